@@ -49,6 +49,7 @@ class Kerberos {
   virtual KerberosAnswer accept(ByteSpan token) const = 0;
   // Nothing: there is no such user. Errors: unavailable.
   virtual Result<std::optional<SystemUser>> find_user(const std::string& name) const = 0;
+  virtual Result<std::optional<u32>> find_group(const std::string& name) const = 0;  // the same
 };
 
 // `keytab` is the file with the keys of our services; empty: the system's.

@@ -40,6 +40,7 @@ class NoKerberos final : public runtime::Kerberos {
   Result<std::optional<runtime::SystemUser>> find_user(const std::string&) const override {
     return std::nullopt;
   }
+  Result<std::optional<u32>> find_group(const std::string&) const override { return std::nullopt; }
 };
 const NoKerberos kNoKerberos;
 

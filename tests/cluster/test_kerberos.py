@@ -1,30 +1,33 @@
 """NFS with tickets of a real KDC: the right ones are taken; a stock kernel, where there is one, mounts with each kind of security, and its
 users are who they are."""
 import os
-import subprocess
 
 from kdc import REALM, Realm
-from lib import Playground, call, check, claudefs, clean_environment, free_ports, kill_group, must, note, tail, wait_for
-from test_nfs import export
+from lib import Playground, call, check, must, note, tail
+from test_nfs import Gateway, export
 
 USER = "games"  # whom every Debian has
-SCRIPT = r"""
+HOST_PROGRAMS = r"""
 set -e
 h=/host  # the programs of this machine, in a guest with its own kernel
 mount -t proc p $h/proc; mount -t sysfs s $h/sys; mount --bind /dev $h/dev
 for at in tmp run mnt; do mount -t tmpfs t $h/$at; done
 chmod 1777 $h/tmp
 mkdir $h/run/rpc_pipefs $h/mnt/nfs; mount -t rpc_pipefs r $h/run/rpc_pipefs
-cp /lab/krb5.conf /lab/client.keytab $h/tmp; chmod 644 $h/tmp/krb5.conf
 echo "10.0.2.2 server.test" > $h/tmp/hosts; mount --bind $h/tmp/hosts $h/etc/hosts
 export KRB5_CONFIG=/tmp/krb5.conf PATH=$PATH:/usr/sbin:/usr/bin:/sbin:/bin
 there() { chroot $h /usr/bin/env "$@"; }
+as_user() { there setpriv --reuid USER --regid USER --clear-groups env HOME=/tmp sh -ec "$1"; }
+"""
+WITH_TICKETS = r"""
+cp /lab/krb5.conf /lab/client.keytab $h/tmp; chmod 644 $h/tmp/krb5.conf
 hostname client.test
 there rpc.gssd -f -vv -p /run/rpc_pipefs -k /tmp/client.keytab -d /tmp > /tmp/gssd.log 2>&1 &
 trap '[ $? = 0 ] || tail -n 40 /tmp/gssd.log >&2' EXIT
-refused() { if "$@" 2>/dev/null; then echo "this was to be refused: $*" >&2; exit 1; fi; }
-as_user() { there setpriv --reuid USER --regid USER --clear-groups env HOME=/tmp sh -ec "$1"; }
 as_user 'echo secret | kinit USER > /dev/null'
+"""
+SCRIPT = HOST_PROGRAMS + WITH_TICKETS + r"""
+refused() { if "$@" 2>/dev/null; then echo "this was to be refused: $*" >&2; exit 1; fi; }
 try() {  # version, security, more options
   there mount -t nfs -o vers=$1,proto=tcp,port=PORT,retry=0,sec=$2$3 server.test:/default/$2 /mnt/nfs
   as_user "cd /mnt/nfs; head -c 3000000 /dev/urandom > big-$1; sha256sum big-$1 > sum-$1; [ \$(stat -c %U big-$1) = USER ]"
@@ -39,8 +42,9 @@ for security in krb5 krb5i krb5p; do
   try 4.2 $security
   try 3 $security ,mountproto=tcp,mountport=PORT,nolock
 done
+there rpc.idmapd -C -p /run/rpc_pipefs  # from now on Linux says "USER@DOMAIN", not a number
 there mount -t nfs -o vers=4.2,proto=tcp,port=PORT,retry=0 server.test:/default/krb5p /mnt/nfs
-as_user 'ls /mnt/nfs > /dev/null'
+as_user 'cd /mnt/nfs; chown USER:USER big-4.2; [ $(stat -c %U:%G big-4.2) = USER:USER ]'
 grep -q 'server.test:/default/krb5p .*sec=krb5p' /proc/mounts
 there umount /mnt/nfs
 echo "a client finds out by itself which security it needs"
@@ -51,15 +55,19 @@ echo "without a ticket nobody gets in"
 """
 
 
-def start_gateway(pg, realm, keytab):
-    port = free_ports(1)[0]
-    log = os.path.join(pg.work, "nfs.log")
-    process = subprocess.Popen([claudefs(), "nfs", "--cluster", pg.cluster_file, "--listen", "127.0.0.1:%d" % port, "--ports", "off",
-                                "--metrics", "off", "--log-file", log, "--keytab", keytab], stdin=subprocess.DEVNULL,
-                               env=dict(clean_environment(pg.work), KRB5_CONFIG=realm.config("127.0.0.1")), start_new_session=True)
-    wait_for(lambda: process.poll() is not None or os.path.exists(log) and "nfs serving" in open(log).read(), 30, "the NFS server")
-    check(process.poll() is None, "the NFS server has ended with %s" % process.returncode)
-    return process, port
+def guest_options(realm):
+    """For a guest that runs HOST_PROGRAMS; with a realm, also WITH_TICKETS."""
+    # Without that argument an emulated kernel gives up when this machine is busy while it starts.
+    out = ["--append", "no_timer_check", "--share", "/:/host:ro"]
+    if realm:
+        out += ["--module", "rpcsec_gss_krb5", "--bring", realm.config("10.0.2.2") + ":/lab/krb5.conf",
+                "--bring", realm.keytab("client.keytab", "host/client.test") + ":/lab/client.keytab"]
+    return out
+
+
+def gateway_in(pg, realm):
+    keytab = realm.keytab("server.keytab", "nfs/server.test")
+    return Gateway(pg, options=["--metrics", "off", "--keytab", keytab], KRB5_CONFIG=realm.config("127.0.0.1")).start()
 
 
 def tickets(pg, realm, port):
@@ -81,12 +89,8 @@ def kernel_client(realm, port):
     if not lab:
         note("no stock kernel was tried: CLAUDEFS_LAB is not set")
         return
-    client = realm.keytab("client.keytab", "host/client.test")
     script = SCRIPT.replace("PORT", str(port)).replace("USER", USER)
-    # Without that argument an emulated kernel gives up when this machine is busy while it starts.
-    command = [lab, "run", "--timeout", "240", "--append", "no_timer_check", "--module", "rpcsec_gss_krb5", "--share", "/:/host:ro",
-               "--bring", realm.config("10.0.2.2") + ":/lab/krb5.conf", "--bring", client + ":/lab/client.keytab"]
-    done = call(command + ["--", "sh", "-c", script], 260)
+    done = call([lab, "run", "--timeout", "240", *guest_options(realm), "--", "sh", "-c", script], 260)
     note(done.out.strip())
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err, 6000)))
 
@@ -100,12 +104,12 @@ def run(context):
         os.mkdir(os.path.join(pg.mount, security))
         os.chmod(os.path.join(pg.mount, security), 0o777)
         export(pg, "add", "default/" + security, "--to", "127.0.0.1", "--sec", security)
-    process, port = start_gateway(pg, realm, realm.keytab("server.keytab", "nfs/server.test"))
+    gateway = gateway_in(pg, realm)
+    port = gateway.port
     tickets(pg, realm, port)
     kernel_client(realm, port)
     refused = call(["nfs-ls", "nfs://127.0.0.1/default/krb5?nfsport=%d&mountport=%d&uid=0&gid=0" % (port, port)], 60)
     check(refused.code != 0, "a client without a ticket lists an export for Kerberos")
-    kill_group(process)
-    process.wait(20)
+    gateway.stop()
     realm.stop()
     pg.destroy()

@@ -1,11 +1,15 @@
 """NFS to machines without a client: a real client library and, where there is one, a stock kernel beside a mount; rights and exports hold.
 A lock of that kernel outlives its server, and nobody else gets it meanwhile."""
+import contextlib
 import fcntl
 import hashlib
 import json
 import os
+import resource
 import shutil
 import signal
+import socket
+import struct
 import subprocess
 import threading
 import time
@@ -33,8 +37,8 @@ def exported_cluster(context):
 class Gateway:
     """`claudefs nfs` at a port of its own."""
 
-    def __init__(self, pg, name="nfs", options=("--metrics", "off"), port=None):
-        self.pg, self.name, self.options = pg, name, list(options)
+    def __init__(self, pg, name="nfs", options=("--metrics", "off"), port=None, **variables):
+        self.pg, self.name, self.options, self.variables = pg, name, list(options), variables
         self.port = port or free_ports(1)[0]
         self.process = None
 
@@ -44,7 +48,7 @@ class Gateway:
             os.unlink(log)
         self.process = subprocess.Popen([claudefs(), "nfs", "--cluster", self.pg.cluster_file, "--listen", "127.0.0.1:%d" % self.port,
                                          "--ports", "off", "--log-file", log] + self.options, stdin=subprocess.DEVNULL,
-                                        env=clean_environment(self.pg.work), start_new_session=True)
+                                        env=dict(clean_environment(self.pg.work), **self.variables), start_new_session=True)
         wait_for(lambda: self.process.poll() is not None or os.path.exists(log) and "nfs serving" in open(log).read(), 30, "the NFS server")
         check(self.process.poll() is None, "the NFS server has ended with %s" % self.process.returncode)
         return self
@@ -261,6 +265,35 @@ def locks_outlive_servers(pg, gateway):
         kill_group(guest)
 
 
+def crowd(gateway):
+    """As many connections as a server takes, each of which has called."""
+    count = 10_000
+    if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < count + 100:
+        return note("no crowd of connections was tried: this process may not have so many")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+
+    def resident():
+        with open("/proc/%d/status" % gateway.process.pid) as f:
+            return [int(line.split()[1]) << 10 for line in f if line.startswith("VmRSS")][0]
+
+    def is_served(line):
+        try:
+            line.sendall(struct.pack(">11I", 0x80000028, 7, 0, 2, 100003, 4, 0, 0, 0, 0, 0))  # the procedure that does nothing
+            return line.recv(28, socket.MSG_WAITALL) == struct.pack(">7I", 0x80000018, 7, 1, 0, 0, 0, 0)
+        except ConnectionError:
+            return False
+
+    before, lines = resident(), []
+    with contextlib.ExitStack() as stack:
+        for number in range(count + 1):
+            lines.append(stack.enter_context(socket.create_connection(("127.0.0.1", gateway.port), 30)))
+            check(is_served(lines[-1]) == (number < count), "connection %d" % (number + 1))
+        check(all(is_served(line) for line in lines[:count]), "a connection is served only once")
+        grown = resident() - before
+    note("%d connections take %d MB" % (count, grown // 10**6))
+    check(grown < 300 * 10**6, "that is more than the manual says")
+
+
 def run(context):
     if shutil.which("nfs-cp") is None:
         raise Skip("there is no client library: install libnfs-utils")
@@ -273,6 +306,7 @@ def run(context):
     library_client(pg, gateway)
     ends_without_cluster(pg, gateway)
     gateway.start()
+    crowd(gateway)
     gateway.kill()
     gateway.start()
     kernel_client(pg, gateway)

@@ -145,6 +145,9 @@ class SystemKerberos final : public Kerberos {
   Result<std::optional<SystemUser>> find_user(const std::string& name) const override {
     return detail::find_system_user(name);
   }
+  Result<std::optional<u32>> find_group(const std::string& name) const override {
+    return detail::find_system_group(name);
+  }
 
  private:
   OM_uint32 read_keys(const GssLibrary& library, OM_uint32* minor, gss_cred_id_t* out) const {

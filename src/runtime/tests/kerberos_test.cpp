@@ -16,6 +16,8 @@ TEST(Kerberos, knows_the_users_of_the_system) {
   const Result<std::optional<SystemUser>> nobody = kerberos->find_user("no such user");
   ASSERT_TRUE(nobody);
   EXPECT_FALSE(*nobody);
+  EXPECT_EQ(kerberos->find_group("root").value(), 0u);
+  EXPECT_EQ(kerberos->find_group("no such group").value(), std::nullopt);
 }
 
 TEST(Kerberos, says_why_nobody_can_be_accepted) {

@@ -4,6 +4,7 @@
 #include "access/nfs/detail/address_use.h"
 #include "access/nfs/detail/file_handle.h"
 #include "access/nfs/detail/open_files.h"
+#include "access/nfs/detail/owner_names.h"
 #include "access/nfs/exports.h"
 #include "access/nfs/rpc.h"
 #include "base/mutant.h"
@@ -22,19 +23,22 @@ struct Target {
 };
 
 struct Context {
-  Context(runtime::Env& env_, Volumes& volumes, std::string_view secret)
+  Context(runtime::Env& env_, Volumes& volumes, std::string_view secret,
+          const runtime::Kerberos* directory = nullptr)
       : env(env_),
         exports(volumes),
         handles(secret),
         open(env_),
         started(env_.random().next()),
-        addresses(env_, volumes) {}
+        addresses(env_, volumes),
+        owners(env_, directory) {}
   runtime::Env& env;
   Exports exports;
   HandleMaker handles;
   OpenFiles open;
   u64 started;  // random
   AddressUse addresses;
+  OwnerNames owners;
 
   // Errors: wrong_cluster (nobody here made the handle), stale, access_denied; those of the cluster.
   Task<Result<Target>> find(Buffer handle, const Call& call) const;

@@ -22,7 +22,7 @@ class GatewayImpl final : public Gateway {
  public:
   GatewayImpl(runtime::Env& env, Volumes& volumes, std::string_view secret, const runtime::Kerberos& kerberos)
       : volumes_(volumes),
-        context_(env, volumes, secret),
+        context_(env, volumes, secret, &kerberos),
         mount_(context_),
         nfs3_(context_),
         acl3_(context_),

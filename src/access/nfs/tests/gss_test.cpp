@@ -68,6 +68,7 @@ class FakeKerberos final : public runtime::Kerberos {
     if (name != "ann") return std::nullopt;
     return runtime::SystemUser{1000, 100, groups};
   }
+  Result<std::optional<u32>> find_group(const std::string&) const override { return std::nullopt; }
   mutable int asked = 0;
   bool directory_answers = true;
   std::vector<u32> groups = {100, 27};

@@ -10,6 +10,20 @@
 
 namespace claudefs::access::nfs::testing {
 
+// Knows the user "bob" and the group "staff".
+struct Directory final : runtime::Kerberos {
+  Result<void> check() const override { return fail(Errc::not_configured); }
+  runtime::KerberosAnswer accept(ByteSpan) const override { return {}; }
+  Result<std::optional<runtime::SystemUser>> find_user(const std::string& name) const override {
+    if (!answers) return fail(Errc::unavailable);
+    return name == "bob" ? std::optional(runtime::SystemUser{1001, 100, {}}) : std::nullopt;
+  }
+  Result<std::optional<u32>> find_group(const std::string& name) const override {
+    return name == "staff" ? std::optional(u32{50}) : std::nullopt;
+  }
+  bool answers = true;
+};
+
 class NfsServer : public ::testing::Test, public Volumes {
  public:
   void SetUp() override {
@@ -57,7 +71,8 @@ class NfsServer : public ::testing::Test, public Volumes {
   std::unique_ptr<client::FileSystem> fs;
   std::vector<meta::Export> rules;
   std::vector<meta::Securities> security;  // of each rule
-  detail::Context context{node, *this, "secret"};
+  Directory system_users;
+  detail::Context context{node, *this, "secret", &system_users};
   v3::Nfs3 nfs3{context};
   v4::Nfs4 nfs4{context};
   Credentials who{true, 0, 0, {}};

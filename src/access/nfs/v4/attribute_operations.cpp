@@ -77,21 +77,20 @@ Done get_attributes(Compound& c) {
 Done set_attributes(Compound& c) {
   const Stateid id = c.real(co_await c.read<Stateid>());
   const Values values = co_await c.read<Values>();
-  std::expected<NewAttributes, Status> wanted = read_new(values);
-  if (!wanted) co_return c.refuse(wanted.error());
-  if (has(wanted->set, kModeAndUmask)) co_return c.refuse(Status::invalid);  // it is for new files
+  NewAttributes wanted = co_await c.new_attributes(values);
+  if (has(wanted.set, kModeAndUmask)) co_return c.refuse(Status::invalid);  // it is for new files
   const Target target = co_await c.writable_target();
-  if (wanted->change.size && !id.is_anonymous() && !id.is_bypass()) {
+  if (wanted.change.size && !id.is_anonymous() && !id.is_bypass()) {
     const Compound::Right right = co_await c.right_of(id);
     if ((right.access & kWrite) == 0) co_return c.refuse(Status::open_mode);
   }
   std::optional<PosixLists> lists;
-  if (wanted->acl) lists = co_await lists_to_set(&c, target, &*wanted);
+  if (wanted.acl) lists = co_await lists_to_set(&c, target, &wanted);
   // The list comes last: it decides about the mode, too.
-  if (!is_only(wanted->set, kAcl))
-    co_await detail::change_attributes(c.context, target, std::move(wanted->change));
+  if (!is_only(wanted.set, kAcl))
+    co_await detail::change_attributes(c.context, target, std::move(wanted.change));
   if (lists) co_await detail::set_lists(target, std::move(*lists));
-  c.out.put(wanted->set);
+  c.out.put(wanted.set);
   co_return Result<void>();
 }
 

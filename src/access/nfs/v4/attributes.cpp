@@ -221,14 +221,11 @@ Status read_one(XdrReader& in, u32 number, NewAttributes& to) {
       to.umask = static_cast<u16>(in.number() & 0777);
       break;
     case kOwner:
-    case kGroup: {
-      std::string name;
-      in.get(name);
-      const std::optional<u32> id = id_of(name);
-      if (in.ok() && !id) return Status::bad_owner;
-      (number == kOwner ? out.uid : out.gid) = id;
+      in.get(to.owner.emplace());
       break;
-    }
+    case kGroup:
+      in.get(to.group.emplace());
+      break;
     case kSetAccessed:
       read_time(in, out.accessed, out.accessed_now);
       break;

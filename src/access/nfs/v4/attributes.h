@@ -71,7 +71,7 @@ enum Attribute : u32 {
   kHasXattrs = 82,
 };
 
-// Users and groups go by number: names differ from machine to machine.
+// Clients are told users and groups by number: names differ from machine to machine.
 std::string name_of(u32 id);
 std::optional<u32> id_of(const std::string& name);
 
@@ -99,9 +99,10 @@ struct NewAttributes {
   client::AttributeChange change;
   u16 umask = 0;  // used if the directory hands on no access control list
   std::optional<AclEntries> acl;
+  std::optional<std::string> owner, group;  // as the client calls them; `change` gets their numbers later
   Bitmap set;
 };
-// Errors: attribute_unsupported, invalid, bad_xdr, bad_owner, file_too_big
+// Errors: attribute_unsupported, invalid, bad_xdr, file_too_big
 std::expected<NewAttributes, Status> read_new(const Values& values);
 
 }  // namespace claudefs::access::nfs::v4

@@ -1,5 +1,7 @@
 #include "access/nfs/v4/compound.h"
 
+#include "base/log.h"
+
 #include <cstring>
 
 #include "base/mutant.h"
@@ -69,6 +71,30 @@ Task<Change> change_since(const Target& directory) {
   const client::Inode before = directory.inode;
   const Result<client::Inode> now = co_await directory.files().get_attributes(before.id).result();
   co_return Change{false, change_of(before), change_of(now ? *now : before)};
+}
+
+static Task<Result<u32>> number_of(Compound* c, std::string name, bool is_group) {
+  if (const std::optional<u32> id = id_of(name)) co_return *id;
+  const Result<std::optional<u32>> found =
+      co_await c->context.owners.find(std::move(name), is_group).result();
+  if (!found) {
+    log::warn("nfs", "a user cannot be looked up", {log::kv("error", found.error().text)});
+    co_return c->refuse(Status::delay);
+  }
+  if (!*found) co_return c->refuse(Status::bad_owner);
+  co_return **found;
+}
+
+Task<Result<NewAttributes>> Compound::new_attributes(Values values) {
+  std::expected<NewAttributes, Status> out = read_new(values);
+  if (!out) co_return refuse(out.error());
+  if (out->owner) out->change.uid = co_await number_of(this, *out->owner, false);
+  if (out->group) out->change.gid = co_await number_of(this, *out->group, true);
+  if (!out->acl) co_return std::move(*out);
+  for (AclEntry& entry : *out->acl)
+    if (entry.who != kAclOwner && entry.who != kAclGroup && entry.who != kAclEveryone)
+      entry.who = name_of(co_await number_of(this, entry.who, (entry.flags & AclEntry::kNamesGroup) != 0));
+  co_return std::move(*out);
 }
 
 }  // namespace claudefs::access::nfs::v4

@@ -73,6 +73,9 @@ class Compound {
   Task<Result<Target>> writable_target();
   // A name as RFC 8881 allows it. Errors: invalid, bad_name, name_too_long
   Result<std::string> read_name();
+  // Attributes that the client wants to set, with numbers for the users and groups that it names. Errors:
+  // bad_owner, delay, those of read_new()
+  Task<Result<NewAttributes>> new_attributes(Values values);
   void set_current(const Target& of, const client::Inode& inode) {
     handle = context.handle_of(*of.share, inode);
     stateid = {};

@@ -206,23 +206,22 @@ Done create(Compound& c) {
   }
   node.name = co_await c.read_name();
   const Values values = co_await c.read<Values>();
-  std::expected<NewAttributes, Status> wanted = read_new(values);
-  if (!wanted) co_return c.refuse(wanted.error());
+  NewAttributes wanted = co_await c.new_attributes(values);
   const Target directory = co_await c.writable_target();
   if (directory.inode.type != client::FileType::directory) co_return c.refuse(Status::not_directory);
-  std::optional<PosixLists> lists = co_await lists_of_new(c, *wanted, node.type, directory.caller);
+  std::optional<PosixLists> lists = co_await lists_of_new(c, wanted, node.type, directory.caller);
   node.parent = directory.inode.id;
-  node.mode = wanted->change.mode.value_or(node.type == client::FileType::directory ? 0777 : 0666);
-  node.umask = wanted->umask;
+  node.mode = wanted.change.mode.value_or(node.type == client::FileType::directory ? 0777 : 0666);
+  node.umask = wanted.umask;
   node.caller = directory.caller;
   const bool is_directory = node.type == client::FileType::directory;
   client::Inode made = is_directory ? co_await directory.files().make_directory(std::move(node))
                                     : co_await directory.files().make_node(std::move(node));
-  made = co_await detail::complete(c.context, directory, std::move(made), std::move(wanted->change));
+  made = co_await detail::complete(c.context, directory, std::move(made), std::move(wanted.change));
   if (lists) co_await detail::set_lists({directory.share, made, directory.caller}, std::move(*lists));
   c.set_current(directory, made);
   c.out.put(co_await change_since(directory));
-  c.out.put(wanted->set);
+  c.out.put(wanted.set);
   co_return Result<void>();
 }
 

@@ -135,8 +135,7 @@ Done open(Compound& c) {
   const OpenArgs args = co_await c.read<OpenArgs>();
   const u32 access = args.access & kBoth;
   if (access == 0 || (args.denies & ~u32{kBoth}) != 0) co_return c.refuse(Status::invalid);
-  std::expected<NewAttributes, Status> wanted = read_new(args.creation.values);
-  if (!wanted) co_return c.refuse(wanted.error());
+  NewAttributes wanted = co_await c.new_attributes(args.creation.values);
   const Claim claim = co_await c.read<Claim>();
   // First a client says that it has asked for all that it had.
   if (claim != Claim::previous && c.session->client->reclaims) co_return c.refuse(Status::grace);
@@ -159,9 +158,9 @@ Done open(Compound& c) {
     file = directory;
     if (args.creation.wanted) {
       std::optional<PosixLists> lists =
-          co_await lists_of_new(c, *wanted, client::FileType::regular, directory.caller);
+          co_await lists_of_new(c, wanted, client::FileType::regular, directory.caller);
       detail::FileMade found =
-          co_await detail::make_file(c.context, directory, new_file_of(name, args.creation, *wanted));
+          co_await detail::make_file(c.context, directory, new_file_of(name, args.creation, wanted));
       made = found.is_new;
       file.inode = std::move(found.inode);
       if (made && lists) co_await detail::set_lists(file, std::move(*lists));
@@ -169,8 +168,8 @@ Done open(Compound& c) {
       file.inode = co_await directory.files().lookup(directory.inode.id, name, directory.caller);
     }
     if (made && args.creation.how >= How::exclusive) {
-      add(wanted->set, kSetAccessed);
-      add(wanted->set, kSetModified);
+      add(wanted.set, kSetAccessed);
+      add(wanted.set, kSetModified);
     }
     change = co_await change_since(directory);
   } else if (claim == Claim::file || claim == Claim::previous || claim == Claim::delegated_file) {
@@ -201,7 +200,7 @@ Done open(Compound& c) {
   c.out.put(id);
   c.out.put(change);
   c.out.put(kPosixLocks);
-  c.out.put(made ? wanted->set : Bitmap());
+  c.out.put(made ? wanted.set : Bitmap());
   put_delegation(c, given, wish);
   co_return Result<void>();
 }
