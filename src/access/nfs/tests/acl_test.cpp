@@ -355,6 +355,33 @@ TEST_F(AclOverNfsTest, files_are_made_with_a_list) {
   EXPECT_FALSE(sim::run(world, node, fs->resolve("none")).value()) << "a refused list leaves a directory";
 }
 
+TEST_F(AclOverNfsTest, users_and_groups_may_have_names) {
+  const auto make = [this](const std::string& name, const std::string& owner, const std::string& entry) {
+    XdrWriter values;
+    values.put(list_of({entry}));
+    values.put(owner);
+    values.put(std::string("staff@example.com"));
+    v4::Bitmap which{kAclBit};
+    v4::add(which, v4::kOwner);
+    v4::add(which, v4::kGroup);
+    Operations all = with_session();
+    all.then(Op::put_handle, root());
+    all.then(Op::create, u32{2}, name, which, Buffer::join(std::move(values).finish()));
+    ask(std::move(all));
+    return status;
+  };
+  system_users.answers = false;
+  EXPECT_EQ(make("dir", "bob@example.com", "A::7:r"), Status::delay);
+  system_users.answers = true;
+  EXPECT_EQ(make("dir", "staff@example.com", "A::7:r"), Status::bad_owner);
+  EXPECT_EQ(make("dir", std::string("bob\0x", 5), "A::7:r"), Status::bad_owner);
+  EXPECT_EQ(make("dir", "7", "A:g:bob@example.com:r"), Status::bad_owner);
+  ASSERT_EQ(make("dir", "bob@example.com", "A:g:staff:r"), Status::ok);
+  const client::Inode made = *sim::run(world, node, fs->resolve("dir")).value();
+  EXPECT_EQ(std::pair(made.uid, made.gid), std::pair(1001u, 50u));
+  EXPECT_TRUE(posix("dir").contains("g50:r--")) << posix("dir");
+}
+
 TEST_F(AclOverNfsTest, a_directory_loses_what_it_hands_on) {
   Operations all = with_session();
   all.then(Op::put_handle, root());
@@ -467,6 +494,38 @@ TEST_F(AclOfNfs3Test, shows_and_sets_the_list_that_mounts_have) {
   EXPECT_EQ(inode("a").mode & 0777, 0644);
   who = {true, 1000, 1000, {}};
   EXPECT_EQ(set_lists(1, by_mode, {}), v3::Status::not_owner);
+}
+
+struct SilentClient final : ClientCalls {
+  runtime::Task<Result<Buffer>> call(OutgoingCall, runtime::Duration) override {
+    co_return fail(Errc::timed_out);
+  }
+  bool has_ended() const override { return ended; }
+  bool ended = false;
+};
+runtime::Task<void> learn_exports_later(detail::Context* context) {
+  co_await context->env.executor().sleep(std::chrono::seconds(3));
+  EXPECT_TRUE(co_await context->exports.refresh());
+}
+runtime::Task<v3::Status> ask_new_server(detail::Context* context, Call call) {
+  runtime::Scope scope(context->env.executor());
+  scope.spawn(learn_exports_later(context));
+  v3::AclProgram program(*context);
+  const Answer got = co_await program.answer(std::move(call));
+  co_return static_cast<v3::Status>(XdrReader(Buffer::join(got.body)).number());
+}
+
+TEST_F(AclOfNfs3Test, calls_wait_for_the_cluster_while_their_client_is_there) {
+  const auto client = std::make_shared<SilentClient>();
+  connection = client;
+  for (const v3::Status expected : {v3::Status::ok, v3::Status::try_later}) {
+    detail::Context started(node, *this, "secret");
+    XdrWriter out;
+    out.put(root());
+    out.put(u32{15});
+    EXPECT_EQ(sim::run(world, node, ask_new_server(&started, call(1, std::move(out)))).value(), expected);
+    client->ended = true;
+  }
 }
 
 TEST_F(AclOfNfs3Test, directories_hand_lists_on) {

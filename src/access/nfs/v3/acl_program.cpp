@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "access/nfs/v3/verbs.h"
+#include "base/mutant.h"
 
 namespace claudefs::access::nfs::v3 {
 namespace {
@@ -15,6 +16,7 @@ enum class AclCall : u32 { nothing = 0, get = 1, set = 2 };
 enum Which : u32 { kAccessList = 1, kAccessCount = 2, kHandedOnList = 4, kHandedOnCount = 8, kAllLists = 15 };
 constexpr u32 kIsHandedOn = 0x1000;      // marks the tags of such a list
 constexpr std::size_t kSentMost = 1024;  // as Linux has it
+constexpr runtime::Duration kAclAgainAfter = std::chrono::milliseconds(250);
 
 struct SentEntry {
   u32 tag = 0, id = 0, permissions = 0;
@@ -73,7 +75,21 @@ Result<Acl> read_sent_list(XdrReader& in) {
   return Acl::of(std::move(out));
 }
 
+// Linux does not try these calls again when it is told to: the program gets error 528, also one that only
+// makes a file. So they wait here, for as long as the client is there.
 Task<Answer> AclProgram::answer(Call call) {
+  for (;;) {
+    bool is_for_later = false;
+    Answer got = co_await answer_now(call, &is_for_later);
+    const std::shared_ptr<ClientCalls> client = call.connection.lock();
+    if (!is_for_later || client == nullptr || client->has_ended() ||
+        CFS_MUTANT(nfs_acl_says_try_later, "nfs: a call for an access control list is told to try again"))
+      co_return got;
+    co_await context_.env.executor().sleep(kAclAgainAfter);
+  }
+}
+
+Task<Answer> AclProgram::answer_now(Call call, bool* is_for_later) {
   const auto what = static_cast<AclCall>(call.procedure);
   if (what == AclCall::nothing) co_return Answer{};
   if (what > AclCall::set) co_return Answer{Accepted::no_procedure, {}};
@@ -105,8 +121,10 @@ Task<Answer> AclProgram::answer(Call call) {
       done = fail(read.error());
   }
 
+  const Status status = done ? Status::ok : status_of(done.error().code);
+  *is_for_later = status == Status::try_later;
   XdrWriter out;
-  out.put(done ? Status::ok : status_of(done.error().code));
+  out.put(status);
   out.put(target ? co_await attributes_now(target->share, target->inode.id) : std::optional<Attributes>());
   if (done && what == AclCall::get) {
     out.put(which);

@@ -17,6 +17,8 @@ class AclProgram final : public Program {
   runtime::Task<Answer> answer(Call call) override;
 
  private:
+  runtime::Task<Answer> answer_now(Call call, bool* is_for_later);
+
   detail::Context& context_;
 };
 
