@@ -2,7 +2,7 @@
 # it writes what comes from the executable itself (manual pages, completion, example) to the folder `package` first.
 include(GNUInstallDirs)
 install(FILES deploy/systemd/claudefs-server.service deploy/systemd/claudefs-nfs.service deploy/systemd/claudefs-address.service
-  DESTINATION lib/systemd/system)
+  deploy/systemd/claudefs-renew.service deploy/systemd/claudefs-renew.timer DESTINATION lib/systemd/system)
 install(FILES deploy/sysusers/claudefs.conf DESTINATION lib/sysusers.d)
 install(FILES deploy/tmpfiles/claudefs.conf DESTINATION lib/tmpfiles.d)
 install(FILES deploy/logrotate/claudefs RENAME logrotate DESTINATION share/doc/claudefs)

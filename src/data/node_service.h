@@ -36,6 +36,9 @@ struct TierPace {
   // For so long content waits while clients move data through the node that uploads it.
   runtime::Duration gives_way = std::chrono::seconds(20);
   u64 memory = 128_MiB;  // of a node, for segments that it has just read from the store
+  // In younger objects more will die soon, not least by the second tier.
+  runtime::Duration rewrite_after = std::chrono::hours(24);
+  runtime::Duration check_round = std::chrono::hours(1);  // some objects are asked for in each
 };
 
 // Totals of this node's background work since it started.

@@ -45,8 +45,10 @@ struct Tier {
   TierPlace place;
   Buffer credentials;  // sealed: node/tier_credentials.h
   TierPrices prices;
+  u32 least_days = 0;  // for which each object is paid, also if it is deleted sooner
   static auto fields(auto& self) {
-    return std::tie(self.state, self.version, self.since, self.place, self.credentials, self.prices);
+    return std::tie(self.state, self.version, self.since, self.place, self.credentials, self.prices,
+                    self.least_days);
   }
 };
 
@@ -68,7 +70,8 @@ struct SetTierPrices {  // they stay when the place changes. not_found: there is
   static constexpr u16 kKind = 0x01d4;
   using Reply = Nothing;
   TierPrices prices;
-  static auto fields(auto& self) { return std::tie(self.prices); }
+  u32 least_days = 0;
+  static auto fields(auto& self) { return std::tie(self.prices, self.least_days); }
 };
 struct FindTier {  // query: for people, so without the credentials
   static constexpr u16 kKind = 0x01d2;

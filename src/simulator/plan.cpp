@@ -134,6 +134,8 @@ Plan draw(u64 seed, bool dense) {
     plan.loses_all = tier.chance(300'000) && plan.new_servers == 0 && plan.cluster.older_servers == 0 &&
                      plan.store_faults.loses == 0;
     pace.memory = tier.coin() ? 0 : 1_MiB;  // little, so that the store is asked
+    pace.rewrite_after = tier.between_times(20s, 3min);
+    pace.check_round = tier.between_times(20s, 5min);
   }
   return plan;
 }

@@ -8,7 +8,7 @@ import threading
 import time
 
 from lib import HERE, Playground, check, kill_group, mib, note, wait_for
-from stores import CheckingStore
+from stores import CheckingStore, Store
 from test_tier import status_of
 
 FILE = 8 << 20
@@ -139,7 +139,8 @@ def compare_all(where, names):
 
 
 def run(context):
-    store = CheckingStore(context.work).start()
+    """With `--steps s3rver` the other server takes the place of Swift."""
+    store = (Store if context.only == ["s3rver"] else CheckingStore)(context.work).start()
     line = BadLine(store)
     try:
         return fill(context, store, line)

@@ -1,14 +1,16 @@
-"""All nodes are lost, and the cluster file. New, empty ones get every file back from the object store, by a passphrase."""
+"""All nodes are lost in the midst of writes, and the cluster file. New, empty ones get every file back from the object store, by a
+passphrase."""
 import errno
 import hashlib
 import json
+import multiprocessing
 import os
 import random
 import re
 import shutil
 import time
 
-from lib import Failure, Playground, call, check, claudefs, clean_environment, drop_caches, wait_for
+from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, drop_caches, wait_for
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
@@ -48,9 +50,52 @@ def describe(top):
     return out
 
 
-def lose_everything(pg):
-    for node in (1, 2, 3):
-        pg.kill(node)
+class Writer:
+    """Writes one file after the other until its mount dies. It has a process of its own, since it then has a file open."""
+
+    def __init__(self, where, work):
+        self.where, self.log = where, os.path.join(work, "written")
+        os.mkdir(where)
+        self.process = multiprocessing.Process(target=self.run, daemon=True)
+        self.process.start()
+
+    @staticmethod
+    def content_of(number):
+        return random.Random(number).randbytes((100, 5000, 70_000, 400_000)[number % 4])
+
+    def run(self):
+        with open(self.log, "w", buffering=1) as log:
+            for number in range(5000):
+                try:
+                    with open(os.path.join(self.where, str(number)), "wb") as out:
+                        out.write(self.content_of(number))
+                        out.flush()
+                        os.fsync(out.fileno())
+                except OSError:
+                    return
+                log.write("%f\n" % time.time())
+                time.sleep(0.1)
+
+    def compare(self, copied):
+        """What was synced before the moment of the copy is there, and nothing is missing in between. Gives (files back, written)."""
+        with open(self.log) as log:
+            synced = [float(line) for line in log]
+        there = sorted(int(name) for name in os.listdir(self.where))
+        check(there == list(range(len(there))), "files are missing between others: %s" % there)
+        due = sum(at < copied for at in synced)
+        check(0 < due <= len(there) < len(synced), "%d files were synced before the copy, %d in all; %d are back" % (due, len(synced), len(there)))
+        for number in there:
+            with open(os.path.join(self.where, str(number)), "rb") as f:
+                found = f.read()
+            check(found == self.content_of(number) or number == there[-1] >= due and not found, "file %d comes back as something else" % number)
+        return len(there), len(synced)
+
+
+def lose_everything(pg, writer):
+    check(writer.process.is_alive(), "the writer has ended before the cluster")
+    pg.kill_everything()
+    writer.process.join(30)
+    call(["umount", "-l", pg.mount] if IS_ROOT else ["fusermount3", "-uz", pg.mount], 30)
     for node in (1, 2, 3):
         shutil.rmtree(pg.data(node))
 
@@ -121,7 +166,7 @@ def change(top):
     write_tree(os.path.join(top, "added"), 3)
 
 
-def lose_an_object(pg, store, top):
+def lose_an_object(pg, store):
     """`fsck --store` names the files that need it. All others can be read."""
     content = {name: size for name, size in store.objects().items() if re.fullmatch("a/[0-9a-f]+/[0-9a-f]{16}", name)}
     store.lose(max(content, key=content.get))
@@ -138,7 +183,7 @@ def lose_an_object(pg, store, top):
     named = {one["text"].split(" has lost ")[0].replace("default/", "", 1) for one in findings if one["kind"] == "lost_content"}
     tried = sorted(named)[:5]  # each takes a while
     damaged, whole = [], 0
-    for at, _, names in os.walk(top):
+    for at, _, names in os.walk(pg.mount):
         for path in [os.path.join(at, name) for name in names]:
             name = os.path.relpath(path, pg.mount)
             if not os.path.isfile(path) or os.path.islink(path) or name in named and name not in tried:
@@ -171,6 +216,7 @@ def run(context):
         check(done.code == 0 and "the passphrase brings" in done.out, "tier set: %s%s" % (done.out, done.err))
         wait_for(lambda: copies_of(pg), 180, "a copy of the metadata", 0.5)
         copy = copies_of(pg)[0]
+        writer = Writer(os.path.join(pg.mount, "going on"), context.work)
         change(top)
         before = describe(top)
         changed = time.time()
@@ -180,9 +226,9 @@ def run(context):
         look_back(pg, store, copy, first)
         done = restore(pg, store, "a/")
         check(done.code == 1 and "has files already" in done.err, "a living cluster is restored: %s%s" % (done.out, done.err))
-        pg.umount(pg.mount)
+        copied = json.loads(tier_of(pg, "copies", "--json").out)["copies"][-1]["seconds"]
 
-        lose_everything(pg)
+        lose_everything(pg, writer)
         bring_back_file(pg, store)
         look_back(pg, store, copy, first)
         for node in (1, 2, 3):
@@ -202,12 +248,13 @@ def run(context):
         pg.up()
         wrong = differences(before, describe(top))
         check(not wrong, wrong)
+        back, written = writer.compare(copied)
         write_tree(os.path.join(pg.mount, "another"), 2)
         pg.fsck()
         wait_for(lambda: len(copies_of(pg)) > 1 and copies_of(pg)[0] == copy, 30, "the copies of the lost cluster", 0.5)
-        damaged, whole = lose_an_object(pg, store, top)
+        damaged, whole = lose_an_object(pg, store)
         pg.destroy()
     finally:
         store.stop()
-    return "%d names back; the last change was safe after %.0f s; one object lost: fsck names all %d files that need it, %d can be read" % (
-        len(before), delay, damaged, whole)
+    return ("%d names back, and the first %d of %d files of a writer; the last change was safe after %.0f s; one object lost: fsck names all %d "
+            "files that need it, %d can be read" % (len(before), back, written, delay, damaged, whole))

@@ -16,6 +16,7 @@ struct PriceFlags {
   std::string file = kClusterFile;
   std::string currency;
   double puts = 0, gets = 0, read = 0, stored = 0;
+  u32 least_days = 0;
 };
 
 Result<void> set_prices(const PriceFlags& options) {
@@ -25,9 +26,11 @@ Result<void> set_prices(const PriceFlags& options) {
   meta::SetTierPrices op;
   op.prices = {options.currency, billionths(options.puts), billionths(options.gets), billionths(options.read),
                billionths(options.stored)};
+  op.least_days = options.least_days;
   const auto done = call_cluster(spec, std::move(op));
   if (!done) return fail(explained(done.error(), options.file));
-  fmt::print("`claudefs tier status` counts the cost by these prices.\n");
+  fmt::print(
+      "`claudefs tier status` counts the cost by these prices. Objects are rewritten when that pays.\n");
   return {};
 }
 
@@ -46,6 +49,9 @@ void add_tier_prices(Cli& cli, CLI::App* group) {
   command->add_option("--read", options->read, "of 10^9 bytes read")->check(sensible);
   command->add_option("--stored", options->stored, "of 10^9 bytes that lie there for a month")
       ->check(sensible);
+  command
+      ->add_option("--least-days", options->least_days, "for which an object is paid, also if it goes sooner")
+      ->check(CLI::Range(0, 3650));
 }
 
 }  // namespace claudefs::app

@@ -34,6 +34,7 @@ struct SettingsFlags {
   std::string file = kClusterFile;
   StoreFlags store;
   std::string key_file;
+  bool lost = false;
   bool json = false;
 };
 struct Session {
@@ -106,10 +107,12 @@ Task<Result<TierReport>> wait_for_nodes(Session session, bool open) {
 Task<Result<void>> check_unneeded(Session session, std::string where) {
   const u64 away = co_await count_away(session.env, *session.cluster.router);
   if (away == 0) co_return Result<void>();
-  co_return fail(Errc::busy,
-                 fmt::format("{} of data lie only in the {}, and could not be read any more. Keep it, delete "
-                             "files, or copy all objects to the new place first, with {}",
-                             format_size(away), where, kClaimName));
+  co_return fail(
+      Errc::busy,
+      fmt::format("{} of data lie only in the {}, and could not be read any more. Keep it, delete "
+                  "files, or copy all objects to the new place first, with {}. If they are lost for good, "
+                  "use `claudefs tier set --after-loss`",
+                  format_size(away), where, kClaimName));
 }
 
 // No node uses the store when this succeeds. If data lie only there, all stays as it was.
@@ -143,7 +146,7 @@ void print_late_nodes(const TierReport& report) {
                  node.says ? node.says->figures.last_error : "it does not answer");
 }
 
-Task<Result<void>> set(Session session, StoreAccess access, std::string passphrase) {
+Task<Result<void>> set(Session session, StoreAccess access, std::string passphrase, bool lost) {
   cluster::Router& router = *session.cluster.router;
   const meta::Tier before = co_await router.call(ShardId{0}, meta::FindTier());
   bool has_keys = false;
@@ -153,7 +156,9 @@ Task<Result<void>> set(Session session, StoreAccess access, std::string passphra
     co_await test_store(session.env, *opened.store, kStoreTestLeast, passed);
     const bool claimed = co_await is_claimed(opened.store.get(), session.spec);
     if (claimed && before.version == 0) co_await check_unknown(opened.store.get(), session.spec);
-    if (!claimed && before.state != TierState::off) co_await leave(session, where_of(before.place));
+    if (claimed && lost)
+      co_return fail(Errc::exists, "the cluster's objects lie there: leave out --after-loss");
+    if (!claimed && before.state != TierState::off && !lost) co_await leave(session, where_of(before.place));
     if (!claimed) co_await make_claim(opened.store.get(), session.spec);
     has_keys = co_await store_keys(session, opened.store.get(), std::move(passphrase));
   }
@@ -170,6 +175,13 @@ Task<Result<void>> set(Session session, StoreAccess access, std::string passphra
                       : "If all nodes are lost, only the cluster file brings the files back: keep a copy "
                         "elsewhere, or run this again with a passphrase.\n",
              stdout);
+  if (lost) {
+    const u64 away = co_await count_away(session.env, router);
+    fmt::print("What lies on flash goes there again.\n");
+    if (away != 0)
+      fmt::print("{} of data lay only in the lost store: `claudefs fsck --store` names the files.\n",
+                 format_size(away));
+  }
   print_late_nodes(after);
   co_return Result<void>();
 }
@@ -218,7 +230,8 @@ Result<void> run_set(const SettingsFlags& options) {
   TRY_ASSIGN(const std::string passphrase,
              find_new_passphrase(options.key_file,
                                  "Passphrase for a copy of the cluster's keys (empty: as before)"));
-  return run_for_tier(options.file, [&](Session session) { return set(session, access, passphrase); });
+  return run_for_tier(options.file,
+                      [&](Session session) { return set(session, access, passphrase, options.lost); });
 }
 
 CLI::App* add_tier_verb(Cli& cli, CLI::App* group, const std::string& name, const std::string& description,
@@ -240,6 +253,8 @@ void add_tier_settings(Cli& cli, CLI::App* group) {
   add_store_options(set_command, options->store);
   add_option(set_command, "key-file", options->key_file,
              "its first line is the passphrase that brings a lost cluster back");
+  set_command->add_flag("--after-loss", options->lost,
+                        "the cluster's objects are lost: go on without what lay only there");
   const Run renew_now = [options]() -> Result<void> {
     TRY_ASSIGN(const objects::S3Credentials credentials, find_credentials());
     return run_for_tier(options->file, [&](Session session) { return renew(session, credentials); });

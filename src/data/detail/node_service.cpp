@@ -13,7 +13,9 @@
 #include "data/detail/space/balancer.h"
 #include "data/detail/space/compactor.h"
 #include "data/detail/space/reclaimer.h"
+#include "data/detail/tier/blob_checker.h"
 #include "data/detail/tier/blob_keeper.h"
+#include "data/detail/tier/blob_rewriter.h"
 #include "data/detail/tier/evictor.h"
 #include "data/detail/tier/flash_keeper.h"
 #include "data/detail/tier/stored_reader.h"
@@ -68,6 +70,8 @@ struct Core {
         uploader(background, cold),
         evictor(background, cold),
         blob_keeper(background, cold),
+        blob_checker(background, cold),
+        blob_rewriter(background, cold, uploader),
         warmer(background, cold, rebuilder),
         flash_keeper(background, cold) {}
   Nodes nodes;
@@ -90,6 +94,8 @@ struct Core {
   Uploader uploader;
   Evictor evictor;
   BlobKeeper blob_keeper;
+  BlobChecker blob_checker;
+  BlobRewriter blob_rewriter;
   Warmer warmer;
   FlashKeeper flash_keeper;
 };
@@ -187,6 +193,8 @@ class NodeServiceImpl final : public NodeService {
       add_task(parts.service, core_, &Core::uploader);
       add_task(parts.service, core_, &Core::evictor);
       add_task(parts.service, core_, &Core::blob_keeper);
+      add_task(parts.service, core_, &Core::blob_checker);
+      add_task(parts.service, core_, &Core::blob_rewriter);
       add_task(parts.service, core_, &Core::warmer);
       add_task(parts.service, core_, &Core::flash_keeper);
     }

@@ -1,4 +1,6 @@
 // What the object store holds of a shard's segments.
+#include <algorithm>
+
 #include "base/mutant.h"
 #include "data/detail/tier/records.h"
 #include "data/ops/ops.h"
@@ -23,10 +25,13 @@ Result<meta::Nothing> apply_store_segments(meta::ApplyContext& context, const St
   if (!blob || blob->settled) return fail(Errc::conflict, fmt::format("blob {} takes nothing more", op.blob));
   for (const StoreSegments::Segment& segment : op.segments) {
     const auto record = context.load<SegmentRecord>(segment_key(segment.id));
-    if (!record || record->state != SegmentState::sealed || context.load<StoredPlace>(stored_key(segment.id)))
+    const auto before = context.load<StoredPlace>(stored_key(segment.id));
+    if (!record) continue;
+    if (before ? std::ranges::count(op.replaces, before->blob) == 0 : record->state != SegmentState::sealed)
       continue;
     if (u64{segment.offset} + record->length > op.length)
       return fail(Errc::invalid_argument, fmt::format("segment {} ends behind its object", segment.id));
+    if (before) forget_stored(context, segment.id);
     context.store(stored_key(segment.id), StoredPlace{op.blob, segment.offset, record->length});
     ++blob->segments;
   }

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "data/detail/tier/blob_format.h"
+#include "data/detail/tier/blob_rewriter.h"
 #include "data/detail/tier/flash_rules.h"
 #include "data/residence.h"
 #include "data/tests/service_rig.h"
@@ -251,6 +252,111 @@ TEST(Tier, AnObjectThatIsMostlyDeadGoesToo) {
   rig.world.run_for(10min);
   for (const std::string& name : rig.names()) EXPECT_FALSE(before.contains(name)) << name;
   rig.read_anew(alive, living);
+}
+
+// Of each object, the chunks of one segment live on. So no segment is partly dead, and compaction does
+// nothing.
+struct SparseObjects : Rig {
+  std::vector<Buffer> alive;
+  StoredChunks living;
+  std::set<std::string> before;
+  SparseObjects() : Rig({.evict_above = 0, .evict_to = 0, .memory = 0, .rewrite_after = 1h}) {
+    const std::vector<Buffer> plain = noises(200, 90'000, 1);
+    const StoredChunks stored = store_cold(plain);
+    before = names();
+    StoredChunks dead = living = stored;
+    dead.chunks.clear(), living.chunks.clear();
+    std::map<BlobId, SegmentId> chosen;
+    for (std::size_t i = 0; i < plain.size(); ++i) {
+      const SegmentId segment = stored.chunks[i].ref.hint.segment;
+      const BlobId blob = call(shard_of(segment), FindStored{{segment}}).places.front().blob;
+      const bool lives = chosen.try_emplace(blob, segment).first->second == segment;
+      (lives ? living : dead).chunks.push_back(stored.chunks[i]);
+      if (lives) alive.push_back(plain[i]);
+    }
+    refer(dead, -1);
+  }
+  u64 bytes_stored() const {
+    u64 out = 0;
+    for (const auto& [name, content] : store_->objects) out += content.size();
+    return out;
+  }
+};
+
+TEST(Tier, AnObjectWithFewLivingSegmentsIsRewritten) {
+  SparseObjects rig;
+  const u64 whole = rig.bytes_stored();
+  ASSERT_EQ(rig.bytes_away(rig.living), rig.alive.size() * 90'000);
+  rig.read_anew(rig.alive, rig.living);  // so that nodes remember the old places
+  rig.world.run_for(50min);
+  EXPECT_EQ(rig.names(), rig.before);
+  rig.world.run_for(30min);
+  EXPECT_LT(rig.bytes_stored(), whole / 2);
+  rig.read_anew(rig.alive, rig.living);
+}
+
+TEST(Tier, AnObjectStaysWhenTheOneForItsRestIsLost) {
+  SparseObjects rig;
+  rig.store_->puts_are_lost = true;
+  rig.world.run_for(80min);
+  EXPECT_EQ(rig.names(), rig.before);
+  rig.read_anew(rig.alive, rig.living);
+}
+
+TEST(Tier, AnObjectStaysForTheTimeThatIsPaidAnyway) {
+  SparseObjects rig;
+  rig.call(ShardId{0}, meta::SetTier{{"http://store", "bucket"}, {}});
+  rig.call(ShardId{0}, meta::SetTierPrices{{}, 30});
+  rig.world.run_for(80min);
+  EXPECT_EQ(rig.names(), rig.before);
+}
+
+TEST(Tier, RewritingPaysByThePrices) {
+  const auto object = [](u64 live_mib, bool away, runtime::Duration age = 48h) {
+    return BlobUse{kBlobBytesMost, live_mib << 20, away ? live_mib << 20 : 0, away ? live_mib / 2 : 0, age};
+  };
+  meta::Tier tier;
+  EXPECT_TRUE(pays_to_rewrite(object(32, true), tier));
+  EXPECT_FALSE(pays_to_rewrite(object(34, false), tier));
+  tier.prices = {"EUR", 5'000'000, 400'000, 90'000'000, 23'000'000};
+  EXPECT_TRUE(pays_to_rewrite(object(32, false), tier));
+  EXPECT_FALSE(pays_to_rewrite(object(32, true), tier));  // to read it costs more than three months of room
+  EXPECT_TRUE(pays_to_rewrite(object(24, true), tier));
+  EXPECT_FALSE(pays_to_rewrite({kBlobHeadBytes + 20'000, 100, 0, 0, 48h}, tier));  // not worth a request
+  tier.least_days = 30;
+  EXPECT_FALSE(pays_to_rewrite(object(2, false, 29 * 24h), tier));
+  EXPECT_TRUE(pays_to_rewrite(object(2, false, 30 * 24h), tier));
+}
+
+// The operator gives the cluster an empty store. Flash has room, so nothing asks for the objects but the
+// check.
+TEST(Tier, AStoreThatLostAllGetsAllAgain) {
+  Rig rig;
+  for (u64 seed = 0; seed < 12; ++seed) {
+    rig.store(noises(10, 90'000, 100 * seed));
+    rig.world.run_for(90s);
+  }
+  const u64 stored = rig.status().stored_bytes;
+  ASSERT_GE(rig.names().size(), 12u);
+  rig.store_ = std::make_shared<MemoryObjects>(rig.env);
+  rig.world.run_for(3min);
+  u64 there = 0;
+  for (const auto& [name, content] : rig.store_->objects) there += content.size() - kBlobHeadBytes;
+  EXPECT_EQ(there, stored);
+}
+
+TEST(Tier, EveryObjectIsAskedForInItsTurn) {
+  TierPace pace;
+  pace.check_round = 15s;
+  Rig rig(pace);
+  for (u64 seed = 0; seed < 12; ++seed) {
+    rig.store(noises(10, 90'000, 100 * seed));
+    rig.world.run_for(90s);
+  }
+  const std::size_t count = rig.names().size();
+  rig.store_->objects.erase(*rig.names().rbegin());  // the newest of its shard
+  rig.world.run_for(14 * 24 * pace.check_round + 3min);
+  EXPECT_EQ(rig.names().size(), count);
 }
 
 TEST(Tier, NothingLeavesFlashWhileTheStoreIsAway) {

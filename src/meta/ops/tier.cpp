@@ -45,6 +45,7 @@ Result<Nothing> apply_set_tier_prices(ApplyContext& context, const SetTierPrices
     return fail(Errc::not_found, "the cluster has no object store: `claudefs tier set` gives it one");
   if (op.prices.currency.size() > 16) return fail(Errc::invalid_argument, "a currency has a short name");
   tier->prices = op.prices;
+  tier->least_days = op.least_days;
   context.store(kTierRow, *tier);
   return Nothing{};
 }

@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "data/detail/tier/blob_format.h"
 #include "data/detail/tier/flash_rules.h"
 
 namespace claudefs::data {
@@ -53,13 +52,13 @@ double Evictor::part_to_free() const {
   return part;
 }
 
-Task<std::vector<Evictor::Stored>> Evictor::choose(ShardId shard, double part) {
-  std::vector<Stored> all, chosen;
+Task<std::vector<StoredSegment>> Evictor::choose(ShardId shard, double part) {
+  std::vector<StoredSegment> all, chosen;
   u64 on_flash = 0, freed = 0;
   SegmentWalk walk(background_, shard);
   while (co_await walk.next()) {
     const meta::ReadContext* state = background_.state(shard);
-    if (state == nullptr) co_return std::vector<Stored>();
+    if (state == nullptr) co_return std::vector<StoredSegment>();
     const std::map<SegmentId, StoredPlace> stored = load_stored(*state, walk.segments);
     FlashRules rules(*state, walk.segments, background_.wall());
     for (SegmentRecord& record : walk.segments) {
@@ -72,8 +71,9 @@ Task<std::vector<Evictor::Stored>> Evictor::choose(ShardId shard, double part) {
       (has_to ? chosen : all).push_back({std::move(record), place->second});
     }
   }
-  std::ranges::sort(all, {}, [](const Stored& one) { return std::pair(one.record.changed, one.record.id); });
-  const auto end = std::ranges::find_if(all, [&](const Stored& one) {
+  std::ranges::sort(all, {},
+                    [](const StoredSegment& one) { return std::pair(one.record.changed, one.record.id); });
+  const auto end = std::ranges::find_if(all, [&](const StoredSegment& one) {
     if (static_cast<double>(freed) >= part * static_cast<double>(on_flash)) return true;
     freed += one.record.length;
     return false;
@@ -82,28 +82,19 @@ Task<std::vector<Evictor::Stored>> Evictor::choose(ShardId shard, double part) {
   co_return chosen;
 }
 
-Task<Result<void>> Evictor::evict(ShardId shard, std::vector<Stored> chosen) {
-  std::map<BlobId, std::vector<Stored>> by_blob;
-  for (Stored& one : chosen) by_blob[one.place.blob].push_back(std::move(one));
+Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chosen) {
+  std::map<BlobId, std::vector<StoredSegment>> by_blob;
+  for (StoredSegment& one : chosen) by_blob[one.place.blob].push_back(std::move(one));
   for (auto& [blob, inside] : by_blob) {
     const std::shared_ptr<objects::ObjectStore> objects = store_.now();
     if (objects == nullptr) co_return Result<void>();  // it was just turned off
     forget_other_store(objects);
     EvictSegments op;
-    for (const Stored& one : inside) op.segments.push_back(one.record.id);
+    for (const StoredSegment& one : inside) op.segments.push_back(one.record.id);
     const runtime::Instant* seen = checked_.find(blob);
     if (seen == nullptr || background_.env.now() - *seen > kSeenFor) {
-      Result<void> there = co_await check_object(blob, inside).result();
-      if (!there && there.error().code == Errc::corrupt)  // perhaps only the answer was wrong
-        there = co_await check_object(blob, std::move(inside)).result();
-      if (!there && there.error().code != Errc::corrupt) co_return there;
-      if (!there) {
-        log::error(
-            "tier", "an object is gone or wrong; its segments stay on flash, and are stored again",
-            {log::kv("object", blob_name(store_.cluster, blob)), log::kv("error", there.error().text)});
-        (void)co_await background_.router.call(shard, LoseBlob{blob, std::move(op.segments)}).result();
-        continue;
-      }
+      if (!CFS_MUTANT(data_evicts_unseen, "data: segments leave flash though nobody looked at their object"))
+        if (!co_await confirm_object(&background_, shard, blob, std::move(inside))) continue;
       checked_.put(blob, background_.env.now(), 1);
     }
     const SegmentsReply left = co_await background_.router.call(shard, std::move(op));
@@ -120,29 +111,6 @@ void Evictor::forget_other_store(const std::shared_ptr<objects::ObjectStore>& st
   if (checked_in_.lock() == store) return;
   checked_.clear();
   checked_in_ = store;
-}
-
-// Errors: corrupt, if the object is not there or not what the table says; those of the store.
-Task<Result<void>> Evictor::check_object(BlobId blob, std::vector<Stored> inside) {
-  const std::shared_ptr<objects::ObjectStore> objects = store_.now();
-  if (objects == nullptr) co_return fail(Errc::unavailable, "there is no object store now");
-  if (CFS_MUTANT(data_evicts_unseen, "data: segments leave flash though nobody looked at their object"))
-    co_return Result<void>();
-  const Result<Buffer> bytes =
-      co_await objects->get(blob_name(store_.cluster, blob), 0, kBlobHeadBytes).result();
-  if (!bytes && bytes.error().code != Errc::not_found && bytes.error().code != Errc::out_of_range)
-    co_return fail(bytes.error());
-  if (!bytes) co_return fail(Errc::corrupt, bytes.error().text);
-  const Result<BlobHead> head = parse_blob_head(bytes->span());
-  if (!head) co_return fail(Errc::corrupt, head.error().text);
-  const bool ours = head->cluster == store_.cluster && head->blob == blob;
-  for (const Stored& one : inside) {
-    const auto part = std::ranges::find(head->parts, one.record.id, &BlobHead::Part::segment);
-    if (!ours || part == head->parts.end() || part->offset != one.place.offset ||
-        part->length != one.record.length)
-      co_return fail(Errc::corrupt, fmt::format("it does not have segment {}", one.record.id));
-  }
-  co_return Result<void>();
 }
 
 }  // namespace claudefs::data

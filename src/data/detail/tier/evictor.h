@@ -3,7 +3,7 @@
 
 #include "base/lru.h"
 #include "data/detail/segments/shard_writer.h"
-#include "data/detail/tier/cold_store.h"
+#include "data/detail/tier/blob_contents.h"
 
 namespace claudefs::data {
 
@@ -13,14 +13,9 @@ class Evictor {
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
 
  private:
-  struct Stored {
-    SegmentRecord record;
-    StoredPlace place;
-  };
   double part_to_free() const;
-  runtime::Task<std::vector<Stored>> choose(ShardId shard, double part);
-  runtime::Task<Result<void>> evict(ShardId shard, std::vector<Stored> chosen);
-  runtime::Task<Result<void>> check_object(BlobId blob, std::vector<Stored> inside);
+  runtime::Task<std::vector<StoredSegment>> choose(ShardId shard, double part);
+  runtime::Task<Result<void>> evict(ShardId shard, std::vector<StoredSegment> chosen);
 
   Background& background_;
   const ColdStore& store_;

@@ -48,8 +48,8 @@ struct BeginBlob {  // command
   using Reply = BeginBlobReply;
   static auto fields(auto&) { return std::tie(); }
 };
-// Command: the object is written. Segments that are gone or stored by now are left out. Refused (conflict)
-// if the blob was given up.
+// Command: the object is written. Segments that are gone by now are left out, and so are those that lie in
+// other blobs than it replaces. Refused (conflict) if the blob was given up.
 struct StoreSegments {
   static constexpr u16 kKind = 0x0241;
   using Reply = meta::Nothing;
@@ -61,7 +61,8 @@ struct StoreSegments {
   BlobId blob{};
   u64 length = 0;
   std::vector<Segment> segments;
-  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments); }
+  std::vector<BlobId> replaces;
+  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments, self.replaces); }
 };
 // Command: stored segments leave flash. The answer has those that did, as they were: their holders may delete
 // the shards.

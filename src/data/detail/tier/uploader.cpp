@@ -6,6 +6,7 @@
 #include "base/probe.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/segments/segment_content.h"
+#include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/detail/tier/flash_rules.h"
 
@@ -30,7 +31,6 @@ Task<void> Uploader::run(ShardId shard) {
     }
     for (Batch& batch : co_await choose(shard)) {
       if (background_.stopping) break;
-      const auto permit = co_await permits_.acquire();
       const Result<void> done = co_await store(shard, std::move(batch)).result();
       if (done) continue;
       log::warn("tier", "cold segments could not be copied to the object store; it will be tried again",
@@ -50,6 +50,11 @@ void Uploader::summarize(ShardId shard, StorageSummaryReply& reply) const {
   reply.blobs = figures->second.blobs.size();
   reply.store_looked = figures->second.began;
   reply.oldest_unstored = figures->second.oldest_unstored;
+}
+
+bool Uploader::lags(ShardId shard) const {
+  const auto figures = figures_.find(shard);
+  return figures != figures_.end() && figures->second.unstored != 0 && store_.is_room_short(background_);
 }
 
 // Groups what waits into objects. The last one may be small; then it waits until its oldest segment is due.
@@ -83,12 +88,12 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
       }
       if (!rules.goes_to_store(record)) continue;
       figures.unstored += record.length;
-      if (batches.back().size() == kBlobSegmentsMost) {
+      if (batches.back().segments.size() == kBlobSegmentsMost) {
         batches.emplace_back();
         oldest = Hlc{~u64{0}};
       }
       oldest = std::min(oldest, record.granted);
-      batches.back().push_back(std::move(record));
+      batches.back().segments.push_back(std::move(record));
     }
   }
   if (!walk.saw_all()) co_return std::vector<Batch>();
@@ -96,9 +101,10 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
   const bool is_wanted = oldest <= wanted && wanted < figures.began && wanted < figures.oldest_open;
   figures_[shard] = std::move(figures);
   // When room is short, nothing waits for company.
-  const bool is_due = batches.back().size() == kBlobSegmentsMost || store_.is_room_short(background_) ||
-                      is_wanted || later(oldest, store_.pace.store_after) <= background_.wall();
-  if (batches.back().empty() || !is_due) batches.pop_back();
+  const bool is_due = batches.back().segments.size() == kBlobSegmentsMost ||
+                      store_.is_room_short(background_) || is_wanted ||
+                      later(oldest, store_.pace.store_after) <= background_.wall();
+  if (batches.back().segments.empty() || !is_due) batches.pop_back();
   co_return batches;
 }
 
@@ -114,6 +120,7 @@ Task<void> Uploader::wait_for_turn(ShardId shard, Hlc granted, u64 length) {
 }
 
 Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
+  const auto permit = co_await permits_.acquire();
   const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
   if (objects == nullptr) co_return Result<void>();
   BlobHead head;
@@ -121,13 +128,14 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   std::vector<Buffer> content(1);
   StoreSegments op;
   op.length = kBlobHeadBytes;
-  for (SegmentRecord& record : batch) {
+  op.replaces = std::move(batch.replaces);
+  std::vector<StoredSegment> inside;
+  for (SegmentRecord& record : batch.segments) {
     co_await wait_for_turn(shard, record.granted, record.length);
     const SegmentId id = record.id;
     const SegmentRange all{0, record.length};
     Result<std::vector<Buffer>> pieces =
-        co_await background_.reader.read_pieces(std::make_shared<const SegmentRecord>(std::move(record)), all)
-            .result();
+        co_await background_.reader.read_pieces(std::make_shared<const SegmentRecord>(record), all).result();
     if (pieces) {
       const auto checked = co_await check_segment_content(background_.env, *pieces, all.length).result();
       if (!checked) pieces = fail(checked.error());
@@ -145,6 +153,7 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
     }
     head.parts.push_back({id, offset, all.length, checksum});
     op.segments.push_back({id, offset});
+    inside.push_back({std::move(record), {{}, offset, all.length}});
     op.length += all.length;
   }
   if (op.segments.empty()) co_return Result<void>();
@@ -153,6 +162,12 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   content.front() = encode_blob_head(head);
   co_await objects->put(blob_name(store_.cluster, begun.blob), std::move(content));
   CFS_PROBE(data_segments_stored, "segments are in the object store");
+  // The old objects will be deleted, and they may have the only copy.
+  if (!op.replaces.empty() &&
+      !CFS_MUTANT(data_rewrites_unseen, "data: objects are given up for one that nobody has looked at")) {
+    co_await check_object(&store_, begun.blob, std::move(inside));
+    CFS_PROBE(data_object_rewritten, "what lives in objects that are mostly dead goes into a new one");
+  }
   const Result<meta::Nothing> told = co_await background_.router.call(shard, std::move(op)).result();
   if (told) co_return Result<void>();
   // It was given up meanwhile, and nobody else would delete an object that came so late.

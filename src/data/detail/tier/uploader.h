@@ -16,6 +16,13 @@ class Uploader {
   void store_soon(ShardId shard, Hlc until) { wanted_[shard] = until; }
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply) const;
+  bool lags(ShardId shard) const;  // room is short, and segments wait
+
+  struct Batch {  // becomes one object
+    std::vector<SegmentRecord> segments;
+    std::vector<BlobId> replaces;  // where they lie now; empty: they are not stored yet
+  };
+  runtime::Task<Result<void>> store(ShardId shard, Batch batch);
 
  private:
   static constexpr std::size_t kAtOnce = 2;  // objects, over all shards of this node
@@ -26,9 +33,7 @@ class Uploader {
     Hlc oldest_unstored{~u64{0}};
     Hlc oldest_open{~u64{0}};
   };
-  using Batch = std::vector<SegmentRecord>;
   runtime::Task<std::vector<Batch>> choose(ShardId shard);
-  runtime::Task<Result<void>> store(ShardId shard, Batch batch);
   runtime::Task<void> wait_for_turn(ShardId shard, Hlc granted, u64 length);
 
   Background& background_;

@@ -1,0 +1,83 @@
+#include "data/detail/tier/blob_rewriter.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+#include "data/detail/tier/blob_contents.h"
+#include "data/detail/tier/blob_format.h"
+#include "meta/hlc.h"
+
+namespace claudefs::data {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr double kMonthsToPay = 3;
+constexpr int kRewriteLooks = 8;  // while an object becomes old enough
+
+// With more than half alive, more would be written than is freed.
+static bool is_mostly_dead(const BlobUse& use) { return 2 * use.live + kBlobHeadBytes <= use.length; }
+
+bool pays_to_rewrite(const BlobUse& use, const meta::Tier& tier) {
+  // Before its least time is over the old object costs the same, whether it is there or not.
+  if (!is_mostly_dead(use) || use.age < std::chrono::days(tier.least_days)) return false;
+  const auto times = [](u64 price, u64 count, double each) {
+    return static_cast<double>(price) * static_cast<double>(count) / each;
+  };
+  const double saved = kMonthsToPay * times(tier.prices.stored, use.length - use.live, 1e9);
+  const double cost = times(tier.prices.puts, 1, 1000) +
+                      times(tier.prices.gets, 1 + use.away_segments, 1000) +
+                      times(tier.prices.read, use.away, 1e9);
+  return saved >= cost;
+}
+
+static BlobUse use_of(const BlobRecord& blob, const std::vector<StoredSegment>& inside, Hlc now) {
+  BlobUse out;
+  out.length = blob.length;
+  out.age = std::chrono::milliseconds((std::max(now, blob.begun).value - blob.begun.value) >>
+                                      meta::kHlcCounterBits);
+  for (const StoredSegment& one : inside) {
+    out.live += one.place.length;
+    if (one.record.state != SegmentState::away) continue;
+    out.away += one.place.length;
+    ++out.away_segments;
+  }
+  return out;
+}
+
+Task<void> BlobRewriter::run(ShardId shard) {
+  while (!background_.stopping) {
+    co_await background_.env.executor().sleep(
+        std::min(store_.pace.rewrite_after / kRewriteLooks, store_.pace.check_round));
+    // While room is short, new content needs all that the store takes.
+    if (store_.of(background_, shard) == nullptr || uploader_.lags(shard)) continue;
+    const Result<void> done = co_await rewrite(shard).result();
+    if (!done)
+      log::debug("tier", "objects that are mostly dead stay for now; it will be tried again",
+                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
+  }
+}
+
+Task<Result<void>> BlobRewriter::rewrite(ShardId shard) {
+  std::optional<BlobContents> blobs = co_await find_blob_contents(&background_, shard);
+  if (!blobs) co_return Result<void>();
+  std::optional<meta::Tier> tier;
+  std::vector<Uploader::Batch> batches(1);
+  for (auto& [id, inside] : *blobs) {
+    const meta::ReadContext* state = background_.state(shard);
+    const auto blob = state == nullptr ? std::nullopt : state->load<BlobRecord>(blob_key(id));
+    if (!blob) continue;
+    const BlobUse use = use_of(*blob, inside, background_.wall());
+    if (use.age < store_.pace.rewrite_after || !is_mostly_dead(use)) continue;
+    if (!tier) tier = co_await background_.router.call(ShardId{0}, meta::FindTier());
+    if (!pays_to_rewrite(use, *tier)) continue;
+    if (batches.back().segments.size() + inside.size() > kBlobSegmentsMost) batches.emplace_back();
+    batches.back().replaces.push_back(id);
+    for (StoredSegment& one : inside) batches.back().segments.push_back(std::move(one.record));
+  }
+  for (Uploader::Batch& batch : batches)
+    if (!batch.segments.empty() && !background_.stopping) co_await uploader_.store(shard, std::move(batch));
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::data
