@@ -8,8 +8,25 @@
 
 namespace claudefs {
 
+// Most blocks are a few hundred bytes of a message. These share one allocation with their count. Sanitizers
+// would not see a write that ends within the last unit.
+#ifdef CLAUDEFS_SANITIZED
+constexpr std::size_t kSmallBlock = 0;
+#else
+constexpr std::size_t kSmallBlock = 1024;
+#endif
+struct alignas(16) SmallUnit {
+  std::byte bytes[16];
+};
+
 Buffer Buffer::allocate(std::size_t size, std::size_t alignment) {
   if (size == 0) return {};
+  if (size <= kSmallBlock && alignment <= alignof(SmallUnit)) {
+    auto small =
+        std::make_shared_for_overwrite<SmallUnit[]>((size + sizeof(SmallUnit) - 1) / sizeof(SmallUnit));
+    auto* const begin = reinterpret_cast<std::byte*>(small.get());
+    return Buffer(std::move(small), begin, size);
+  }
   if (size >= kLargeBlock && large_blocks != 0) {
     auto* large = static_cast<std::byte*>(mallocx(size, large_blocks | std::countr_zero(alignment)));
     if (large == nullptr) throw std::bad_alloc();

@@ -58,7 +58,7 @@ class ApplyContext : public ReadContext {
 
   template <class T>
   void store(std::string key, const T& value) {
-    put(std::move(key), std::string(wire::encode(value).text()));
+    put(std::move(key), wire::encode_text(value));
   }
   template <class Op>
   void emit(ShardId to, const Op& op) {

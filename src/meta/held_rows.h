@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "base/ordered_key.h"
 #include "meta/allowance.h"
 #include "meta/claims.h"
 #include "meta/lease_operations.h"
@@ -51,8 +52,9 @@ class HeldRows {
  private:
   class Reader;
   class Change;
-  using Rows = std::map<std::string, std::string, std::less<>>;
-  void set(std::string key, std::optional<std::string> value);
+  using Rows = KeyMap<std::string>;
+  // Returns what the row was before.
+  std::optional<std::string> set(std::string_view key, std::optional<std::string> value);
   void remove_all(const std::string& prefix);
 
   u16 shard_count_ = 0;

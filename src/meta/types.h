@@ -132,6 +132,8 @@ struct Extent {
   bool operator==(const Extent&) const = default;
   static auto fields(auto& self) { return std::tie(self.offset, self.length, self.content); }
 };
+// The part of an extent in [begin, end), which it must overlap.
+Extent part_of(const Extent& extent, u64 begin, u64 end);
 
 inline constexpr u64 kInlineMax = 8 << 10;  // bytes of one inline extent
 inline constexpr u64 kNameMax = 255;        // bytes

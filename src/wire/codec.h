@@ -17,6 +17,7 @@
 // it can read: Errc::corrupt or Errc::wrong_version.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <limits>
@@ -45,30 +46,61 @@ concept StrongId = requires(T t) {
 
 class Writer {
  public:
-  void raw(ByteSpan bytes) { out_.append(reinterpret_cast<const char*>(bytes.data()), bytes.size()); }
-  void byte(u8 v) { out_.push_back(static_cast<char>(v)); }
+  void raw(ByteSpan bytes) {
+    if (!bytes.empty()) std::memcpy(room(bytes.size()), bytes.data(), bytes.size());
+    size_ += bytes.size();
+  }
+  void byte(u8 v) {
+    *room(1) = static_cast<char>(v);
+    ++size_;
+  }
   void varint(u64 v) {
-    while (v >= 0x80) {
-      byte(static_cast<u8>(v) | 0x80);
-      v >>= 7;
-    }
-    byte(static_cast<u8>(v));
+    char* const begin = room(10);
+    char* at = begin;
+    for (; v >= 0x80; v >>= 7) *at++ = static_cast<char>(v | 0x80);
+    *at++ = static_cast<char>(v);
+    size_ += static_cast<std::size_t>(at - begin);
   }
   void fixed32(u32 v) {
-    for (int i = 0; i < 4; ++i) byte(static_cast<u8>(v >> (8 * i)));
+    room(4);
+    size_ += 4;
+    patch32(size_ - 4, v);
   }
-  std::size_t size() const { return out_.size(); }
+  std::size_t size() const { return size_; }
   void patch32(std::size_t at, u32 v) {
-    for (int i = 0; i < 4; ++i) out_[at + i] = static_cast<char>(static_cast<u8>(v >> (8 * i)));
+    for (int i = 0; i < 4; ++i) data()[at + i] = static_cast<char>(static_cast<u8>(v >> (8 * i)));
   }
-  Buffer finish() && { return Buffer::adopt(std::move(out_)); }
-  std::string take() && { return std::move(out_); }
+  Buffer finish() && {
+    if (large_.empty()) return Buffer::copy_of(std::string_view(small_.data(), size_));
+    return Buffer::adopt(std::move(*this).take());
+  }
+  std::string take() && {
+    if (large_.empty()) return std::string(small_.data(), size_);
+    large_.resize(size_);
+    return std::move(large_);
+  }
 
   template <class T>
   void put(const T& v);
 
  private:
-  std::string out_;
+  static constexpr std::size_t kSmall =
+      256;  // most rows and messages fit, and cost one allocation at the end
+  char* data() { return large_.empty() ? small_.data() : large_.data(); }
+  char* room(std::size_t bytes) {
+    if (capacity_ - size_ < bytes) grow(bytes);
+    return data() + size_;
+  }
+  [[gnu::noinline]] void grow(std::size_t bytes) {
+    if (large_.empty()) large_.assign(small_.data(), size_);
+    capacity_ = std::max(2 * capacity_, size_ + bytes + kSmall);
+    large_.resize_and_overwrite(capacity_, [this](char*, std::size_t) { return capacity_; });
+  }
+
+  std::array<char, kSmall>
+      small_;  // NOLINT(cppcoreguidelines-pro-type-member-init): written before it is read
+  std::string large_;
+  std::size_t size_ = 0, capacity_ = kSmall;
 };
 
 // Never reads past its end: after the first bad field, `ok()` is false and all values read as zero.
@@ -94,13 +126,16 @@ class Reader {
     return b.empty() ? 0 : static_cast<u8>(b[0]);
   }
   u64 varint() {
+    const std::size_t most = ok_ ? std::min<std::size_t>(left(), 10) : 0;
+    const std::byte* const begin = bytes_.data() + at_;
     u64 v = 0;
-    for (int shift = 0; shift < 70; shift += 7) {
-      const u8 b = byte();
-      if (!ok_) return 0;
-      if (shift == 63 && b > 1) break;
-      v |= u64{b & 0x7fu} << shift;
-      if ((b & 0x80) == 0) return v;
+    for (std::size_t i = 0; i < most; ++i) {
+      const u8 b = static_cast<u8>(begin[i]);
+      if (i == 9 && b > 1) break;
+      v |= u64{b & 0x7fu} << (7 * i);
+      if ((b & 0x80) != 0) continue;
+      at_ += i + 1;
+      return v;
     }
     ok_ = false;
     return 0;
@@ -274,16 +309,27 @@ void Reader::get(T& v) {
   }
 }
 
-// Encodes one message or stored value, with its envelope.
 template <Fielded T>
-Buffer encode(const T& message) {
-  Writer out;
+void put_with_envelope(Writer& out, const T& message) {
   out.byte(detail::version_of<T>());
   out.byte(detail::least_version_of<T>());
   out.fixed32(0);
   out.put(message);
   out.patch32(2, static_cast<u32>(out.size() - 6));
+}
+
+// Encodes one message or stored value, with its envelope.
+template <Fielded T>
+Buffer encode(const T& message) {
+  Writer out;
+  put_with_envelope(out, message);
   return std::move(out).finish();
+}
+template <Fielded T>
+std::string encode_text(const T& message) {
+  Writer out;
+  put_with_envelope(out, message);
+  return std::move(out).take();
 }
 
 template <Fielded T>

@@ -43,8 +43,6 @@ void emit_deltas(ApplyContext& context, const std::map<codec::ChunkHash, ChunkDe
 void add_reference(std::map<codec::ChunkHash, ChunkDeltas::Delta>& deltas, const ChunkRef& chunk,
                    i64 references);
 
-// The part of an extent in [begin, end), which it must overlap.
-Extent part_of(const Extent& extent, u64 begin, u64 end);
 // Errors: invalid_argument, file_too_big.
 Result<void> check_extent(const Extent& extent);
 

@@ -38,17 +38,18 @@ class HeldRows::Reader final : public ReadContext {
  public:
   Reader(const HeldRows& rows, ShardId shard) : rows_(rows), shard_(shard) {}
   std::optional<std::string> get(std::string_view key) const override {
-    const auto at = rows_.rows_.find(key);
+    if (!is_kept(key)) return std::nullopt;
+    const auto at = rows_.rows_.find(SearchedKey(key));
     return at == rows_.rows_.end() ? std::nullopt : std::optional(at->second);
   }
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const override {
-    auto at = rows_.rows_.lower_bound(std::max(prefix, first));
-    while (at != rows_.rows_.end() && at->first.starts_with(prefix)) {
+    auto at = rows_.rows_.lower_bound(SearchedKey(std::max(prefix, first)));
+    while (at != rows_.rows_.end() && at->first.text.starts_with(prefix)) {
       // The visitor may remove this very row.
-      const std::string key = at->first, value = at->second;
+      const std::string key = at->first.text, value = at->second;
       if (!visit(key, value)) return;
-      at = rows_.rows_.upper_bound(key);
+      at = rows_.rows_.upper_bound(SearchedKey(key));
     }
   }
   ShardId shard() const override { return shard_; }
@@ -65,8 +66,7 @@ class HeldRows::Change final : public ApplyContext {
   Change(HeldRows& rows, ShardId shard, SessionId session)
       : rows_(rows), reader_(rows, shard), request_{session, 0, 0} {}
   ~Change() override {
-    for (auto at = undo_.rbegin(); at != undo_.rend(); ++at)
-      rows_.set(std::move(at->first), std::move(at->second));
+    for (auto at = undo_.rbegin(); at != undo_.rend(); ++at) rows_.set(at->first, std::move(at->second));
   }
   void keep() { undo_.clear(); }
   std::vector<Cost> costs() const;
@@ -90,8 +90,8 @@ class HeldRows::Change final : public ApplyContext {
  private:
   void change(std::string key, std::optional<std::string> value) {
     if (!is_kept(key)) return;
-    undo_.emplace_back(key, reader_.get(key));
-    rows_.set(std::move(key), std::move(value));
+    std::optional<std::string> before = rows_.set(key, std::move(value));
+    undo_.emplace_back(std::move(key), std::move(before));
   }
   HeldRows& rows_;
   Reader reader_;
@@ -127,35 +127,35 @@ static std::size_t cost_of_row(std::string_view key, std::string_view value) {
   return key.size() + value.size() + kRowCosts;
 }
 
-void HeldRows::set(std::string key, std::optional<std::string> value) {
-  const auto at = rows_.find(key);
-  if (at != rows_.end()) {
-    bytes_ -= cost_of_row(at->first, at->second);
-    if (!value) {
-      rows_.erase(at);
-      return;
-    }
-    at->second = std::move(*value);
-    bytes_ += cost_of_row(at->first, at->second);
-  } else if (value) {
-    bytes_ += cost_of_row(key, *value);
-    rows_.emplace(std::move(key), std::move(*value));
+std::optional<std::string> HeldRows::set(std::string_view key, std::optional<std::string> value) {
+  const SearchedKey searched(key);
+  const auto at = rows_.lower_bound(searched);
+  if (value) bytes_ += cost_of_row(key, *value);
+  if (at == rows_.end() || searched < at->first) {
+    if (value) rows_.emplace_hint(at, std::string(key), std::move(*value));
+    return std::nullopt;
   }
+  bytes_ -= cost_of_row(key, at->second);
+  std::string before = std::move(at->second);
+  if (value)
+    at->second = std::move(*value);
+  else
+    rows_.erase(at);
+  return before;
 }
 
 void HeldRows::remove_all(const std::string& prefix) {
-  for (auto at = rows_.lower_bound(prefix); at != rows_.end() && at->first.starts_with(prefix);) {
-    bytes_ -= cost_of_row(at->first, at->second);
+  for (auto at = rows_.lower_bound(SearchedKey(prefix));
+       at != rows_.end() && at->first.text.starts_with(prefix);) {
+    bytes_ -= cost_of_row(at->first.text, at->second);
     at = rows_.erase(at);
   }
 }
 
-void HeldRows::put_inode(const Inode& inode) {
-  set(inode_key(inode.id), std::string(wire::encode(inode).text()));
-}
+void HeldRows::put_inode(const Inode& inode) { set(inode_key(inode.id), wire::encode_text(inode)); }
 
 void HeldRows::put_entry(InodeId directory, const Dentry& entry, u64 cookie) {
-  set(dentry_key(directory, cookie), std::string(wire::encode(entry).text()));
+  set(dentry_key(directory, cookie), wire::encode_text(entry));
 }
 
 void HeldRows::put_entry(InodeId directory, const Dentry& entry) {

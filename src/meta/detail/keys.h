@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <bit>
 #include <string>
 #include <string_view>
 
@@ -58,8 +59,9 @@ class Key {
   std::string take() { return std::move(out_); }
 
  private:
-  Key& big_endian(u64 v, int bytes) {
-    for (int i = bytes - 1; i >= 0; --i) out_.push_back(static_cast<char>(v >> (8 * i)));
+  Key& big_endian(u64 v, std::size_t bytes) {
+    const u64 big = std::endian::native == std::endian::little ? std::byteswap(v) : v;
+    out_.append(reinterpret_cast<const char*>(&big) + sizeof big - bytes, bytes);
     return *this;
   }
   std::string out_;

@@ -115,8 +115,8 @@ std::vector<Buffer> Machine::apply_all(Entries entries) {
     replies.push_back(entry.command.empty() ? Buffer() : wire::encode(apply_entry(batch, entry.command)));
     applied_ = {entry.index, entry.term};
   }
-  batch.overlay.put(applied_key(), std::string(wire::encode(applied_).text()));
-  batch.overlay.put(hlc_key(), std::string(wire::encode(HlcRecord{hlc_}).text()));
+  batch.overlay.put(applied_key(), wire::encode_text(applied_));
+  batch.overlay.put(hlc_key(), wire::encode_text(HlcRecord{hlc_}));
   for (const InodeId directory : batch.new_directories) stored_.note_new_directory(directory);
   write(batch.overlay.finish());
   if (batch.emitted && outbox_listener_) outbox_listener_(batch.emitted_urgent);
@@ -213,7 +213,7 @@ Outcome Machine::deliver(Batch& batch, const CommandEntry& entry) {
     run_to_self(batch);
     last = op->first + i;
   }
-  batch.overlay.put(key, std::string(wire::encode(NumberRecord{last}).text()));
+  batch.overlay.put(key, wire::encode_text(NumberRecord{last}));
   return {Errc::ok, {}, wire::encode(DeliverReply{last})};
 }
 

@@ -50,7 +50,7 @@ std::optional<Outcome> Machine::recall(const Batch& batch, const cluster::Reques
 }
 
 void Machine::remember(Batch& batch, const cluster::RequestId& id, const Outcome& outcome) {
-  batch.overlay.put(outcome_key(id.session, id.sequence), std::string(wire::encode(outcome).text()));
+  batch.overlay.put(outcome_key(id.session, id.sequence), wire::encode_text(outcome));
   const std::string key = session_key(id.session);
   SessionRecord session = decode_session(batch.overlay.get(key), stored_.shard());
   const bool drop = id.done_below >= session.dropped_below + kDropEvery;
@@ -68,7 +68,7 @@ void Machine::remember(Batch& batch, const cluster::RequestId& id, const Outcome
     for (std::string& at : done) batch.overlay.remove(std::move(at));
     session.dropped_below = id.done_below;
   }
-  batch.overlay.put(key, std::string(wire::encode(session).text()));
+  batch.overlay.put(key, wire::encode_text(session));
 }
 
 }  // namespace claudefs::meta

@@ -128,7 +128,7 @@ Result<void> Machine::install(const Buffer& piece) {
 runtime::Task<Result<void>> Machine::finish_install(LogIndex index, Term term) {
   const AppliedRecord record{index, term};
   store::KvBatch batch;
-  batch.put(stored_.prefix() + applied_key(), std::string(wire::encode(record).text()));
+  batch.put(stored_.prefix() + applied_key(), wire::encode_text(record));
   co_await stored_.write(batch);
   co_await kv_.flush();
   co_await load();

@@ -5,7 +5,7 @@
 namespace claudefs::meta {
 
 std::optional<std::string> Overlay::get(std::string_view key) const {
-  const auto found = writes_.find(key);
+  const auto found = writes_.find(SearchedKey(key));
   return found != writes_.end() ? found->second : stored_.get(key);
 }
 
@@ -16,32 +16,32 @@ void Overlay::scan(std::string_view prefix, std::string_view first,
   const std::string start(std::max(prefix, first));
   std::unique_ptr<store::KvIterator> it = spare_ ? std::move(spare_) : stored_.iterate();
   it->seek(shard_prefix + start, store::end_of_prefix(full_prefix));
-  auto own = writes_.lower_bound(start);
+  auto own = writes_.lower_bound(SearchedKey(start));
   for (bool go_on = true; go_on;) {
     const bool in_store = it->valid();
-    const bool in_own = own != writes_.end() && own->first.starts_with(prefix);
+    const bool in_own = own != writes_.end() && own->first.text.starts_with(prefix);
     if (!in_store && !in_own) break;
     const std::string_view stored_key = in_store ? it->key().substr(shard_prefix.size()) : std::string_view();
-    if (in_own && (!in_store || own->first <= stored_key)) {
+    if (in_own && (!in_store || own->first.text <= stored_key)) {
       const auto current = own;
-      if (in_store && own->first == stored_key) it->next();
+      if (in_store && own->first.text == stored_key) it->next();
       // Copy the value, because the visitor may write this very key.
       const std::optional<std::string> value = current->second;
-      if (value) go_on = visit(current->first, *value);
+      if (value) go_on = visit(current->first.text, *value);
       own = std::next(current);
       continue;
     }
     const std::string last(stored_key);
     go_on = visit(stored_key, it->value());
     it->next();
-    own = writes_.upper_bound(last);  // the visitor may have written
+    own = writes_.upper_bound(SearchedKey(last));  // the visitor may have written
   }
   if (const Result<void> read = it->status(); !read) state_unusable(stored_.shard(), read.error());
   spare_ = std::move(it);
 }
 
 void Overlay::change(std::string key, Value value) {
-  const auto [at, fresh] = writes_.try_emplace(std::move(key));
+  const auto [at, fresh] = writes_.try_emplace(KeptKey(std::move(key)));
   undo_.push_back({at, fresh ? std::nullopt : std::optional<Value>(std::move(at->second))});
   at->second = std::move(value);
 }
@@ -62,7 +62,7 @@ store::KvBatch Overlay::finish() {
   undo_.clear();
   store::KvBatch batch;
   for (auto& [key, value] : writes_) {
-    std::string full = stored_.prefix() + key;
+    std::string full = stored_.prefix() + key.text;
     if (value)
       batch.put(std::move(full), std::move(*value));
     else

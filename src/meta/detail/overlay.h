@@ -1,12 +1,12 @@
 // The writes of a batch over one shard's rows.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "base/ordered_key.h"
 #include "meta/detail/stored_state.h"
 
 namespace claudefs::meta {
@@ -29,7 +29,7 @@ class Overlay {
 
  private:
   using Value = std::optional<std::string>;  // nothing: removed
-  using Writes = std::map<std::string, Value, std::less<>>;
+  using Writes = KeyMap<Value>;
   struct Undo {
     Writes::iterator at;
     std::optional<Value> before;  // nothing: the key was not in the overlay

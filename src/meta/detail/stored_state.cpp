@@ -43,7 +43,17 @@ std::optional<std::string> StoredState::get(std::string_view key) const {
   full.append(key);
   auto value = kv_.get(full);
   if (!value) state_unusable(shard_, value.error());
+  if (!*value && gaps_.note_missing(key)) find_gap(key);
   return std::move(*value);
+}
+
+void StoredState::find_gap(std::string_view key) const {
+  unsigned end = NumberGaps::kBlockEnd;
+  scan(key.substr(0, NumberGaps::kBlockBytes), key, [&end](std::string_view row, std::string_view) {
+    end = static_cast<u8>(row[NumberGaps::kBlockBytes]);
+    return false;
+  });
+  gaps_.add(key, end);
 }
 
 void StoredState::scan(std::string_view prefix, std::string_view first,
@@ -86,6 +96,7 @@ void StoredState::note(const store::KvBatch::Op& op) {
   if (of_transactions &&
       !CFS_MUTANT(meta_prepared_not_noted, "meta: what a transaction has prepared is not found"))
     transactions_->emplace(key);
+  gaps_.note_row(key);
   if (key.size() != kTwoNumbersBytes) return;
   if (table == Table::dentry) new_directories_.note_entry(key);
   u64* const last = table == Table::outcome ? last_answered(session_in(key)) : nullptr;
@@ -99,7 +110,7 @@ bool StoredState::lacks(std::string_view key) const {
   const Table table{static_cast<u8>(key.front())};
   if (table == Table::dentry) return new_directories_.lacks(key);
   if (table == Table::outcome) return lacks_outcome(key);
-  return is_of_transactions(table) && lacks_transaction(key);
+  return is_of_transactions(table) ? lacks_transaction(key) : gaps_.lacks(key);
 }
 
 u64* StoredState::last_answered(SessionId session) const {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "meta/detail/new_directories.h"
+#include "meta/detail/number_gaps.h"
 #include "meta/detail/written_keys.h"
 #include "meta/shard_machine.h"
 #include "store/kv.h"
@@ -44,6 +45,7 @@ class StoredState final : public ReadContext {
   bool lacks(std::string_view key) const;
   bool lacks_outcome(std::string_view key) const;
   bool lacks_transaction(std::string_view key) const;
+  void find_gap(std::string_view key) const;
   u64* last_answered(SessionId session) const;  // null: not known
   void note(const store::KvBatch::Op& op);
 
@@ -55,6 +57,7 @@ class StoredState final : public ReadContext {
   // are empty most of the time.
   mutable std::bitset<256> empty_;
   NewDirectories new_directories_;
+  mutable NumberGaps gaps_;
   WrittenKeys written_;
   struct Answered {
     SessionId session;

@@ -3,10 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <random>
 #include <set>
 
 #include "meta/detail/keys.h"
 #include "meta/detail/new_directories.h"
+#include "meta/detail/stored_state.h"
 #include "meta/names.h"
 #include "meta/tests/one_shard.h"
 #include "sim/run.h"
@@ -118,6 +120,30 @@ TEST_F(MissingRows, a_new_file_is_searched_for_by_name_only) {
   ASSERT_TRUE(shard.run(Create{kRootInode, "second"}, request(5, 2)));
   for (const std::string& key : always) kv.missed.erase(key);
   EXPECT_EQ(kv.missed, (std::set<std::string>{dentry_key(kRootInode, cookie_of("second"))}));
+}
+
+TEST_F(MissingRows, numbered_rows_are_searched_for_once_a_block) {
+  StoredState state(kv, ShardId{7}, 8);
+  std::set<std::string> there;
+  const auto store = [&](const std::string& key) {
+    store::KvBatch batch;
+    batch.put(state.prefix() + key, "row");
+    ASSERT_TRUE(state.write(batch));
+    there.insert(key);
+  };
+  kv.missed.clear();
+  for (u64 number = 1024; number < 2048; ++number) {  // as new inodes come
+    EXPECT_FALSE(state.get(inode_key(InodeId{number})));
+    store(inode_key(InodeId{number}));
+  }
+  EXPECT_EQ(kv.missed.size(), 2u * 4);
+  std::mt19937_64 random(3);
+  for (u64 step = 0; step < 100'000; ++step) {
+    const InodeId near{4096 + step / 16 + random() % 40};
+    const std::string key = random() % 2 == 0 ? inode_key(near) : orphan_key(near);
+    if (random() % 50 == 0) store(key);
+    ASSERT_EQ(state.get(key).has_value(), there.contains(key)) << step;
+  }
 }
 
 TEST_F(MissingRows, a_new_directory_knows_which_names_it_lacks) {

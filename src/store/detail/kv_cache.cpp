@@ -1,38 +1,64 @@
 #include "store/detail/kv_cache.h"
 
-namespace claudefs::store::detail {
+#include <algorithm>
+#include <utility>
 
-std::size_t KvCache::cost(std::string_view key, const std::optional<std::string>& value) {
-  constexpr std::size_t kNode = 96;  // size of a table node, roughly
-  return kNode + key.size() + (value ? value->size() : 0);
+namespace claudefs::store::detail {
+namespace {
+
+u32 hash_of_row(std::string_view key) { return static_cast<u32>(std::hash<std::string_view>()(key)); }
+std::size_t size_of_value(const std::optional<std::string>& value) { return value ? value->size() : 0; }
+
+}  // namespace
+
+KvCache::Row* KvCache::Generation::find(std::string_view key, u32 hash) {
+  if (slots.empty()) return nullptr;
+  const std::size_t mask = slots.size() - 1;
+  for (std::size_t at = hash & mask; slots[at].row != 0; at = (at + 1) & mask)
+    if (slots[at].hash == hash && rows[slots[at].row - 1].key == key) return &rows[slots[at].row - 1];
+  return nullptr;
+}
+
+void KvCache::Generation::place(Slot slot) {
+  const std::size_t mask = slots.size() - 1;
+  std::size_t at = slot.hash & mask;
+  while (slots[at].row != 0) at = (at + 1) & mask;
+  slots[at] = slot;
+}
+
+KvCache::Row& KvCache::Generation::add(Row row, u32 hash) {
+  if (2 * rows.size() >= slots.size()) {
+    const std::size_t count = std::max<std::size_t>(16, 2 * slots.size());
+    for (const Slot slot : std::exchange(slots, std::vector<Slot>(count)))
+      if (slot.row != 0) place(slot);
+  }
+  bytes += sizeof(Row) + 3 * sizeof(Slot) + row.key.size() + size_of_value(row.value);
+  rows.push_back(std::move(row));
+  place({hash, static_cast<u32>(rows.size())});
+  return rows.back();
+}
+
+KvCache::Row& KvCache::add(Row row, u32 hash) {
+  if (young_.bytes >= generation_bytes_) old_ = std::exchange(young_, {});
+  return young_.add(std::move(row), hash);
 }
 
 const std::optional<std::string>* KvCache::find(std::string_view key) {
-  if (const auto at = young_.find(key); at != young_.end()) return &at->second;
-  const auto at = old_.find(key);
-  if (at == old_.end()) return nullptr;
-  auto row = old_.extract(at);
-  const std::size_t bytes = cost(row.key(), row.mapped());
-  old_bytes_ -= bytes;
-  make_room();
-  young_bytes_ += bytes;
-  return &young_.insert(std::move(row)).position->second;
+  const u32 hash = hash_of_row(key);
+  if (const Row* row = young_.find(key, hash)) return &row->value;
+  const Row* row = old_.find(key, hash);
+  return row == nullptr ? nullptr : &add(*row, hash).value;
 }
 
 void KvCache::learn(std::string_view key, std::optional<std::string> value) {
-  if (const auto at = young_.find(key); at != young_.end()) {
-    young_bytes_ -= cost(key, at->second);
-    young_bytes_ += cost(key, value);
-    at->second = std::move(value);
+  const u32 hash = hash_of_row(key);
+  Row* const row = young_.find(key, hash);
+  if (row == nullptr) {
+    add({std::string(key), std::move(value)}, hash);
     return;
   }
-  if (const auto at = old_.find(key); at != old_.end()) {
-    old_bytes_ -= cost(key, at->second);
-    old_.erase(at);
-  }
-  make_room();
-  young_bytes_ += cost(key, value);
-  young_.emplace(std::string(key), std::move(value));
+  young_.bytes = young_.bytes - size_of_value(row->value) + size_of_value(value);
+  row->value = std::move(value);
 }
 
 void KvCache::apply(const KvBatch& batch) {
@@ -52,17 +78,8 @@ void KvCache::apply(const KvBatch& batch) {
 }
 
 void KvCache::clear() {
-  young_.clear();
-  old_.clear();
-  young_bytes_ = old_bytes_ = 0;
-}
-
-void KvCache::make_room() {
-  if (young_bytes_ < generation_bytes_) return;
-  old_ = std::move(young_);
-  old_bytes_ = young_bytes_;
-  young_.clear();
-  young_bytes_ = 0;
+  young_ = {};
+  old_ = {};
 }
 
 }  // namespace claudefs::store::detail

@@ -4,10 +4,11 @@
 // is dropped.
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <unordered_map>
+#include <vector>
 
 #include "store/kv.h"
 
@@ -23,20 +24,31 @@ class KvCache {
   // Applies a batch that the store has taken.
   void apply(const KvBatch& batch);
   void clear();
-  std::size_t bytes() const { return young_bytes_ + old_bytes_; }
+  std::size_t bytes() const { return young_.bytes + old_.bytes; }
 
  private:
-  struct Hash {
-    using is_transparent = void;
-    std::size_t operator()(std::string_view key) const { return std::hash<std::string_view>()(key); }
+  struct Row {
+    std::string key;
+    std::optional<std::string> value;
   };
-  using Rows = std::unordered_map<std::string, std::optional<std::string>, Hash, std::equal_to<>>;
-  static std::size_t cost(std::string_view key, const std::optional<std::string>& value);
-  void make_room();
+  // A hash table from which nothing is removed. Most searches are for rows that are not there, and those end
+  // with a look at one place in memory.
+  struct Generation {
+    struct Slot {
+      u32 hash = 0;
+      u32 row = 0;  // counted from 1; 0: the slot is free
+    };
+    Row* find(std::string_view key, u32 hash);
+    Row& add(Row row, u32 hash);
+    void place(Slot slot);
+    std::vector<Slot> slots;  // a power of two, and at most half of them are taken
+    std::deque<Row> rows;
+    std::size_t bytes = 0;
+  };
+  Row& add(Row row, u32 hash);
 
   const std::size_t generation_bytes_;
-  Rows young_, old_;  // a row is in only one of them
-  std::size_t young_bytes_ = 0, old_bytes_ = 0;
+  Generation young_, old_;  // a row of the young one hides that of the old one
 };
 
 }  // namespace claudefs::store::detail

@@ -7,8 +7,6 @@
 namespace claudefs::store::detail {
 namespace {
 
-using SearchedKey = OrderedKey<std::string_view>;
-
 class MergedIterator final : public KvIterator {
  public:
   MergedIterator(std::shared_ptr<const RecentRows::Rows> recent, std::unique_ptr<KvIterator> below)

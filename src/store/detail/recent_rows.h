@@ -2,45 +2,20 @@
 // counters, the parent directory, a session's answers). Only the last version of each reaches the store.
 #pragma once
 
-#include <algorithm>
-#include <bit>
-#include <cstdint>
-#include <cstring>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "base/ordered_key.h"
 #include "store/kv.h"
 
 namespace claudefs::store::detail {
 
-// A key and its first 16 bytes as two numbers. Most comparisons end with these, so a search through the rows
-// seldom has to fetch the text, which lies elsewhere in memory.
-template <class Text>
-struct OrderedKey {
-  explicit OrderedKey(std::string_view key) : first(number(key, 0)), second(number(key, 8)), text(key) {}
-  template <class Other>
-  bool operator<(const OrderedKey<Other>& other) const {
-    if (first != other.first) return first < other.first;
-    if (second != other.second) return second < other.second;
-    return std::string_view(text) < std::string_view(other.text);
-  }
-  // Big-endian, and filled with zeros: so the numbers have the order of the texts.
-  static std::uint64_t number(std::string_view key, std::size_t at) {
-    std::uint64_t out = 0;
-    if (at < key.size()) std::memcpy(&out, key.data() + at, std::min<std::size_t>(key.size() - at, 8));
-    return std::endian::native == std::endian::little ? std::byteswap(out) : out;
-  }
-  std::uint64_t first, second;
-  Text text;
-};
-
 class RecentRows {
  public:
   // nullopt: removed.
-  using Rows = std::map<OrderedKey<std::string>, std::optional<std::string>, std::less<>>;
+  using Rows = KeyMap<std::optional<std::string>>;
 
   void apply(const KvBatch& batch);  // puts and removals only
   // Returns null if the row was not written recently.
