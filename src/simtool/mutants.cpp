@@ -29,6 +29,8 @@ struct UnitTest {
 };
 constexpr UnitTest kUnitTests[] = {
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},
+    {"data_rewrites_unseen", "test_data", "Tier.AnObjectStaysWhenTheOneForItsRestIsLost", true},
+    {"data_one_loss_at_a_time", "test_data", "Tier.AStoreThatLostAllGetsAllAgain", true},
     {"data_stores_what_is_to_stay", "test_data", "Tier.WhatAVolumeKeepsToItself*", true},
     {"data_move_forgets_volume", "test_data", "Tier.WhatAVolumeKeepsToItself*", true},
     {"data_shared_is_kept_back", "test_data", "Tier.WhatAnotherVolumeReliesOn*", true},
@@ -99,6 +101,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_steps_", "test_meta", "Steps.*", true},
     {"meta_prepared_not_noted", "test_meta", "MissingRows.transactions_are_found_where_they_are_prepared",
      true},
+    {"meta_row_in_gap_not_noted", "test_meta", "MissingRows.numbered_rows*", true},
     {"meta_new_name_not_noted", "test_meta", "MissingRows.a_new_directory_knows_which_names_it_lacks", true},
     {"meta_directory_id_given_twice", "test_meta",
      "Namespace.a_directory_takes_no_id_of_one_that_was_moved_away", true},
@@ -107,6 +110,9 @@ constexpr UnitTest kUnitTests[] = {
      true},
     {"meta_fragment_keeps_old_rights", "test_meta", "Split.rights_that_stay_old_are_noticed"},
     {"meta_appends_where_told", "test_meta", "Permission.mutants_are_noticed"},
+    {"client_own_write_keeps_old_extents", "test_client", "ExtentCache.OwnCommits*", true},
+    {"client_listing_shows_old_inodes", "test_client", "HeldInodesTest.questions_about_other_directories*",
+     true},
     {"client_steps_overtake_content", "test_client", "ClosedFilesTest.*", true},
     {"client_stream_overtakes_itself", "test_client", "FileSystemTest.AStreamIsWrittenBackWhileItGoesOn",
      true},

@@ -68,7 +68,7 @@ std::vector<FlushRun> runs_of(const DirtySet& dirty, FlushMode mode, std::option
   std::vector<FlushRun> out;
   const auto add = [&](u64 offset, u64 length) {
     const bool still_written = mode == FlushMode::keep_stream && offset + length == dirty.last_write_end();
-    out.push_back({offset, dirty.chain(offset, length), still_written});
+    out.push_back({offset, dirty.chain(offset, length), still_written, mode == FlushMode::awaited});
   };
   for (const DirtySet::Run& run : dirty.runs()) {
     const u64 end = run.offset + run.length;
@@ -251,6 +251,7 @@ Task<Result<data::StoredChunks>> Committer::store(FilePtr file, CommitPart& part
   }
   std::vector<Buffer> chunks = chunks_of(part);
   if (chunks.empty()) co_return data::StoredChunks();
+  if (!file->write_back.lock.has_waiters()) co_await held_.gather(file->id());
   co_return co_await store_chunks(&session_, std::move(chunks)).result();
 }
 
@@ -270,6 +271,9 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
       forget_part(*file, part);
     const u64 before = file->attributes.data_version;
     StoreAgain again = keep(&session_, part, commit);
+    // The shard may put appended bytes elsewhere.
+    const std::vector<meta::Extent> written =
+        commit.appended_from ? std::vector<meta::Extent>() : commit.extents;
     Result<meta::InodeReply> reply;
     {
       const LeaseCache::OwnChange change(leases_, file->id());
@@ -282,6 +286,9 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
       u64 bytes = 0;
       for (const PlannedExtent& planned : part.extents) bytes += planned.bytes.size();
       quota_.use(*file, bytes, reply->inode);
+      // If a session has ended meanwhile, this commit may be lost with it.
+      if (!written.empty() && files_.owns_flushing(*file))
+        file->extents.overwrite(reply->inode.data_version, written);
       files_.note_own_change(reply->inode, before);
       forget_part(*file, part);
       co_return Result<void>();

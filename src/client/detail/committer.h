@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "client/detail/flush_plan.h"
+#include "client/detail/held_inodes.h"
 #include "client/detail/open_files.h"
 #include "client/detail/quota_reserve.h"
 
@@ -11,6 +12,7 @@ namespace claudefs::client {
 
 enum class FlushMode : u8 {
   everything,  // all is durable when it ends
+  awaited,     // the same, for an fsync: to be quick counts for more than to spare the servers
   // The tail of a stream that is still being written may stay; it is cut later with what follows.
   keep_stream,
 };
@@ -20,8 +22,9 @@ using CommitParts = std::deque<CommitPart>;
 
 class Committer {
  public:
-  Committer(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases, QuotaReserve& quota)
-      : common_(common), session_(session), files_(files), leases_(leases), quota_(quota) {}
+  Committer(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases, QuotaReserve& quota,
+            HeldInodes& held)
+      : common_(common), session_(session), files_(files), leases_(leases), quota_(quota), held_(held) {}
   // Commits `flushing`, and with its last part the changes of attributes that wait for it.
   Task<Result<void>> commit_bytes(FilePtr file, FlushMode mode);
   // Commits the changes of attributes alone, when there are no bytes to carry them.
@@ -45,6 +48,7 @@ class Committer {
   OpenFiles& files_;
   LeaseCache& leases_;
   QuotaReserve& quota_;
+  HeldInodes& held_;
 };
 
 }  // namespace claudefs::client

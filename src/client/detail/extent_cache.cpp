@@ -2,13 +2,24 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
+
 namespace claudefs::client {
+
+// Most files that are written are not read back at once, so only so much is kept for that.
+constexpr u64 kOwnExtentsMost = 256_KiB;
+
+static u64 memory_of(const meta::Extent& extent) {
+  constexpr u64 kNode = 160;
+  const auto* data = std::get_if<meta::InlineData>(&extent.content);
+  return kNode + (data == nullptr ? 0 : data->bytes.size());
+}
 
 void ExtentCache::reset(u64 version) {
   version_ = version;
   extents_.clear();
   known_.clear();
-  has_inline_ = false;
+  memory_ = 0;
 }
 
 bool ExtentCache::contradicts(const meta::Extent& extent) const {
@@ -24,11 +35,41 @@ void ExtentCache::learn(u64 offset, u64 end, std::vector<meta::Extent> extents) 
   // not fit together.
   if (std::ranges::any_of(extents, [this](const meta::Extent& extent) { return contradicts(extent); }))
     reset(version_);
-  for (meta::Extent& extent : extents) {
-    const u64 at = extent.offset;
-    has_inline_ = has_inline_ || std::holds_alternative<meta::InlineData>(extent.content);
-    extents_.insert_or_assign(at, std::move(extent));
+  for (meta::Extent& extent : extents)
+    if (!extents_.contains(extent.offset)) put(std::move(extent));
+  note_known(offset, end);
+}
+
+void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extents) {
+  if (version <= version_) return;
+  if (version != version_ + 1 || memory_ > kOwnExtentsMost) reset(version);
+  version_ = version;
+  for (const meta::Extent& extent : extents) {
+    const u64 end = extent.offset + extent.length;
+    for (const meta::Extent& old : in(extent.offset, end)) {
+      if (CFS_MUTANT(client_own_write_keeps_old_extents,
+                     "client: a client reads what was there before its own last commit"))
+        return;
+      extents_.erase(old.offset);
+      memory_ -= memory_of(old);
+      if (old.offset < extent.offset) put(meta::part_of(old, old.offset, extent.offset));
+      if (old.offset + old.length > end) put(meta::part_of(old, end, old.offset + old.length));
+    }
+    put(extent);
+    note_known(extent.offset, end);
   }
+}
+
+void ExtentCache::put(meta::Extent extent) {
+  // Else these bytes would keep the whole message in memory that brought them.
+  if (auto* data = std::get_if<meta::InlineData>(&extent.content))
+    data->bytes = Buffer::copy_of(data->bytes.span());
+  memory_ += memory_of(extent);
+  const u64 at = extent.offset;
+  extents_.emplace(at, std::move(extent));
+}
+
+void ExtentCache::note_known(u64 offset, u64 end) {
   if (offset >= end) return;
   auto at = known_.upper_bound(offset);
   if (at != known_.begin() && std::prev(at)->second >= offset) --at;

@@ -16,19 +16,22 @@ class ExtentCache {
   void reset(u64 version);
   // `extents` are all that touch [offset, end); they may reach beyond it.
   void learn(u64 offset, u64 end, std::vector<meta::Extent> extents);
+  // This client has committed these extents, and that made `version` of the one before it.
+  void overwrite(u64 version, const std::vector<meta::Extent>& extents);
   // The first byte of [offset, end) whose extent is not known.
   std::optional<u64> first_unknown(u64 offset, u64 end) const;
   // The extents that touch the range, ascending.
   std::vector<meta::Extent> in(u64 offset, u64 end) const;
   std::size_t size() const { return extents_.size(); }
-  // Inline extents keep the whole message in memory that brought them.
-  bool has_inline() const { return has_inline_; }
+  u64 memory() const { return memory_; }  // bytes, roughly
 
  private:
   bool contradicts(const meta::Extent& extent) const;
+  void put(meta::Extent extent);
+  void note_known(u64 offset, u64 end);
 
   u64 version_ = 0;
-  bool has_inline_ = false;
+  u64 memory_ = 0;
   std::map<u64, meta::Extent> extents_;  // by offset
   std::map<u64, u64> known_;             // ranges whose extents are known: begin -> end; no two touch
 };

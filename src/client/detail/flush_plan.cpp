@@ -34,13 +34,17 @@ FlushPlan plan_flush(const std::vector<FlushRun>& runs) {
   u64 inline_left = kInlineTotalMax;
   for (const FlushRun& run : runs) {
     const u64 length = run.bytes.size();
-    const bool small = length < kChunkLeast || (length <= meta::kInlineMax && length <= inline_left);
+    const u64 most = run.is_awaited ? kAwaitedInlineMax : meta::kInlineMax;
+    const bool small = length < kChunkLeast || (length <= most && length <= inline_left);
     if (!small) {
       cut_stream(run, plan);
       continue;
     }
     inline_left -= std::min(inline_left, length);
-    plan.extents.push_back({run.offset, run.bytes.joined(), true});
+    const Buffer bytes = run.bytes.joined();
+    for (u64 at = 0; at < length; at += meta::kInlineMax)
+      plan.extents.push_back(
+          {run.offset + at, bytes.slice(at, std::min(meta::kInlineMax, length - at)), true});
   }
   return plan;
 }

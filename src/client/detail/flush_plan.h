@@ -14,6 +14,7 @@ struct FlushRun {
   u64 offset = 0;
   BufferChain bytes;
   bool still_written = false;  // keep the bytes after its last cut
+  bool is_awaited = false;     // by an fsync
 };
 struct PlannedExtent {
   u64 offset = 0;
@@ -26,6 +27,8 @@ struct FlushPlan {
 };
 
 inline constexpr u64 kChunkLeast = 4 << 10;
+// A chunk takes two more round trips and one more flush. A database waits for that with each transaction.
+inline constexpr u64 kAwaitedInlineMax = 16 << 10;
 inline constexpr u64 kInlineTotalMax = 64 << 10;  // per flush, without runs that are too small for a chunk
 
 FlushPlan plan_flush(const std::vector<FlushRun>& runs);

@@ -252,6 +252,7 @@ std::optional<Result<Buffer>> HeldInodes::answer(ShardId shard, u16 kind, const 
     return rows_.query(shard, meta::GetAttributes::kKind, wire::encode(get));
   }
   Result<Buffer> reply = rows_.query(shard, kind, body);
+  if (kind == meta::ReadDirectory::kKind && reply && !knows_all_inodes(body, *reply)) return std::nullopt;
   if (kind != meta::Lookup::kKind) return reply;
   // The name is known, and of the inode perhaps only the id. Then the caller asks its shard.
   if (!reply && reply.error().code != Errc::stale) return reply;
@@ -263,6 +264,17 @@ std::optional<Result<Buffer>> HeldInodes::answer(ShardId shard, u16 kind, const 
   meta::InodeReply only_id;
   only_id.inode.id = entry->inode;
   return wire::encode(only_id);
+}
+
+// Else one listing by the shard is cheaper than a question for each inode.
+bool HeldInodes::knows_all_inodes(const Buffer& read, const Buffer& listing) const {
+  const meta::ReadDirectory op = *wire::decode<meta::ReadDirectory>(read);
+  if (!op.with_inodes) return true;
+  return std::ranges::all_of(
+      wire::decode<meta::ReadDirectoryReply>(listing)->entries, [&](const auto& entry) {
+        const Held* held = find(entry.dentry.inode);
+        return entry.dentry.inode.shard() != op.directory.shard() || (held != nullptr && held->current);
+      });
 }
 
 meta::HeldRows::Pays HeldInodes::payer(ShardId shard, u16 kind, const Buffer& body, Lacking& lacking) {

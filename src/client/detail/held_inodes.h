@@ -25,6 +25,8 @@ class HeldInodes final : public RequestFilter {
   // on becomes durable after it. False: the caller must wait for the commit. leave_place() ends it.
   bool keep_place(InodeId file, u64 bytes);
   bool leave_place(InodeId file) { return steps_.leave_place(file); }
+  Task<void> gather(InodeId file) { return steps_.gather(file); }
+  void hurry() { steps_.hurry(); }
   // The file's content could not be stored, and no handle is left to tell of it: the next fsync does.
   void lose(InodeId file) { lost_.insert(file); }
 
@@ -94,6 +96,7 @@ class HeldInodes final : public RequestFilter {
   std::optional<meta::Claims> claims_of(ShardId shard, u16 kind, const Buffer& body) const;
   // Nothing: the servers must answer.
   std::optional<Result<Buffer>> answer(ShardId shard, u16 kind, const Buffer& body) const;
+  bool knows_all_inodes(const Buffer& read, const Buffer& listing) const;
   // Then `lacking` is set if an allowance would help.
   using Lacking = std::optional<std::pair<meta::Payers, meta::QuotaUse>>;
   std::optional<Result<Buffer>> change(ShardId shard, u16 kind, const Buffer& body,
@@ -110,6 +113,7 @@ class HeldInodes final : public RequestFilter {
                             std::optional<meta::Claims> claims);
   void follow(u16 kind, const Buffer& body, const std::optional<meta::Claims>& claims,
               const Result<Buffer>& reply);
+  bool follow_commit(const Buffer& reply);
   void forget_behind(u16 kind, const Result<Buffer>& reply);
   void entry_changed(InodeId directory, const std::string& name, const meta::Dentry& now);
   void follow_lock(const Buffer& body, InodeId inode);

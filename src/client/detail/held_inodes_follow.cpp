@@ -2,10 +2,31 @@
 // keeps what it knows right.
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/request_kinds.h"
 
 namespace claudefs::client {
+namespace {
+
+bool shows_entries(u16 kind) { return kind == meta::Lookup::kKind || kind == meta::ReadDirectory::kKind; }
+
+// Of these inodes the answer to a lookup or listing keeps only the ids. Then the caller asks for them.
+Result<Buffer> without_attributes(u16 kind, const Buffer& reply, const std::vector<InodeId>& inodes) {
+  if (kind == meta::Lookup::kKind) {
+    TRY_ASSIGN(const meta::InodeReply found, wire::decode<meta::InodeReply>(reply));
+    if (!std::ranges::binary_search(inodes, found.inode.id)) return reply;
+    meta::InodeReply only_id;
+    only_id.inode.id = found.inode.id;
+    return wire::encode(only_id);
+  }
+  TRY_ASSIGN(meta::ReadDirectoryReply page, wire::decode<meta::ReadDirectoryReply>(reply));
+  for (meta::ReadDirectoryReply::Entry& entry : page.entries)
+    if (std::ranges::binary_search(inodes, entry.dentry.inode)) entry.inode.reset();
+  return wire::encode(page);
+}
+
+}  // namespace
 
 // A change that servers execute. Until it has ended, nothing is answered here about the inodes that it
 // changes.
@@ -34,10 +55,9 @@ class HeldInodes::ChangeElsewhere {
 // True if the servers must have all changes before they get this request.
 bool HeldInodes::comes_behind(u16 kind, bool changes, const std::optional<meta::Claims>& claims) const {
   if (steps_.empty()) return false;
-  // These may show inodes that they do not name.
-  if (changes || kind == meta::Lookup::kKind || kind == meta::ReadDirectory::kKind ||
-      kind == meta::TestLock::kKind || kind == meta::ListTrash::kKind)
-    return true;
+  // These may show what they do not name.
+  if (changes || kind == meta::TestLock::kKind || kind == meta::ListTrash::kKind) return true;
+  if (shows_entries(kind) && !claims) return true;
   return claims &&
          std::ranges::any_of(claims->named, [this](InodeId inode) { return steps_.touches(inode); });
 }
@@ -57,6 +77,7 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
   const bool changes = id.sequence != 0;
   std::optional<ChangeElsewhere> elsewhere;
   if (changes && claims) elsewhere.emplace(*this, *claims);
+  std::vector<InodeId> overtaken;  // the answer may show these as they were before the steps
   if (comes_behind(kind, changes, claims)) {
     auto ahead = has_place(kind, claims)             ? steps_.flush_before_place(claims->changes.front())
                  : may_overtake(shard, kind, claims) ? steps_.flush_before(shard)
@@ -66,6 +87,8 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
     if (!flushed && flushed.error().code == Errc::io_error)
       co_return fail(Errc::fenced, "the session has expired");
     co_await Result<void>(flushed);
+  } else if (shows_entries(kind)) {
+    overtaken = steps_.touched();
   }
   Result<Buffer> reply = co_await session_.send_to_servers(shard, kind, id, body).result();
   // Perhaps this client itself has the rest of the quota.
@@ -73,6 +96,10 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
     reply = co_await session_.send_to_servers(shard, kind, id, body).result();
   elsewhere.reset();
   if (changes) follow(kind, body, claims, reply);
+  if (reply && !overtaken.empty() &&
+      !CFS_MUTANT(client_listing_shows_old_inodes,
+                  "client: a listing shows inodes without their last changes"))
+    co_return without_attributes(kind, *reply, overtaken);
   co_return reply;
 }
 
@@ -84,6 +111,7 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   if (!claims) return;
   if (!reply && !is_retryable(reply.error().code) && reply.error().code != Errc::fenced)
     return;  // nothing was changed
+  if (reply && kind == meta::CommitWrite::kKind && follow_commit(*reply)) return;
   if (changes_names(kind))
     for (const InodeId directory : claims->named) worth_.changed(directory);
   if (changes_names(kind)) forget_behind(kind, reply);
@@ -105,6 +133,19 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   }
   for (const std::vector<InodeId>* inodes : {&claims->changes, &claims->named})
     for (const InodeId inode : *inodes) forget(inode);
+}
+
+// The answer has the whole inode, and a commit changes no locks. So a database goes on locking its file here.
+bool HeldInodes::follow_commit(const Buffer& reply) {
+  const Result<meta::InodeReply> now = wire::decode<meta::InodeReply>(reply);
+  if (!now || now->inode.flags != 0 || now->inode.nlink == 0) return false;
+  const InodeId file = now->inode.id;
+  // With other changes under way, nobody knows which one is the last.
+  if (find(file) == nullptr || steps_.touches(file) || loading_.contains(file)) return false;
+  held_.at(file).whole = false;
+  rows_.forget_content(file);
+  rows_.put_inode(now->inode);
+  return true;
 }
 
 // The inodes behind the names have changed, too. The claims lack them where the directory was not known.

@@ -12,6 +12,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr std::size_t kKernelNamesMax = 256;    // in one directory; a recall takes these back one by one
 constexpr runtime::Duration kNameTrusted = 1s;  // how long the kernel may trust a name
+constexpr runtime::Duration kTidyNamesEvery = 10ms;
 constexpr runtime::Duration kQuestionsWithin = 1s;
 // The kernel's thread needs that long to wake up and take an answer.
 constexpr runtime::Duration kKernelTakes = 1ms;
@@ -58,8 +59,10 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   Given& given = given_[place];
   if (place != parent) given.fragment_of = parent;
   const runtime::Duration valid = std::min(*left, kNameTrusted);
-  if (given.names.size() >= kKernelNamesMax)
+  if (given.names.size() >= kKernelNamesMax && now >= given.next_tidy) {
     std::erase_if(given.names, [&](const auto& known) { return known.second <= now; });
+    given.next_tidy = now + kTidyNamesEvery;
+  }
   if (given.names.size() < kKernelNamesMax)
     given.names[name] = now + valid;
   else

@@ -114,6 +114,7 @@ class KernelTrust {
     runtime::Instant attributes_until{};
     std::map<std::string, runtime::Instant> names;
     runtime::Instant names_until{};  // for names beyond kKernelNamesMax, which are not in `names`
+    runtime::Instant next_tidy{};    // of `names`, if they are that many
   };
   struct Questions {
     u32 open = 0;

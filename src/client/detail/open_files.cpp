@@ -94,8 +94,9 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
     recount(*file);
   }
   if (file->is_dirty()) return;
-  if (!file->unlinked && file->extents.size() != 0 && !file->extents.has_inline())
-    closed_extents_.put(file->id(), file->extents, file->extents.size());
+  constexpr u64 kEntry = 320;  // bytes that a file takes there beside its extents
+  if (!file->unlinked && file->extents.size() != 0)
+    closed_extents_.put(file->id(), file->extents, kEntry + file->extents.memory());
   files_.erase(file->id());
 }
 
@@ -107,7 +108,10 @@ Result<void> OpenFiles::take_failure(HandleId handle) {
 }
 
 void OpenFiles::drop_what_is_not_committed() {
+  // Commits that were answered here may be lost, and another client's may get their data version.
+  closed_extents_.clear();
   for (auto& [inode, file] : files_) {
+    file->extents.reset(file->extents.version());
     file->only_ours = false;
     file->quota.bytes = 0;
     file->quota.may_be_there = false;

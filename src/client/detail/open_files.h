@@ -65,8 +65,9 @@ class OpenFiles {
   ReadTimes& read_times_;
   PageVersions pages_;
   std::map<InodeId, FilePtr> files_;
-  // Of files that were closed. A program that opens a large file for each piece need not ask again.
-  Lru<InodeId, ExtentCache> closed_extents_{32'768};
+  // Of files that were closed. Who reads what it has just written, or opens a file for each piece, need not
+  // ask.
+  Lru<InodeId, ExtentCache> closed_extents_{16_MiB};
   std::map<HandleId, Handle> handles_;
   u64 last_handle_ = 0;
   u64 dirty_bytes_ = 0;

@@ -7,7 +7,8 @@ namespace claudefs::client {
 bool is_query(u16 kind) {
   return kind == meta::Lookup::kKind || kind == meta::GetAttributes::kKind ||
          kind == meta::AcquireLease::kKind || kind == meta::GetExtents::kKind ||
-         kind == meta::GetXattr::kKind || kind == meta::ListXattrs::kKind || kind == meta::TestLock::kKind;
+         kind == meta::GetXattr::kKind || kind == meta::ListXattrs::kKind || kind == meta::TestLock::kKind ||
+         kind == meta::ReadDirectory::kKind;
 }
 
 bool is_of_locks(u16 kind) { return kind == meta::SetLock::kKind || kind == meta::TestLock::kKind; }

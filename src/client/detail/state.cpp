@@ -57,6 +57,10 @@ void State::lose(const std::vector<InodeId>& inodes) {
     if (const FilePtr file = files.find(inode)) {
       file->failures.add(lost_with_session());
       held.loss_is_known(inode);
+      // What the servers say of the file is older than what is known here, and is right all the same.
+      file->attributes.data_version = 0;
+      file->attributes.changed = {};
+      file->extents.reset(0);
     }
 }
 

@@ -15,6 +15,7 @@ constexpr std::size_t kBatchBytes = 512 << 10;
 constexpr std::size_t kContentMost = 16 << 20;
 constexpr std::size_t kItemsMost = 1 << 15;  // with applied ones behind a step that waits
 constexpr runtime::Duration kGather = 50ms;  // how long a batch may wait for more steps
+constexpr runtime::Duration kGatherContent = 10ms;
 // How long others wait for steps that wait for content. It is less than the time after which a client that
 // does not give a directory back is fenced.
 constexpr runtime::Duration kContentWithin = 12s;
@@ -25,6 +26,7 @@ class StepQueue::Waiter {
  public:
   explicit Waiter(StepQueue& queue) : queue_(queue) {
     if (queue_.waiters_++ == 0) queue_.waiting_since_ = queue_.common_.env.now();
+    queue_.hurry();
   }
   Waiter(const Waiter&) = delete;
   Waiter& operator=(const Waiter&) = delete;
@@ -79,6 +81,20 @@ bool StepQueue::leave_place(InodeId file) {
   applied({number});
   grew_.notify_all();
   return true;
+}
+
+Task<void> StepQueue::gather(InodeId file) {
+  const auto place = places_.find(file);
+  if (place == places_.end() || waiters_ != 0 || wanted_ >= place->second) co_return;
+  if (gathers_until_ <= common_.env.now()) gathers_until_ = common_.env.now() + kGatherContent;
+  (void)co_await hurry_.wait_until(gathers_until_);
+}
+
+std::vector<InodeId> StepQueue::touched() const {
+  std::vector<InodeId> out;
+  out.reserve(touched_.size());
+  for (const auto& [inode, count] : touched_) out.push_back(inode);
+  return out;
 }
 
 bool StepQueue::is_full() const {
@@ -241,6 +257,7 @@ Task<Result<void>> StepQueue::flush_up_to(u64 target, std::optional<ShardId> bef
     co_return Result<void>();
   const u64 era = era_;
   wanted_ = std::max(wanted_, target);
+  hurry();
   grew_.notify_all();
   const runtime::Instant began = common_.env.now();
   std::optional<Waiter> waiter;
@@ -272,9 +289,8 @@ Task<void> StepQueue::flush(InodeId inode) {
 }
 
 std::vector<InodeId> StepQueue::drop_all() {
-  std::vector<InodeId> lost;
+  std::vector<InodeId> lost = touched();
   if (items_.empty()) return lost;
-  for (const auto& [inode, count] : touched_) lost.push_back(inode);
   counts_.lost_from = counts_.durable + 1;
   counts_.lost_to = counts_.durable = counts_.made;
   ++era_;

@@ -25,7 +25,8 @@ class StepQueue {
         send_(std::move(send)),
         settled_(std::move(settled)),
         grew_(common.env.executor()),
-        shrank_(common.env.executor()) {}
+        shrank_(common.env.executor()),
+        hurry_(common.env.executor()) {}
 
   // `inodes` are those that the step changes. A commit goes to the place that was kept for it.
   void add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again);
@@ -35,10 +36,15 @@ class StepQueue {
   void keep_place(InodeId file, u64 bytes);
   bool has_place(InodeId file) const { return places_.contains(file); }
   bool leave_place(InodeId file);  // true if it was still kept
+  // Waits a moment before the content for a place is stored, unless somebody waits for it. Then files that
+  // are closed one after the other share messages and flushes. hurry() ends that moment.
+  Task<void> gather(InodeId file);
+  void hurry() { hurry_.notify_all(); }
   bool is_full() const;
   // Waits until it is not full. Returns false if a shard is silent, since that may take long.
   Task<bool> room();
   bool touches(InodeId inode) const { return touched_.contains(inode); }
+  std::vector<InodeId> touched() const;  // all such inodes, sorted
   bool empty() const { return items_.empty(); }
 
   // Waits until all that is in it now is durable. Errors: timed_out; io_error if it was lost with the
@@ -99,8 +105,9 @@ class StepQueue {
   u64 era_ = 0;     // grows when all is dropped
   u32 waiters_ = 0;
   runtime::Instant waiting_since_{};  // when the first of them came
+  runtime::Instant gathers_until_{};
   bool running_ = false;
-  runtime::Condition grew_, shrank_;
+  runtime::Condition grew_, shrank_, hurry_;
 };
 
 }  // namespace claudefs::client

@@ -137,7 +137,7 @@ Task<Result<void>> WriteBack::flush_attributes(InodeId inode) {
 }
 
 Task<Result<void>> WriteBack::flush(FilePtr file, FlushMode mode) {
-  auto lock = co_await file->write_back.lock.lock();
+  auto lock = co_await turn_of(*file);
   co_return co_await flush_locked(file, mode).result();
 }
 
@@ -197,7 +197,7 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
 Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append) {
   const FilePtr file = co_await files_.file_of(handle);
   const KernelTrust::HeldUp waits(kernel_, file->id());
-  auto lock = co_await file->write_back.lock.lock();
+  auto lock = co_await turn_of(*file);
   co_await flush_locked(file);
   CFS_PROBE(client_write_through, "a write waits for its commit: for a quota, or because others write too");
   const runtime::Instant began = common_.env.now();

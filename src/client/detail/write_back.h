@@ -21,7 +21,7 @@ class WriteBack {
         write_leases_(write_leases),
         held_(held),
         quota_(session, leaders, allowances),
-        committer_(common, session, files, leases, quota_) {}
+        committer_(common, session, files, leases, quota_, held) {}
 
   // Waits until `bytes` more may be buffered. Returns false if no quota is left to reserve: the write must go
   // through then.
@@ -33,7 +33,13 @@ class WriteBack {
 
   // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
   Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }
-  // The same with the file's write_back.lock held.
+  Task<Result<void>> flush(FilePtr file, FlushMode mode);
+  // Waits for the file's write_back.lock.
+  auto turn_of(OpenFile& file) {
+    if (file.write_back.running) held_.hurry();
+    return file.write_back.lock.lock();
+  }
+  // As flush(), with that lock held.
   Task<Result<void>> flush_locked(FilePtr file) {
     return flush_locked(std::move(file), FlushMode::everything);
   }
@@ -47,7 +53,6 @@ class WriteBack {
   Task<void> release_quota(FilePtr file) { return quota_.release(std::move(file)); }
 
  private:
-  Task<Result<void>> flush(FilePtr file, FlushMode mode);
   Task<Result<void>> flush_locked(FilePtr file, FlushMode mode);
   Task<Result<void>> flush_once(FilePtr file, FlushMode mode);
   void flush_now(FilePtr file);

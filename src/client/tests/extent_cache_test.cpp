@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <random>
+
 namespace claudefs::client {
 namespace {
 
@@ -29,6 +31,40 @@ TEST(ExtentCache, TheSameExtentAgainChangesNothing) {
   cache.learn(6000, 12288, {chunk(4096, 4096), chunk(8192, 4096)});
   EXPECT_EQ(cache.first_unknown(0, 12288), std::nullopt);
   EXPECT_EQ(cache.size(), 3u);
+}
+
+TEST(ExtentCache, OwnCommitsGoOverWhatWasKnown) {
+  ExtentCache cache;
+  std::string file(3000, '?');  // not known
+  std::mt19937_64 random(5);
+  for (u64 version = 1; version <= 500; ++version) {
+    const u64 offset = random() % 2700;
+    const std::string bytes(1 + random() % 300, static_cast<char>('a' + version % 26));
+    cache.overwrite(version, {{offset, bytes.size(), meta::InlineData{Buffer::copy_of(bytes)}}});
+    file.replace(offset, bytes.size(), bytes);
+    std::string known(file.size(), '?');
+    for (const meta::Extent& extent : cache.in(0, file.size()))
+      known.replace(extent.offset, extent.length, std::get<meta::InlineData>(extent.content).bytes.text());
+    ASSERT_EQ(known, file) << version;
+    ASSERT_EQ(cache.first_unknown(0, file.size()).value_or(std::string::npos), file.find('?'));
+  }
+}
+
+TEST(ExtentCache, ACommitOfAnotherClientInBetweenLeavesOnlyTheOwnOne) {
+  ExtentCache cache;
+  cache.overwrite(1, {chunk(0, 4096)});
+  cache.overwrite(3, {chunk(4096, 4096)});
+  EXPECT_EQ(cache.in(0, 8192), std::vector{chunk(4096, 4096)});
+  EXPECT_EQ(cache.first_unknown(0, 8192), std::optional<u64>(0));
+  cache.overwrite(2, {chunk(0, 4096)});  // its answer comes late
+  EXPECT_EQ(cache.size(), 1u);
+}
+
+TEST(ExtentCache, WhatIsOnlyWrittenTakesLittleMemory) {
+  ExtentCache cache;
+  for (u64 i = 0; i < 10'000; ++i)
+    cache.overwrite(i + 1, {{i * 4096, 4096, meta::InlineData{Buffer::zeros(4096)}}});
+  EXPECT_LT(cache.memory(), 1_MiB);
 }
 
 }  // namespace

@@ -78,5 +78,18 @@ TEST(FlushPlan, OnlyChunksThatCrossABorderAreCopied) {
   EXPECT_EQ(copied, 1);
 }
 
+TEST(FlushPlan, AnFsyncOfAFewPagesNeedsNoChunk) {
+  sim::RandomStream random(1, "pages");
+  const Buffer bytes = noise(random, 12'824);  // a journal of SQLite with three pages
+  EXPECT_FALSE(plan_flush({{100, whole(bytes)}}).extents.front().in_metadata);
+  const FlushPlan plan = plan_flush({{100, whole(bytes), false, true}});
+  ASSERT_EQ(plan.extents.size(), 2u);
+  EXPECT_TRUE(plan.extents[0].in_metadata && plan.extents[1].in_metadata);
+  EXPECT_EQ(plan.extents[1].offset, 100 + plan.extents[0].bytes.size());
+  EXPECT_EQ(Buffer::join({plan.extents[0].bytes, plan.extents[1].bytes}), bytes);
+  const Buffer more = noise(random, kAwaitedInlineMax + 1);
+  EXPECT_FALSE(plan_flush({{0, whole(more), false, true}}).extents.front().in_metadata);
+}
+
 }  // namespace
 }  // namespace claudefs::client

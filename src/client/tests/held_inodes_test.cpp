@@ -233,6 +233,73 @@ TEST_F(HeldInodesTest, locks_that_nobody_else_wants_cost_no_message) {
   EXPECT_FALSE(*cluster.run(a, a.fs->set_lock(here, lock)));
 }
 
+TEST_F(HeldInodesTest, a_transaction_of_a_database_costs_its_commit_only) {
+  const HandleId file = create(a, meta::kRootInode, "db")->handle;
+  Lock lock;
+  lock.owner = 1;
+  lock.exclusive = true;
+  const auto transaction = [&](int number) {
+    const std::string page(4096, static_cast<char>('a' + number));
+    EXPECT_TRUE(*cluster.run(a, a.fs->set_lock(file, lock)));
+    EXPECT_TRUE(cluster.run(a, a.fs->write(file, 0, Buffer::copy_of(page))).has_value());
+    EXPECT_TRUE(cluster.run(a, a.fs->fsync(file)).has_value());
+    EXPECT_EQ(cluster.run(a, a.fs->read(file, 24, 16))->pieces.at(0).text(), page.substr(24, 16));
+    EXPECT_TRUE(cluster.run(a, a.fs->unlock(file, lock)).has_value());
+  };
+  for (int i = 0; i < 4; ++i) transaction(i);
+  const u64 before = cluster.requests;
+  for (int i = 4; i < 24; ++i) transaction(i);
+  EXPECT_LE(cluster.requests - before, 2u * 20 + 2);  // its locks go as steps before the commit
+  EXPECT_EQ(content_of(b, meta::kRootInode, "db"), std::string(4096, 'a' + 23));
+}
+
+TEST_F(HeldInodesTest, what_was_just_made_is_listed_and_read_without_a_message) {
+  const InodeId directory = make_directory("d");
+  for (int i = 0; i < 20; ++i)
+    write_file(a, directory, fmt::format("f{:02}", i), fmt::format("content {}", i));
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_TRUE(cluster.run(a, a.fs->unlink(directory, "f03", {})).has_value());
+  const u64 before = cluster.requests;
+  const std::vector<std::string> here = names_in(a, directory);
+  EXPECT_EQ(content_of(a, directory, "f07"), "content 7");
+  EXPECT_EQ(cluster.requests, before);
+  EXPECT_EQ(here.size(), 19u);
+  EXPECT_EQ(names_in(b, directory), here);
+}
+
+TEST_F(HeldInodesTest, closed_files_wait_for_each_other_unless_somebody_waits_for_them) {
+  const InodeId directory = make_directory("d");
+  write_file(a, directory, "first", "1");
+  const std::string large(100'000, 'x');
+  const auto time_of_fsync = [&](runtime::Duration after) {
+    write_file(a, directory, fmt::format("f{}", after.count()), large);
+    cluster.world.run_for(after);
+    const runtime::Instant began = a.node.now();
+    EXPECT_TRUE(fsync_directory(a, directory));
+    return a.node.now() - began;
+  };
+  EXPECT_TRUE(fsync_directory(a, directory));
+  const runtime::Duration with_content_stored = time_of_fsync(30ms);
+  EXPECT_LT(time_of_fsync(0ms), with_content_stored + 8ms);
+}
+
+TEST_F(HeldInodesTest, questions_about_other_directories_do_not_wait_for_steps) {
+  const InodeId outer = make_directory("outer");
+  write_file(a, outer, "first", "1");
+  const InodeId inner = cluster.run(a, a.fs->make_directory(in(outer, "inner")))->id;
+  write_file(b, outer, "theirs", "2");  // from now on the servers answer for the outer one
+  write_file(a, inner, "one", "1");
+  write_file(a, inner, "two", "2");
+  const HandleId handle = *cluster.run(a, a.fs->open_directory(outer));
+  const auto page = cluster.run(a, a.fs->read_directory(handle, 0, true));
+  EXPECT_GT(a.fs->changes().made, a.fs->changes().durable);
+  ASSERT_EQ(page->entries.size(), 3u);
+  for (const DirectoryEntry& entry : page->entries)
+    EXPECT_TRUE(entry.inode != inner || !entry.attributes || entry.attributes->size == 2);
+  EXPECT_EQ(cluster.run(a, a.fs->lookup(outer, "inner"))->size, 2u);
+  a.fs->release_directory(handle);
+}
+
 TEST_F(HeldInodesTest, a_lock_that_another_client_has_stays_with_the_servers) {
   const InodeId file = create(a, meta::kRootInode, "db")->inode.id;
   const HandleId here = cluster.run(a, a.fs->open(file, writing()))->handle;

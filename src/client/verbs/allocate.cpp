@@ -16,7 +16,7 @@ constexpr u64 kAskForRoomFrom = 64_MiB;
 Task<Result<void>> change_range(State& state, FilePtr file, std::optional<meta::CommitWrite::Range> punch,
                                 std::optional<u64> size_at_least) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
-  auto lock = co_await file->write_back.lock.lock();
+  auto lock = co_await state.write_back.turn_of(*file);
   co_await state.write_back.flush_locked(file);
   meta::TimedWrite commit;
   commit.inode = file->id();

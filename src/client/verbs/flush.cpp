@@ -4,12 +4,12 @@
 namespace claudefs::client {
 namespace {
 
-Task<Result<void>> write_back(State& state, HandleId handle) {
+Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
   if (CFS_MUTANT(client_fsync_returns_early,
                  "client: fsync and flush return before the bytes are written back"))
     co_return Result<void>();
   const FilePtr file = co_await state.files.file_of(handle);
-  const Result<void> flushed = co_await state.write_back.flush(file).result();
+  const Result<void> flushed = co_await state.write_back.flush(file, mode).result();
   // This also reports an earlier write-back that failed in the background.
   Result<void> failure = state.files.take_failure(handle);
   if (!failure) co_return failure;
@@ -21,11 +21,11 @@ Task<Result<void>> write_back(State& state, HandleId handle) {
 Task<Result<void>> FileSystem::flush(HandleId handle) {
   const FilePtr file = co_await state_->files.file_of(handle);
   if (state_->write_back.flush_behind(file)) co_return state_->files.take_failure(handle);
-  co_return co_await write_back(*state_, handle).result();
+  co_return co_await write_back(*state_, handle, FlushMode::everything).result();
 }
 
 Task<Result<void>> FileSystem::fsync(HandleId handle) {
-  co_await write_back(*state_, handle);
+  co_await write_back(*state_, handle, FlushMode::awaited);
   const FilePtr file = co_await state_->files.file_of(handle);
   const Result<void> flushed = co_await state_->held.flush(file->id()).result();
   Result<void> failure = state_->files.take_failure(handle);
