@@ -231,8 +231,14 @@ void UringLoop::run_ready() {
 // To fall asleep and be woken takes longer than many waits: a program that makes one call after the other
 // sends the next request some ten microseconds after the last answer. So look for a while first. After looks
 // in vain, wait more and more often without one.
+//
+// That program may need this very core, so others may run between the looks. Where that takes long, all cores
+// are busy, and a thread that yields waits far longer than one that sleeps. Then look briefly, and do not
+// yield.
 bool UringLoop::comes_at_once() {
-  constexpr std::int64_t kLookFor = 30'000;  // nanoseconds
+  constexpr std::int64_t kLookFor = 100'000, kLookBrieflyFor = 30'000;  // nanoseconds
+  constexpr std::int64_t kYieldsLong = 500'000, kCrowdedMost = 200'000'000;
+  constexpr std::int64_t kCrowdedTimes = 20;  // so at most a twentieth of the time is lost by yielding
   constexpr unsigned kMissedMost = 64;
   constexpr int kLooksAtOnce = 16;  // without a look at the clock
   if (!polls_briefly_) return false;
@@ -241,8 +247,9 @@ bool UringLoop::comes_at_once() {
     return false;
   }
   if (io_uring_sq_ready(&ring_) != 0) (void)io_uring_submit(&ring_);
-  const std::int64_t end = read_clock(CLOCK_MONOTONIC) + kLookFor;
-  do {
+  std::int64_t at = read_clock(CLOCK_MONOTONIC);
+  const bool yields = at >= crowded_until_;
+  for (const std::int64_t end = at + (yields ? kLookFor : kLookBrieflyFor); at < end;) {
     for (int i = 0; i < kLooksAtOnce; ++i) {
       const unsigned flags = std::atomic_ref(*ring_.sq.kflags).load(std::memory_order_relaxed);
       if (io_uring_cq_ready(&ring_) != 0 || (flags & IORING_SQ_TASKRUN) != 0) {
@@ -253,7 +260,11 @@ bool UringLoop::comes_at_once() {
       __builtin_ia32_pause();
 #endif
     }
-  } while (read_clock(CLOCK_MONOTONIC) < end);
+    if (yields) std::this_thread::yield();
+    const std::int64_t before = std::exchange(at, read_clock(CLOCK_MONOTONIC));
+    if (at - before > kYieldsLong)
+      crowded_until_ = at + std::min(kCrowdedTimes * (at - before), kCrowdedMost);
+  }
   sleeps_first_ = missed_;
   missed_ = std::min(2 * missed_, kMissedMost);
   return false;

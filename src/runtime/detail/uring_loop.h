@@ -122,9 +122,10 @@ class UringLoop final : public Executor {
   bool ring_open_ = false;
   std::unique_ptr<EpollCalls> epoll_;  // in place of the ring, where there is none
   bool polls_briefly_ = false;
-  unsigned sleeps_first_ = 0;  // so many waits will not begin with a poll
-  unsigned missed_ = 1;        // grows with each poll in vain
-  int mailbox_signal_ = -1;    // eventfd: the mailbox is no longer empty
+  unsigned sleeps_first_ = 0;       // so many waits will not begin with a poll
+  unsigned missed_ = 1;             // grows with each poll in vain
+  std::int64_t crowded_until_ = 0;  // on CLOCK_MONOTONIC: polls do not yield before
+  int mailbox_signal_ = -1;         // eventfd: the mailbox is no longer empty
   std::mutex mailbox_lock_;
   std::vector<std::function<void()>> mailbox_;
 
