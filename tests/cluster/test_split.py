@@ -1,11 +1,14 @@
 """A directory of many names over two mounts: listed while it is split, and whole again when it is empty."""
 import os
+import re
 import threading
 import time
 
 from lib import Playground, check, mount_metrics, note, wait_for
 
 WRITERS = 8
+# docs/architecture/kernel.md: a later Linux asks the mount's process each time for a name that is not there.
+KEEPS_ABSENT_NAMES = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 19)
 
 
 def make(directory, names):
@@ -75,7 +78,8 @@ def cached(directory, other, log, names):
     after = mount_metrics(log)
     asked = after["claudefs_fuse_requests_total"] - before["claudefs_fuse_requests_total"]
     sent = after["claudefs_rpc_calls_total"] - before["claudefs_rpc_calls_total"]
-    check(rounds > 2 and asked <= 4, "%d names looked at %d times were %d requests to the daemon" % (len(names + absent), rounds, asked))
+    expected = 0 if KEEPS_ABSENT_NAMES else rounds * len(absent)
+    check(rounds > 2 and asked <= expected + 4, "%d names looked at %d times were %d requests to the daemon" % (len(names + absent), rounds, asked))
     check(sent <= 3 * 2 * (took + 1) + 6, "%d names looked at %d times were %d messages" % (len(names + absent), rounds, sent))
     entries = os.stat(directory).st_size
     for name in absent:
