@@ -156,6 +156,8 @@ constexpr UnitTest kUnitTests[] = {
      "LeasesTest.a_write_is_not_answered_before_what_the_kernel_asked_earlier", true},
     {"append_leaves_old_pages", "test_client",
      "LeasesTest.after_a_write_past_its_pages_the_kernel_drops_those_from_there_on", true},
+    {"append_overtakes_notice", "test_client",
+     "LeasesTest.an_append_waits_for_pages_that_the_kernel_is_still_dropping", true},
     {"write_voids_question", "test_client",
      "LeasesTest.a_write_is_not_answered_before_what_the_kernel_asked_earlier", true},
     {"recall_waits_for_writer", "test_client", "SharedWritingTest.*", true},

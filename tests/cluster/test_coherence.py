@@ -121,7 +121,10 @@ def append_to(paths, count):
         check(process.wait(120) == 0, "an appender failed")
     for path, follower in zip(paths, followers):
         seen = follower.communicate(timeout=100)[0]
-        check(seen == open(path, "rb").read(), "who followed %s has read something else than what is there" % path)
+        there = open(path, "rb").read()
+        at = len(os.path.commonprefix([seen, there]))
+        check(seen == there, "who followed %s has read %d bytes of %d; at %d it has %r, the file has %r"
+              % (path, len(seen), len(there), at, seen[at:at + 200], there[at:at + 200]))
         lines = open(path).read().splitlines()
         check(len(lines) == 4 * count, "%d lines of %d" % (len(lines), 4 * count))
         for i in range(4):

@@ -172,7 +172,12 @@ Task<void> KernelTrust::forget_content(InodeId inode) {
 }
 
 Task<void> KernelTrust::forget_end(InodeId inode, u64 from) {
-  if (kernel_ != nullptr && content_.contains(inode)) co_await kernel_->forget_end(inode, from);
+  // A recall does not wait long for pages while a write is held up, so the kernel may still have them.
+  const bool are_leaving = forgetting_.contains(inode) &&
+                           !CFS_MUTANT(append_overtakes_notice,
+                                       "client: a write is answered while the kernel still drops old pages");
+  if (kernel_ != nullptr && (content_.contains(inode) || are_leaving))
+    co_await kernel_->forget_end(inode, from);
 }
 
 Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration limit) {

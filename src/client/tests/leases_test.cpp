@@ -292,6 +292,35 @@ TEST_F(LeasesTest, after_a_write_past_its_pages_the_kernel_drops_those_from_ther
   a.fs->set_kernel(nullptr);
 }
 
+// The answer makes the file longer for the kernel. An old last page would then show zeros.
+TEST_F(LeasesTest, an_append_waits_for_pages_that_the_kernel_is_still_dropping) {
+  struct Kernel final : KernelCaches {
+    explicit Kernel(runtime::Executor& executor) : unlocked(executor) {}
+    runtime::Condition unlocked;
+    int ends = 0;
+    void forget_attributes(InodeId) override {}
+    runtime::Task<void> forget_content(InodeId) override { co_await unlocked.wait(); }
+    runtime::Task<void> forget_end(InodeId, u64) override {
+      ++ends;
+      co_return;
+    }
+    runtime::Task<void> forget_name(InodeId, std::string) override { co_return; }
+  } kernel(a.node.executor());
+  const Opened file = create(b, "log");
+  ASSERT_TRUE(write(b, file.handle, 0, "one").has_value());
+  a.fs->set_kernel(&kernel);
+  OpenFlags flags = writing();
+  flags.past_cache = true;
+  const HandleId log = open(a, file.inode.id, flags);
+  EXPECT_EQ(read(a, open(a, file.inode.id, reading())), "one");
+  ASSERT_TRUE(write(b, file.handle, 3, "two").has_value());
+  EXPECT_TRUE(cluster.run(a, a.fs->write(log, 0, Buffer::copy_of(as_bytes("three")), true)).has_value());
+  EXPECT_EQ(kernel.ends, 1);
+  a.fs->set_kernel(nullptr);
+  kernel.unlocked.notify_all();
+  cluster.world.run_for(1s);
+}
+
 // The kernel believes the first answer that it gets. So an answer that is older than a write must not come
 // after that write.
 TEST_F(LeasesTest, a_write_is_not_answered_before_what_the_kernel_asked_earlier) {
