@@ -166,10 +166,14 @@ def change(top):
     write_tree(os.path.join(top, "added"), 3)
 
 
-def lose_an_object(pg, store):
-    """`fsck --store` names the files that need it. All others can be read."""
+def largest_object(store):
     content = {name: size for name, size in store.objects().items() if re.fullmatch("a/[0-9a-f]+/[0-9a-f]{16}", name)}
-    store.lose(max(content, key=content.get))
+    return max(content, key=content.get)
+
+
+def lose_an_object(pg, store, lost):
+    """`fsck --store` names the files that need it. All others can be read."""
+    store.lose(lost)
     for node in (1, 2, 3):  # they remember what they have read
         pg.kill(node)
     for node in (1, 2, 3):
@@ -216,6 +220,7 @@ def run(context):
         check(done.code == 0 and "the passphrase brings" in done.out, "tier set: %s%s" % (done.out, done.err))
         wait_for(lambda: copies_of(pg), 180, "a copy of the metadata", 0.5)
         copy = copies_of(pg)[0]
+        of_first_tree = largest_object(store)  # later ones may hold only what no copy knows, or what is on flash
         writer = Writer(os.path.join(pg.mount, "going on"), context.work)
         change(top)
         before = describe(top)
@@ -252,7 +257,7 @@ def run(context):
         write_tree(os.path.join(pg.mount, "another"), 2)
         pg.fsck()
         wait_for(lambda: len(copies_of(pg)) > 1 and copies_of(pg)[0] == copy, 30, "the copies of the lost cluster", 0.5)
-        damaged, whole = lose_an_object(pg, store)
+        damaged, whole = lose_an_object(pg, store, of_first_tree)
         pg.destroy()
     finally:
         store.stop()
