@@ -48,6 +48,8 @@ struct SegmentRecord {
   }
   // True if its content can never change again, wherever it lies.
   bool is_final() const { return state == SegmentState::sealed || state == SegmentState::away; }
+  // True if files refer to it, or may do so: the reference of a synced write can still be on its way here.
+  bool may_be_needed() const { return live_bytes > 0 || indexed_bytes < i64{length}; }
   store::ShardKey key_of(std::size_t place) const {
     return {id, static_cast<u8>(place), place < generations.size() ? generations[place] : generation};
   }

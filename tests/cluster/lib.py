@@ -27,6 +27,12 @@ def claudefs():
     return os.environ.get("CLAUDEFS_BIN") or os.path.join(ROOT, "build", "release", "bin", "claudefs")
 
 
+def guest_command(*arguments):
+    """Boots a guest of $CLAUDEFS_LAB. It gets one processor, because an emulation of two can crash while Linux sets up its devices.
+    Its check of the timer is off, because a busy host makes it fail."""
+    return [os.environ["CLAUDEFS_LAB"], "run", "--cpus", "1", "--append", "no_timer_check", *arguments]
+
+
 class Failure(Exception):
     """What was tested does not hold."""
 

@@ -8,7 +8,7 @@ import socket
 import subprocess
 import time
 
-from lib import Skip, check, free_ports, kill_group, metrics, note, tail, wait_for
+from lib import Skip, check, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
 # Runs what it is told over a connection, and answers with the exit code and what it said.
@@ -27,10 +27,10 @@ REST = 12  # seconds after which the guest has surely called its server again, a
 
 
 class Guest:
-    def __init__(self, lab, gateway, limit):
+    def __init__(self, gateway, limit):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             script = GUEST.replace("PORT", str(gateway.port)).replace("CONTROL", str(listener.getsockname()[1]))
-            self.process = subprocess.Popen([lab, "run", "--timeout", str(limit), "--", "bash", "-c", script], stdin=subprocess.DEVNULL,
+            self.process = subprocess.Popen(guest_command("--timeout", str(limit), "--", "bash", "-c", script), stdin=subprocess.DEVNULL,
                                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
             listener.settimeout(120)
             try:
@@ -173,13 +173,12 @@ def server_is_killed(guest, tree, own):
 
 
 def run(context):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("a stock kernel is needed: set CLAUDEFS_LAB")
     pg, tree = exported_cluster(context)
     own, other = [Gateway(pg, "nfs%d" % number, ["--metrics", "127.0.0.1:%d" % (port + 1000), "--address", "10.0.2.2:%d" % port], port).start()
                   for number, port in enumerate(free_ports(2), 1)]
-    guest = Guest(lab, own, 400)
+    guest = Guest(own, 400)
     try:
         reads_alone(guest, tree)
         sees_every_change(guest, tree, own, other, context.pick(1, 3, 20))

@@ -3,7 +3,7 @@ users are who they are."""
 import os
 
 from kdc import REALM, Realm
-from lib import Playground, call, check, must, note, tail
+from lib import Playground, call, check, guest_command, must, note, tail
 from test_nfs import Gateway, export
 
 USER = "games"  # whom every Debian has
@@ -85,12 +85,11 @@ def tickets(pg, realm, port):
 
 
 def kernel_client(realm, port):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         note("no stock kernel was tried: CLAUDEFS_LAB is not set")
         return
     script = SCRIPT.replace("PORT", str(port)).replace("USER", USER)
-    done = call([lab, "run", "--timeout", "240", *guest_options(realm), "--", "sh", "-c", script], 260)
+    done = call(guest_command("--timeout", "240", *guest_options(realm), "--", "sh", "-c", script), 260)
     note(done.out.strip())
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err, 6000)))
 

@@ -10,6 +10,7 @@ import threading
 import time
 
 from lib import Playground, check, mib, note
+from test_devices import compare, write
 
 SIZES = (300, 5_000, 60_000, 400_000, 2_500_000)  # inline, small, journal, direct, several segments
 HELD_UP = 20  # seconds: a writer that waits for one node's disk waits for 60
@@ -119,6 +120,23 @@ def lose(pg, load, node, while_it_runs):
     return seconds
 
 
+def in_quick_turns(pg, rounds):
+    """A disk goes right after an fsync, and the next one as soon as status says healthy."""
+    base = os.path.join(pg.mount, "turns")
+    os.mkdir(base)
+    for turn in range(rounds):
+        for number in range(turn * len(SIZES), (turn + 1) * len(SIZES)):
+            write(base, number)
+        node = 1 + turn % pg.nodes
+        pg.kill(node)
+        shutil.rmtree(pg.data(node))
+        pg.start(node)
+        pg.wait_whole(60)
+    fresh = pg.mount_again("turns")
+    compare(os.path.join(fresh, "turns"), range(rounds * len(SIZES)))
+    pg.umount(fresh)
+
+
 def run(context):
     pg = Playground(context.work).up()
     load = Load(os.path.join(pg.mount, "load"))
@@ -128,6 +146,7 @@ def run(context):
     load.stop()
     load.check("at the end")
     read_all(pg, load, 1, "end")  # and of what was written first no disk is left
+    in_quick_turns(pg, context.pick(6, 15, 60))
     pg.fsck()
     check(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
     return "%d disks lost, one after the other; %d files and %d reads right, slowest %.1f s; whole again after %.1f s at most" % (

@@ -14,7 +14,7 @@ import subprocess
 import threading
 import time
 
-from lib import Playground, Skip, call, check, claudefs, clean_environment, free_ports, kill_group, note, tail, wait_for
+from lib import Playground, Skip, call, check, claudefs, clean_environment, free_ports, guest_command, kill_group, note, tail, wait_for
 
 
 def export(pg, *arguments, code=0):
@@ -157,8 +157,7 @@ try 4.2
 
 
 def kernel_client(pg, gateway):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         note("no stock kernel was tried: CLAUDEFS_LAB is not set")
         return
     tree = os.path.join(pg.mount, "tree")
@@ -172,7 +171,7 @@ def kernel_client(pg, gateway):
                 out.write(content)
             f.write("%s  file %d\n" % (hashlib.sha256(content).hexdigest(), i))
     export(pg, "add", "default/tree", "--to", "127.0.0.1", "--squash", "none")
-    done = call([lab, "run", "--bring", sums + ":/lab/sums", "--bring", "setfattr", "--bring", "getfattr", "--", "sh", "-c", SCRIPT.replace("PORT", str(gateway.port))], 300)
+    done = call(guest_command("--bring", sums + ":/lab/sums", "--bring", "setfattr", "--bring", "getfattr", "--", "sh", "-c", SCRIPT.replace("PORT", str(gateway.port))), 300)
     note(done.out.strip())
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err)))
     check(os.stat(os.path.join(tree, "big")).st_size == 5_000_000 and not os.path.exists(os.path.join(tree, "made")),
@@ -221,8 +220,7 @@ class Rival:
 
 def locks_outlive_servers(pg, gateway):
     """A stock kernel has a lock while its server is killed, and then stopped. Another server comes, and the client goes on with the lock."""
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         return
     tree = os.path.join(pg.mount, "tree")
     locked = os.path.join(tree, "locked")
@@ -230,7 +228,7 @@ def locks_outlive_servers(pg, gateway):
         os.chmod(locked, 0o666)
     log = os.path.join(pg.work, "locker.guest")
     with open(log, "w") as out:
-        guest = subprocess.Popen([lab, "run", "--timeout", "200", "--append", "no_timer_check", "--", "sh", "-c", LOCKER.replace("PORT", str(gateway.port))],
+        guest = subprocess.Popen(guest_command("--timeout", "200", "--", "sh", "-c", LOCKER.replace("PORT", str(gateway.port))),
                                  stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
 
     def hear(name, limit):

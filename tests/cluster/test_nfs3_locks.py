@@ -7,7 +7,7 @@ import os
 import subprocess
 import time
 
-from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, kill_group, must, note, tail, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, guest_command, kill_group, must, note, tail, wait_for
 from test_nfs import Rival, export
 
 NEW_NETWORK = 0x40000000  # CLONE_NEWNET
@@ -101,14 +101,14 @@ def own_network():
 
 
 class Guest:
-    def __init__(self, pg, lab, step, state):
+    def __init__(self, pg, step, state):
         script = SCRIPT.replace("SERVER", SERVER).replace("FLOATING", FLOATING).replace("STEP", step, 2).replace("\\STATE", "\\%03o" % state)
         program = os.path.join(pg.work, "program.py")
         with open(program, "w") as f:
             f.write(PROGRAM)
         self.log = os.path.join(pg.work, step + ".guest")
-        command = [lab, "run", "--timeout", "240", "--append", "no_timer_check", "--net", "tap:tap0=%s/24" % CLIENT, "--module", "nfsv3",
-                   "--share", "/:/host:ro", "--bring", program + ":/lab/program.py", "--", "sh", "-c", script]
+        command = guest_command("--timeout", "240", "--net", "tap:tap0=%s/24" % CLIENT, "--module", "nfsv3",
+                                "--share", "/:/host:ro", "--bring", program + ":/lab/program.py", "--", "sh", "-c", script)
         with open(self.log, "w") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
 
@@ -198,8 +198,7 @@ def moves(pg, node, tree):
 
 
 def run(context):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("there is no stock kernel: CLAUDEFS_LAB is not set")
     for program in ("/usr/sbin/rpcbind", "/usr/sbin/rpc.statd"):
         if not os.path.exists(program):
@@ -210,7 +209,7 @@ def run(context):
     tree = Tree(pg)
     export(pg, "add", "default/tree", "--to", CLIENT, "--squash", "none")
     node = Node(pg, "first")
-    guest = Guest(pg, lab, "first", 3)
+    guest = Guest(pg, "first", 3)
     tree.hear(guest, "has 0", 150)
     check(not tree.locks(0) and not tree.locks(60), "the mount gets what the NFS client has locked")
     check(tree.locks(20), "the mount does not get what nobody has locked")
@@ -235,7 +234,7 @@ def run(context):
     kill_group(guest.process)
     guest.process.wait(20)
     check(not tree.locks(20), "the locks of a machine that may come back are gone at once")
-    guest = Guest(pg, lab, "second", 5)
+    guest = Guest(pg, "second", 5)
     took = tree.hear(guest, "second has 20", 150)
     note("the machine has its lock again %.0f s after it was switched on" % took)
     check(guest.process.wait(60) == 0, guest.said())

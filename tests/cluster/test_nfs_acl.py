@@ -2,7 +2,7 @@
 import os
 import shutil
 
-from lib import Playground, Skip, call, check, must, note, tail
+from lib import Playground, Skip, call, check, guest_command, must, note, tail
 from test_nfs import Gateway, export
 
 OWNER, GROUP = 1000, 2000
@@ -117,8 +117,7 @@ def sections(text):
 
 
 def run(context):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("there is no stock kernel: CLAUDEFS_LAB is not set")
     if shutil.which("setfacl") is None:
         raise Skip("there is no setfacl: install acl")
@@ -138,8 +137,8 @@ def run(context):
         f.write(PROBE)
 
     sets = "\n".join("as %d nfs4_setfacl %s '%s'" % (OWNER, arguments, name) for name, (all_of, _) in BY_NFS.items() for arguments in all_of)
-    done = call([lab, "run", "--bring", "setpriv", "--bring", probe + ":/lab/probe", "--", "sh", "-c",
-                 GUEST.replace("PORT", str(gateway.port)).replace("SETS", sets)], 300)
+    done = call(guest_command("--bring", "setpriv", "--bring", probe + ":/lab/probe", "--", "sh", "-c",
+                              GUEST.replace("PORT", str(gateway.port)).replace("SETS", sets)), 300)
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err)))
     shown = sections(done.out)
     for name, (_, entries) in BY_MOUNT.items():

@@ -9,7 +9,7 @@ import threading
 import time
 
 from kdc import Realm
-from lib import HERE, Skip, check, kill_group, must, note, tail, wait_for
+from lib import HERE, Skip, check, guest_command, kill_group, must, note, tail, wait_for
 from test_kerberos import HOST_PROGRAMS, USER, WITH_TICKETS, gateway_in, guest_options
 from test_nfs import Gateway, export, exported_cluster
 from test_pnfs import figure, start_gateways
@@ -83,8 +83,8 @@ def work(pg, mode, kinds, gateway, lost, more):
         script = script.replace(name, str(value))
     log = os.path.join(pg.work, mode + ".guest")
     with open(log, "w") as out:
-        guest = subprocess.Popen([os.environ["CLAUDEFS_LAB"], "run", "--timeout", "900", *more, "--share", marks + ":/marks", "--bring",
-                                  os.path.join(HERE, "nfs_work.sh") + ":/lab/nfs_work.sh", "--", "sh", "-c", script],
+        guest = subprocess.Popen(guest_command("--timeout", "900", *more, "--share", marks + ":/marks", "--bring",
+                                               os.path.join(HERE, "nfs_work.sh") + ":/lab/nfs_work.sh", "--", "sh", "-c", script),
                                  stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
 
     def rounds_of(kind):

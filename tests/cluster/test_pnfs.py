@@ -7,7 +7,7 @@ import signal
 import threading
 import time
 
-from lib import Skip, call, check, free_ports, metrics, note, tail, wait_for
+from lib import Skip, call, check, free_ports, guest_command, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
 MOUNT = r"""
@@ -67,11 +67,11 @@ def figure(gateway, name):
     return metrics("127.0.0.1:%d" % (gateway.port + 1000))["claudefs_nfs_" + name]
 
 
-def in_guest(lab, script, gateway, limit, **values):
+def in_guest(script, gateway, limit, **values):
     script = script.replace("PORT", str(gateway.port))
     for name, value in values.items():
         script = script.replace(name, str(value))
-    done = call([lab, "run", "--", "sh", "-c", script], limit)
+    done = call(guest_command("--", "sh", "-c", script), limit)
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err)))
     return done.out
 
@@ -86,7 +86,7 @@ def check_sums(tree):
     return len(lines)
 
 
-def spreads(lab, tree, gateways):
+def spreads(tree, gateways):
     parts = []
     with open(os.path.join(tree, "big"), "wb") as f:
         for part in (0, 64, 128):
@@ -94,7 +94,7 @@ def spreads(lab, tree, gateways):
             f.seek(part << 20)
             f.write(parts[-1])
     before = [(figure(one, "read_bytes_total"), figure(one, "written_bytes_total")) for one in gateways]
-    out = in_guest(lab, SPREAD, gateways[0], 240)
+    out = in_guest(SPREAD, gateways[0], 240)
     for part in parts:
         check(hashlib.sha256(part).hexdigest() in out, "the guest reads something else:\n" + out)
     check(check_sums(tree) == 12, "files are missing")
@@ -107,7 +107,7 @@ def spreads(lab, tree, gateways):
     check(int(here["LAYOUTGET"]) > 0, "the guest asked for no layout")
 
 
-def survives(lab, tree, gateways, seconds, what, lose, bring_back):
+def survives(tree, gateways, seconds, what, lose, bring_back):
     """The guest goes on while a server is lost, and uses it when it is there again."""
     victim = gateways[1]
     wait_for(lambda: all(figure(one, "gateways") == 3 for one in gateways), 30, "servers that know each other again")
@@ -121,7 +121,7 @@ def survives(lab, tree, gateways, seconds, what, lose, bring_back):
 
     thread = threading.Thread(target=disturb)
     thread.start()
-    out = in_guest(lab, LOOP, gateways[0], 200, SECONDS=seconds)
+    out = in_guest(LOOP, gateways[0], 200, SECONDS=seconds)
     thread.join()
     count = check_sums(tree)
     note("a server %s: %s" % (what, out.strip()))
@@ -131,17 +131,16 @@ def survives(lab, tree, gateways, seconds, what, lose, bring_back):
 
 
 def run(context):
-    lab = os.environ.get("CLAUDEFS_LAB")
-    if not lab:
+    if not os.environ.get("CLAUDEFS_LAB"):
         raise Skip("a stock kernel is needed: set CLAUDEFS_LAB")
     pg, tree = exported_cluster(context)
     gateways = start_gateways(pg)
-    spreads(lab, tree, gateways)
+    spreads(tree, gateways)
     seconds = context.pick(24, 45, 90)
     if context.pick(False, True, True):
-        survives(lab, tree, gateways, seconds, "hangs", lambda one: one.process.send_signal(signal.SIGSTOP),
+        survives(tree, gateways, seconds, "hangs", lambda one: one.process.send_signal(signal.SIGSTOP),
                  lambda one: one.process.send_signal(signal.SIGCONT))
-    survives(lab, tree, gateways, seconds, "is killed", Gateway.kill, Gateway.start)
+    survives(tree, gateways, seconds, "is killed", Gateway.kill, Gateway.start)
     # Its new process counts from zero.
     check(figure(gateways[1], "written_bytes_total") > 0, "the server that came back is not used")
     for one in gateways:

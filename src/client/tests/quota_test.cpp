@@ -151,6 +151,14 @@ TEST_P(QuotaTest, users_see_what_counts_for_them_and_nothing_of_others) {
   EXPECT_EQ(cluster.run(a, a.fs->quotas(inner, alice)).value().size(), 4u);
 }
 
+TEST_P(QuotaTest, a_report_counts_what_this_client_did_a_moment_ago) {
+  const InodeId top = make_directory("top");
+  for (i64 files = 1; files <= 20; ++files) {
+    close(a, create(a, "f" + std::to_string(files), kAlice, top));
+    EXPECT_EQ(cluster.run(a, a.fs->quotas(top, kAlice)).value().at(kAlices).use.inodes, files);
+  }
+}
+
 TEST_P(QuotaTest, what_is_cut_off_can_be_written_elsewhere_at_once) {
   const Opened file = create(a, "f", kAlice), other = create(b, "g", kAlice);
   limit(256_KiB);

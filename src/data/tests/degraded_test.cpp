@@ -142,6 +142,65 @@ TEST(Degraded, ANodeThatCameBackEmptyIsNeverCalledHealthy) {
   rig.expect_reads(plain, stored);
 }
 
+// A write is synced before the segment table hears of its references.
+TEST(Degraded, WhatWasJustWrittenSurvivesOneLostDiskAfterTheOther) {
+  Rig rig(3);
+  rig.world.run_for(5s);
+  const std::vector<Buffer> plain = noises(40, 90'000, 1);
+  const Result<StoredChunks> stored = rig.wait(rig.io->store(plain));
+  ASSERT_TRUE(stored);
+  for (u16 node = 1; node <= 3; ++node) {
+    rig.node(node).shards.shards.clear();
+    rig.node(node).incarnation = 2;
+    for (int step = 0; step < 600 && !rig.healthy(); ++step) rig.world.run_for(50ms);
+    ASSERT_TRUE(rig.healthy()) << node;
+    if (node == 1) rig.refer(*stored);
+  }
+  rig.expect_reads(plain, *stored);
+}
+
+TEST(Degraded, WhatIsOnlyInJournalsSurvivesOneLostDiskAfterTheOther) {
+  Rig rig(3);
+  rig.world.run_for(5s);
+  const std::vector<Buffer> plain = noises(2, 9'000, 1);
+  const StoredChunks stored = rig.store(plain);
+  const std::vector<NodeId> journals = rig.segment_of(stored).journals;
+  ASSERT_EQ(journals.size(), 2u);
+  for (const NodeId id : journals) {
+    FakeNode& node = rig.node(id.value);
+    node.journal.segments_held.clear();
+    node.shards.shards.clear();
+    node.incarnation = 2;
+    // Sealing takes long, as on nodes with much to do.
+    for (u16 each = 1; each <= 3; ++each) rig.node(each).shards.write_error = Errc::no_space;
+    for (int step = 0; step < 1200 && !rig.healthy(); ++step) {
+      if (step == 100)
+        for (u16 each = 1; each <= 3; ++each) rig.node(each).shards.write_error = {};
+      rig.world.run_for(50ms);
+    }
+    ASSERT_TRUE(rig.healthy()) << id.value;
+  }
+  rig.expect_reads(plain, stored);
+}
+
+TEST(Degraded, ShardsThatEnterTheTableAfterTheirDiskWasLostAreMadeAnew) {
+  Rig rig(3);
+  rig.world.run_for(1min);
+  const StoredChunks stored = rig.store(noises(40, 90'000, 1));
+  const SegmentRecord sealed = rig.segment_of(stored);
+  ASSERT_TRUE(rig.whole(sealed));
+  // The writer's word that the segment is sealed comes only after the node is back, and checked.
+  SegmentRecord open = sealed;
+  open.state = SegmentState::open;
+  put_segment(rig.shards.shard(shard_of(open.id)), open);
+  rig.node(2).shards.shards.clear();
+  rig.node(2).incarnation = 2;
+  rig.world.run_for(4s);
+  put_segment(rig.shards.shard(shard_of(sealed.id)), sealed);
+  rig.world.run_for(4s);
+  EXPECT_TRUE(rig.whole(rig.segment_of(stored)));
+}
+
 TEST(Degraded, AHolderThatDoesNotAnswerAtFirstIsAskedAgain) {
   Rig rig(3);
   rig.store(noises(40, 90'000, 1));

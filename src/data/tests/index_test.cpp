@@ -285,7 +285,9 @@ TEST(Holdings, TellWhatOneMoreFailureCosts) {
     losses.judge(ask, reply);
     return reply;
   };
-  EXPECT_EQ(judged({}, 3).at_risk, 0u);  // nothing refers to the segment
+  EXPECT_EQ(judged({}, 3).at_risk, 5000u);  // references may be on their way
+  record.indexed_bytes = 5000;
+  EXPECT_EQ(judged({}, 3).at_risk, 0u);  // they came, and went again
   EXPECT_EQ(judged({1, 2, 3}, 3).reclaimable_bytes, 5000u);
   record.live_bytes = 5000;
   EXPECT_EQ(judged({1, 2, 3}, 3).full, 5000u);

@@ -38,7 +38,7 @@ void judge_racks(const StorageSummary& op, const std::vector<NodeId>& holders, s
 }  // namespace
 
 void Survey::add(const SegmentRecord& record, Redundancy wanted) {
-  Form form{record.state, record.live_bytes > 0, record.layout, wanted, {}};
+  Form form{record.state, record.may_be_needed(), record.layout, wanted, {}};
   Sums more;
   const u64 live = static_cast<u64>(std::max<i64>(0, record.live_bytes));
   more.segments = 1;
@@ -53,7 +53,7 @@ void Survey::add(const SegmentRecord& record, Redundancy wanted) {
     more.bytes = record.length;
   } else {
     form.holders = record.journals;
-    form.live = true;
+    form.needed = true;
     more.bytes = live;  // this shard does not know what else the journals hold
     more.raw = live * record.journals.size();
   }
@@ -64,6 +64,7 @@ void Survey::add(const SegmentRecord& record, Redundancy wanted) {
   sums.raw += more.raw;
   sums.live_bytes += more.live_bytes;
   sums.dead_bytes += more.dead_bytes;
+  if (live > 0) sums.debt += more.dead_bytes;
 }
 
 void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
@@ -73,10 +74,10 @@ void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
     reply.raw_bytes += sums.raw;
     reply.segments += sums.segments;
     reply.reclaimable_bytes += sums.dead_bytes;
-    if (form.live) reply.compaction_debt += sums.dead_bytes;
-    // If nothing refers to a segment, it waits to be reclaimed and is not repaired, so its redundancy does
-    // not matter.
-    if (!form.live) continue;
+    reply.compaction_debt += sums.debt;
+    // A segment that nobody can need waits to be reclaimed and is not repaired, so its redundancy does not
+    // matter.
+    if (!form.needed) continue;
     if (form.state == SegmentState::away) {  // it is as safe as the object store
       reply.full += sums.bytes;
       continue;

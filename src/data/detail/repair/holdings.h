@@ -21,7 +21,7 @@ class Survey {
  private:
   struct Form {
     SegmentState state = SegmentState::open;
-    bool live = true;  // something refers to it
+    bool needed = true;
     Layout layout;
     Redundancy wanted;
     std::vector<NodeId> holders;  // sorted
@@ -29,6 +29,7 @@ class Survey {
   };
   struct Sums {
     u64 segments = 0, bytes = 0, raw = 0, live_bytes = 0, dead_bytes = 0;
+    u64 debt = 0;  // the dead bytes that lie beside live ones
   };
   std::map<Form, Sums> sums_;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <functional>
 
 #include "base/log.h"
 #include "base/mutant.h"
@@ -17,6 +18,8 @@ using runtime::Task;
 
 constexpr runtime::Duration kBetweenPasses = 1500ms;
 constexpr runtime::Duration kVerifyEvery = 5min;
+// A shard that was moved to a node before it lost its disk may enter the table after the node is back.
+constexpr runtime::Duration kVerifyAfterReturn = 30s;
 constexpr runtime::Duration kRepairAskAgain = 2s;  // for holders that did not answer
 constexpr runtime::Duration kRepairRetryAfter = 30s;
 // After that time it looks through the table again, because other segments may be in more danger.
@@ -45,6 +48,8 @@ struct Repairer::LedShard {
   Wants wants;                     // of the segments that this pass looks at
   cluster::Racks racks;            // as known when the pass began
   std::map<NodeId, u64> verified;  // in which of its starts a node was last checked
+  std::set<SegmentId> unverified;  // were open at that check, and some of their shards perhaps written
+  Doubts doubts;
   u64 returns_seen = ~u64{0};
   runtime::Instant verify_at{};
   RetryTimes<SegmentId> retry;
@@ -97,35 +102,69 @@ void Repairer::summarize(ShardId shard, const StorageSummary& op, StorageSummary
   reply.repair_rate = led.rate.per_second();
   for (std::size_t i = 0; i < op.up.size() && i < op.incarnations.size(); ++i) {
     const auto known = led.verified.find(op.up[i]);
-    if (known == led.verified.end() || known->second != op.incarnations[i])
+    if (known == led.verified.end() || known->second != op.incarnations[i] ||
+        std::ranges::count(led.doubts, op.up[i], &Doubts::value_type::second) != 0)
       reply.unchecked.push_back(op.up[i]);
   }
 }
 
 // --- one pass over the table ---
 
+static bool is_cared_for(const SegmentRecord& record) {
+  if (record.live_bytes <= 0 &&
+      CFS_MUTANT(data_repair_waits_for_references,
+                 "data: a segment is not repaired while its references are on their way"))
+    return false;
+  return record.state == SegmentState::sealed && record.may_be_needed();
+}
+
+// `starts`: in which of its starts each node is that is up.
+void Repairer::add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
+                          Doubts& doubts) {
+  // With a journal away the segment counts as weak anyway, and may stay open for long.
+  if (!std::ranges::all_of(open.journals, [&](NodeId node) { return starts.contains(node); }) ||
+      CFS_MUTANT(data_restarted_journal_trusted,
+                 "data: a node that came back empty counts as a journal's copy"))
+    return;
+  for (const NodeId node : open.journals) {
+    const auto known = led.verified.find(node);
+    if (known == led.verified.end() || known->second != starts.at(node) ||
+        led.doubts.contains({open.id, node}))
+      doubts.emplace(open.id, node);
+  }
+}
+
 Task<void> Repairer::pass(LedShard& led) {
-  const bool verifying =
-      background_.env.now() >= led.verify_at || led.returns_seen != background_.watch.returns();
+  const bool returned = led.returns_seen != background_.watch.returns();
+  const bool verifying = returned || background_.env.now() >= led.verify_at;
   const std::map<NodeId, u64> incarnations = background_.watch.incarnations();
   led.returns_seen = background_.watch.returns();
-  if (verifying) led.verify_at = background_.env.now() + kVerifyEvery;
+  if (verifying) led.verify_at = background_.env.now() + (returned ? kVerifyAfterReturn : kVerifyEvery);
   background_.forget_past(led.retry);
 
   Survey survey;
   std::vector<Job> jobs;
   std::set<NodeId> silent;
-  std::set<SegmentId> lossy;
+  std::set<SegmentId> lossy, unverified;
+  Doubts doubts;
   SegmentWalk walk(background_, led.shard);
   while (co_await walk.next()) {
     std::vector<SegmentRecord>& records = walk.segments;
     led.wants = load_wants(background_.state(led.shard), records);
     led.racks = background_.nodes.racks();
-    for (const SegmentRecord& record : records) survey.add(record, wanted_in(led.wants, record.id));
-    std::erase_if(
-        records, [](const SegmentRecord& r) { return r.state != SegmentState::sealed || r.live_bytes <= 0; });
-    if (verifying)
-      for (const NodeId node : co_await verify(led, records)) silent.insert(node);
+    std::vector<SegmentRecord> to_verify;
+    for (const SegmentRecord& record : records) {
+      survey.add(record, wanted_in(led.wants, record.id));
+      if (record.state == SegmentState::open) add_doubts(led, record, incarnations, doubts);
+      if (!verifying && !led.unverified.contains(record.id)) continue;
+      if (is_cared_for(record)) to_verify.push_back(record);
+      if (record.state == SegmentState::open &&
+          !CFS_MUTANT(data_repair_trusts_late_seal,
+                      "data: shards that enter the table after a check count as there"))
+        unverified.insert(record.id);
+    }
+    if (!to_verify.empty()) silent.merge(co_await verify(led, std::move(to_verify)));
+    std::erase_if(records, std::not_fn(is_cared_for));
     for (const SegmentRecord& record : records) {
       if (led.losses.lost(record) != 0) lossy.insert(record.id);
       add_job(led, record, jobs);
@@ -135,12 +174,11 @@ Task<void> Repairer::pass(LedShard& led) {
   led.losses.keep_only(lossy);  // the others have no live bytes any more, or were laid out anew
   led.survey = std::move(survey);
   led.surveyed = true;
-  if (verifying) {
-    led.verified.clear();
-    for (const auto& [node, incarnation] : incarnations)
-      if (!silent.contains(node)) led.verified[node] = incarnation;
-    if (!silent.empty()) led.verify_at = background_.env.now() + kRepairAskAgain;
-  }
+  led.unverified = std::move(unverified);
+  led.doubts = std::move(doubts);
+  if (verifying) led.verified = incarnations;
+  for (const NodeId node : silent) led.verified.erase(node);
+  if (!silent.empty()) led.verify_at = background_.env.now() + kRepairAskAgain;
   co_await work_off(led, std::move(jobs));
 }
 
@@ -212,6 +250,13 @@ Task<HolderAnswer> ask_holder(Nodes& nodes, NodeId node, ShardHolds message) {
 }
 }  // namespace
 
+// False if the segment was moved or removed meanwhile. Then its old shards are rightly gone.
+bool Repairer::is_current(const LedShard& led, const SegmentRecord& record) const {
+  const meta::ReadContext* state = background_.state(led.shard);
+  const auto now = state == nullptr ? std::nullopt : state->load<SegmentRecord>(segment_key(record.id));
+  return now && now->state == SegmentState::sealed && now->generation == record.generation;
+}
+
 // Updates `led.losses` for these records. Returns the nodes that are up but did not answer.
 Task<std::set<NodeId>> Repairer::verify(LedShard& led, std::vector<SegmentRecord> records) {
   std::map<NodeId, ShardHolds> asks;
@@ -242,7 +287,8 @@ Task<std::set<NodeId>> Repairer::verify(LedShard& led, std::vector<SegmentRecord
     }
   }
   for (std::size_t r = 0; r < records.size(); ++r)
-    led.losses.set(records[r], lost[r], led.losses.lies(records[r]), wanted_in(led.wants, records[r].id));
+    if (lost[r] == 0 || is_current(led, records[r]))
+      led.losses.set(records[r], lost[r], led.losses.lies(records[r]), wanted_in(led.wants, records[r].id));
   co_return silent;
 }
 

@@ -34,10 +34,15 @@ class Repairer {
     ShardMask missing = 0;
     ShardMask lies = 0;  // part of `missing`
   };
+  // Open segments, each with a node that may have lost its journal's copy. Only sealing ends the doubt.
+  using Doubts = std::set<std::pair<SegmentId, NodeId>>;
   runtime::Task<void> pass(LedShard& led);
+  static void add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
+                         Doubts& doubts);
   runtime::Task<void> look_at_reported(LedShard& led);
   runtime::Task<void> work_off(LedShard& led, std::vector<Job> jobs);
   runtime::Task<std::set<NodeId>> verify(LedShard& led, std::vector<SegmentRecord> records);
+  bool is_current(const LedShard& led, const SegmentRecord& record) const;
   void add_job(const LedShard& led, const SegmentRecord& record, std::vector<Job>& jobs) const;
   ShardMask missing(const LedShard& led, const SegmentRecord& record) const;
   int spare(const LedShard& led, const SegmentRecord& record) const;

@@ -23,9 +23,13 @@ constexpr std::size_t kScanMax = 4096;
 
 Task<void> Sealer::run(ShardId shard) {
   Times retry, seen;
+  std::optional<u64> returns_seen;
   while (!background_.stopping) {
     co_await background_.env.executor().sleep(kSealRound);
-    const std::vector<SegmentRecord> records = due(shard, retry, seen);
+    // A node that has started anew may have lost its journal. A new leader does not know who did.
+    const bool at_once =
+        std::exchange(returns_seen, background_.watch.returns()) != background_.watch.returns();
+    const std::vector<SegmentRecord> records = due(shard, retry, seen, at_once);
     std::vector<Task<bool>> seals;
     for (const SegmentRecord& record : records) seals.push_back(seal(record));
     const std::vector<bool> done = co_await runtime::join_all(background_.env.executor(), std::move(seals));
@@ -35,7 +39,7 @@ Task<void> Sealer::run(ShardId shard) {
   }
 }
 
-std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times& seen) const {
+std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times& seen, bool at_once) const {
   std::vector<SegmentRecord> out;
   const meta::ReadContext* state = background_.state(shard);
   if (state == nullptr) return out;
@@ -46,7 +50,7 @@ std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times&
     const auto id = parse_segment_key(key);
     if (!id) return true;
     const auto known = before.find(*id);
-    seen.emplace(*id, known == before.end() ? now : known->second);
+    seen.emplace(*id, at_once ? now - kOpenTimeMax : known == before.end() ? now : known->second);
     if (!retry.contains(*id)) open.push_back(*id);
     return open.size() < kScanMax;
   });

@@ -12,8 +12,8 @@ class Sealer {
 
  private:
   using Times = std::map<SegmentId, runtime::Instant>;
-  // `seen`: the open segments, with the time since when this leader knows each.
-  std::vector<SegmentRecord> due(ShardId shard, const Times& retry, Times& seen) const;
+  // `seen`: the open segments, with the time since when this leader knows each. `at_once`: all are due.
+  std::vector<SegmentRecord> due(ShardId shard, const Times& retry, Times& seen, bool at_once) const;
   runtime::Task<bool> seal(SegmentRecord record);
   runtime::Task<bool> forget_empty(SegmentRecord record);
   runtime::Task<void> drop_journals(SegmentRecord record);
