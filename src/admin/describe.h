@@ -41,8 +41,10 @@ struct NodeDescription {
   u64 incarnation = 0;  // same as in cluster::NodeStats, but without the delay until other nodes know it
   // Seconds since the start. An older release does not send it; its node counts as one that has run for long.
   u64 up_seconds = ~u64{0};
+  bool refills = false;  // it has lost metadata, and does not have all of it again yet
   static auto fields(auto& self) {
-    return std::tie(self.version, self.features, self.devices, self.incarnation, self.up_seconds);
+    return std::tie(self.version, self.features, self.devices, self.incarnation, self.up_seconds,
+                    self.refills);
   }
 };
 struct DescribeNode {
@@ -55,9 +57,9 @@ struct DescribeNode {
 std::vector<Feature> server_features(bool io_uring);
 // `fuse_io_uring`: this machine's kernel lets mounts have their requests over io_uring.
 std::vector<Feature> client_features(bool fuse_io_uring);
-// `incarnation` and `devices` are called for each answer.
+// `incarnation`, `refills` and `devices` are called for each answer.
 using AskDevices = std::function<runtime::Task<std::vector<Device>>()>;
 void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       bool io_uring, AskDevices devices);
+                       std::function<bool()> refills, bool io_uring, AskDevices devices);
 
 }  // namespace claudefs::admin

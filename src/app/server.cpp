@@ -50,7 +50,8 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   out.register_methods = [io_uring](node::Node& node, net::MethodTable& methods) {
     node::Node* at = &node;
     admin::register_describe(
-        node.env(), methods, [at] { return at->incarnation(); }, io_uring, [at] { return ask_devices(at); });
+        node.env(), methods, [at] { return at->incarnation(); }, [at] { return !at->raft().is_whole(); },
+        io_uring, [at] { return ask_devices(at); });
   };
   return out;
 }

@@ -123,6 +123,11 @@ void judge_order(StatusReport& report) {
     for (const NodeId node : report.storage.unchecked)
       report.alerts.push_back(
           fmt::format("what node {} holds is being checked: it was started since the last time", node));
+  std::ranges::sort(report.storage.behind);
+  for (const NodeId node : report.storage.behind)
+    report.alerts.push_back(fmt::format(
+        "node {} is catching up with the metadata: stop no other node until then. If this lasts, see its log",
+        node));
 }
 
 bool any_node(const StatusReport& report, cluster::NodeState state) {
@@ -133,7 +138,7 @@ bool any_node(const StatusReport& report, cluster::NodeState state) {
 // True if all nodes began a moment ago and none is known to be down.
 bool is_starting(const StatusReport& report) {
   const bool settled = report.shards_without_leader == 0 && report.storage.unchecked.empty() &&
-                       !any_node(report, cluster::NodeState::unknown);
+                       report.storage.behind.empty() && !any_node(report, cluster::NodeState::unknown);
   return !settled && report.longest_up < kStartSeconds && !any_node(report, cluster::NodeState::down);
 }
 
@@ -146,8 +151,8 @@ std::string state_of(const StatusReport& report, bool clocks_agree) {
   const bool all_disks = std::ranges::all_of(report.devices, [](const std::vector<admin::Device>& devices) {
     return std::ranges::all_of(devices, &std::string::empty, &admin::Device::fault);
   });
-  const bool whole =
-      storage.missing_shards == 0 && storage.unchecked.empty() && storage.degraded + storage.at_risk == 0;
+  const bool whole = storage.missing_shards == 0 && storage.unchecked.empty() && storage.behind.empty() &&
+                     storage.degraded + storage.at_risk == 0;
   return all_well && all_disks && whole && clocks_agree && shards_on_few_nodes(report.map) == 0 ? "healthy"
                                                                                                 : "degraded";
 }

@@ -65,6 +65,8 @@ void add_figures(StatusReport& report, const ShardFigures& more) {
   s.missing_bytes += more.storage.missing_bytes;
   for (const NodeId node : more.storage.unchecked)
     if (std::ranges::find(s.unchecked, node) == s.unchecked.end()) s.unchecked.push_back(node);
+  for (const NodeId node : more.storage.behind)
+    if (std::ranges::find(s.behind, node) == s.behind.end()) s.behind.push_back(node);
   s.repair_bytes += more.storage.repair_bytes;
   s.repaired_bytes += more.storage.repaired_bytes;
   s.repair_rate += more.storage.repair_rate;
@@ -153,6 +155,7 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     report.devices.push_back(all[i] ? all[i]->devices : std::vector<admin::Device>());
     report.map.nodes[i].stats.incarnation = all[i] ? all[i]->incarnation : 0;  // 0: not checked
     if (all[i]) report.longest_up = std::max(report.longest_up, all[i]->up_seconds);
+    if (all[i] && all[i]->refills) report.storage.behind.push_back(report.map.nodes[i].id);
     if (all[i] && report.features.empty()) report.features = all[i]->features;
   }
 }

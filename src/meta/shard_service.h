@@ -81,6 +81,8 @@ class ShardService {
   virtual ShardMachine* machine(ShardId shard) = 0;  // nullptr if not here
   virtual bool leads(ShardId shard) const = 0;
   virtual std::vector<ShardId> led() const = 0;
+  // The voters of a shard that is led here that do not follow closely.
+  virtual std::vector<NodeId> lagging(ShardId shard) const = 0;
   // Makes the applied state durable, so that logs can shrink. The service does this by itself every so often.
   virtual runtime::Task<Result<void>> checkpoint() = 0;
   virtual runtime::Task<void> stop() = 0;

@@ -245,7 +245,7 @@ Task<Result<void>> NodeKeeper::check_goes_without(NodeId node) {
         shard.replicas, [&](NodeId member) { return member != node && std::ranges::count(up, member) != 0; });
     const data::StorageSummaryReply data = co_await service_.call_op(shard.shard, ask);
     if (2 * static_cast<std::size_t>(others) > shard.replicas.size() && data.at_risk == 0 &&
-        data.unchecked.empty())
+        data.unchecked.empty() && data.behind.empty())
       continue;
     co_return fail(
         Errc::invalid_argument,

@@ -78,6 +78,7 @@ constexpr UnitTest kUnitTests[] = {
     {"codec_piece_unchecked", "test_codec", "ChunkPieces.EveryDamagedByteIsFound", true},
     {"data_repair_waits_for_references", "test_data", "Degraded.WhatWasJustWritten*", true},
     {"data_restarted_journal_trusted", "test_data", "Degraded.WhatIsOnlyInJournals*", true},
+    {"data_metadata_counts_as_back", "test_data", "Degraded.ANodeIsNotBackBefore*", true},
     {"data_repair_trusts_late_seal", "test_data", "Degraded.ShardsThatEnterTheTable*", true},
     {"client_quotas_before_own_changes", "test_client", "*QuotaTest.a_report_counts_what*", true},
     {"data_rebuilt_shard_is_another", "test_data", "Background.OnlyTheShardsThatAreMissingAreMadeAnew", true},

@@ -9,7 +9,7 @@ import shutil
 import threading
 import time
 
-from lib import Playground, check, mib, note
+from lib import Playground, check, mib, note, wait_for
 from test_devices import compare, write
 
 SIZES = (300, 5_000, 60_000, 400_000, 2_500_000)  # inline, small, journal, direct, several segments
@@ -137,6 +137,17 @@ def in_quick_turns(pg, rounds):
     pg.umount(fresh)
 
 
+def not_whole_without_metadata(pg):
+    """A node with an empty disk gets its metadata only when both others answer. Status says so while it waits."""
+    pg.kill(1)
+    pg.kill(3)
+    shutil.rmtree(pg.data(3))
+    pg.start(3)
+    wait_for(lambda: any("node 3 is catching up" in alert for alert in pg.status()["alerts"]), 60, "an alert for node 3", 0.5)
+    pg.start(1)
+    pg.wait_whole(60)
+
+
 def run(context):
     pg = Playground(context.work).up()
     load = Load(os.path.join(pg.mount, "load"))
@@ -147,6 +158,7 @@ def run(context):
     load.check("at the end")
     read_all(pg, load, 1, "end")  # and of what was written first no disk is left
     in_quick_turns(pg, context.pick(6, 15, 60))
+    not_whole_without_metadata(pg)
     pg.fsck()
     check(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
     return "%d disks lost, one after the other; %d files and %d reads right, slowest %.1f s; whole again after %.1f s at most" % (

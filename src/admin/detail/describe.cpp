@@ -25,25 +25,27 @@ std::vector<Feature> client_features(bool fuse_io_uring) {
   };
 }
 
-static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(u64 incarnation, bool io_uring,
-                                                                        u64 up_seconds, AskDevices devices) {
+static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(u64 incarnation, bool refills,
+                                                                        bool io_uring, u64 up_seconds,
+                                                                        AskDevices devices) {
   net::TypedReply<NodeDescription> reply;
   reply.message.version = CLAUDEFS_VERSION;
   reply.message.features = server_features(io_uring);
   reply.message.devices = co_await devices();
   reply.message.incarnation = incarnation;
   reply.message.up_seconds = up_seconds;
+  reply.message.refills = refills;
   co_return reply;
 }
 
 void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       bool io_uring, AskDevices devices) {
+                       std::function<bool()> refills, bool io_uring, AskDevices devices) {
   const runtime::Instant began = env.now();
   methods.on<DescribeNode>(
-      [&env, began, incarnation = std::move(incarnation), io_uring, devices = std::move(devices)](
-          DescribeNode, net::Request) {
+      [&env, began, incarnation = std::move(incarnation), refills = std::move(refills), io_uring,
+       devices = std::move(devices)](DescribeNode, net::Request) {
         const auto up = std::chrono::duration_cast<std::chrono::seconds>(env.now() - began);
-        return describe(incarnation(), io_uring, static_cast<u64>(up.count()), devices);
+        return describe(incarnation(), refills(), io_uring, static_cast<u64>(up.count()), devices);
       },
       net::Subject::Kind::client);
 }

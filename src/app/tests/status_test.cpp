@@ -149,6 +149,14 @@ TEST(Status, SaysWhatIsNotCounted) {
   EXPECT_EQ(status_json(report)["counts"]["shards_not_counted"], 4);
 }
 
+TEST(Status, IsNotHealthyWhileANodeCatchesUp) {
+  StatusReport report = healthy();
+  report.storage.behind = {NodeId{2}};
+  report = judged(std::move(report));
+  EXPECT_EQ(report.state, "degraded");
+  EXPECT_TRUE(has_alert(report, "node 2 is catching up"));
+}
+
 TEST(Status, OfANewClusterIsStarting) {
   StatusReport report = healthy();
   report.longest_up = 3;

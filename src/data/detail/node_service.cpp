@@ -57,6 +57,7 @@ struct Core {
                      meta::ShardMachine* machine = service->machine(shard);
                      return machine == nullptr ? nullptr : &machine->reader();
                    },
+                   [service = &parts.service](ShardId shard) { return service->lagging(shard); },
                    cold},
         sealer(background),
         rebuilder(background),

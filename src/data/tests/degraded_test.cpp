@@ -201,6 +201,22 @@ TEST(Degraded, ShardsThatEnterTheTableAfterTheirDiskWasLostAreMadeAnew) {
   EXPECT_TRUE(rig.whole(rig.segment_of(stored)));
 }
 
+TEST(Degraded, ANodeIsNotBackBeforeItHasItsMetadata) {
+  Rig rig(3);
+  const auto healthy_soon = [&] {
+    rig.world.run_for(5s);
+    return rig.healthy();
+  };
+  std::vector<NodeId>& lags = rig.shard_services[0]->lags;
+  ASSERT_TRUE(healthy_soon());
+  lags = {NodeId{2}};
+  EXPECT_TRUE(healthy_soon()) << "it was there all the time";
+  rig.node(2).incarnation = 2;
+  EXPECT_FALSE(healthy_soon());
+  lags.clear();
+  EXPECT_TRUE(healthy_soon());
+}
+
 TEST(Degraded, AHolderThatDoesNotAnswerAtFirstIsAskedAgain) {
   Rig rig(3);
   rig.store(noises(40, 90'000, 1));

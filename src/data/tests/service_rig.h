@@ -72,8 +72,11 @@ class FakeShardService final : public meta::ShardService {
   meta::ShardMachine* machine(ShardId shard) override { return machines_.at(shard.value).get(); }
   bool leads(ShardId) const override { return leads_; }
   std::vector<ShardId> led() const override { return {}; }
+  std::vector<NodeId> lagging(ShardId) const override { return lags; }
   runtime::Task<Result<void>> checkpoint() override { co_return Result<void>(); }
   runtime::Task<void> stop() override { co_return; }
+
+  std::vector<NodeId> lags;
 
  private:
   runtime::Env& env_;
@@ -222,12 +225,14 @@ struct ServiceRig : FakeCluster {
       sum.away_bytes += reply->away_bytes;
       sum.unstored_bytes += reply->unstored_bytes;
       sum.unchecked.insert(sum.unchecked.end(), reply->unchecked.begin(), reply->unchecked.end());
+      sum.behind.insert(sum.behind.end(), reply->behind.begin(), reply->behind.end());
     }
     return sum;
   }
   bool healthy() {
     const StorageSummaryReply now = status();
-    return now.degraded + now.at_risk + now.missing_shards == 0 && now.unchecked.empty();
+    return now.degraded + now.at_risk + now.missing_shards == 0 && now.unchecked.empty() &&
+           now.behind.empty();
   }
   ScrubReply scrubbed() {  // sums over all nodes
     ScrubReply sum;

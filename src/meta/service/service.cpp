@@ -136,6 +136,12 @@ ShardMachine* Service::machine(ShardId shard) {
 
 bool Service::leads(ShardId shard) const { return shards_.contains(shard) && parts_.raft.leads(shard); }
 
+std::vector<NodeId> Service::lagging(ShardId shard) const {
+  raft::GroupStatus status = parts_.raft.status(shard);
+  std::erase_if(status.lagging, [&](NodeId node) { return std::ranges::count(status.voters, node) == 0; });
+  return std::move(status.lagging);
+}
+
 std::vector<ShardId> Service::led() const {
   std::vector<ShardId> out;
   for (const auto& [id, shard] : shards_)

@@ -43,6 +43,7 @@ class Service final : public ShardService {
   ShardMachine* machine(ShardId shard) override;
   bool leads(ShardId shard) const override;
   std::vector<ShardId> led() const override;
+  std::vector<NodeId> lagging(ShardId shard) const override;
   runtime::Task<Result<void>> checkpoint() override;
   runtime::Task<void> stop() override;
 

@@ -61,6 +61,7 @@ struct Background {
   NodeId self{};
   // The shard's state on this node; nullptr when it is not here. Valid until the next suspension.
   std::function<const meta::ReadContext*(ShardId)> state;
+  std::function<std::vector<NodeId>(ShardId)> lagging;  // as meta::ShardService::lagging
   const ColdStore& cold;
 
   bool stopping = false;  // leader tasks end at their next round

@@ -50,6 +50,8 @@ struct Repairer::LedShard {
   std::map<NodeId, u64> verified;  // in which of its starts a node was last checked
   std::set<SegmentId> unverified;  // were open at that check, and some of their shards perhaps written
   Doubts doubts;
+  // Members that have lagged since a node came back. A moment's lag at other times is no cause for alarm.
+  std::vector<NodeId> behind;
   u64 returns_seen = ~u64{0};
   runtime::Instant verify_at{};
   RetryTimes<SegmentId> retry;
@@ -106,6 +108,11 @@ void Repairer::summarize(ShardId shard, const StorageSummary& op, StorageSummary
         std::ranges::count(led.doubts, op.up[i], &Doubts::value_type::second) != 0)
       reply.unchecked.push_back(op.up[i]);
   }
+  for (const NodeId node : op.up)
+    if (std::ranges::count(led.behind, node) != 0 &&
+        !CFS_MUTANT(data_metadata_counts_as_back,
+                    "data: a node counts as whole before it has its metadata again"))
+      reply.behind.push_back(node);
 }
 
 // --- one pass over the table ---
@@ -141,6 +148,10 @@ Task<void> Repairer::pass(LedShard& led) {
   led.returns_seen = background_.watch.returns();
   if (verifying) led.verify_at = background_.env.now() + (returned ? kVerifyAfterReturn : kVerifyEvery);
   background_.forget_past(led.retry);
+  std::vector<NodeId> behind = background_.lagging(led.shard);
+  if (!returned)
+    std::erase_if(behind, [&](NodeId node) { return std::ranges::count(led.behind, node) == 0; });
+  led.behind = std::move(behind);
 
   Survey survey;
   std::vector<Job> jobs;

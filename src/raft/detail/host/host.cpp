@@ -152,7 +152,8 @@ GroupStatus HostImpl::status(ShardId id) const {
   if (!core.is_leader()) return status;
   for (NodeId node : status.members) {
     constexpr u64 kClose = 1024;
-    const bool close = core.match_of(node).value + kClose >= status.last.value;
+    const LogIndex match = core.match_of(node);  // 0 also of a member that has lost its log
+    const bool close = match != LogIndex{} && match.value + kClose >= status.last.value;
     if (node != options_.self && !(close && core.is_active(node, env_.now()))) status.lagging.push_back(node);
   }
   return status;
