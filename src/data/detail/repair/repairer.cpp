@@ -108,8 +108,8 @@ void Repairer::summarize(ShardId shard, const StorageSummary& op, StorageSummary
         std::ranges::count(led.doubts, op.up[i], &Doubts::value_type::second) != 0)
       reply.unchecked.push_back(op.up[i]);
   }
-  for (const NodeId node : op.up)
-    if (std::ranges::count(led.behind, node) != 0 &&
+  for (const NodeId node : background_.lagging(shard))
+    if (std::ranges::count(led.behind, node) != 0 && std::ranges::count(op.up, node) != 0 &&
         !CFS_MUTANT(data_metadata_counts_as_back,
                     "data: a node counts as whole before it has its metadata again"))
       reply.behind.push_back(node);
