@@ -129,7 +129,7 @@ def wrong_ones_stay_out(pg, used):
             one.settimeout(10)
             while one.recv(4096):
                 pass
-    check(pg.status()["cluster"]["state"] == "healthy", "after strange connections the cluster is not healthy")
+    wait_for(pg.is_whole, 20, "a healthy cluster after strange connections", 0.5)
 
 
 def shut_out(pg, client, where):

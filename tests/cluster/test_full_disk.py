@@ -28,7 +28,7 @@ def run(context):
 
 
 def fill_and_free(pg, others):
-    pg.up()
+    pg.up().wait_whole(30)
     pids = [pg.node_pid(n) for n in (1, 2, 3)]
     fill(others)
     status = wait_for(lambda: (lambda s: s if len(s["alerts"]) >= 3 else None)(pg.status()), 10, "an alert for each disk", 0.5)

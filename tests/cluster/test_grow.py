@@ -95,7 +95,7 @@ def run(context):
     address = free_address()
     add(pg, address)
     check("already" in add(pg, address), "the same address, added twice, is a new node")
-    waits = pg.is_whole()  # nothing counts on it yet
+    waits = pg.wait_whole(20)[1]  # nothing counts on it yet
     check(len(waits["nodes"]) == 3 and any("node 4" in alert for alert in waits["alerts"]), "added, not started: %s" % waits["alerts"])
     writer = Writer(source, os.path.join(pg.mount, "during"))
     prober = Prober(os.path.join(pg.mount, "probe"))

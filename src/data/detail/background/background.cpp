@@ -24,7 +24,10 @@ void NodeWatch::observe(const cluster::ClusterMap& map, runtime::Instant now) {
       continue;
     }
     const auto [known, fresh] = incarnations_.try_emplace(node.id, node.stats.incarnation);
-    if (was_down || fresh || known->second != node.stats.incarnation) ++returns_;
+    if (was_down || fresh || known->second != node.stats.incarnation) {
+      ++returns_;
+      seen_starting_[node.id] = now;
+    }
     known->second = node.stats.incarnation;
     if (node.stats.disk_fault.empty())
       faulty_.erase(node.id);

@@ -33,12 +33,15 @@ class NodeWatch {
   u64 returns() const { return returns_; }
   // Of each node that is up: which of its starts this is.
   const std::map<NodeId, u64>& incarnations() const { return incarnations_; }
+  // When that start of the node was first seen here. The node must have been up at some time.
+  runtime::Instant seen_starting(NodeId node) const { return seen_starting_.at(node); }
 
   static constexpr runtime::Duration kRestartTime{60'000'000'000};
 
  private:
   std::map<NodeId, std::optional<runtime::Instant>> down_since_;  // nothing: up
   std::map<NodeId, u64> incarnations_;
+  std::map<NodeId, runtime::Instant> seen_starting_;
   std::set<NodeId> faulty_;
   std::vector<NodeId> draining_;
   std::vector<NodeId> maintained_;

@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/index/placement.h"
+#include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
 
@@ -24,6 +25,7 @@ constexpr runtime::Duration kRepairAskAgain = 2s;  // for holders that did not a
 constexpr runtime::Duration kRepairRetryAfter = 30s;
 // After that time it looks through the table again, because other segments may be in more danger.
 constexpr runtime::Duration kWorkTime = 5s;
+constexpr runtime::Duration kClocksDiffer = 1s;  // status warns of more
 constexpr std::size_t kJobsAtOnce = 8;
 constexpr std::size_t kJobsMost = 65536;  // in one pass
 
@@ -127,13 +129,17 @@ static bool is_cared_for(const SegmentRecord& record) {
 
 // `starts`: in which of its starts each node is that is up.
 void Repairer::add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
-                          Doubts& doubts) {
+                          Doubts& doubts) const {
   // With a journal away the segment counts as weak anyway, and may stay open for long.
   if (!std::ranges::all_of(open.journals, [&](NodeId node) { return starts.contains(node); }) ||
       CFS_MUTANT(data_restarted_journal_trusted,
                  "data: a node that came back empty counts as a journal's copy"))
     return;
   for (const NodeId node : open.journals) {
+    // A segment that is younger than the node's start has lost nothing. So a mere change of the leader raises
+    // no doubt.
+    const runtime::Duration runs = background_.env.now() - background_.watch.seen_starting(node);
+    if (later(open.granted, runs) > later(background_.wall(), kClocksDiffer)) continue;
     const auto known = led.verified.find(node);
     if (known == led.verified.end() || known->second != starts.at(node) ||
         led.doubts.contains({open.id, node}))

@@ -37,8 +37,8 @@ class Repairer {
   // Open segments, each with a node that may have lost its journal's copy. Only sealing ends the doubt.
   using Doubts = std::set<std::pair<SegmentId, NodeId>>;
   runtime::Task<void> pass(LedShard& led);
-  static void add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
-                         Doubts& doubts);
+  void add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
+                  Doubts& doubts) const;
   runtime::Task<void> look_at_reported(LedShard& led);
   runtime::Task<void> work_off(LedShard& led, std::vector<Job> jobs);
   runtime::Task<std::set<NodeId>> verify(LedShard& led, std::vector<SegmentRecord> records);
