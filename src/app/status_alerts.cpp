@@ -126,7 +126,7 @@ void judge_order(StatusReport& report) {
   std::ranges::sort(report.storage.behind);
   for (const NodeId node : report.storage.behind)
     report.alerts.push_back(fmt::format(
-        "node {} is catching up with the metadata: stop no other node until then. If this lasts, see its log",
+        "node {} is catching up with the metadata: stop no other node meanwhile. If this lasts, see its log",
         node));
 }
 

@@ -129,7 +129,7 @@ def wrong_ones_stay_out(pg, used):
             one.settimeout(10)
             while one.recv(4096):
                 pass
-    wait_for(pg.is_whole, 20, "a healthy cluster after strange connections", 0.5)
+    check(pg.status()["cluster"]["state"] == "healthy", "after strange connections the cluster is not healthy")
 
 
 def shut_out(pg, client, where):

@@ -89,13 +89,14 @@ def run(context):
     noise = os.path.join(context.work, "noise")
     trees.noise(noise, context.pick(320, 600, 1000))
     pg = Playground(context.work, size="2GiB").up()
+    pg.wait_whole(30)  # what nodes that just started hold is looked at first
     must(["cp", noise, os.path.join(pg.mount, "noise")], 300)
     idle = pg.mount_again("idle", node=2)  # knows three nodes, and is not used until the end
     mistakes_are_told(pg)
     address = free_address()
     add(pg, address)
     check("already" in add(pg, address), "the same address, added twice, is a new node")
-    waits = pg.wait_whole(20)[1]  # nothing counts on it yet
+    waits = pg.is_whole()  # nothing counts on it yet
     check(len(waits["nodes"]) == 3 and any("node 4" in alert for alert in waits["alerts"]), "added, not started: %s" % waits["alerts"])
     writer = Writer(source, os.path.join(pg.mount, "during"))
     prober = Prober(os.path.join(pg.mount, "probe"))

@@ -188,7 +188,7 @@ Task<void> Repairer::pass(LedShard& led) {
     }
   }
   if (!walk.saw_all()) co_return;
-  led.losses.keep_only(lossy);  // the others have no live bytes any more, or were laid out anew
+  led.losses.keep_only(lossy);  // the others are not needed any more, or were laid out anew
   led.survey = std::move(survey);
   led.surveyed = true;
   led.unverified = std::move(unverified);
