@@ -29,7 +29,6 @@ unsigned awaited_by(const io_uring_sqe& entry) {
   switch (entry.opcode) {
     case IORING_OP_POLL_ADD:
       return entry.poll32_events;
-    case IORING_OP_ACCEPT:
     case IORING_OP_RECV:
     case IORING_OP_READ:
       return EPOLLIN;
@@ -45,12 +44,6 @@ int look(int descriptor, unsigned events) {
   pollfd one{descriptor, static_cast<short>(events), 0};
   const int count = ::poll(&one, 1, 0);
   return count == 0 ? -EAGAIN : count < 0 ? -errno : one.revents;
-}
-
-int accept_one(const io_uring_sqe& entry) {
-  (void)::fcntl(entry.fd, F_SETFL, O_NONBLOCK);  // the peer that was ready may have gone
-  return returned(::accept4(entry.fd, at_address<sockaddr>(entry.addr), at_address<socklen_t>(entry.addr2),
-                            static_cast<int>(entry.accept_flags)));
 }
 
 // Also says how an attempt has ended that has begun before.
@@ -69,8 +62,6 @@ int perform(const io_uring_sqe& entry) {
   switch (entry.opcode) {
     case IORING_OP_POLL_ADD:
       return look(fd, entry.poll32_events);
-    case IORING_OP_ACCEPT:
-      return accept_one(entry);
     case IORING_OP_CONNECT:
       return connect_on(entry);
     case IORING_OP_RECV:

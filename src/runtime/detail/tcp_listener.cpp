@@ -1,6 +1,8 @@
 #include "runtime/detail/tcp_listener.h"
 
 #include <fmt/format.h>
+#include <poll.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 
 #include <cerrno>
@@ -32,6 +34,12 @@ bool is_of_the_connection(int error) {
       return false;
   }
 }
+
+// Returns the descriptor of the connection, or -errno.
+int accept_now(int socket, SocketAddress& peer) {
+  const int got = ::accept4(socket, peer.get(), &peer.size, SOCK_CLOEXEC);
+  return got < 0 ? -errno : got;
+}
 }  // namespace
 
 Result<std::unique_ptr<Listener>> TcpListener::open(UringLoop& loop, const std::string& address) {
@@ -42,7 +50,7 @@ Result<std::unique_ptr<Listener>> TcpListener::open(UringLoop& loop, const std::
     TRY_ASSIGN(candidates, resolve(asked));  // this blocks, but listeners are opened only at start-up
   }
   SocketAddress& at = candidates.front();
-  Descriptor socket(::socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  Descriptor socket(::socket(at.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!socket) return fail_errno(errno, "open a socket to listen on " + address);
   // A restarted server must not wait until the connections of the old process have timed out.
   const int on = 1;
@@ -57,7 +65,11 @@ Result<std::unique_ptr<Listener>> TcpListener::open(UringLoop& loop, const std::
   }
   at.size = sizeof at.storage;
   if (::getsockname(socket.get(), at.get(), &at.size) < 0) return fail_errno(errno, "listen on " + address);
-  std::shared_ptr<State> state(new State{loop, std::move(socket), to_text(at)});
+  Descriptor watch(::epoll_create1(EPOLL_CLOEXEC));
+  epoll_event arrival{.events = EPOLLIN, .data = {}};
+  if (!watch || ::epoll_ctl(watch.get(), EPOLL_CTL_ADD, socket.get(), &arrival) < 0)
+    return fail_errno(errno, "listen on " + address);
+  std::shared_ptr<State> state(new State{loop, std::move(socket), std::move(watch), to_text(at)});
   return std::unique_ptr<Listener>(new TcpListener(std::move(state)));
 }
 
@@ -68,18 +80,15 @@ void TcpListener::close() {
 
 Task<Result<std::unique_ptr<Stream>>> TcpListener::accept_on(std::shared_ptr<State> state) {
   while (!state->closed) {
+    const int waited = co_await state->loop.submit(
+        [&](io_uring_sqe* sqe) { io_uring_prep_poll_add(sqe, state->watch.get(), POLLIN); });
+    if (state->closed) break;
     SocketAddress peer;
     peer.size = sizeof peer.storage;
-    const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-      io_uring_prep_accept(sqe, state->socket.get(), peer.get(), &peer.size, SOCK_CLOEXEC);
-    });
-    if (got >= 0) {
-      Descriptor socket(got);
-      if (state->closed) break;
-      co_return std::unique_ptr<Stream>(new TcpStream(state->loop, std::move(socket), to_text(peer)));
-    }
+    const int got = waited < 0 ? waited : accept_now(state->socket.get(), peer);
+    if (got >= 0)
+      co_return std::unique_ptr<Stream>(new TcpStream(state->loop, Descriptor(got), to_text(peer)));
     if (is_of_the_connection(-got)) continue;
-    if (state->closed) break;
     co_return fail_errno(-got, "accept on " + state->address);
   }
   co_return fail(Errc::connection_lost, state->address + ": the listener is closed");

@@ -21,6 +21,10 @@ class TcpListener final : public Listener {
   struct State {
     UringLoop& loop;
     Descriptor socket;
+    // An epoll descriptor with only `socket` in it. The ring waits on this one, because it keeps what it
+    // waits on open until some time after the process has died. A server that is started again needs the port
+    // at once.
+    Descriptor watch;
     std::string address;
     bool closed = false;
   };

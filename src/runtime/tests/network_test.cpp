@@ -1,6 +1,9 @@
 // Goal: streams deliver every byte in order, and a connection that ends in any way wakes all tasks that wait
 // for it.
 #include <gtest/gtest.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "runtime/detail/peer_pulse.h"
 #include "runtime/scope.h"
@@ -229,6 +232,38 @@ TEST_BOTH_LOOPS(Network, ErrorsNameTheAddressAndTheMend) {
   EXPECT_NE(error.text.find(address), std::string::npos);
   // The port is free again at once.
   EXPECT_TRUE(env.network().listen(address).has_value());
+}
+
+// Tells the address through `pipe` while it waits for a connection.
+Task<void> listen_for_ever(Env& env, int pipe) {
+  const std::unique_ptr<Listener> listener = std::move(*env.network().listen("127.0.0.1:0"));
+  Scope scope(env.executor());
+  scope.spawn(echo_server(env, *listener, scope));
+  co_await env.executor().sleep(5ms);
+  (void)!::write(pipe, listener->address().data(), listener->address().size());
+  co_await scope.join();
+}
+
+TEST_BOTH_LOOPS(Network, APortIsFreeAsSoonAsItsServerIsKilled) {
+  auto reactor = make_reactor();
+  for (int round = 0; round < 5; ++round) {
+    int told[2];
+    ASSERT_EQ(::pipe(told), 0);
+    const pid_t server = ::fork();
+    if (server == 0) {
+      auto own = make_reactor();
+      own->run(listen_for_ever(own->env(), told[1]));
+      ::_exit(1);
+    }
+    ::close(told[1]);
+    char address[64] = {};
+    EXPECT_GT(::read(told[0], address, sizeof address - 1), 0);
+    ::close(told[0]);
+    ::kill(server, SIGKILL);
+    ::waitpid(server, nullptr, 0);
+    const Result<std::unique_ptr<Listener>> again = reactor->env().network().listen(address);
+    EXPECT_TRUE(again.has_value()) << again.error().text;
+  }
 }
 
 // If a program reads nothing, the kernel asks its living machine less and less often, and always gets an
