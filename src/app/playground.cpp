@@ -15,8 +15,11 @@
 #include "app/mount_table.h"
 #include "app/process.h"
 #include "app/text.h"
+#include "app/upgrade_report.h"
 #include "base/crc32c.h"
+#include "cluster/formats.h"
 #include "meta/operations.h"
+#include "store/superblock.h"
 
 namespace claudefs::app {
 namespace fs = std::filesystem;
@@ -47,13 +50,28 @@ Result<void> save(const PlaygroundOptions& options) {
   return write_file(options.directory + "/playground.json", state.dump(2) + "\n");
 }
 
-runtime::Task<Result<void>> ask_every_shard(runtime::Reactor& reactor, cluster::ClusterSpec spec) {
+// A new cluster must also reach the level of its release: until then it refuses some commands.
+runtime::Task<Result<void>> ask_every_shard(runtime::Reactor& reactor, cluster::ClusterSpec spec,
+                                            bool is_new) {
   ClusterClient cluster = connect_cluster(reactor.env(), spec, {}, 1s);
   co_await cluster.router->refresh();
   for (u16 shard = 0; shard < spec.shards; ++shard)
     co_await cluster.router->call(ShardId{shard}, meta::ShardUsage());
+  cluster::ClusterMap map = cluster.router->map();
+  if (is_new) co_await ask_formats(*cluster.rpc, map);
   co_await cluster.rpc->stop();
+  if (is_new && cluster::formats_of(map).level < store::kNewestFormat)
+    co_return fail(Errc::unavailable, "its nodes have not agreed on their format");
   co_return Result<void>();
+}
+
+void stop(const std::vector<pid_t>& processes) {
+  for (const pid_t pid : processes) ::kill(pid, SIGTERM);
+  for (const pid_t pid : processes) {
+    if (wait_gone(pid, kStopSeconds)) continue;
+    ::kill(pid, SIGKILL);
+    wait_gone(pid, kStopSeconds);
+  }
 }
 }  // namespace
 
@@ -102,7 +120,9 @@ Result<Playground> Playground::open_or_create(const PlaygroundOptions& options) 
   TRY_ASSIGN(const cluster::ClusterSpec spec, make_cluster("playground", nodes, 16, options.trash_hours));
   TRY(write_file(options.directory + "/cluster.toml", cluster::format_spec(spec), 0600));
   TRY(save(options));
-  return open(options.directory);
+  TRY_ASSIGN(Playground made, open(options.directory));
+  made.is_new_ = true;
+  return made;
 }
 
 std::string Playground::node_path(unsigned node, const char* name) const {
@@ -112,12 +132,14 @@ std::string Playground::client_path(const char* name) const {
   return fmt::format("{}/client.{}", options_.directory, name);
 }
 
-bool Playground::node_runs(unsigned node) const {
-  return living_process(node_path(node, "pid"), node_path(node, "data")).has_value();
+std::optional<pid_t> Playground::node_process(unsigned node) const {
+  return living_process(node_path(node, "pid"), node_path(node, "data"));
 }
-bool Playground::mounted() const {
-  return living_process(client_path("pid"), options_.mount).has_value() && is_claudefs_mount(options_.mount);
+std::optional<pid_t> Playground::client_process() const {
+  return living_process(client_path("pid"), options_.mount);
 }
+bool Playground::node_runs(unsigned node) const { return node_process(node).has_value(); }
+bool Playground::mounted() const { return client_process() && is_claudefs_mount(options_.mount); }
 
 Result<void> Playground::check_node(unsigned node) const {
   if (node >= 1 && node <= options_.nodes) return {};
@@ -163,7 +185,7 @@ Result<void> Playground::start_node(unsigned node) {
 
 Result<void> Playground::kill_node(unsigned node) {
   TRY(check_node(node));
-  const std::optional<pid_t> pid = living_process(node_path(node, "pid"), node_path(node, "data"));
+  const std::optional<pid_t> pid = node_process(node);
   if (!pid)
     return fail(Errc::not_found,
                 fmt::format("node {} does not run; `claudefs playground start {}` starts it", node, node));
@@ -187,7 +209,8 @@ Result<void> Playground::wait_until_serving() {
   Result<void> last;
   for (bool told = false; monotonic_seconds() < start + kServingSeconds;) {
     for (unsigned n = 1; n <= options_.nodes; ++n) TRY(check_runs(n));
-    last = run_on_reactor([this](runtime::Reactor& reactor) { return ask_every_shard(reactor, spec_); });
+    last = run_on_reactor(
+        [this](runtime::Reactor& reactor) { return ask_every_shard(reactor, spec_, is_new_); });
     if (told && last) std::fputs("\n", stderr);
     if (last) return {};
     if (monotonic_seconds() > start + 2 && ::isatty(2) != 0) {
@@ -202,11 +225,12 @@ Result<void> Playground::wait_until_serving() {
 Result<void> Playground::mount_at(const std::string& directory) {
   if (directory == options_.mount) return {};
   if (mounted()) {
+    const std::optional<pid_t> client = client_process();
     if (const Result<void> gone = access::fuse::unmount_idle(options_.mount); !gone)
       return fail(gone.error().code,
                   fmt::format("this playground is mounted at {}, and that cannot be unmounted now: {}",
                               options_.mount, gone.error().text));
-    TRY(stop_process(client_path("pid"), options_.mount));
+    if (client) stop({*client});
   }
   options_.mount = directory;
   return save(options_);
@@ -251,25 +275,17 @@ Result<bool> Playground::up() {
   return changed;
 }
 
-Result<void> Playground::stop_process(const std::string& pid_file, const std::string& what) {
-  const std::optional<pid_t> pid = living_process(pid_file, what);
-  if (!pid) return {};
-  ::kill(*pid, SIGTERM);
-  if (!wait_gone(*pid, kStopSeconds)) {
-    ::kill(*pid, SIGKILL);
-    wait_gone(*pid, kStopSeconds);
-  }
-  return {};
-}
-
+// Each process is looked up before it begins to end: from then on Linux does not show its command line.
 Result<void> Playground::down() {
   if (!options_.mount.empty()) {
+    const std::optional<pid_t> client = client_process();
     if (is_claudefs_mount(options_.mount)) TRY(access::fuse::unmount(options_.mount));
-    TRY(stop_process(client_path("pid"), options_.mount));
+    if (client) stop({*client});
   }
+  std::vector<pid_t> nodes;
   for (unsigned n = 1; n <= options_.nodes; ++n)
-    if (const auto pid = living_process(node_path(n, "pid"), node_path(n, "data"))) ::kill(*pid, SIGTERM);
-  for (unsigned n = 1; n <= options_.nodes; ++n) TRY(stop_process(node_path(n, "pid"), node_path(n, "data")));
+    if (const std::optional<pid_t> pid = node_process(n)) nodes.push_back(*pid);
+  stop(nodes);
   return {};
 }
 

@@ -4,6 +4,9 @@
 // client.{log,pid}.
 #pragma once
 
+#include <sys/types.h>
+
+#include <optional>
 #include <string>
 
 #include "base/ids.h"
@@ -53,14 +56,16 @@ class Playground {
   int port_of(unsigned node) const;
   std::string node_path(unsigned node, const char* name) const;
   std::string client_path(const char* name) const;
+  std::optional<pid_t> node_process(unsigned node) const;
+  std::optional<pid_t> client_process() const;
   bool node_runs(unsigned node) const;
   bool mounted() const;
   Result<void> mount();
   Result<void> wait_until_serving();
-  Result<void> stop_process(const std::string& pid_file, const std::string& what);
 
   PlaygroundOptions options_;
   cluster::ClusterSpec spec_;
+  bool is_new_ = false;  // this process has made it
 };
 
 std::string default_playground_directory();

@@ -64,11 +64,11 @@ std::string parent_of(const std::string& path) {
   return parent.empty() ? "." : parent;
 }
 
-// Its parent has not asked how it ended. In a container the first process may never do so.
+// Its parent has not asked how it ended. In a container the first process may never do so. Linux shows that
+// state as soon as the first thread has ended, while the others still hold the files.
 bool has_ended(pid_t pid) {
-  const Result<std::string> status = read_file(fmt::format("/proc/{}/stat", pid));
-  const std::size_t name_end = status ? status->rfind(')') : std::string::npos;
-  return name_end != std::string::npos && status->substr(name_end, 3) == ") Z";
+  const Result<std::string> status = read_file(fmt::format("/proc/{}/status", pid));
+  return status && status->contains("\nState:\tZ") && status->contains("\nThreads:\t1\n");
 }
 
 }  // namespace

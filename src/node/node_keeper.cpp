@@ -189,9 +189,7 @@ Task<Result<Buffer>> NodeKeeper::drain_node(ShardId shard, Buffer body) {
   for (;;) {
     co_await service_.barrier(shard);
     if (meta::level_of(service_.machine(shard)->reader()) < 2)
-      co_return fail(Errc::unsupported,
-                     "some nodes run an older release: finish the upgrade first (claudefs "
-                     "cluster upgrade)");
+      co_return fail(Errc::unsupported, meta::kNeedsLevel);
     NodeMap map = current(shard);
     const NodeEntry* there = map.find(op.id);
     if (there == nullptr) co_return fail(Errc::not_found, fmt::format("there is no node {}", op.id));
@@ -221,8 +219,7 @@ Task<Result<Buffer>> NodeKeeper::edit_map(ShardId shard, std::function<void(Node
   for (;;) {
     co_await service_.barrier(shard);
     if (meta::level_of(service_.machine(shard)->reader()) < 2)
-      co_return fail(Errc::unsupported,
-                     "some nodes run an older release: finish the upgrade first (claudefs cluster upgrade)");
+      co_return fail(Errc::unsupported, meta::kNeedsLevel);
     NodeMap map = current(shard);
     const NodeMap before = map;
     edit(map);

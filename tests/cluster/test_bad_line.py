@@ -151,7 +151,6 @@ def run(context):
 
 def fill(context, store, line):
     pg = Playground(context.work, size=context.pick("256MiB", "300MiB", "512MiB")).up()
-    pg.wait_level()
     done = store.tier("set", "--cluster", pg.cluster_file)
     check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
     about = os.statvfs(pg.mount)

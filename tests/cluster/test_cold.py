@@ -40,7 +40,6 @@ def run(context):
 
 def fill_and_empty(context, store):
     pg = Playground(context.work, size="300MiB").up()
-    pg.wait_level()
     done = store.tier("set", "--cluster", pg.cluster_file)
     check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
     about = os.statvfs(pg.mount)

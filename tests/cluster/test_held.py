@@ -171,7 +171,6 @@ def cluster_full(pg, mounts):
 
 def run(context):
     pg = Playground(context.work, size="256MiB").up()
-    pg.wait_level()
     mounts = [pg.mount_again(name, options="names=fast") for name in ("here", "there")]
     waiting = [pg.mount_again(name, options="names=sync") for name in ("waits", "waits-too")]
     facts = []

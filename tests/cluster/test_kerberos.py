@@ -98,7 +98,6 @@ def run(context):
     realm = Realm(context.work)
     realm.add_user(USER, "secret")
     pg = Playground(context.work, nodes=3, size="512MiB").up()
-    pg.wait_level()
     for security in ("krb5", "krb5i", "krb5p"):
         os.mkdir(os.path.join(pg.mount, security))
         os.chmod(os.path.join(pg.mount, security), 0o777)

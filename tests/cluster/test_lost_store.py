@@ -36,7 +36,6 @@ def run(context):
     try:
         pg = Playground(context.work, size="600MiB").up()
         write_tree(os.path.join(pg.mount, "tree"), 1)
-        pg.wait_level()
         place = ["--cluster", pg.cluster_file, "--prefix", "a/"]
         done = store.tier("set", *place, CLAUDEFS_PASSPHRASE=PASSPHRASE)
         check(done.code == 0, "tier set: %s%s" % (done.out, done.err))

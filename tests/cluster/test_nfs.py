@@ -14,7 +14,7 @@ import subprocess
 import threading
 import time
 
-from lib import Playground, Skip, call, check, claudefs, clean_environment, free_ports, guest_command, kill_group, note, tail, wait_for
+from lib import Failure, Playground, Skip, call, check, claudefs, clean_environment, free_ports, guest_command, kill_group, note, tail, wait_for
 
 
 def export(pg, *arguments, code=0):
@@ -26,7 +26,6 @@ def export(pg, *arguments, code=0):
 def exported_cluster(context):
     """A cluster with an empty directory that this machine may mount. Gives both."""
     pg = Playground(context.work, nodes=3, size="512MiB").up()
-    pg.wait_level()
     tree = os.path.join(pg.mount, "tree")
     os.mkdir(tree)
     os.chmod(tree, 0o777)
@@ -50,7 +49,9 @@ class Gateway:
                                          "--ports", "off", "--log-file", log] + self.options, stdin=subprocess.DEVNULL,
                                         env=dict(clean_environment(self.pg.work), **self.variables), start_new_session=True)
         wait_for(lambda: self.process.poll() is not None or os.path.exists(log) and "nfs serving" in open(log).read(), 30, "the NFS server")
-        check(self.process.poll() is None, "the NFS server has ended with %s" % self.process.returncode)
+        if self.process.poll() is not None:
+            said = tail(open(log).read()) if os.path.exists(log) else ""
+            raise Failure("the NFS server has ended with %s\n%s" % (self.process.returncode, said))
         return self
 
     def stop(self):
@@ -296,7 +297,6 @@ def run(context):
     if shutil.which("nfs-cp") is None:
         raise Skip("there is no client library: install libnfs-utils")
     pg = Playground(context.work, nodes=3, size="512MiB").up()
-    pg.wait_level()
     gateway = Gateway(pg).start()
     check(call(["nfs-ls", gateway.url("/default")], 60).code != 0, "a volume that nobody exported can be mounted")
     export(pg, "add", "no such volume", "--to", "10.0.0.0/8", code=1)

@@ -205,7 +205,6 @@ def run(context):
             raise Skip("there is no %s: install rpcbind and nfs-common" % program)
     own_network()
     pg = Playground(context.work, nodes=3, size="512MiB").up()
-    pg.wait_level()
     tree = Tree(pg)
     export(pg, "add", "default/tree", "--to", CLIENT, "--squash", "none")
     node = Node(pg, "first")

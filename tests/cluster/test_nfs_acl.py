@@ -122,7 +122,6 @@ def run(context):
     if shutil.which("setfacl") is None:
         raise Skip("there is no setfacl: install acl")
     pg = Playground(context.work, nodes=1, size="512MiB").up()
-    pg.wait_level()
     tree = os.path.join(pg.mount, "tree")
     os.mkdir(tree)
     os.chmod(tree, 0o755)

@@ -209,7 +209,6 @@ def run(context):
         top = os.path.join(pg.mount, "tree")
         write_tree(top, 1)
         first = describe(top)
-        pg.wait_level()
         done = store.tier("set", "--cluster", pg.cluster_file, "--prefix", "a/", CLAUDEFS_PASSPHRASE="short")
         refused(done, "needs 12 characters")
         done = store.tier("set", "--cluster", pg.cluster_file, "--prefix", "a/")

@@ -80,7 +80,6 @@ def use_one(context, store):
     other = Playground(context.work, name="other", nodes=1, mount=False, size="400MiB").up()
     mine = ["--cluster", pg.cluster_file, "--prefix", "mine/"]
     check("has no object store" in tier_of(pg, "status").out, "a new cluster has a store")
-    pg.wait_level()
     refused(store.tier("set", *mine, AWS_ACCESS_KEY_ID="wrong"), store.says_to_wrong_key)
     check(not store.objects(), "a refused store has objects: %s" % store.objects())
 

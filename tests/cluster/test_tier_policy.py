@@ -11,7 +11,6 @@ def run(context):
     store = Store(context.work).start()
     try:
         pg = Playground(context.work, size="300MiB").up()
-        pg.wait_level()
         done = store.tier("set", "--cluster", pg.cluster_file)
         check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
         kept_back = policies(context, pg)

@@ -5,12 +5,14 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
 #include <functional>
+#include <thread>
 
 #include "app/cluster_access.h"
 #include "app/daemonizer.h"
@@ -169,6 +171,17 @@ TEST_F(ProcessTest, AProcessHasEndedThoughItsParentDoesNotAsk) {
   ::kill(parent, SIGKILL);
   ::waitpid(parent, nullptr, 0);
   for (const int end : told) ::close(end);
+}
+
+TEST_F(ProcessTest, AProcessLivesWhileOneOfItsThreadsDoes) {
+  const pid_t child = ::fork();
+  if (child == 0) {
+    std::thread([] { ::pause(); }).detach();
+    ::syscall(SYS_exit, 0);  // only this thread
+  }
+  EXPECT_FALSE(wait_gone(child, 0.3));
+  ::kill(child, SIGKILL);
+  EXPECT_TRUE(wait_gone(child, 10));
 }
 
 }  // namespace

@@ -9,9 +9,7 @@ namespace claudefs::meta {
 // The procedure of a command that replicas of an older release do not know.
 template <class Op>
 runtime::Task<Result<Buffer>> propose_if_known(NamespaceService& leader, Asked<Op> asked) {
-  if (level_of(leader.state(asked.shard)) < 2)
-    co_return fail(Errc::unsupported,
-                   "some nodes run an older release: finish the upgrade first (claudefs cluster upgrade)");
+  if (level_of(leader.state(asked.shard)) < 2) co_return fail(Errc::unsupported, kNeedsLevel);
   co_return co_await leader.service()
       .propose(asked.shard, Op::kKind, asked.id, std::move(asked.body))
       .result();
