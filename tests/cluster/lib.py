@@ -141,21 +141,30 @@ def wait_for(predicate, limit, what, every=0.2):
 
 # --- metrics ----------------------------------------------------------------------------------------------------------
 
+given_ports = set()
+
+
 def free_ports(count):
-    """Neighbouring ports on 127.0.0.1 that nothing uses.
+    """Neighbouring ports on 127.0.0.1 that nothing uses, and that this process has not got before.
 
     They and the ports a thousand above, where servers have their metrics, lie above those of playgrounds and below those that Linux
-    gives to outgoing connections: one of these could take a port before the server that it is meant for.
+    gives to outgoing connections: one of these could take a port before the server that it is meant for. Each lane of
+    tests/cluster/run has its own, so that none takes the port of a server that the other one has stopped for a while.
     """
+    lowest = 28200 + 2000 * int(os.environ.get("TEST_LANE", "0"))
     for _ in range(100):
-        first = random.randrange(28200, 31700 - count)
+        first = random.randrange(lowest, lowest + 1000 - count)
+        ports = list(range(first, first + count))
+        if given_ports.intersection(ports):
+            continue
         try:
-            for port in range(first, first + count):
+            for port in ports:
                 with socket.socket() as one:
                     one.bind(("127.0.0.1", port))
-            return list(range(first, first + count))
         except OSError:
             continue
+        given_ports.update(ports)
+        return ports
     raise Failure("no %d neighbouring ports are free on 127.0.0.1" % count)
 
 
@@ -429,10 +438,14 @@ class Playground:
 
 
 def state_of(pid):
+    """Linux says Z as soon as the first thread has ended. Here it means that all have, and that the files of the process are closed."""
     try:
-        return open("/proc/%d/stat" % pid).read().rsplit(")", 1)[1].split()[0]
+        with open("/proc/%d/stat" % pid) as f:
+            fields = f.read().rsplit(")", 1)[1].split()
     except OSError:
         return "gone"
+    state, threads = fields[0], int(fields[17])
+    return "R" if state == "Z" and threads > 1 else state
 
 
 def living(pid_file):
