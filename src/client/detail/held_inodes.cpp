@@ -12,6 +12,10 @@ constexpr int kHoldAttempts = 6;  // to hold all that one request needs
 constexpr u64 kKeptMost = 1_MiB;  // of a commit; more would have to be kept in memory until it is durable
 constexpr u32 kInodesTogether = 16'384;  // made within this time; then new directories go elsewhere
 constexpr runtime::Duration kTogetherFor = std::chrono::minutes(10);
+// To have a directory made elsewhere takes as long as some 50 files here. So a tree of very small
+// directories must not pay that for each.
+constexpr u32 kInodesForSpread = 256;
+constexpr u32 kSpreadsAtOnce = 64;
 constexpr std::size_t kBytesMost = 48 << 20;  // of rows
 
 // Answers that may differ at the shard, which knows more than this client.
@@ -82,6 +86,7 @@ const HeldInodes::Held* HeldInodes::find(InodeId inode) const {
 
 bool HeldInodes::suffices(const Held& held, u16 kind, const Buffer& body) const {
   if (is_of_locks(kind)) return held.locks;
+  if (removes_list(kind, body)) return held.current;  // that does not depend on the list
   if (is_of_xattrs(kind)) return held.whole && !held.directory;
   if (kind == meta::Lookup::kKind) return held.whole;
   if (kind == meta::GetExtents::kKind) return held.whole;
@@ -89,7 +94,7 @@ bool HeldInodes::suffices(const Held& held, u16 kind, const Buffer& body) const 
   if (kind == meta::CommitWrite::kKind) return held.whole && held.current;
   if (kind == meta::SetAttributes::kKind) {
     const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
-    return held.current && op && (!op->size || held.whole);
+    return held.current && op && (!op->size || held.whole || (*op->size == 0 && held.bare));
   }
   return held.current && (held.whole || !held.directory);
 }
@@ -209,12 +214,14 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       const bool takes_lock = kind == meta::SetLock::kKind && !is_unlock(kind, body);
       const bool may_get = changes_names(kind) || kind == meta::Lookup::kKind || takes_lock;
       const Held* known = find(wanted);
-      const bool pays = (known != nullptr && !known->current) ||
+      // A program that empties a file is about to write it anew.
+      const bool empties = empties_file(kind, body) && !worth_.is_left_to_others(wanted);
+      const bool pays = (known != nullptr && !known->current) || (attempt == 0 && empties) ||
                         (may_get && (is_behind_name || worth_.pays(wanted))) ||
                         (attempt == 0 && goes_on_with_attributes(kind, body));
       if (in_place || !pays) break;
-      more = is_behind_name ? co_await get_behind_name(wanted, kind, body)
-                            : co_await get(wanted, is_of_locks(kind));
+      const Also also = is_of_locks(kind) ? Also::locks : empties ? Also::xattrs : Also::nothing;
+      more = is_behind_name ? co_await get_behind_name(wanted, kind, body) : co_await get(wanted, also);
     } else if (query) {
       if (std::optional<Result<Buffer>> reply = answer(shard, kind, body)) co_return std::move(*reply);
       break;
@@ -301,6 +308,17 @@ void HeldInodes::follow_limits(ShardId shard) {
     if (inode.shard() == shard) held.current = false;
 }
 
+// A large tree is spread over the shards: the servers make some of its directories.
+bool HeldInodes::goes_elsewhere(Granted& granted) {
+  if (common_.env.now() - granted.counted_from >= kTogetherFor) {
+    granted.used = 0;
+    granted.counted_from = common_.env.now();
+  }
+  if (granted.used < kInodesTogether || spread_credit_ < kInodesForSpread) return false;
+  spread_credit_ -= kInodesForSpread;
+  return true;
+}
+
 std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const Buffer& body,
                                                  const meta::Claims& claims, const StoreAgain& store_again,
                                                  Lacking& lacking) {
@@ -319,12 +337,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   Granted& granted = granted_[shard];
   const bool directory = kind == meta::MakeDirectory::kKind;
   const bool makes = meta::makes_inode(kind);
-  // A large tree is spread over the shards: there its directories are made by the servers.
-  if (common_.env.now() - granted.counted_from >= kTogetherFor) {
-    granted.used = 0;
-    granted.counted_from = common_.env.now();
-  }
-  if (directory && granted.used >= kInodesTogether) return std::nullopt;
+  if (directory && goes_elsewhere(granted)) return std::nullopt;
   meta::Step step{kind, body, session_.stamp(), {}};
   if (makes) step.made = directory ? meta::as_directory(granted.next) : granted.next;
   Result<Buffer> reply = rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking));
@@ -333,12 +346,15 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())
       return reply;
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
+  if (is_of_xattrs(kind)) held_.at(inodes.front()).bare = false;
+  if (empties_file(kind, body)) held_.at(inodes.front()).whole = true;
   if (makes) {
     ++granted.next.value;
     --granted.left;
     ++granted.used;
+    spread_credit_ = std::min(spread_credit_ + 1, kSpreadsAtOnce * kInodesForSpread);
     leases_.made_here(step.made);
-    held_[step.made] = {leases_.write_since(step.made), directory, true, true, true};
+    held_[step.made] = {leases_.write_since(step.made), directory, true, true, true, !directory};
     inodes.push_back(step.made);
   }
   for (const InodeId inode : inodes)

@@ -52,7 +52,9 @@ class HeldInodes final : public RequestFilter {
     bool current = false;  // its attributes are as the servers have them, but for steps that are under way
     bool whole = false;    // extents and extended attributes are known too; of a directory, all entries
     bool locks = false;    // so are the locks on the file
+    bool bare = false;     // the file has no extended attributes: once it is emptied, it is whole
   };
+  enum class Also : u8 { nothing, locks, xattrs };  // what is loaded beside the attributes of a file
   struct Granted {
     InodeId next{};
     u32 left = 0;
@@ -79,13 +81,14 @@ class HeldInodes final : public RequestFilter {
   // The first inode that the request needs and that is not held; 0: none.
   InodeId missing(const meta::Claims& claims, u16 kind, const Buffer& body) const;
   // held_inodes_load.cpp
-  Task<bool> get(InodeId inode, bool with_locks);
+  Task<bool> get(InodeId inode, Also also);
   // Gets the file behind a name that the request changes. A program that goes through a directory, like rm
   // -r, gets the next files with it.
   Task<bool> get_behind_name(InodeId file, u16 kind, Buffer body);
   Task<void> get_free(ShardId shard, meta::AcquireFree wanted);
-  Task<Result<bool>> load(InodeId inode, const Loading* loading, bool with_locks);
+  Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);
   Task<Result<bool>> load_locks(InodeId inode);
+  Task<Result<bool>> is_bare(InodeId file);
   Task<Result<void>> load_entries(InodeId directory);
   Task<Result<void>> get_ids(ShardId shard);
 
@@ -102,6 +105,7 @@ class HeldInodes final : public RequestFilter {
   std::optional<Result<Buffer>> change(ShardId shard, u16 kind, const Buffer& body,
                                        const meta::Claims& claims, const StoreAgain& store_again,
                                        Lacking& lacking);
+  bool goes_elsewhere(Granted& granted);  // true if the next directory is to be made in another shard
   meta::HeldRows::Pays payer(ShardId shard, u16 kind, const Buffer& body, Lacking& lacking);
   // Who pays for an inode may have changed without a recall, because a directory has got its first quota.
   void follow_limits(ShardId shard);
@@ -128,6 +132,7 @@ class HeldInodes final : public RequestFilter {
   meta::HeldRows rows_;
   std::map<InodeId, Held> held_;
   std::map<ShardId, Granted> granted_;
+  u32 spread_credit_ = 0;  // inodes that were made here, less what directories in other shards have cost
   WorthHolding worth_;
   std::multiset<InodeId> elsewhere_;  // inodes that servers change now for this client
   struct Streak {                     // of changes that follow each other

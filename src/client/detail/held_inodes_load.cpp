@@ -1,8 +1,10 @@
 // How HeldInodes gets what it holds: with a lease, from the servers.
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/held_inodes.h"
+#include "meta/get_files.h"
 
 namespace claudefs::client {
 namespace {
@@ -17,7 +19,7 @@ constexpr u32 kStreakToRecall = 3;
 
 }  // namespace
 
-Task<bool> HeldInodes::get(InodeId inode, bool with_locks) {
+Task<bool> HeldInodes::get(InodeId inode, Also also) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {
     const std::shared_ptr<Loading> other = at->second;
     co_await other->done.wait();
@@ -26,7 +28,7 @@ Task<bool> HeldInodes::get(InodeId inode, bool with_locks) {
   if (elsewhere_.contains(inode)) co_return false;
   const auto own = std::make_shared<Loading>(common_.env.executor());
   loading_[inode] = own;
-  const Result<bool> got = co_await load(inode, own.get(), with_locks).result();
+  const Result<bool> got = co_await load(inode, own.get(), also).result();
   loading_.erase(inode);
   own->done.set();
   co_return got && *got;
@@ -46,7 +48,7 @@ bool HeldInodes::goes_on_with_attributes(u16 kind, const Buffer& body) {
 }
 
 Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
-  if (kind != meta::Unlink::kKind) co_return co_await get(file, false);
+  if (kind != meta::Unlink::kKind) co_return co_await get(file, Also::nothing);
   const meta::Unlink unlink = *wire::decode<meta::Unlink>(body);  // its claims are known, so it is right
   removals_.go_on(common_.env.now());
   if (removals_.length != 0 && file.shard() == unlink.parent.shard()) {
@@ -59,7 +61,7 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
     co_await get_free(file.shard(), std::move(wanted));
     if (find(file) != nullptr) co_return true;
   }
-  co_return co_await get(file, false);
+  co_return co_await get(file, Also::nothing);
 }
 
 // Gets those that nobody else has.
@@ -91,7 +93,7 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted) {
   make_room();
 }
 
-Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, bool with_locks) {
+Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also also) {
   // This question would overtake the steps.
   if (steps_.touches(inode)) co_await steps_.flush_before(inode.shard());
   meta::AcquireLease acquire;
@@ -108,6 +110,7 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, bool 
   const bool went_on = before != held_.end() && before->second.since == since;
   const bool was_whole = went_on && before->second.whole;
   bool locks = went_on && before->second.locks;
+  bool bare = went_on && before->second.bare;
   const bool directory = now.type == FileType::directory;
   if (directory && !was_whole) {
     if (!worth_.pays_to_list(inode, now.size)) co_return false;
@@ -119,16 +122,33 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, bool 
       co_return false;
     }
   }
-  if (with_locks && !locks) {
+  if (also == Also::locks && !locks) {
     if (!co_await load_locks(inode)) co_return false;
     if (loading->disturbed || leases_.write_since(inode) != since) co_return false;
     locks = true;
   }
+  if (also == Also::xattrs && !bare) {
+    if (now.type != FileType::regular || !co_await is_bare(inode)) co_return false;
+    if (loading->disturbed || leases_.write_since(inode) != since) co_return false;
+    bare = true;
+  }
   CFS_PROBE(client_inode_held, "a client holds a directory or file alone, and answers for it");
   rows_.put_inode(now);
-  held_[inode] = {since, directory, true, was_whole || directory, locks};
+  held_[inode] = {since, directory, true, was_whole || directory, locks, bare};
   make_room();
   co_return true;
+}
+
+Task<Result<bool>> HeldInodes::is_bare(InodeId file) {
+  meta::GetFiles get;
+  get.inodes.push_back(file);
+  const Buffer body =
+      co_await session_.send_to_servers(file.shard(), meta::GetFiles::kKind, {}, wire::encode(get));
+  const meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
+  if (CFS_MUTANT(client_emptied_file_without_xattrs,
+                 "client: a file that is emptied seems to lose its extended attributes"))
+    co_return true;
+  co_return reply.files.size() == 1 && !reply.files.front().has_xattrs;
 }
 
 Task<Result<void>> HeldInodes::load_entries(InodeId directory) {

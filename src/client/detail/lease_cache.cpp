@@ -65,7 +65,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       entry.attributes.reset();
       entry.fragments.reset();
       entry.names.forget_all();
-      entry.no_capability = false;
+      entry.no_capability = entry.no_xattrs = false;
       entry.no_set_id = false;
     }
     entry.mode = lease.mode;
@@ -210,6 +210,11 @@ bool LeaseCache::knows_no_capability(InodeId inode) const {
   return entry != nullptr && entry->no_capability;
 }
 
+bool LeaseCache::knows_no_xattrs(InodeId inode) const {
+  const Entry* entry = find_valid(inode);
+  return entry != nullptr && entry->no_xattrs && entry->own_changes == 0;
+}
+
 bool LeaseCache::knows_no_set_id(InodeId inode) const {
   const Entry* entry = find_valid(inode);
   return entry != nullptr && entry->no_set_id;
@@ -234,9 +239,9 @@ void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::Fra
   if (entry != nullptr && may_learn(*entry, started)) entry->fragments = map;
 }
 
-void LeaseCache::learn_no_capability(u64 started, InodeId inode) {
+void LeaseCache::learn_no_xattrs(u64 started, InodeId inode) {
   Entry* entry = find(inode);
-  if (entry != nullptr && may_learn(*entry, started)) entry->no_capability = true;
+  if (entry != nullptr && may_learn(*entry, started)) entry->no_xattrs = true;
 }
 
 LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)
@@ -271,6 +276,9 @@ void LeaseCache::touched(InodeId inode, Of of) {
     if (entry->own_changes != 0) entry->crossed = true;
     entry->attributes.reset();
     entry->no_capability = false;
+    if (!CFS_MUTANT(client_misses_own_xattr,
+                    "client: a file has no extended attributes though it has set one"))
+      entry->no_xattrs = false;
     if (of == Of::inode) kernel_.forget_attributes(inode);
   }
 }

@@ -47,6 +47,7 @@ class LeaseCache {
   // The inode that the name leads to, 0 if there is no such name. None if that is not known.
   std::optional<InodeId> name(InodeId parent, const std::string& name) const;
   bool knows_no_capability(InodeId inode) const;
+  bool knows_no_xattrs(InodeId inode) const;
   // True if the inode is known to have neither set-id bit. Writes of this client never set one, and it calls
   // mode_changes() before it changes a mode.
   bool knows_no_set_id(InodeId inode) const;
@@ -65,7 +66,7 @@ class LeaseCache {
   // --- These take what an answer says. `started` is the time at which the question was asked.
   void learn_attributes(u64 started, const meta::Inode& inode);
   void learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode);
-  void learn_no_capability(u64 started, InodeId inode);
+  void learn_no_xattrs(u64 started, InodeId inode);
   void learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map);
 
   // --- Changes by this client.
@@ -167,11 +168,13 @@ class LeaseCache {
     std::optional<meta::FragmentMap> fragments;  // of a split directory
     KnownNames names;
     bool no_capability = false;
+    bool no_xattrs = false;
     bool no_set_id = false;
     void learn(const meta::Inode& inode) {
       attributes = inode;
       const bool is_whole = !is_split(inode) && !is_fragment(inode);
       if (inode.type == FileType::directory && inode.size == 0 && is_whole) names.set_none();
+      no_capability = (inode.flags & meta::kHasCapability) == 0;
       no_set_id = (inode.mode & 06000) == 0;
     }
   };

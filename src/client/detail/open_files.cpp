@@ -94,10 +94,20 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
     recount(*file);
   }
   if (file->is_dirty()) return;
-  constexpr u64 kEntry = 320;  // bytes that a file takes there beside its extents
-  if (!file->unlinked && file->extents.size() != 0)
-    closed_extents_.put(file->id(), file->extents, kEntry + file->extents.memory());
+  if (!file->unlinked && file->extents.size() != 0) keep_closed(file->id(), file->extents);
   files_.erase(file->id());
+}
+
+void OpenFiles::keep_closed(InodeId inode, const ExtentCache& extents) {
+  constexpr u64 kEntry = 320;  // bytes that a file takes there beside its extents
+  closed_extents_.put(inode, extents, kEntry + extents.memory());
+}
+
+void OpenFiles::keep_extents(const Inode& inode, std::vector<meta::Extent> extents) {
+  ExtentCache all;
+  all.reset(inode.data_version);
+  all.learn(0, inode.size, std::move(extents));
+  keep_closed(inode.id, all);
 }
 
 Result<void> OpenFiles::take_failure(HandleId handle) {

@@ -34,6 +34,8 @@ class OpenFiles {
   const std::map<HandleId, Handle>& handles() const { return handles_; }
   void remove_handle(HandleId handle);
   void drop_if_idle(const FilePtr& file);
+  // All extents of a file that may be opened soon.
+  void keep_extents(const Inode& inode, std::vector<meta::Extent> extents);
   Result<void> take_failure(HandleId handle);  // returns each failure once per handle
   void drop_what_is_not_committed();           // it is lost with the session or the volume
 
@@ -57,6 +59,8 @@ class OpenFiles {
   runtime::Condition& room() { return room_; }  // notified when that has fallen or a write-back has ended
 
  private:
+  void keep_closed(InodeId inode, const ExtentCache& extents);
+
   Common common_;
   ClusterSession& session_;
   LeaseCache& leases_;

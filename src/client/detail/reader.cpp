@@ -62,6 +62,11 @@ Task<Result<Buffer>> Reader::read_chunk(meta::ChunkRef ref, u32 offset, u32 leng
   co_return chunk.slice(offset, length);
 }
 
+void Reader::fetch_ahead(const meta::Extent& extent) {
+  const auto* ref = std::get_if<meta::ChunkRef>(&extent.content);
+  if (ref != nullptr && common_.scope.accepting()) common_.scope.spawn(fetch_chunk(*ref));
+}
+
 // The chunk store keeps what it has fetched.
 Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
   const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();
@@ -119,8 +124,7 @@ bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
   for (const meta::Extent& extent : file->extents.in(file->read_ahead.until, until)) {
     if (extent.offset < file->read_ahead.until) continue;
     file->read_ahead.until = extent.offset + extent.length;
-    if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content))
-      common_.scope.spawn(fetch_chunk(*ref));
+    fetch_ahead(extent);
   }
   return true;
 }

@@ -19,6 +19,7 @@ class Reader {
   Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);
   // Notes a read. If it continues others in order, fetches what follows, and returns true.
   bool read_ahead(const FilePtr& file, u64 offset, u64 end);
+  void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
 
  private:
   void tell_what_follows(const FilePtr& file);

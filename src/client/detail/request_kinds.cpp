@@ -1,5 +1,6 @@
 #include "client/detail/request_kinds.h"
 
+#include "meta/acl.h"
 #include "meta/lease_operations.h"
 
 namespace claudefs::client {
@@ -28,6 +29,18 @@ bool is_unlock(u16 kind, const Buffer& body) {
   if (kind != meta::SetLock::kKind) return false;
   const Result<meta::SetLock> op = wire::decode<meta::SetLock>(body);
   return op && op->unlock;
+}
+
+bool empties_file(u16 kind, const Buffer& body) {
+  if (kind != meta::SetAttributes::kKind) return false;
+  const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
+  return op && op->size == u64{0};
+}
+
+bool removes_list(u16 kind, const Buffer& body) {
+  if (kind != meta::RemoveXattr::kKind) return false;
+  const Result<meta::RemoveXattr> op = wire::decode<meta::RemoveXattr>(body);
+  return op && (op->name == meta::kAccessAcl || op->name == meta::kDefaultAcl);
 }
 
 bool leaves_whiteout(u16 kind, const Buffer& body) {

@@ -10,6 +10,8 @@ bool is_of_locks(u16 kind);
 bool is_of_xattrs(u16 kind);
 bool changes_names(u16 kind);
 bool is_unlock(u16 kind, const Buffer& body);
+bool empties_file(u16 kind, const Buffer& body);
+bool removes_list(u16 kind, const Buffer& body);  // an access control list
 bool leaves_whiteout(u16 kind, const Buffer& body);
 // The inode that such a change has removed, if nobody has it open; else 0.
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply);

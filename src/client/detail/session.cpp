@@ -16,10 +16,10 @@ ClusterSession::ClusterSession(Common common, cluster::Router& router, ChunkIoFa
       leases_(leases),
       leaders_(leaders),
       on_end_(std::move(on_end)),
+      gone_on_(common.env.executor()),
       server_clock_(common.env),
       outage_(common.env, common.options.outage_after,
               [this](ShardId shard) { return leaders_.hears(shard); }),
-      gone_on_(common.env.executor()),
       renewal_(common.env.executor()) {}
 
 namespace {

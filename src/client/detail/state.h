@@ -3,6 +3,7 @@
 
 #include "client/detail/chunk_store.h"
 #include "client/detail/file_locks.h"
+#include "client/detail/files_ahead.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/lease_session.h"
 #include "client/detail/names.h"
@@ -38,6 +39,7 @@ class State {
   Promises promises;
   WriteLeases write_leases;
   Reader reader;
+  FilesAhead ahead;
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;

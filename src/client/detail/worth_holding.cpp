@@ -27,6 +27,11 @@ bool WorthHolding::pays(InodeId inode) {
   return known->changes != 0 && known->changes * kEntriesPerChange >= known->entries;
 }
 
+bool WorthHolding::is_left_to_others(InodeId inode) {
+  const Past* known = past_.find(inode);
+  return known != nullptr && env_.now() < known->not_before;
+}
+
 bool WorthHolding::pays_to_list(InodeId directory, u64 entries) {
   Past& known = past(directory);
   known.entries = entries;

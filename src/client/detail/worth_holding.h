@@ -14,6 +14,7 @@ class WorthHolding {
 
   // True if this client has changed the inode often enough, and nobody else wanted it lately.
   bool pays(InodeId inode);
+  bool is_left_to_others(InodeId inode);  // because they wanted it lately
   // For a directory with so many entries, all of which must be read first.
   bool pays_to_list(InodeId directory, u64 entries);
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/tests/leases_fixture.h"
+#include "meta/acl.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -366,6 +367,115 @@ TEST_F(HeldInodesTest, who_empties_an_older_directory_gets_its_files_together) {
   EXPECT_TRUE(names_in(b, directory).empty());
   EXPECT_EQ(cluster.run(b, b.fs->get_attributes(open_at_b))->nlink, 0u);
   (void)cluster.run(b, b.fs->release(handle));
+}
+
+struct OlderFilesTest : HeldInodesTest {
+  // Client b makes the files.
+  std::vector<InodeId> older_files(int count) {
+    std::vector<InodeId> files;
+    for (int i = 0; i < count; ++i) {
+      write_file(b, directory, fmt::format("f{}", i), "what was there before");
+      files.push_back(cluster.run(b, b.fs->lookup(directory, fmt::format("f{}", i)))->id);
+    }
+    cluster.world.run_for(10s);
+    return files;
+  }
+  void write_anew(InodeId file, const std::string& text) {
+    OpenFlags flags = writing();
+    flags.truncate = true;
+    const Opened opened = *cluster.run(a, a.fs->open(file, flags));
+    EXPECT_EQ(opened.inode.size, 0u);
+    EXPECT_EQ(opened.inode.allocated_bytes, 0u);
+    EXPECT_TRUE(cluster.run(a, a.fs->write(opened.handle, 4, Buffer::copy_of(text))).has_value());
+    EXPECT_TRUE(cluster.run(a, a.fs->release(opened.handle)).has_value());
+  }
+  const InodeId directory = make_directory("d");
+};
+
+TEST_F(OlderFilesTest, are_written_anew_without_a_commit_each) {
+  const std::vector<InodeId> files = older_files(30);
+  const std::size_t log = cluster.log.size();
+  for (const InodeId file : files) write_anew(file, "new");
+  const std::string expected("\0\0\0\0new", 7);
+  EXPECT_EQ(content_of(a, directory, "f29"), expected);
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_LT(cluster.log.size() - log, 15u);
+  for (int i = 0; i < 30; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), expected);
+}
+
+TEST_F(OlderFilesTest, keep_their_extended_attributes) {
+  const std::vector<InodeId> files = older_files(2);
+  const auto label = [&](SharedCluster::Client& at, InodeId file) {
+    auto set = at.fs->set_xattr(file, "user.x", Buffer::copy_of("x"), meta::XattrMode::set, {});
+    EXPECT_TRUE(cluster.run(at, std::move(set)).has_value());
+  };
+  label(b, files[0]);
+  write_anew(files[1], "new");
+  label(a, files[1]);
+  cluster.world.run_for(10s);
+  for (const InodeId file : files) {
+    write_anew(file, "newer");
+    EXPECT_EQ(cluster.run(a, a.fs->list_xattrs(file, {}))->size(), 1u);
+  }
+}
+
+TEST_F(OlderFilesTest, stay_as_they_are_for_who_may_not_write) {
+  const InodeId file = older_files(1).front();
+  OpenFlags flags = writing();
+  flags.truncate = true;
+  flags.caller.uid = flags.caller.gid = 1000;
+  EXPECT_EQ(cluster.run(a, a.fs->open(file, flags)).error().code, Errc::access_denied);
+  EXPECT_EQ(content_of(a, directory, "f0"), "what was there before");
+}
+
+// As cp -a does with each directory.
+TEST_F(HeldInodesTest, lists_that_say_only_the_mode_cost_no_commit) {
+  using meta::Acl;
+  const InodeId top = make_directory("d");
+  write_file(a, top, "first", "1");
+  const Acl mode = *Acl::of(
+      {{Acl::kOwner, 7, Acl::kNoId}, {Acl::kOwnerGroup, 5, Acl::kNoId}, {Acl::kOther, 0, Acl::kNoId}});
+  const std::size_t log = cluster.log.size();
+  InodeId last{};
+  for (int i = 0; i < 30; ++i) {
+    last = cluster.run(a, a.fs->make_directory(in(top, fmt::format("d{}", i))))->id;
+    auto set = a.fs->set_xattr(last, std::string(meta::kAccessAcl), Buffer::copy_of(mode.format()),
+                               meta::XattrMode::set, {});
+    EXPECT_TRUE(cluster.run(a, std::move(set)).has_value());
+    EXPECT_TRUE(cluster.run(a, a.fs->remove_xattr(last, std::string(meta::kDefaultAcl), {})).has_value());
+  }
+  EXPECT_LT(cluster.log.size() - log, 10u);
+  EXPECT_EQ(cluster.run(b, b.fs->lookup(top, "d29")).value().mode, 0750);
+  EXPECT_TRUE(cluster.run(b, b.fs->list_xattrs(last, {})).value().empty());
+}
+
+TEST_F(HeldInodesTest, a_tree_of_small_directories_leaves_its_shard_only_now_and_then) {
+  const InodeId top = make_directory("d");
+  for (int i = 0; i < 16'500; ++i) write_file(a, top, fmt::format("f{}", i), "");
+  const auto made_by_servers = [&](int from, int to) {
+    const u64 before = a.fs->changes().made;
+    for (int i = from; i < to; ++i)
+      EXPECT_TRUE(cluster.run(a, a.fs->make_directory(in(top, fmt::format("d{}", i)))).has_value());
+    return static_cast<u64>(to - from) - (a.fs->changes().made - before);
+  };
+  EXPECT_EQ(made_by_servers(0, 100), 64u);
+  EXPECT_EQ(made_by_servers(100, 1100), 4u);
+}
+
+TEST_F(HeldInodesTest, a_small_file_is_copied_without_a_commit) {
+  const InodeId directory = make_directory("d");
+  const std::string content(20'000, 'x');
+  write_file(a, directory, "source", content);
+  EXPECT_TRUE(fsync_directory(a, directory));
+  CopyRequest copy;
+  copy.from =
+      cluster.run(a, a.fs->open(cluster.run(a, a.fs->lookup(directory, "source"))->id, reading()))->handle;
+  copy.to = create(a, directory, "copy")->handle;
+  copy.length = 1_MiB;
+  const std::size_t log = cluster.log.size();
+  EXPECT_EQ(*cluster.run(a, a.fs->copy_range(copy)), content.size());
+  EXPECT_EQ(cluster.log.size(), log);
+  EXPECT_EQ(content_of(a, directory, "copy"), content);
 }
 
 TEST_F(HeldInodesTest, changing_the_attributes_of_many_files_costs_no_commit_each) {

@@ -88,6 +88,41 @@ TEST_F(HeldDirectoryTest, is_split_when_others_come) {
   EXPECT_GT(cluster.split.figures->splits, 0u);
 }
 
+TEST_F(HeldDirectoryTest, stays_whole_when_others_only_look) {
+  cluster.raise_level();
+  Options without_waiting;
+  without_waiting.names = NameSync::fast;
+  Client& alone = cluster.add_client("alone", without_waiting);
+  fill(alone, 0, 200);
+  cluster.world.run_for(5s);
+  EXPECT_TRUE(is_there(b, "f199"));
+  create(b, "one more");
+  cluster.world.run_for(5s);
+  EXPECT_EQ(cluster.split.figures->splits, 0u);
+}
+
+TEST_F(SplitTest, the_names_of_a_listing_cost_no_question_and_stay_right) {
+  fill(a, 0, 40);
+  Client& other = cluster.add_client("other");  // takes the write leases from who has made the files
+  for (int i = 0; i < 40; ++i) EXPECT_TRUE(is_there(other, fmt::format("f{}", i)));
+  cluster.world.run_for(10s);
+  ASSERT_GT(cluster.split.figures->splits, 2u);
+  const HandleId handle = *cluster.run(b, b.fs->open_directory(directory));
+  for (u64 after = 0;;) {
+    const DirectoryPage page = *cluster.run(b, b.fs->read_directory(handle, after, true));
+    if (page.entries.empty()) break;
+    after = page.entries.back().cookie;
+  }
+  b.fs->release_directory(handle);
+  const u64 before = cluster.requests;
+  for (int i = 0; i < 40; ++i) EXPECT_TRUE(is_there(b, fmt::format("f{}", i)));
+  EXPECT_LT(cluster.requests - before, 10u);
+  for (int i = 0; i < 40; ++i) {
+    EXPECT_TRUE(unlink(a, fmt::format("f{}", i)));
+    EXPECT_FALSE(is_there(b, fmt::format("f{}", i)));
+  }
+}
+
 TEST_F(SplitTest, names_and_attributes_are_those_of_one_directory) {
   for (int round = 0; round < 4; ++round) {
     fill(a, round * 15, round * 15 + 15);

@@ -9,13 +9,14 @@ namespace {
 constexpr u64 kNoCookie = u64{1} << 63;  // larger than any cookie
 
 // Asks for entries with cookies from `*from` on. If a range of the directory has none, goes on with the next
-// range and sets `*from` to its start.
-Task<Result<meta::ReadDirectoryReply>> ask_page(State& state, meta::ReadDirectory read, u64* from) {
+// range and sets `*from` to its start. `*place` is the directory or fragment that has answered.
+Task<Result<meta::ReadDirectoryReply>> ask_page(State& state, meta::ReadDirectory read, u64* from,
+                                                InodeId* place) {
   const InodeId directory = read.directory;
   read.after_cookie = *from - 1;
   for (int attempt = 1;; ++attempt) {
     const Names::Asked asked{directory, state.names.fragments().place_at(directory, *from), *from};
-    read.directory = asked.place;
+    read.directory = *place = asked.place;
     Result<meta::ReadDirectoryReply> reply = co_await state.session.ask(asked.place.shard(), read).result();
     if (!reply) {
       const bool again = co_await state.names.look_again(reply.error(), attempt, asked);
@@ -38,6 +39,27 @@ Task<Result<InodeId>> parent_of(State& state, InodeId directory) {
   co_return parent == InodeId{} ? directory : parent;
 }
 
+// The attributes came with the page, perhaps a while ago, and others may have changed them since.
+void refresh(State& state, std::vector<DirectoryEntry>& entries) {
+  for (DirectoryEntry& entry : entries) {
+    const Inode* known = state.leases.attributes(entry.inode);
+    entry.attributes = known == nullptr ? std::nullopt : std::optional(state.files.present(*known));
+  }
+}
+
+// The names of a split directory are given to the kernel only if the lease cache confirms them. And a split
+// leaves files in the shards in which they were made, so their attributes do not come with the page.
+Task<void> complete_fragment(State& state, u64 started, InodeId place, const meta::ReadDirectoryReply* page) {
+  std::vector<InodeId> elsewhere;
+  for (const meta::ReadDirectoryReply::Entry& entry : page->entries) {
+    const InodeId inode = entry.dentry.inode;
+    state.leases.learn_name(started, place, entry.dentry.name, inode);
+    if (inode.shard() != place.shard() && state.leases.attributes(inode) == nullptr)
+      elsewhere.push_back(inode);
+  }
+  co_await state.ahead.get_attributes(std::move(elsewhere));
+}
+
 // Fills the handle's page with the entries that follow `after`.
 Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool with_attributes) {
   meta::ReadDirectory read;
@@ -53,7 +75,10 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   }
   const InodeId inode = read.directory;
   const u64 started = state.leases.now();
-  meta::ReadDirectoryReply reply = co_await ask_page(state, std::move(read), &from);
+  InodeId place{};
+  meta::ReadDirectoryReply reply = co_await ask_page(state, std::move(read), &from, &place);
+  const bool completes = with_attributes && (place != inode || state.names.fragments().is_split(inode));
+  if (completes) co_await complete_fragment(state, started, place, &reply);
   if (reply.parent == InodeId{}) reply.parent = co_await parent_of(state, inode);
   auto found = state.directories.handles.find(handle);
   if (found == state.directories.handles.end())
@@ -79,6 +104,9 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
     out.name = std::move(entry.dentry.name);
     directory.page.push_back(std::move(out));
   }
+  // Time has passed, so only what a lease covers is sure to be right.
+  if (completes) refresh(state, directory.page);
+  state.ahead.listed(directory.page);
   co_return Result<void>();
 }
 
@@ -94,14 +122,6 @@ std::optional<std::vector<DirectoryEntry>> rest_of(const DirectoryHandle& direct
   }
   if (from == directory.page.end() && !directory.page_is_last) return std::nullopt;
   return std::vector<DirectoryEntry>(from, directory.page.end());
-}
-
-// The attributes came with the page, perhaps a while ago, and others may have changed them since.
-void refresh(State& state, std::vector<DirectoryEntry>& entries) {
-  for (DirectoryEntry& entry : entries) {
-    const Inode* known = state.leases.attributes(entry.inode);
-    entry.attributes = known == nullptr ? std::nullopt : std::optional(state.files.present(*known));
-  }
 }
 
 }  // namespace

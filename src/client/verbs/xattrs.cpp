@@ -5,27 +5,44 @@ namespace claudefs::client {
 
 namespace {
 constexpr std::string_view kCapability = "security.capability";
+
+Task<bool> has_no_xattrs(State& state, InodeId inode) {
+  if (!state.leases.knows_no_xattrs(inode)) co_await state.ahead.asks_for_xattrs(inode);
+  co_return state.leases.knows_no_xattrs(inode);
 }
+
+// An access list that says no more than the mode does is a change of mode. cp -a sets one on every file and
+// directory. None: the shard must set the attribute.
+Task<Result<std::optional<u16>>> mode_instead(FileSystem& fs, State& state, InodeId inode, std::string name,
+                                              Buffer value) {
+  const std::optional<u16> none;
+  if (name != meta::kAccessAcl) co_return none;
+  const Result<meta::Acl> acl = meta::Acl::parse(value.text());
+  if (!acl || !acl->is_minimal()) co_return none;
+  const FilePtr file = state.files.find(inode);
+  if (file == nullptr && state.leases.held(inode) != LeaseMode::write) co_return none;
+  const Inode now = file != nullptr ? state.files.visible(*file) : co_await fs.get_attributes(inode);
+  co_return now.flags == 0 && now.type != FileType::symlink ? acl->apply_to(now.mode) : none;
+}
+}  // namespace
 
 Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Caller caller) {
   const FilePtr file = name == kCapability ? state_->files.find(inode) : nullptr;
   if (file != nullptr && state_->env.now() < file->no_capability_until) co_return fail(Errc::no_data);
-  const bool capability = name == kCapability;
-  if (capability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
-  const u64 started = state_->leases.now();
+  if (name == kCapability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
+  // Everybody may read these, and ls asks for one of them with each file. For others the shard judges.
+  if (name.starts_with("security.") && co_await has_no_xattrs(*state_, inode)) co_return fail(Errc::no_data);
   co_await state_->write_back.flush_attributes(inode);
   meta::GetXattr get;
   get.inode = inode;
   get.name = std::move(name);
   get.caller = state_->session.known_as(std::move(caller));
-  Result<meta::XattrReply> reply = co_await state_->session.ask(inode.shard(), std::move(get)).result();
-  if (!reply && reply.error().code == Errc::no_data && capability)
-    state_->leases.learn_no_capability(started, inode);
-  if (!reply) co_return fail(std::move(reply.error()));
-  co_return std::move(reply->value);
+  meta::XattrReply reply = co_await state_->session.ask(inode.shard(), std::move(get));
+  co_return std::move(reply.value);
 }
 
 Task<Result<std::vector<std::string>>> FileSystem::list_xattrs(InodeId inode, Caller caller) {
+  if (co_await has_no_xattrs(*state_, inode)) co_return std::vector<std::string>();
   meta::ListXattrs list;
   list.inode = inode;
   list.caller = state_->session.known_as(std::move(caller));
@@ -38,16 +55,12 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
   const Promises::Change alone = co_await state_->promises.change(inode);
   const FilePtr file = state_->files.find(inode);
   if (file != nullptr) file->no_capability_until = {};
-  if (name == meta::kAccessAcl && file != nullptr && file->attributes.flags == 0) {
-    // An access list that says no more than the mode does is a change of mode. cp -a sets one on every file.
-    const Result<meta::Acl> acl = meta::Acl::parse(value.text());
-    if (acl && acl->is_minimal()) {
-      AttributeChange change;
-      change.mode = acl->apply_to(state_->files.visible(*file).mode);
-      change.caller = std::move(caller);
-      co_await set_attributes(inode, std::move(change));
-      co_return Result<void>();
-    }
+  if (const std::optional<u16> mode = co_await mode_instead(*this, *state_, inode, name, value)) {
+    AttributeChange change;
+    change.mode = mode;
+    change.caller = std::move(caller);
+    co_await set_attributes(inode, std::move(change));
+    co_return Result<void>();
   }
   co_await state_->write_back.flush_attributes(inode);
   meta::SetXattr set;

@@ -128,7 +128,8 @@ void ContentEdit::add(const Extent& extent) { put(extent); }
 
 void ContentEdit::discard_all() {
   const std::string prefix = extents_key(inode_.id, inode_.extent_generation);
-  bool any = false;
+  // A client that holds the file runs this without the rows of its extents.
+  bool any = inode_.allocated_bytes != 0;
   context_.scan(prefix, prefix, [&](std::string_view, std::string_view) {
     any = true;
     return false;

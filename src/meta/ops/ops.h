@@ -48,6 +48,7 @@ Result<Plan<InodeReply>> plan_new_name(const ReadContext& context, const NewName
                                        Part of_inode);
 
 Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttributes& op);
+Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtents& op);
 Result<FindDentryReply> read_dentry(const ReadContext& context, const FindDentry& op);
 Result<ListLimitsReply> read_limits(const ReadContext& context, const ListLimits& op);
 

@@ -9,6 +9,8 @@ namespace {
 constexpr u32 kExtentsMax = 8192;           // so that an answer fits into a frame
 constexpr std::size_t kBytesMax = 4 << 20;  // of inline data and records
 
+}  // namespace
+
 Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtents& op) {
   TRY(check_free(context, inode_lock(op.inode), true));
   GetExtentsReply reply;
@@ -33,8 +35,6 @@ Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtent
                });
   return reply;
 }
-
-}  // namespace
 
 void register_read_extents(OperationTable& table) {
   table.query<GetExtents>(read_extents, claims_read<&GetExtents::inode>, {.shows = shows_inode});

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "meta/allowance.h"
+#include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/quota.h"
 #include "meta/rights.h"
@@ -97,7 +98,7 @@ void open_to_clients(OperationTable& table) {
       {Lookup::kKind, GetAttributes::kKind, ReadDirectory::kKind, ReadFragments::kKind, GetExtents::kKind,
        GetXattr::kKind, ListXattrs::kKind, HoldOpen::kKind, NoteAccessed::kKind, AttachSession::kKind,
        FenceSession::kKind, ReclaimLeases::kKind, SetLock::kKind, TestLock::kKind, WaitForLock::kKind,
-       AcquireLease::kKind, QuotaState::kKind});
+       AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind});
   table.open_to_clients(
       ClientUse::change,
       {Create::kKind, CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind, RemoveDirectory::kKind,

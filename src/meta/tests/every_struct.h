@@ -12,6 +12,7 @@
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
 #include "meta/gateways.h"
+#include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/nodes.h"
@@ -35,7 +36,7 @@
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
-  X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetXattr) X(ListXattrs) \
+  X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \
   X(ShardUsage) X(ListInline) X(Create) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
   X(Rename) X(Link) X(SetAttributes) X(SetXattr) X(RemoveXattr) X(NoteAccessed) X(CommitWrite) X(TimedWrite) X(HoldOpen) \
   X(ChunkDeltas) X(OutboxStatus) X(OpenSession) X(Deliver) X(OutboxAck) X(FindDentry) X(Prepare) X(Decide) \

@@ -8,6 +8,7 @@
 
 #include "meta/census.h"
 #include "meta/detail/keys.h"
+#include "meta/get_files.h"
 #include "meta/level.h"
 #include "meta/session_volume.h"
 #include "meta/tests/cluster.h"
@@ -133,6 +134,8 @@ TEST(Volumes, nothing_gets_from_one_into_another) {
       // A client that is bound to one volume sees nothing of another.
       EXPECT_EQ(ask_from(cluster, data.id, file.shard(), GetAttributes{file}), Errc::ok);
       EXPECT_EQ(ask_from(cluster, kDefaultVolume, file.shard(), GetAttributes{file}), Errc::stale);
+      EXPECT_EQ(ask_from(cluster, data.id, file.shard(), GetFiles{{file}}), Errc::ok);
+      EXPECT_EQ(ask_from(cluster, kDefaultVolume, file.shard(), GetFiles{{file}}), Errc::stale);
       EXPECT_EQ(ask_from(cluster, kDefaultVolume, directory.shard(), Lookup{directory, "f"}), Errc::stale);
       EXPECT_EQ(ask_from(cluster, kDefaultVolume, directory.shard(), Create{directory, "g"}), Errc::stale);
       EXPECT_EQ(ask_from(cluster, data.id, kRecords, Unlink{kRootInode, "ours"}), Errc::stale);

@@ -1,0 +1,96 @@
+#include "client/detail/files_ahead.h"
+
+#include <algorithm>
+#include <map>
+
+#include "base/probe.h"
+#include "meta/get_files.h"
+
+namespace claudefs::client {
+namespace {
+
+constexpr std::size_t kPagesMost = 512;
+constexpr std::size_t kWindowLeast = 4;  // a smaller one fetches nothing
+constexpr std::size_t kWindowMost = 32;
+constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
+constexpr runtime::Duration kPatience = std::chrono::milliseconds(200);
+
+}  // namespace
+
+void FilesAhead::listed(const std::vector<DirectoryEntry>& entries) {
+  if (entries.empty()) return;
+  pages_.emplace_front(entries);
+  if (pages_.size() > kPagesMost) pages_.pop_back();
+}
+
+ListedPage* FilesAhead::find_page(InodeId inode) {
+  const auto page = std::ranges::find_if(pages_, [inode](const ListedPage& each) { return each.has(inode); });
+  if (page == pages_.end()) return nullptr;
+  pages_.splice(pages_.begin(), pages_, page);
+  return &pages_.front();
+}
+
+// The window doubles with each file that follows its neighbour, and shrinks faster with each that does not.
+// So a program that picks files from all over a data set causes nothing.
+void FilesAhead::begins_to_read(InodeId file) {
+  if (file == last_read_) return;
+  const InodeId before = std::exchange(last_read_, file);
+  ListedPage* const page = find_page(file);
+  const bool follows = page != nullptr && (last_was_ahead_ || page->has(before));
+  window_ = follows ? std::clamp<std::size_t>(2 * window_, 2, kWindowMost) : window_ / 4;
+  last_was_ahead_ = page != nullptr && page->note_read(file);
+  if (page == nullptr || window_ < kWindowLeast || page->ahead() > window_ / 2) return;
+  std::vector<InodeId> wanted;
+  for (const InodeId next : page->take_next(file, before, window_ - page->ahead())) {
+    // The kernel may have the pages of a file that was open here. Then no read of it will come.
+    if (files_.pages().of(next))
+      page->note_read(next);
+    else
+      wanted.push_back(next);
+  }
+  ask(wanted, kSmallFile);
+}
+
+Task<void> FilesAhead::asks_for_xattrs(InodeId inode) {
+  // With the write lease the answer may be known here.
+  ListedPage* const page = leases_.held(inode) == LeaseMode::write ? nullptr : find_page(inode);
+  if (page == nullptr || !page->note_xattr_question(inode)) co_return;
+  co_await get_attributes(page->inodes());
+}
+
+Task<void> FilesAhead::get_attributes(std::vector<InodeId> inodes) {
+  const std::shared_ptr<Asking> asking = ask(inodes, 0);
+  if (asking->left != 0) (void)co_await asking->done.wait_until(common_.env.now() + kPatience);
+}
+
+std::shared_ptr<FilesAhead::Asking> FilesAhead::ask(const std::vector<InodeId>& inodes, u64 content_up_to) {
+  auto asking = std::make_shared<Asking>(common_.env.executor());
+  if (!common_.scope.accepting()) return asking;
+  std::map<ShardId, std::vector<InodeId>> by_shard;
+  // A question about what this client is changing would wait until that is durable.
+  for (const InodeId inode : inodes)
+    if (!held_.needs(inode)) by_shard[inode.shard()].push_back(inode);
+  asking->left = by_shard.size();
+  for (auto& [shard, its] : by_shard)
+    common_.scope.spawn(ask_shard(shard, std::move(its), content_up_to, asking));
+  return asking;
+}
+
+Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64 content_up_to,
+                                 std::shared_ptr<Asking> asking) {
+  const u64 started = leases_.now();
+  meta::GetFiles get{std::move(inodes), content_up_to};
+  Result<meta::GetFilesReply> reply = co_await session_.ask(shard, std::move(get)).result();
+  if (--asking->left == 0) asking->done.set();
+  if (!reply) co_return;
+  for (meta::GetFilesReply::File& file : reply->files) {
+    CFS_PROBE(client_listed_file_ahead, "a client gets a listed file before a program asks for it");
+    (void)files_.learn(started, file.inode);
+    if (!file.has_xattrs) leases_.learn_no_xattrs(started, file.inode.id);
+    if (!file.extents) continue;
+    for (const meta::Extent& extent : *file.extents) reader_.fetch_ahead(extent);
+    files_.keep_extents(file.inode, std::move(*file.extents));
+  }
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,53 @@
+// Fetches files before a program comes to them, when it goes through a directory that it has listed:
+// docs/architecture/client.md#files-ahead. All of it is a guess: who reads asks again for what is missing.
+#pragma once
+
+#include <list>
+#include <vector>
+
+#include "client/detail/held_inodes.h"
+#include "client/detail/listed_page.h"
+#include "client/detail/reader.h"
+
+namespace claudefs::client {
+
+class FilesAhead {
+ public:
+  FilesAhead(Common common, ClusterSession& session, LeaseCache& leases, OpenFiles& files,
+             const HeldInodes& held, Reader& reader)
+      : common_(common), session_(session), leases_(leases), files_(files), held_(held), reader_(reader) {}
+
+  void listed(const std::vector<DirectoryEntry>& entries);
+  // A program begins to read the file. If it has read others beside it, the next ones are fetched.
+  void begins_to_read(InodeId file);
+  // A program asks for extended attributes. From the second file of a page on, the lease cache learns which
+  // of its files have none.
+  Task<void> asks_for_xattrs(InodeId inode);
+  // The lease cache learns the attributes. This does not wait for a shard that is slow.
+  Task<void> get_attributes(std::vector<InodeId> inodes);
+
+ private:
+  ListedPage* find_page(InodeId inode);
+  struct Asking {
+    explicit Asking(runtime::Executor& executor) : done(executor) {}
+    std::size_t left = 0;  // shards that have not answered
+    runtime::Event done;
+  };
+  // Asks each shard for its files, in the background.
+  std::shared_ptr<Asking> ask(const std::vector<InodeId>& inodes, u64 content_up_to);
+  Task<void> ask_shard(ShardId shard, std::vector<InodeId> inodes, u64 content_up_to,
+                       std::shared_ptr<Asking> asking);
+
+  Common common_;
+  ClusterSession& session_;
+  LeaseCache& leases_;
+  OpenFiles& files_;
+  const HeldInodes& held_;
+  Reader& reader_;
+  std::list<ListedPage> pages_;  // the one that was used last comes first
+  InodeId last_read_{};
+  bool last_was_ahead_ = false;
+  std::size_t window_ = 0;  // so many files of a page may be fetched and not read yet
+};
+
+}  // namespace claudefs::client

@@ -1,0 +1,63 @@
+#include "client/detail/listed_page.h"
+
+#include <algorithm>
+#include <numeric>
+
+namespace claudefs::client {
+namespace {
+constexpr std::size_t kNextById = 4;  // ranks; directories and links lie between the files
+}  // namespace
+
+ListedPage::ListedPage(const std::vector<DirectoryEntry>& entries) : by_id_(entries.size()) {
+  listed_.reserve(entries.size());
+  for (const DirectoryEntry& entry : entries) {
+    const bool is_empty = entry.attributes && entry.attributes->size == 0;
+    listed_.push_back(
+        {entry.inode, entry.type == FileType::regular && !is_empty ? Content::unread : Content::done});
+  }
+  std::iota(by_id_.begin(), by_id_.end(), 0u);
+  std::ranges::sort(by_id_, {}, [this](u32 place) { return listed_[place].inode; });
+}
+
+std::size_t ListedPage::rank_of(InodeId inode) const {
+  const auto id_at = [this](u32 place) { return listed_[place].inode; };
+  const auto at = std::ranges::lower_bound(by_id_, inode, {}, id_at);
+  return at != by_id_.end() && id_at(*at) == inode ? static_cast<std::size_t>(at - by_id_.begin())
+                                                   : by_id_.size();
+}
+
+std::vector<InodeId> ListedPage::inodes() const {
+  std::vector<InodeId> out;
+  out.reserve(listed_.size());
+  for (const Listed& each : listed_) out.push_back(each.inode);
+  return out;
+}
+
+bool ListedPage::note_read(InodeId file) {
+  const bool was_ahead =
+      std::exchange(listed_[by_id_[rank_of(file)]].content, Content::done) == Content::ahead;
+  if (was_ahead) --ahead_;
+  return was_ahead;
+}
+
+// tar and grep keep the order of the listing. cp sorts by inode number, which is also the order of creation.
+std::vector<InodeId> ListedPage::take_next(InodeId file, InodeId before, std::size_t most) {
+  const std::size_t rank = rank_of(file), rank_before = rank_of(before), count = listed_.size();
+  const bool by_id = rank_before < rank && rank - rank_before <= kNextById;
+  std::vector<InodeId> out;
+  for (std::size_t step = 1; step < count && out.size() < most; ++step) {
+    Listed& next = listed_[by_id ? by_id_[(rank + step) % count] : (by_id_[rank] + step) % count];
+    if (next.content != Content::unread) continue;
+    next.content = Content::ahead;
+    out.push_back(next.inode);
+  }
+  ahead_ += out.size();
+  return out;
+}
+
+bool ListedPage::note_xattr_question(InodeId inode) {
+  if (first_with_xattr_question_ == InodeId{}) first_with_xattr_question_ = inode;
+  return inode != first_with_xattr_question_ && !std::exchange(xattrs_asked_, true);
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,41 @@
+// The inodes of one page of a listing, and how far a program has come with them.
+#pragma once
+
+#include <vector>
+
+#include "client/types.h"
+
+namespace claudefs::client {
+
+class ListedPage {
+ public:
+  explicit ListedPage(const std::vector<DirectoryEntry>& entries);
+
+  bool has(InodeId inode) const { return rank_of(inode) != by_id_.size(); }
+  std::vector<InodeId> inodes() const;
+
+  // A program reads this file of the page. True if it was taken ahead.
+  bool note_read(InodeId file);
+  std::size_t ahead() const { return ahead_; }  // files that were taken, and not read yet
+  // The files that a program is likely to read after `before` and `file`. Each is taken only once.
+  std::vector<InodeId> take_next(InodeId file, InodeId before, std::size_t most);
+
+  // True once: for the second inode of the page whose extended attributes somebody wants.
+  bool note_xattr_question(InodeId inode);
+
+ private:
+  enum class Content : u8 { unread, ahead, done };  // done: it was read, or it has no content
+  struct Listed {
+    InodeId inode{};
+    Content content = Content::unread;
+  };
+  std::size_t rank_of(InodeId inode) const;  // in `by_id_`; its size if the inode is not here
+
+  std::vector<Listed> listed_;  // in the order of the listing
+  std::vector<u32> by_id_;      // places in `listed_`
+  std::size_t ahead_ = 0;
+  InodeId first_with_xattr_question_{};
+  bool xattrs_asked_ = false;
+};
+
+}  // namespace claudefs::client

@@ -1,0 +1,124 @@
+// Goal: a program that goes through a listed directory causes few questions, and never sees anything old for
+// that. One that picks files here and there causes no work for others. Method: one client of a simulated
+// cluster makes the files, and another one reads them.
+#include <algorithm>
+
+#include "client/tests/leases_fixture.h"
+
+namespace claudefs::client::testing {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct FilesAheadTest : LeasesTest {
+  static std::string content_for(const std::string& name, std::size_t size) {
+    std::string out;
+    while (out.size() < size) out += fmt::format("{} {}\n", name, out.size());
+    return out;
+  }
+  // Client b makes a directory with so many files. Client a lists it.
+  std::vector<DirectoryEntry> listed(const std::string& name, int count, std::size_t size) {
+    const InodeId directory = cluster.run(b, b.fs->make_directory(node(name)))->id;
+    for (int i = 0; i < count; ++i) {
+      NewNode file = node(fmt::format("{}{}", name, i));
+      file.parent = directory;
+      const HandleId handle = cluster.run(b, b.fs->create_file(file, writing()))->handle;
+      EXPECT_TRUE(write(b, handle, 0, content_for(file.name, size)).has_value());
+      EXPECT_TRUE(cluster.run(b, b.fs->release(handle)).has_value());
+    }
+    const HandleId handle = *cluster.run(a, a.fs->open_directory(directory));
+    std::vector<DirectoryEntry> entries = cluster.run(a, a.fs->read_directory(handle, 0, true))->entries;
+    a.fs->release_directory(handle);
+    for (const DirectoryEntry& entry : entries) size_of(a, entry.inode);  // as a program's stat would
+    a.chunks->chunks_of = b.chunks.get();
+    return entries;
+  }
+  std::string content_of(InodeId file) {
+    const HandleId handle = open(a, file, reading());
+    const std::string out = read(a, handle);
+    EXPECT_TRUE(cluster.run(a, a.fs->release(handle)).has_value());
+    cluster.world.run_for(10ms);  // the program works with it
+    return out;
+  }
+  u64 requests_to_read(const std::vector<DirectoryEntry>& files, std::size_t size) {
+    const u64 before = cluster.requests;
+    for (const DirectoryEntry& file : files) EXPECT_EQ(content_of(file.inode), content_for(file.name, size));
+    return cluster.requests - before;
+  }
+  std::vector<std::string> xattrs_of(InodeId inode) { return *cluster.run(a, a.fs->list_xattrs(inode, {})); }
+  void label(SharedCluster::Client& at, InodeId inode) {
+    auto set = at.fs->set_xattr(inode, "security.label", Buffer::copy_of("x"), meta::XattrMode::set, {});
+    EXPECT_TRUE(cluster.run(at, std::move(set)).has_value());
+  }
+  Errc label_of(InodeId inode) {
+    const Result<Buffer> got = cluster.run(a, a.fs->get_xattr(inode, "security.label", {}));
+    return got ? Errc::ok : got.error().code;
+  }
+};
+
+TEST_F(FilesAheadTest, who_reads_in_the_order_of_the_listing_asks_seldom) {
+  EXPECT_LT(requests_to_read(listed("d", 200, 100), 100), 25u);
+}
+
+TEST_F(FilesAheadTest, so_does_who_reads_in_the_order_of_inodes) {
+  std::vector<DirectoryEntry> files = listed("d", 200, 100);
+  std::ranges::sort(files, {}, &DirectoryEntry::inode);
+  EXPECT_LT(requests_to_read(files, 100), 25u);
+}
+
+TEST_F(FilesAheadTest, chunks_come_ahead_but_not_far) {
+  const std::vector<DirectoryEntry> files = listed("d", 100, 20'000);
+  requests_to_read({files.begin(), files.begin() + 3}, 20'000);
+  const u64 ahead = a.chunks->stats().chunks_read - 3;
+  EXPECT_GE(ahead, 4u);
+  EXPECT_LE(ahead, 8u);
+}
+
+TEST_F(FilesAheadTest, who_picks_files_from_many_directories_gets_only_these) {
+  std::vector<std::vector<DirectoryEntry>> directories;
+  for (const char* name : {"d", "e", "f"}) directories.push_back(listed(name, 20, 20'000));
+  for (std::size_t i = 0; i < 10; ++i)
+    for (const auto& files : directories) requests_to_read({files[i]}, 20'000);
+  EXPECT_EQ(a.chunks->stats().chunks_read, 30u);
+}
+
+TEST_F(FilesAheadTest, a_file_that_changes_after_it_was_fetched_is_read_as_it_is_now) {
+  const std::vector<DirectoryEntry> files = listed("d", 20, 100);
+  requests_to_read({files.begin(), files.begin() + 3}, 100);
+  EXPECT_TRUE(write(b, open(b, files[3].inode, writing()), 0, content_for("new", 200)).has_value());
+  EXPECT_EQ(content_of(files[3].inode), content_for("new", 200));
+}
+
+TEST_F(FilesAheadTest, a_file_that_another_client_writes_is_left_to_it) {
+  const std::vector<DirectoryEntry> files = listed("d", 20, 100);
+  EXPECT_TRUE(write(b, open(b, files[4].inode, writing()), 0, content_for("new", 200)).has_value());
+  const std::size_t commits = cluster.log.size();
+  requests_to_read({files.begin(), files.begin() + 3}, 100);
+  EXPECT_EQ(cluster.log.size(), commits);
+  EXPECT_EQ(content_of(files[4].inode), content_for("new", 200));
+}
+
+TEST_F(FilesAheadTest, files_without_extended_attributes_cost_no_question_each) {
+  const std::vector<DirectoryEntry> files = listed("d", 100, 1);
+  label(b, files[50].inode);
+  const u64 before = cluster.requests;
+  for (std::size_t i = 0; i < files.size(); ++i) {
+    EXPECT_EQ(label_of(files[i].inode), i == 50 ? Errc::ok : Errc::no_data);
+    EXPECT_EQ(xattrs_of(files[i].inode).size(), i == 50 ? 1u : 0u);
+  }
+  EXPECT_LT(cluster.requests - before, 10u);
+}
+
+TEST_F(FilesAheadTest, a_first_extended_attribute_is_seen_at_once_whoever_sets_it) {
+  const std::vector<DirectoryEntry> files = listed("d", 10, 1);
+  for (const DirectoryEntry& file : files) EXPECT_TRUE(xattrs_of(file.inode).empty());
+  label(a, files[5].inode);
+  label(b, files[6].inode);
+  for (const std::size_t i : {5u, 6u}) {
+    EXPECT_EQ(label_of(files[i].inode), Errc::ok) << i;
+    EXPECT_EQ(xattrs_of(files[i].inode).size(), 1u) << i;
+  }
+}
+
+}  // namespace
+}  // namespace claudefs::client::testing

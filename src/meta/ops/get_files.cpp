@@ -1,0 +1,86 @@
+#include "meta/get_files.h"
+
+#include "base/mutant.h"
+#include "meta/detail/keys.h"
+#include "meta/detail/locks.h"
+#include "meta/detail/namespace.h"
+#include "meta/detail/pin.h"
+#include "meta/ops/ops.h"
+
+namespace claudefs::meta {
+namespace {
+
+constexpr u32 kExtentsOfOne = 64;
+constexpr std::size_t kExtentBytesMost = 1 << 20;  // of extents in an answer; the last file may go beyond
+
+bool has_xattrs(const ReadContext& context, const Inode& inode) {
+  bool any = is_pinned(inode);
+  const std::string prefix = xattrs_key(inode.id);
+  context.scan(prefix, prefix, [&](std::string_view, std::string_view) {
+    any = true;
+    return false;
+  });
+  return any;
+}
+
+std::optional<std::vector<Extent>> all_extents(const ReadContext& context, const Inode& inode) {
+  GetExtents get;
+  get.inode = inode.id;
+  get.length = inode.size;
+  get.extents_max = kExtentsOfOne;
+  Result<GetExtentsReply> got = read_extents(context, get);
+  if (!got || got->truncated) return std::nullopt;
+  return std::move(got->extents);
+}
+
+std::size_t bytes_of(const std::vector<Extent>& extents) {
+  std::size_t bytes = extents.size() * sizeof(Extent);
+  for (const Extent& extent : extents)
+    if (const auto* data = std::get_if<InlineData>(&extent.content)) bytes += data->bytes.size();
+  return bytes;
+}
+
+Result<GetFilesReply> read_files(const ReadContext& context, const GetFiles& op) {
+  if (op.inodes.size() > kGetFilesMost)
+    return fail(Errc::too_big, fmt::format("ask for at most {} files at once", kGetFilesMost));
+  GetFilesReply reply;
+  std::size_t bytes = 0;
+  for (const InodeId id : op.inodes) {
+    if (!is_local(context, id) || !check_free(context, inode_lock(id), true)) continue;
+    Result<Inode> inode = load_inode(context, id);
+    if (!inode) continue;
+    GetFilesReply::File file;
+    file.has_xattrs = has_xattrs(context, *inode);
+    const bool is_small = inode->size != 0 && inode->size <= op.extents_up_to;
+    if (inode->type == FileType::regular && is_small && bytes < kExtentBytesMost)
+      file.extents = all_extents(context, *inode);
+    if (file.extents) bytes += bytes_of(*file.extents);
+    file.inode = std::move(*inode);
+    reply.files.push_back(std::move(file));
+  }
+  return reply;
+}
+
+// It claims none of them, because a guess must not take leases from others.
+void name_files(ClaimCollector& out, const GetFiles& op) {
+  out.cover();
+  if (CFS_MUTANT(meta_files_of_any_volume, "meta: a client gets files of a volume that is not its own"))
+    return;
+  if (op.inodes.size() > kGetFilesMost) return;
+  for (const InodeId inode : op.inodes) out.name(inode);
+}
+
+std::vector<InodeId> shown_files(const GetFiles&, const GetFilesReply* reply) {
+  std::vector<InodeId> out;
+  if (reply == nullptr) return out;
+  for (const GetFilesReply::File& file : reply->files) out.push_back(file.inode.id);
+  return out;
+}
+
+}  // namespace
+
+void register_get_files(OperationTable& table) {
+  table.query<GetFiles>(read_files, name_files, {.shows = shown_files});
+}
+
+}  // namespace claudefs::meta
