@@ -20,6 +20,8 @@ constexpr u64 kBytesMoved = 1_MiB;  // the size of one move, roughly: it is one 
 // Changes a second; a fragment with more is not merged, however small it is.
 constexpr u64 kBusyFragment = 50;
 constexpr std::size_t kMergesAtOnce = 4;
+// A client takes a directory after one change for each 64 entries (client/detail/worth_holding.cpp).
+constexpr u64 kEntriesPerChange = 32;
 
 // The ids of all directories have one of these bits (docs/formats/metadata.md), and those of a few other
 // inodes.
@@ -78,6 +80,19 @@ Task<void> DirectoryKeeper::tend(ShardId shard, Term) {
   }
 }
 
+// A client that is alone in a directory is far faster while that is whole. So the directory stays whole until
+// it has had so many changes that such a client would have taken it.
+bool DirectoryKeeper::is_too_large(ShardId shard, const Inode& range, u64 changes) {
+  if (range.size < policy_.split_at) {
+    waited_.erase(range.id);
+    return false;
+  }
+  if (range.size >= policy_.split_held_at || is_split(range) || is_fragment(range)) return true;
+  u64& waited = waited_[range.id];
+  waited = service_.is_held(shard, range.id) ? 0 : waited + changes;
+  return waited > range.size / kEntriesPerChange;
+}
+
 Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
   u64 all = 0;
   for (const auto& [inode, count] : changes) all += count;
@@ -85,9 +100,8 @@ Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
     const Result<Inode> inode = load_directory(service_.machine(shard)->reader(), id);
     if (!inode) continue;
     const bool hot = count >= policy_.hot_changes && count * 2 >= all && inode->size >= policy_.hot_from;
-    const bool held = inode->size < policy_.split_held_at && service_.is_held(shard, id);
-    if (inode->size >= policy_.split_at && held && !hot) changed_[shard].try_emplace(id, 0);  // look again
-    if ((inode->size < policy_.split_at || held) && !hot) continue;
+    if (!hot && !is_too_large(shard, *inode, count)) continue;
+    waited_.erase(id);
     if (hot) CFS_PROBE(meta_directory_hot, "a directory is split because it is hot");
     (void)co_await split(shard, id).result();
     changed_[shard].try_emplace(id, 0);  // look again: the split may have failed, or may not be enough

@@ -22,6 +22,7 @@ class DirectoryKeeper {
 
  private:
   using Changes = std::map<InodeId, u64>;  // how many
+  bool is_too_large(ShardId shard, const Inode& range, u64 changes);
   runtime::Task<void> split_some(ShardId shard, Changes changes);
   runtime::Task<void> merge_some(ShardId shard, Changes changes);
   std::vector<InodeId> quiet_and_small(ShardId shard, const Changes& changes);
@@ -34,6 +35,7 @@ class DirectoryKeeper {
   SplitPolicy policy_;
   std::map<ShardId, Changes> changed_;               // since tend() last looked
   std::map<InodeId, runtime::Instant> quiet_since_;  // small fragments
+  std::map<InodeId, u64> waited_;  // changes of large, whole directories since a client last held them
 };
 
 }  // namespace claudefs::meta
