@@ -119,6 +119,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_listing_shows_old_inodes", "test_client", "HeldInodesTest.questions_about_other_directories*",
      true},
     {"client_emptied_file_without_xattrs", "test_client", "OlderFilesTest.*", true},
+    {"nfs_clone_not_durable", "test_access_nfs", "Nfs4Test.a_clone_is_durable*", true},
     {"client_misses_own_xattr", "test_client", "FilesAheadTest.*", true},
     {"meta_files_of_any_volume", "test_meta", "Volumes.*", true},
     {"client_steps_overtake_content", "test_client", "ClosedFilesTest.*", true},

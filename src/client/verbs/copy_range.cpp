@@ -6,8 +6,7 @@ namespace claudefs::client {
 namespace {
 
 constexpr u64 kPiece = 1_MiB;  // how much to copy at a time through this client's buffers
-constexpr u64 kSmallSource =
-    64_KiB;  // is read and written: a new file takes that without a commit of its own
+constexpr u64 kSmallSource = 64_KiB;
 constexpr u32 kExtentsPerCommit = 128;  // at most 1 MiB of content if all are inline
 constexpr meta::Hlc kNoBound{UINT64_MAX};
 
@@ -110,9 +109,11 @@ Task<Result<u64>> FileSystem::copy_range(CopyRequest request) {
     co_return fail(Errc::file_too_big, "copy_file_range: beyond the largest file");
   const FilePtr source = from->file;
   const FilePtr target = to->file;
+  // References cost a commit, which the bytes of a small file do not where its close need not wait.
+  const bool by_bytes =
+      state.session.names() == NameSync::fast && state.files.visible(*source).size <= kSmallSource;
   u64 copied = 0;
-  if (state.files.visible(*source).size > kSmallSource)
-    copied = co_await copy_references(state, source, target, request);
+  if (!by_bytes) copied = co_await copy_references(state, source, target, request);
   state.read_times.note(source->attributes);
   co_await state.kernel.no_open_questions(target->id());
   // The index does not know chunks that are very new. Read and write their bytes instead.

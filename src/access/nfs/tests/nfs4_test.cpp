@@ -35,6 +35,21 @@ TEST_F(Nfs4Test, writes_what_another_client_reads) {
   EXPECT_EQ(read_xdr<std::string>(in), "ello");
 }
 
+TEST_F(Nfs4Test, a_clone_is_durable_though_its_chunks_are_too_new_for_the_index) {
+  const Stateid from = open_file("a");
+  write(from, std::string(20'000, 'x'));
+  commit();
+  const Buffer source = file;
+  cluster.router.references.clear();
+  const Stateid to = open_file("b");
+  Operations clone = with_session();
+  clone.then(Op::put_handle, source).then(Op::save_handle).then(Op::put_handle, file);
+  ask(std::move(clone.then(Op::clone, from, to, u64{0}, u64{0}, u64{0})));
+  ASSERT_EQ(status, Status::ok);
+  const meta::GetAttributes get{sim::run(world, node, fs->resolve("b")).value()->id};
+  EXPECT_EQ(sim::run(world, node, cluster.router.call(ShardId{0}, get)).value()->inode.size, 20'000u);
+}
+
 // RFC 8276: Linux uses extended attributes only where ACCESS allows it.
 TEST_F(Nfs4Test, access_says_who_may_use_extended_attributes) {
   open_file("a");

@@ -2,6 +2,7 @@
 #include <limits>
 
 #include "access/nfs/v4/compound.h"
+#include "base/mutant.h"
 
 namespace claudefs::access::nfs::v4 {
 namespace {
@@ -148,6 +149,10 @@ Done seek(Compound& c) {
 Done clone(Compound& c) {
   const Ranges args = co_await c.read<Ranges>();
   co_await copy_range(&c, args);
+  // Some of it may have been copied through buffers, and no COMMIT follows a CLONE.
+  const Target to = co_await c.target();
+  if (!CFS_MUTANT(nfs_clone_not_durable, "nfs: CLONE is answered before all of the copy is durable"))
+    co_await c.context.open.sync(to.files(), to.inode.id);
   co_return Result<void>();
 }
 
