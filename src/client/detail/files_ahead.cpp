@@ -81,8 +81,7 @@ Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64
   const u64 started = leases_.now();
   meta::GetFiles get{std::move(inodes), content_up_to};
   Result<meta::GetFilesReply> reply = co_await session_.ask(shard, std::move(get)).result();
-  if (--asking->left == 0) asking->done.set();
-  if (!reply) co_return;
+  if (!reply) reply = meta::GetFilesReply();  // who needs one of these files asks for it, and hears the error
   for (meta::GetFilesReply::File& file : reply->files) {
     CFS_PROBE(client_listed_file_ahead, "a client gets a listed file before a program asks for it");
     (void)files_.learn(started, file.inode);
@@ -91,6 +90,7 @@ Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64
     for (const meta::Extent& extent : *file.extents) reader_.fetch_ahead(extent);
     files_.keep_extents(file.inode, std::move(*file.extents));
   }
+  if (--asking->left == 0) asking->done.set();
 }
 
 }  // namespace claudefs::client

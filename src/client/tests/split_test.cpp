@@ -70,13 +70,16 @@ meta::SplitPolicy patient_with_one() {
 class HeldDirectoryTest : public SplitTest {
  protected:
   HeldDirectoryTest() : SplitTest(patient_with_one()) {}
+  Client& client_that_holds() {
+    cluster.raise_level();
+    Options without_waiting;
+    without_waiting.names = NameSync::fast;
+    return cluster.add_client("alone", without_waiting);
+  }
 };
 
 TEST_F(HeldDirectoryTest, is_split_when_others_come) {
-  cluster.raise_level();
-  Options without_waiting;
-  without_waiting.names = NameSync::fast;
-  Client& alone = cluster.add_client("alone", without_waiting);
+  Client& alone = client_that_holds();
   fill(alone, 0, 40);
   cluster.world.run_for(5s);
   EXPECT_EQ(cluster.split.figures->splits, 0u) << "it is split though one client is alone in it";
@@ -89,10 +92,7 @@ TEST_F(HeldDirectoryTest, is_split_when_others_come) {
 }
 
 TEST_F(HeldDirectoryTest, stays_whole_when_others_only_look) {
-  cluster.raise_level();
-  Options without_waiting;
-  without_waiting.names = NameSync::fast;
-  Client& alone = cluster.add_client("alone", without_waiting);
+  Client& alone = client_that_holds();
   fill(alone, 0, 200);
   cluster.world.run_for(5s);
   EXPECT_TRUE(is_there(b, "f199"));
