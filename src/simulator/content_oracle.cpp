@@ -9,9 +9,8 @@ namespace claudefs::simulator {
 namespace {
 
 constexpr u64 kNumberBits = 24;
-constexpr u64 kOffsetBits = 32;     // in words
-constexpr u64 kMark = 0xc5;         // the top byte, so that no word is zero
-constexpr u64 kWholeWrite = 1_MiB;  // Linux passes no more in one request
+constexpr u64 kOffsetBits = 32;  // in words
+constexpr u64 kMark = 0xc5;      // the top byte, so that no word is zero
 
 u64 word_of(u64 number, u64 offset) {
   return (kMark << 56) | (number << kOffsetBits) | ((offset / kWord) & ((u64{1} << kOffsetBits) - 1));
@@ -233,23 +232,6 @@ u64 ContentOracle::below_a_torn_end(const std::vector<const Event*>& near, u64 o
   return word;
 }
 
-// A long write may take several commits, which end where its chunks do. So what another client does while
-// that write is under way may lie below its later part only. Returns the write's own word for the one between
-// the parts, and any other word as it is.
-u64 ContentOracle::between_two_commits(const std::vector<const Event*>& near, u64 offset, u64 word) {
-  const auto covers = [&](const Event* event) { return event->begin <= offset && offset < event->end; };
-  for (const Event* write : near) {
-    if (write->number == 0 || write->end - write->begin <= kWholeWrite || !covers(write)) continue;
-    for (const Event* other : near) {
-      if (other->by == write->by || !covers(other) || precedes(*other, *write) || precedes(*write, *other))
-        continue;
-      const u64 own = word_of(write->number, offset);
-      if (is_mixed(word, other->number == 0 ? 0 : word_of(other->number, offset), own)) return own;
-    }
-  }
-  return word;
-}
-
 std::optional<std::string> ContentOracle::wrong_content(const Read& read, const Buffer& got,
                                                         Certainty certainty) const {
   const auto events = files_.find(read.file);
@@ -281,7 +263,6 @@ std::optional<std::string> ContentOracle::wrong_content(const Read& read, const 
         std::memcmp(&word, &mark, std::min<u64>(kOffsetBits / 8, got.size() - at)) == 0)
       word = 0;
     if (word != 0 && word != word_of(writer_of(word), offset)) word = below_a_torn_end(near, offset, word);
-    if (word != 0 && word != word_of(writer_of(word), offset)) word = between_two_commits(near, offset, word);
     const u64 number = writer_of(word);
     if (word != 0 && (at + kWord > got.size() || word != word_of(number, offset) || number == 0))
       return fmt::format("file {:#x} offset {}: bytes that nobody wrote there: {:#018x}", read.file, offset,

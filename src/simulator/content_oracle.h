@@ -101,7 +101,6 @@ class ContentOracle {
   std::optional<std::string> objection(const std::vector<const Event*>& near, const Read& read, u64 offset,
                                        u64 number, Certainty certainty) const;
   static u64 below_a_torn_end(const std::vector<const Event*>& near, u64 offset, u64 word);
-  static u64 between_two_commits(const std::vector<const Event*>& near, u64 offset, u64 word);
   void note_seen(const Read& read, const Buffer& got);
   std::optional<std::string> wrong_content(const Read& read, const Buffer& got, Certainty certainty) const;
   std::optional<std::string> wrong_size(const Read& stat, u64 size, Certainty certainty) const;

@@ -2,6 +2,8 @@
 // written meanwhile. This keeps disks, network and cores busy at the same time.
 #include "client/detail/committer.h"
 
+#include <limits>
+
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
@@ -87,8 +89,14 @@ std::vector<Buffer> chunks_of(const CommitPart& part) {
   return chunks;
 }
 
-// By default just under two segments of chunks, so that a part never takes three.
-u64 part_bytes(const Options& options) { return options.flush_run_bytes / 32 * 15; }
+// By default just under two segments of chunks, so that a part never takes three. A write without a lease is
+// one part, because other clients could change the file between two.
+u64 part_bytes(const Options& options, const OpenFile& file) {
+  const bool stays_whole =
+      file.write_back.is_one_write &&
+      !CFS_MUTANT(client_write_in_parts, "client: a long write without a lease takes several commits");
+  return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 15;
+}
 
 bool has_room(const CommitPart& part, const PlannedExtent& extent, u64 part_bytes) {
   if (part.stored != nullptr || part.extents.size() >= kExtentsPerCommit) return false;
@@ -197,7 +205,7 @@ Task<Result<bool>> Committer::plan_parts(FilePtr file, std::vector<FlushRun> run
     file->flushing.erase(kept.offset, kept.bytes.size());
     file->dirty.absorb_below(std::move(tail));
   }
-  add_parts(std::move(plan.extents), part_bytes(common_.options), parts);
+  add_parts(std::move(plan.extents), part_bytes(common_.options, *file), parts);
   co_return plan.kept.empty();
 }
 
@@ -229,7 +237,7 @@ Task<Result<bool>> Committer::take_more(FilePtr file, CommitParts& parts) {
 void Committer::begin_storing(const FilePtr& file, CommitParts& parts, bool streams) {
   for (CommitPart& part : parts) {
     const bool waits = streams && parts.size() > 1 && &part == &parts.back();
-    if (waits && part.bytes < part_bytes(common_.options) / 8 * 7) break;
+    if (waits && part.bytes < part_bytes(common_.options, *file) / 8 * 7) break;
     std::vector<Buffer> chunks;
     if (part.stored == nullptr && common_.scope.accepting()) chunks = chunks_of(part);
     if (chunks.empty()) continue;

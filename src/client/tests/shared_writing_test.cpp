@@ -194,6 +194,22 @@ TEST_F(SharedWritingTest, a_write_that_was_not_answered_does_not_come_back) {
   EXPECT_EQ(content(1), "4");
 }
 
+// Between two commits another client could truncate the file, which would leave the end of the write alone.
+TEST_F(SharedWritingTest, a_long_write_to_a_file_that_others_write_too_is_one_commit) {
+  const auto write = [&](SharedCluster::Client& at, std::size_t file, u64 length) {
+    ASSERT_TRUE(
+        cluster.run(at, at.fs->write(files[file].handle, 0, Buffer::adopt(std::string(length, 'x')))));
+  };
+  const auto version = [&] { return cluster.run(b, b.fs->get_attributes(files[1].inode.id))->data_version; };
+  write(a, 0, 1);
+  write(b, 1, 2);  // takes the lease of client a, which then writes without one
+  ASSERT_TRUE(cluster.run(b, b.fs->fsync(files[1].handle)));
+  const u64 before = version();
+  write(a, 0, 9_MiB);
+  EXPECT_EQ(version(), before + 1);
+  EXPECT_EQ(cluster.run(b, b.fs->get_attributes(files[1].inode.id))->size, 9_MiB);
+}
+
 TEST_F(SharedWritingTest, what_two_clients_store_through_maps_is_there_after_they_sync) {
   run_both([](SharedCluster::Client* at, LockingKernel* kernel, Opened file, char who,
               Outcome* out) -> Task<void> {

@@ -103,19 +103,6 @@ TEST(ContentOracle, an_answered_write_must_be_seen_by_everybody_unless_its_clien
     }
 }
 
-TEST(ContentOracle, only_a_long_write_that_is_under_way_may_be_cut_by_a_truncation) {
-  for (const u64 length : {1_MiB, 2_MiB})
-    for (const bool under_way : {false, true}) {
-      ContentOracle oracle;
-      const u64 write = oracle.called(kFile, 20, 0, length, kWriter, at(10));
-      oracle.answered(write, at(under_way ? 15 : 11));
-      oracle.stable(oracle.called(kFile, 0, 0, ~u64{0}, kReader, at(12)), at(13));
-      Buffer got = ContentOracle::bytes_of(20, 0, 64);
-      std::memset(got.data(), 0, 12);  // the second commit begins within a word
-      EXPECT_EQ(oracle.judge(read_by(kReader, 20), got).has_value(), length == 1_MiB || !under_way);
-    }
-}
-
 TEST(ContentOracle, a_stat_shows_what_was_written_and_no_more) {
   ContentOracle oracle;
   oracle.answered(oracle.called(kFile, 20, 0, 64, kWriter, at(10)), at(11));
