@@ -49,6 +49,25 @@ int open_ring(unsigned entries, bool device_commands, io_uring& ring) {
   return status;
 }
 
+// Linux counts a thread that sleeps in io_uring as waiting for a disk, so `top` would show an idle process as
+// a whole core of iowait. Linux 6.15 has a flag against that, which older versions of liburing cannot pass.
+int submit_and_sleep(io_uring& ring, Duration most) {
+  constexpr unsigned kKnowsNoIowait = 1u << 17;  // IORING_FEAT_NO_IOWAIT
+  constexpr unsigned kNoIowait = 1u << 7;        // IORING_ENTER_NO_IOWAIT
+  __kernel_timespec limit{.tv_sec = most.count() / 1'000'000'000, .tv_nsec = most.count() % 1'000'000'000};
+  if ((ring.features & kKnowsNoIowait) == 0) {
+    io_uring_cqe* first = nullptr;
+    return io_uring_submit_and_wait_timeout(&ring, &first, 1, &limit, nullptr);
+  }
+  ring.sq.sqe_head = ring.sq.sqe_tail;
+  std::atomic_ref(*ring.sq.ktail).store(ring.sq.sqe_tail, std::memory_order_release);
+  io_uring_getevents_arg how{};
+  how.ts = reinterpret_cast<u64>(&limit);
+  return io_uring_enter2(static_cast<unsigned>(ring.ring_fd), io_uring_sq_ready(&ring), 1,
+                         IORING_ENTER_GETEVENTS | IORING_ENTER_EXT_ARG | kNoIowait,
+                         reinterpret_cast<sigset_t*>(&how), sizeof how);
+}
+
 }  // namespace
 
 Operation::~Operation() {
@@ -278,14 +297,8 @@ void UringLoop::enter() {
   if (wait > 0s && !timers_.empty())
     wait = std::clamp<Duration>(timers_.begin()->first.first - now(), 0s, wait);
   if (epoll_) return epoll_->wait(wait);
-  int status = 0;
-  if (wait == 0s || comes_at_once()) {
-    status = io_uring_submit_and_get_events(&ring_);
-  } else {
-    __kernel_timespec limit{.tv_sec = wait.count() / 1'000'000'000, .tv_nsec = wait.count() % 1'000'000'000};
-    io_uring_cqe* first = nullptr;
-    status = io_uring_submit_and_wait_timeout(&ring_, &first, 1, &limit, nullptr);
-  }
+  const int status =
+      wait == 0s || comes_at_once() ? io_uring_submit_and_get_events(&ring_) : submit_and_sleep(ring_, wait);
   CFS_CHECK(status >= 0 || status == -ETIME || status == -EINTR || status == -EBUSY || status == -EAGAIN);
   reap();
 }

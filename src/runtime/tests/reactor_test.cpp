@@ -1,10 +1,14 @@
 // Goal: the production Env keeps the promises of env.h and executor.h on a real kernel.
 // Method: small programs on one Reactor each. No test depends on how long something takes.
 #include <signal.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
+#include <fstream>
+#include <latch>
+#include <sstream>
 #include <thread>
 
 #include "runtime/scope.h"
@@ -52,6 +56,48 @@ TEST_BOTH_LOOPS(Reactor, TimersFireInOrder) {
   reactor->run(three_timers(reactor->env(), order));
   EXPECT_TRUE(std::is_sorted(order.begin(), order.end()));
   EXPECT_EQ(order.size(), 4u);
+}
+
+// The threads of this machine that Linux counts as waiting for a disk.
+int waiting_for_disks() {
+  std::ifstream stat("/proc/stat");
+  std::string word;
+  while (stat >> word && word != "procs_blocked") {
+  }
+  int count = 0;
+  stat >> count;
+  return count;
+}
+Task<void> sleep_until_set(Executor& executor, const std::atomic<bool>& stop) {
+  while (!stop) co_await executor.sleep(500ms);
+}
+TEST(Reactor, LoopsThatSleepDoNotCountAsWaitingForADisk) {
+  utsname system{};
+  int major = 0, minor = 0;
+  char dot = 0;
+  ASSERT_EQ(::uname(&system), 0);
+  std::istringstream(system.release) >> major >> dot >> minor;
+  if (std::pair(major, minor) < std::pair(6, 15)) GTEST_SKIP() << "Linux before 6.15 always counts them";
+  constexpr int kLoops = 32;  // more than other programs add
+  test_without_io_uring = false;
+  std::atomic<bool> stop = false;
+  std::latch made(kLoops);
+  std::vector<std::jthread> threads(kLoops);
+  for (std::jthread& thread : threads)
+    thread = std::jthread([&] {
+      auto reactor = make_reactor();
+      made.count_down();
+      reactor->run(sleep_until_set(reactor->env().executor(), stop));
+    });
+  made.wait();
+  std::vector<int> counts(21);
+  for (int& count : counts) {
+    std::this_thread::sleep_for(10ms);
+    count = waiting_for_disks();
+  }
+  stop = true;
+  std::ranges::sort(counts);
+  EXPECT_LT(counts[counts.size() / 2], kLoops);
 }
 
 Task<void> yield_often(Executor& executor, const bool& stop, int& yields) {
