@@ -15,7 +15,8 @@ CFS_DEFINE_MUTANT(
 
 namespace {
 constexpr std::size_t kApplyBytes = 1_MiB;
-}
+constexpr u64 kFollowerWaitsLeast = 5'000, kFollowerWaitsMost = 15'000;  // microseconds
+}  // namespace
 
 void HostImpl::apply_if_needed(Group& group) {
   if (group.stopped) return;
@@ -28,6 +29,12 @@ void HostImpl::apply_if_needed(Group& group) {
 
 runtime::Task<void> HostImpl::apply(Group* group) {
   Core& core = group->core;
+  // A follower learns of a commit together with the next entry. The leader waits until that entry is written,
+  // and nobody waits for the follower's state. Also, many entries cost less together than one by one. The
+  // wait varies, so that the followers are not busy at the same moment.
+  if (!core.is_leader())
+    co_await env_.executor().sleep(
+        std::chrono::microseconds(env_.random().between(kFollowerWaitsLeast, kFollowerWaitsMost)));
   while (!stopping_ && !group->stopped && core.applied_index() < core.apply_limit()) {
     const LogIndex from{core.applied_index().value + 1};
     std::vector<Entry> entries = core.log().slice(from, core.apply_limit(), kApplyBytes);
