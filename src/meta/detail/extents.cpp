@@ -104,7 +104,8 @@ void ContentEdit::drop(const Extent& extent) {
 }
 
 void ContentEdit::cut(u64 begin, u64 end) {
-  if (inode_.allocated_bytes == 0) return;  // a new file: spares a search of the store
+  // A new file, or bytes behind all others: spares a search of the store.
+  if (inode_.allocated_bytes == 0 || begin >= std::max(inode_.size, added_until_)) return;
   std::vector<Extent> touched;
   const std::string prefix = extents_key(inode_.id, inode_.extent_generation);
   context_.scan(prefix, extent_key(inode_.id, inode_.extent_generation, begin + 1),
@@ -124,7 +125,10 @@ void ContentEdit::cut(u64 begin, u64 end) {
   }
 }
 
-void ContentEdit::add(const Extent& extent) { put(extent); }
+void ContentEdit::add(const Extent& extent) {
+  put(extent);
+  added_until_ = std::max(added_until_, end_of(extent));
+}
 
 void ContentEdit::discard_all() {
   const std::string prefix = extents_key(inode_.id, inode_.extent_generation);

@@ -34,6 +34,7 @@ class ContentEdit {
   std::map<codec::ChunkHash, ChunkDeltas::Delta> deltas_;
   i64 inline_extents_ = 0;
   i64 inline_bytes_ = 0;
+  u64 added_until_ = 0;  // the inode's size does not count these extents yet
   bool discarded_ = false;
 };
 
