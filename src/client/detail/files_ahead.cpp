@@ -26,7 +26,7 @@ void FilesAhead::listed(const std::vector<DirectoryEntry>& entries) {
 ListedPage* FilesAhead::find_page(InodeId inode) {
   const auto page = std::ranges::find_if(pages_, [inode](const ListedPage& each) { return each.has(inode); });
   if (page == pages_.end()) return nullptr;
-  pages_.splice(pages_.begin(), pages_, page);
+  std::rotate(pages_.begin(), page, std::next(page));
   return &pages_.front();
 }
 

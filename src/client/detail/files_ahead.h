@@ -2,7 +2,7 @@
 // docs/architecture/client.md#files-ahead. All of it is a guess: who reads asks again for what is missing.
 #pragma once
 
-#include <list>
+#include <deque>
 #include <vector>
 
 #include "client/detail/held_inodes.h"
@@ -44,7 +44,7 @@ class FilesAhead {
   OpenFiles& files_;
   const HeldInodes& held_;
   Reader& reader_;
-  std::list<ListedPage> pages_;  // the one that was used last comes first
+  std::deque<ListedPage> pages_;  // the one that was used last comes first
   InodeId last_read_{};
   bool last_was_ahead_ = false;
   std::size_t window_ = 0;  // so many files of a page may be fetched and not read yet

@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "base/id_map.h"
 #include "client/detail/allowances.h"
 #include "client/detail/session.h"
 #include "client/detail/step_queue.h"
@@ -130,7 +131,7 @@ class HeldInodes final : public RequestFilter {
   Allowances& allowances_;
   StepQueue steps_;
   meta::HeldRows rows_;
-  std::map<InodeId, Held> held_;
+  IdMap<InodeId, Held> held_;
   std::map<ShardId, Granted> granted_;
   u32 spread_credit_ = 0;  // inodes that were made here, less what directories in other shards have cost
   WorthHolding worth_;

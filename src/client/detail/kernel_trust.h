@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "base/id_map.h"
 #include "client/detail/common.h"
 #include "client/detail/fragments.h"
 #include "client/detail/lease_clock.h"
@@ -128,7 +129,7 @@ class KernelTrust {
   LeaseClock& clock_;
   const Fragments& fragments_;
   KernelCaches* kernel_ = nullptr;
-  std::map<InodeId, Given> given_;                 // under the lease of each inode
+  IdMap<InodeId, Given> given_;                    // under the lease of each inode
   std::set<InodeId> content_;                      // files of which the kernel may have pages
   std::set<InodeId> forgetting_;                   // files whose pages the kernel is being told to drop
   std::map<InodeId, runtime::Instant> contended_;  // directories that others change too

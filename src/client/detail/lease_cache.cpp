@@ -105,12 +105,12 @@ void LeaseCache::doubt_older_answers(InodeId inode) {
   if (const auto at = recalled_.find(inode); at != recalled_.end()) at->second.by_ourselves = false;
 }
 
-// Gives back some idle leases, beginning at a random inode.
+// Gives back some idle leases. It goes on where it ended, because leases that are in use may lie together.
 void LeaseCache::trim() {
-  const InodeId from{common_.env.random().next()};
   std::size_t left = kEntriesMax / 100;
-  for (auto at = entries_.lower_bound(from); left != 0 && entries_.size() > kEntriesMax / 2; --left) {
+  for (auto at = entries_.lower_bound(trimmed_); left != 0 && entries_.size() > kEntriesMax / 2; --left) {
     if (at == entries_.end()) at = entries_.begin();
+    trimmed_ = at->first;
     const Entry& entry = at->second;
     const bool idle = entry.uses == 0 && !entry.leaving && entry.own_changes == 0 &&
                       !kernel_.has_attributes(at->first) && !kernel_.has_names(at->first) &&

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/id_map.h"
 #include "client/detail/kernel_trust.h"
 #include "client/detail/known_names.h"
 #include "client/detail/shard_leaders.h"
@@ -202,7 +203,8 @@ class LeaseCache {
   const ShardLeaders& leaders_;
   KernelTrust& kernel_;
   IsOpen is_open_;
-  std::map<InodeId, Entry> entries_;
+  IdMap<InodeId, Entry> entries_;
+  InodeId trimmed_{};                     // the last one that trim() looked at
   std::map<InodeId, Recalled> recalled_;  // kept while requests that began before the recall are under way
   std::size_t recalled_most_ = 1000;      // at this size, drop those that no request needs any more
   std::map<InodeId, u32> changing_;       // number of own changes under way, of inodes without an entry

@@ -17,6 +17,9 @@ ListedPage::ListedPage(const std::vector<DirectoryEntry>& entries) : by_id_(entr
   }
   std::iota(by_id_.begin(), by_id_.end(), 0u);
   std::ranges::sort(by_id_, {}, [this](u32 place) { return listed_[place].inode; });
+  if (entries.empty()) return;
+  least_ = listed_[by_id_.front()].inode;
+  most_ = listed_[by_id_.back()].inode;
 }
 
 std::size_t ListedPage::rank_of(InodeId inode) const {

@@ -11,7 +11,9 @@ class ListedPage {
  public:
   explicit ListedPage(const std::vector<DirectoryEntry>& entries);
 
-  bool has(InodeId inode) const { return rank_of(inode) != by_id_.size(); }
+  bool has(InodeId inode) const {
+    return least_ <= inode && inode <= most_ && rank_of(inode) != by_id_.size();
+  }
   std::vector<InodeId> inodes() const;
 
   // A program reads this file of the page. True if it was taken ahead.
@@ -33,6 +35,7 @@ class ListedPage {
 
   std::vector<Listed> listed_;  // in the order of the listing
   std::vector<u32> by_id_;      // places in `listed_`
+  InodeId least_{}, most_{};    // a search of all pages passes over most of them by these
   std::size_t ahead_ = 0;
   InodeId first_with_xattr_question_{};
   bool xattrs_asked_ = false;

@@ -1,9 +1,9 @@
 // The data versions that the kernel's cached pages may show.
 #pragma once
 
-#include <map>
 #include <optional>
 
+#include "base/id_map.h"
 #include "base/ids.h"
 
 namespace claudefs::client {
@@ -27,10 +27,10 @@ class PageVersions {
       seen_.erase(seen);
   }
   void forget(InodeId inode) { seen_.erase(inode); }
-  void forget_all() { std::map<InodeId, u64>().swap(seen_); }
+  void forget_all() { seen_.clear(); }
 
  private:
-  std::map<InodeId, u64> seen_;
+  IdMap<InodeId, u64> seen_;
 };
 
 }  // namespace claudefs::client

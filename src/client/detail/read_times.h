@@ -2,8 +2,7 @@
 // are told now and then.
 #pragma once
 
-#include <map>
-
+#include "base/id_map.h"
 #include "client/detail/session.h"
 
 namespace claudefs::client {
@@ -24,7 +23,7 @@ class ReadTimes {
 
   Common common_;
   ClusterSession& session_;
-  std::map<InodeId, meta::Time> noted_;  // the servers are not told yet
+  IdMap<InodeId, meta::Time> noted_;  // the servers are not told yet
 };
 
 }  // namespace claudefs::client

@@ -3,9 +3,9 @@
 // server.
 #pragma once
 
-#include <map>
 #include <optional>
 
+#include "base/id_map.h"
 #include "base/ids.h"
 #include "runtime/env.h"
 
@@ -58,7 +58,7 @@ class LookupTable {
     u32 flags = 0;
     runtime::Instant flags_until{};
   };
-  std::map<InodeId, Known> known_;
+  IdMap<InodeId, Known> known_;
 };
 
 }  // namespace claudefs::access::fuse::detail

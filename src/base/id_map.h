@@ -1,0 +1,74 @@
+// A std::map by id that remembers where it found the last ids. One request looks up the same two or three
+// inodes many times, in maps that may have a million entries.
+#pragma once
+
+#include <array>
+#include <map>
+#include <optional>
+#include <utility>
+
+namespace claudefs {
+
+template <class Id, class Value>
+class IdMap {
+  using Map = std::map<Id, Value>;
+
+ public:
+  using iterator = typename Map::iterator;
+  using const_iterator = typename Map::const_iterator;
+
+  IdMap() = default;
+  IdMap(const IdMap&) = delete;
+  IdMap& operator=(const IdMap&) = delete;
+
+  iterator find(Id id) { return search(id); }
+  const_iterator find(Id id) const { return search(id); }
+  bool contains(Id id) const { return find(id) != end(); }
+  std::pair<iterator, bool> try_emplace(Id id) {
+    if (const std::optional<iterator> at = recall(id)) return {*at, false};
+    const std::pair<iterator, bool> placed = map_.try_emplace(id);
+    slot_of(id) = {id, placed.first};
+    return placed;
+  }
+  Value& operator[](Id id) { return try_emplace(id).first->second; }
+  Value& at(Id id) { return map_.at(id); }
+
+  iterator erase(iterator at) {
+    slot_of(at->first).reset();
+    return map_.erase(at);
+  }
+  void erase(Id id) {
+    if (const iterator at = find(id); at != end()) erase(at);
+  }
+  void clear() {
+    recent_.fill(std::nullopt);
+    map_.clear();
+  }
+
+  iterator lower_bound(Id id) { return map_.lower_bound(id); }
+  iterator begin() { return map_.begin(); }
+  iterator end() { return map_.end(); }
+  const_iterator begin() const { return map_.begin(); }
+  const_iterator end() const { return map_.end(); }
+  std::size_t size() const { return map_.size(); }
+  bool empty() const { return map_.empty(); }
+
+ private:
+  using Slot = std::optional<std::pair<Id, iterator>>;
+  Slot& slot_of(Id id) const { return recent_[id.value % recent_.size()]; }
+  std::optional<iterator> recall(Id id) const {
+    const Slot& slot = slot_of(id);
+    return slot && slot->first == id ? std::optional(slot->second) : std::nullopt;
+  }
+  iterator search(Id id) const {
+    if (const std::optional<iterator> at = recall(id)) return *at;
+    const iterator at = map_.find(id);
+    if (at != map_.end()) slot_of(id) = {id, at};
+    return at;
+  }
+
+  mutable Map map_;  // so that a search of a constant map can remember an iterator
+  mutable std::array<Slot, 64> recent_;
+};
+
+}  // namespace claudefs
