@@ -176,7 +176,8 @@ class FileSystem {
   Task<Result<void>> release(HandleId handle);
   Task<Result<void>> allocate(HandleId handle, AllocateRequest request);
   Task<Result<u64>> seek(HandleId handle, u64 offset, SeekTarget target);  // no_data (ENXIO) past the end
-  // Makes the target refer to the source's chunks, so no content moves. Returns the number of bytes copied.
+  // Makes the target refer to the source's chunks, so no content moves. With names=fast a small file is read
+  // and written instead, which waits for no commit. Returns the number of bytes copied.
   Task<Result<u64>> copy_range(CopyRequest request);
   // Commits the changes that set_attributes() has kept for the next commit of a file that is open here for
   // writing. Returns the attributes after them, or nothing if there were no changes.

@@ -41,9 +41,8 @@ struct FinishUpgrade {
 
 // The answer to a command of level 2 below that level.
 inline constexpr const char* kNeedsLevel =
-    "some nodes run an older release, or the cluster is new and its nodes are still coming: `claudefs "
-    "cluster "
-    "upgrade` says what it waits for";
+    "some nodes run an older release, or the cluster is new and its nodes are still coming: "
+    "`claudefs cluster upgrade` says what it waits for";
 
 // As far as this shard knows. Commands and leaders ask the shard that they work on.
 u32 level_of(const ReadContext& context);

@@ -18,6 +18,7 @@
 #include "app/process.h"
 #include "app/text.h"
 #include "base/progress_line.h"
+#include "meta/level.h"
 #include "meta/pin.h"
 
 namespace claudefs::app {
@@ -238,9 +239,7 @@ Result<void> bring_back(const FlashFlags& options, Cli& cli,
     if (file.at.code != Errc::ok && file.at.code != Errc::not_found) troubles.add(about(file));
     if (file.at.code != Errc::ok) return {};
     if (is_pin && !file.at.pinned)
-      return fail(Errc::unsupported,
-                  "some nodes run an older release, which does not know pins: finish the upgrade first "
-                  "(claudefs cluster upgrade)");
+      return fail(Errc::unsupported, fmt::format("pins do not work yet: {}", meta::kNeedsLevel));
     ++files;
     if (file.at.only_stored == 0) return {};
     away.paths.push_back(file.path);

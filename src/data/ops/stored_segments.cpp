@@ -10,8 +10,7 @@
 namespace claudefs::data {
 
 Result<BeginBlobReply> apply_begin_blob(meta::ApplyContext& context, const BeginBlob&) {
-  if (meta::level_of(context) < 2)
-    return fail(Errc::unsupported, "some nodes do not know the object store yet: finish the upgrade first");
+  if (meta::level_of(context) < 2) return fail(Errc::unsupported, meta::kNeedsLevel);
   BlobRecord record;
   record.id = BlobId{make_segment_id(SiteId{0}, context.shard(), context.next(kObjectCounter)).value};
   record.begun = context.hlc();
