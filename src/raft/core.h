@@ -205,6 +205,8 @@ class Core {
   void become_follower(Term term, NodeId leader, Instant now);
   void become_leader(Instant now);
   void campaign(bool pre, bool force, Instant now);
+  bool is_only_voter() const;
+  bool has_won_alone() const;
   void ask_votes(MessageKind kind, Term term, bool force);
   void on_pre_vote(const Message& message, Instant now);
   void on_vote(const Message& message, Instant now);

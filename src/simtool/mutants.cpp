@@ -233,6 +233,12 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_joint_not_committed", "test_raft", "Core.TheNewConfigurationFollowsWhenTheJointOneIsCommitted",
      true},
     {"raft_members_of_long_ago", "test_raft", "Core.WhoDoesNotKnowTheMembersDoesNotStand", true},
+    {"raft_only_voter_leads_at_once", "test_raft", "Core.TheOnlyVoterLeadsWhenItsTermIsDurable", true},
+    {"raft_commits_older_terms", "test_raft", "Core.EntriesOfEarlierTermsCommitOnlyBeneathOneOfOurs", true},
+    {"raft_change_survives_truncation", "test_raft", "Core.AConfigurationEndsWithItsEntry", true},
+    {"raft_late_dismissal_counts", "test_raft", "Core.ALateDismissalTakesNothingBack", true},
+    {"raft_rolled_back_unnoticed", "test_raft", "Core.ARolledBackReplicaDoesNotVoteBeforeItAskedTheOthers",
+     true},
     {"raft_", "test_raft", "All/CoreSimulationKills.TheMutant/"},  // followed by the mutant's name
 };
 // Mutants that only the damage drill can find.

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <chrono>
 
 #include "base/mutant.h"
@@ -62,14 +63,19 @@ TEST(CoreSimulation, HeavyLossAndOneOrTwoMembers) {
 }
 
 TEST(CoreSimulation, ManyKindsOfTrouble) {
-  for (u64 seed = 1; seed <= seeds(1200); ++seed) {
+  for (u64 seed = first_seed(); seed < first_seed() + seeds(1200); ++seed) {
     const std::string violation = CoreSimulator(seed, Faults::swarm(seed)).run();
     ASSERT_EQ(violation, "") << "seed " << seed;
   }
 }
 
+TEST(CoreSimulation, SeedsThatOnceFailed) {
+  for (const u64 seed : {8159u, 11487u, 15150u, 32367u, 39201u, 111697u})
+    ASSERT_EQ(CoreSimulator(seed, Faults::swarm(seed)).run(), "") << "seed " << seed;
+}
+
 #ifdef CLAUDEFS_MUTANTS
-// One random search must find every mutant, without special cases for any of them.
+// One random search must find the mutants, without special cases for any of them.
 class CoreSimulationKills : public ::testing::TestWithParam<std::string> {};
 
 TEST_P(CoreSimulationKills, TheMutant) {
@@ -83,14 +89,25 @@ TEST_P(CoreSimulationKills, TheMutant) {
   }
   Mutant::select("");
   EXPECT_NE(violation, "") << "not noticed in " << kSeeds << " seeds";
+  EXPECT_EQ(CoreSimulator(seed - 1, Faults::swarm(seed - 1)).run(), "")
+      << "seed " << seed - 1 << " fails without the mutant too";
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   fmt::print("{:<36} seed {:>6}  {:6.1f} s  {}\n", GetParam(), seed - 1, took.count(), violation);
 }
 
 std::vector<std::string> core_mutants() {
+  // Other tests kill these (simtool/mutants.cpp): they are not in the core, or need very rare histories.
+  constexpr std::string_view kElsewhere[] = {"raft_host_",
+                                             "raft_scrub_",
+                                             "raft_change_survives_truncation",
+                                             "raft_late_dismissal_counts",
+                                             "raft_members_of_long_ago",
+                                             "raft_rolled_back_unnoticed"};
   std::vector<std::string> names;
   for (const Mutant* mutant : Mutant::all())
-    if (mutant->name().starts_with("raft_") && !mutant->name().starts_with("raft_host_"))
+    if (mutant->name().starts_with("raft_") && std::ranges::none_of(kElsewhere, [&](std::string_view other) {
+          return mutant->name().starts_with(other);
+        }))
       names.emplace_back(mutant->name());
   return names;
 }

@@ -327,6 +327,7 @@ void CoreSimulator::deliver(Message message) {
 void CoreSimulator::drain(Node& node) {
   check(node);
   Ready ready = node.core->take(clock(node));
+  check_leader(node);  // the only voter begins to lead there
   for (Message& message : ready.messages) deliver(std::move(message));
   for (const Ready::Read& read : ready.reads) {
     if (read.ok && read.index.value < node.read_floor[read.id])
@@ -388,7 +389,8 @@ void CoreSimulator::trouble_new_leader(Node& node) {
 }
 
 void CoreSimulator::apply(Node& node) {
-  while (node.machine.applied < node.core->apply_limit()) {
+  while (node.core->applied_index() < node.core->apply_limit()) {
+    if (node.machine.applied != node.core->applied_index()) return fail("a state machine misses entries");
     const LogIndex index{node.machine.applied.value + 1};
     std::vector<Entry> cached = node.core->log().slice(index, index, 1);
     const Entry entry = cached.empty() ? node.disk.entries[index.value] : cached.front();
@@ -544,8 +546,13 @@ std::string CoreSimulator::run() {
 std::string CoreSimulator::settle_idle(const std::function<void(i64)>& run_for) {
   idle_ = true;
   // Earlier requests may take a while: one entry per append, each with its own flush.
-  for (std::size_t done = 0, i = 0; i < 20 && committed_.size() > done; ++i) {
-    done = committed_.size();
+  const auto progress = [this] {
+    u64 sum = committed_.size();
+    for (auto& n : nodes_) sum += n->core ? n->core->log().persisted().value : 0;
+    return sum;
+  };
+  for (u64 done = 0, i = 0; i < 20 && progress() > done; ++i) {
+    done = progress();
     run_for(500'000);
   }
   run_for(1'500'000);

@@ -66,6 +66,38 @@ TEST(Core, AVoteIsDurableBeforeItsReplyAndBindsAfterARestart) {
   EXPECT_FALSE(grants(again));
 }
 
+TEST(Core, TheOnlyVoterLeadsWhenItsTermIsDurable) {
+  Recovered made = recovered({Term{3}, NodeId{}});
+  made.configuration = Configuration::of({kSelf});
+  made.configuration.learners = {kA};
+  Core core(options(), std::move(made), kStart);
+  core.tick(kStart + 2s);
+  EXPECT_TRUE(core.take(kStart + 2s).messages.empty());
+  EXPECT_EQ(core.take_persist().hard_state, (HardState{Term{4}, kSelf}));
+  core.tick(kStart + 9s);  // its disk is slow
+  EXPECT_TRUE(core.take(kStart + 9s).messages.empty());
+  EXPECT_FALSE(core.is_leader());
+  core.persisted();
+  EXPECT_TRUE(core.has_output(kStart + 9s));
+  EXPECT_FALSE(core.take(kStart + 9s).messages.empty());
+  EXPECT_TRUE(core.is_leader());
+  EXPECT_EQ(core.term(), Term{4});
+}
+
+TEST(Core, AConfigurationEndsWithItsEntry) {
+  Core core(options(), recovered({Term{4}, NodeId{}}, {4}), kStart);
+  Message change = message(MessageKind::append, kA, 4, 1, 4);
+  Configuration more = Configuration::of({kSelf, kA, kB});
+  more.learners = {NodeId{9}};
+  change.entries.push_back({LogIndex{2}, Term{4}, EntryKind::configuration, wire::encode(more)});
+  core.step(change, kStart);
+  ASSERT_EQ(core.configuration(), more);
+  Message other = message(MessageKind::append, kB, 5, 1, 4);
+  other.entries.push_back({LogIndex{2}, Term{5}, EntryKind::command, Buffer::copy_of("other")});
+  core.step(other, kStart);
+  EXPECT_EQ(core.configuration(), Configuration::of({kSelf, kA, kB}));
+}
+
 TEST(Core, AfterARestartNoVoteWhileALeaseMayHold) {
   Core core(options(), recovered({Term{5}, NodeId{}}), kStart);
   core.step(message(MessageKind::vote, kA, 6), kStart + 400ms);

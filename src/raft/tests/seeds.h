@@ -16,4 +16,10 @@ inline u64 seeds(u64 of_1200) {
   return std::max<u64>(1, of_1200 * scale / 1200);
 }
 
+// With CFS_RAFT_FROM a long search tries other seeds than the last one did.
+inline u64 first_seed() {
+  const char* wanted = std::getenv("CFS_RAFT_FROM");
+  return wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : 1;
+}
+
 }  // namespace claudefs::raft::testing

@@ -51,6 +51,7 @@ void Core::tick(Instant now) {
   }
   if (now < election_due_) return;
   reset_election_timer(now);
+  if (role_ == Role::candidate && is_only_voter()) return;  // it waits only for its disk, however slow
   // Who may not stand may have been removed without hearing of it. Its question gets it dismissed.
   if (!may_stand())
     return is_dismissed() ? void() : ask_votes(MessageKind::pre_vote, Term{hard_.term.value + 1}, false);
@@ -192,6 +193,7 @@ void Core::announce() {
 }
 
 Ready Core::take(Instant now) {
+  if (has_won_alone()) become_leader(now);
   if (role_ == Role::leader) {
     if (wants_heartbeat_) broadcast_heartbeat(now);
     for_each_peer([&](NodeId node, Progress& progress) { replicate_to(node, progress, now); });
@@ -212,7 +214,7 @@ bool Core::wants_persist() const { return !persist_under_way_ && (must_write() |
 
 bool Core::has_output(Instant now) const {
   const bool leads = role_ == Role::leader;
-  if (!out_.empty() || wants_persist() || !ready_.reads.empty()) return true;
+  if (!out_.empty() || wants_persist() || !ready_.reads.empty() || has_won_alone()) return true;
   if (leads && (wants_heartbeat_ || (!quiescent_ && now >= heartbeat_due_))) return true;
   return !announced_ || announced_->leader != leads || announced_->hint != leader_;
 }

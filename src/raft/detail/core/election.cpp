@@ -43,12 +43,21 @@ void Core::campaign(bool pre, bool force, Instant now) {
   votes_[options_.self] = true;
   if (!pre) hard_ = HardState{Term{hard_.term.value + 1}, options_.self};
   reset_election_timer(now);
-  if (configuration_.quorum([&](NodeId node) { return node == options_.self; })) {
-    if (pre) return campaign(false, force, now);
-    return become_leader(now);
-  }
+  if (is_only_voter()) return pre ? campaign(false, force, now) : void();  // take() sees when it has won
   if (pre) return ask_votes(MessageKind::pre_vote, Term{hard_.term.value + 1}, force);
   ask_votes(MessageKind::vote, hard_.term, force);
+}
+
+bool Core::is_only_voter() const {
+  return configuration_.quorum([&](NodeId node) { return node == options_.self; });
+}
+
+// The only voter needs no other vote, but its own must be durable. Else it could forget this term in a crash,
+// and use it again for other entries, or give it to another replica.
+bool Core::has_won_alone() const {
+  return role_ == Role::candidate && is_only_voter() &&
+         (hard_durable_ == hard_ ||
+          CFS_MUTANT(raft_only_voter_leads_at_once, "raft: the only voter leads before its term is durable"));
 }
 
 // Asks for votes only when this replica's own vote and term are durable, because it counts itself.
