@@ -216,9 +216,10 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       const Held* known = find(wanted);
       // A program that empties a file is about to write it anew.
       const bool empties = empties_file(kind, body) && !worth_.is_left_to_others(wanted);
-      const bool pays = (known != nullptr && !known->current) || (attempt == 0 && empties) ||
-                        (may_get && (is_behind_name || worth_.pays(wanted))) ||
-                        (attempt == 0 && goes_on_with_attributes(kind, body));
+      const bool pays =
+          (known != nullptr && !known->current) || (attempt == 0 && empties) ||
+          (may_get && (is_behind_name || worth_.pays(wanted) || goes_on_removing(kind, wanted))) ||
+          (attempt == 0 && goes_on_with_attributes(kind, body));
       if (in_place || !pays) break;
       const Also also = is_of_locks(kind) ? Also::locks : empties ? Also::xattrs : Also::nothing;
       more = is_behind_name ? co_await get_behind_name(wanted, kind, body) : co_await get(wanted, also);

@@ -39,6 +39,13 @@ void HeldInodes::Streak::go_on(runtime::Instant now) {
   last = now;
 }
 
+// A program that removes a tree comes to its next directory. To commit the first removal there would also
+// make it wait for all the steps before.
+bool HeldInodes::goes_on_removing(u16 kind, InodeId directory) {
+  return kind == meta::Unlink::kKind && removals_.length >= kStreakToRecall &&
+         common_.env.now() - removals_.last < kStreakWithin && !worth_.knows(directory);
+}
+
 bool HeldInodes::goes_on_with_attributes(u16 kind, const Buffer& body) {
   if (kind != meta::SetAttributes::kKind) return false;
   const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);

@@ -89,6 +89,23 @@ TEST_F(HeldInodesTest, who_fills_a_new_directory_sends_few_messages) {
   EXPECT_GE(a.fs->changes().made, 400u);
 }
 
+TEST_F(HeldInodesTest, who_removes_an_older_tree_waits_for_no_commit_in_each_directory) {
+  std::vector<InodeId> directories;
+  for (int d = 0; d < 20; ++d) {
+    directories.push_back(cluster.run(b, b.fs->make_directory(node(fmt::format("d{}", d))))->id);
+    for (int i = 0; i < 8; ++i) write_file(b, directories.back(), fmt::format("f{}", i), "old");
+  }
+  std::size_t waited = 0;
+  for (const InodeId directory : directories)
+    for (const std::string& name : names_in(a, directory)) {
+      const u64 steps = a.fs->changes().made;
+      EXPECT_TRUE(cluster.run(a, a.fs->unlink(directory, name, {})).has_value());
+      if (a.fs->changes().made == steps) ++waited;
+    }
+  EXPECT_LE(waited, 2u);
+  for (const InodeId directory : directories) EXPECT_TRUE(names_in(b, directory).empty());
+}
+
 TEST_F(HeldInodesTest, others_see_all_that_was_answered) {
   const InodeId directory = make_directory("d");
   for (int i = 0; i < 20; ++i)
