@@ -10,6 +10,7 @@
 #include "simulator/invariants.h"
 #include "simulator/lost_cluster.h"
 #include "simulator/quota_limits.h"
+#include "simulator/seeded_openssl.h"
 #include "simulator/stage.h"
 #include "simulator/workload.h"
 
@@ -214,10 +215,11 @@ class Run {
 Report run(const Plan& plan, const Trace& trace) {
   Report report;
   report.seed = plan.seed;
+  const SeededOpenssl openssl(plan.seed);
   Run one(plan, report, trace);
   one.execute();
   sim::World& world = one.cluster().world();
-  report.trace_hash = world.trace_hash();
+  report.trace_hash = world.trace_hash() ^ SeededOpenssl::fingerprint();
   report.events = world.events();
   report.simulated_seconds = static_cast<double>(world.now().ns) / 1e9;
   for (const auto& [kind, count] : world.fault_counts()) report.faults[kind] = count;
