@@ -187,6 +187,18 @@ def settled(nodes, watch):
     wait_for(holds, 60, "each address is at one node, and the cluster knows it", 0.5)
 
 
+def bytes_read(process, path):
+    """How far the process has come in a file that it has open."""
+    try:
+        for number in os.listdir("/proc/%d/fd" % process.pid):
+            if os.path.samefile("/proc/%d/fd/%s" % (process.pid, number), path):
+                with open("/proc/%d/fdinfo/%s" % (process.pid, number)) as f:
+                    return int(f.readline().split()[1])
+    except OSError:  # it has closed a file meanwhile, or ended
+        pass
+    return 0
+
+
 def take_over(what, nodes, watch, client, harm, mend):
     """Harm comes to the holder while a client copies a large file and another one small files: both go on."""
     settled(nodes, watch)
@@ -194,7 +206,8 @@ def take_over(what, nodes, watch, client, harm, mend):
     big = os.path.join(client.machine.work, "big")
     copy = subprocess.Popen(client.machine.enter + ["nfs-cp", big, client.url("big%d" % client.done)], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                             stderr=subprocess.PIPE, start_new_session=True)
-    time.sleep(0.5)
+    # libnfs connects again while it copies, but not while it mounts. On a busy machine the mount takes a while.
+    wait_for(lambda: copy.poll() is not None or bytes_read(copy, big) > 4 * 2**20, 30, "%s: the copy begins" % what, 0.02)
     under_way = copy.poll() is None
     before, client.longest = client.done, 0.0
     began = time.monotonic()
