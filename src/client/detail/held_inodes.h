@@ -73,6 +73,7 @@ class HeldInodes final : public RequestFilter {
 
   // True if the program changes the attributes of one file after the other. Then it is cheaper to get each.
   bool goes_on_with_attributes(u16 kind, const Buffer& body);
+  // True if the program removes a tree, and comes to a directory that nobody else is known to use.
   bool goes_on_removing(u16 kind, InodeId directory);
   bool is_on(ShardId shard) const;
   bool has_place(u16 kind, const std::optional<meta::Claims>& claims) const;

@@ -15,7 +15,7 @@ constexpr runtime::Duration kAskForIdsAgain = 10s;
 constexpr std::size_t kFilesAhead = 256;
 constexpr runtime::Duration kStreakWithin = 100ms;
 constexpr u32 kStreakOfAttributes = 3;
-constexpr u32 kStreakToRecall = 3;
+constexpr u32 kStreakOfRemovals = 3;  // from so many on, the program is taken to remove a tree
 
 }  // namespace
 
@@ -42,7 +42,7 @@ void HeldInodes::Streak::go_on(runtime::Instant now) {
 // A program that removes a tree comes to its next directory. To commit the first removal there would also
 // make it wait for all the steps before.
 bool HeldInodes::goes_on_removing(u16 kind, InodeId directory) {
-  return kind == meta::Unlink::kKind && removals_.length >= kStreakToRecall &&
+  return kind == meta::Unlink::kKind && removals_.length >= kStreakOfRemovals &&
          common_.env.now() - removals_.last < kStreakWithin && !worth_.knows(directory);
 }
 
@@ -64,7 +64,7 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
     wanted.files = rows_.unknown_files_after(unlink.parent, unlink.name, most);
     wanted.files.push_back(file);
     // Others may use these files, and two removals say little about the next ones.
-    wanted.recall = removals_.length >= kStreakToRecall;
+    wanted.recall = removals_.length >= kStreakOfRemovals;
     co_await get_free(file.shard(), std::move(wanted));
     if (find(file) != nullptr) co_return true;
   }

@@ -99,7 +99,10 @@ Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
   for (const auto& [inode, count] : changes) all += count;
   for (const auto& [id, count] : changes) {
     const Result<Inode> inode = load_directory(service_.machine(shard)->reader(), id);
-    if (!inode) continue;
+    if (!inode) {
+      waited_.erase(id);
+      continue;
+    }
     const bool hot = count >= policy_.hot_changes && count * 2 >= all && inode->size >= policy_.hot_from;
     if (!hot && !is_too_large(shard, *inode, count)) continue;
     waited_.erase(id);
