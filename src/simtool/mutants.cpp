@@ -141,6 +141,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_believes_guessed_path", "test_client", "ResolveTest.*"},
     {"fenced_waits_for_leases", "test_client",
      "LeasesTest.a_late_request_of_an_old_session_waits_for_no_lease"},
+    {"fenced_session_reads", "test_client", "FencedUnawareTest.*", true},
     {"fenced_transaction_skips_recalls", "test_client",
      "LeasesTest.a_transaction_for_a_fenced_session_changes_nothing_that_others_hold", true},
     {"lost_attributes_committed", "test_client",

@@ -106,8 +106,10 @@ class SharedCluster {
   std::vector<raft::Committed> log;
   u64 requests = 0;                        // sent by clients to shards
   runtime::Duration next_answer_after{0};  // delay of the answer to the next request
+  bool loses_keep_alives = false;
 
  private:
+  static runtime::Task<Result<net::Reply>> refuse() { co_return fail(Errc::unavailable); }
   static runtime::Task<Result<net::Reply>> answer_later(sim::Node* node,
                                                         runtime::Task<Result<net::Reply>> work,
                                                         runtime::Duration after) {
@@ -177,7 +179,10 @@ class SharedCluster {
           ++requests;
           return answer_later(at, serve(std::move(request)), std::exchange(next_answer_after, {}));
         });
-    server.counted.add(meta::KeepAlive::kMethod, server.methods.find(meta::KeepAlive::kMethod)->handler);
+    const net::MethodTable::Handler hear = server.methods.find(meta::KeepAlive::kMethod)->handler;
+    server.counted.add(meta::KeepAlive::kMethod, [this, hear](net::Request request) {
+      return loses_keep_alives ? refuse() : hear(std::move(request));
+    });
     server.counted.add(cluster::GetMap::kMethod, [this](net::Request) { return map(this); });
     server.service->start();
     auto started = net::Server::start(server.node, number == 0 ? "s0:1" : "s1:1", self, server.counted);

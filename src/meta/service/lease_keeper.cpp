@@ -158,6 +158,13 @@ bool LeaseKeeper::is_fenced(ShardId shard, SessionId session) const {
   return record && record->fenced;
 }
 
+Result<void> LeaseKeeper::check_not_fenced(const LedShard& led, SessionId session) const {
+  if (led.attached.contains(session) || !is_fenced(led.shard, session) ||
+      CFS_MUTANT(fenced_session_reads, "meta: the questions of a fenced session are answered"))
+    return {};
+  return fail(Errc::fenced, fmt::format("session {} has expired", session));
+}
+
 bool LeaseKeeper::is_held(ShardId shard, InodeId inode) const {
   const LedPtr at = led(shard);
   return at != nullptr && at->table.has_writer(inode);
@@ -270,6 +277,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
     claims.reads.push_back(op.inode);
   Guard guard = co_await admit(request.shard, session, claims);
   const LedPtr led = guard.led();
+  co_await check_not_fenced(*led, session);
   Buffer reply =
       co_await service_.machine(request.shard)
           ->query(GetAttributes::kKind, wire::encode(GetAttributes{op.inode, op.access, op.caller}));

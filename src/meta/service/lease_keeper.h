@@ -72,6 +72,8 @@ class LeaseKeeper {
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
   // it takes long (ask again: the recalls go on meanwhile).
   runtime::Task<Result<Guard>> admit(ShardId shard, SessionId session, Claims claims);
+  // For questions. A client that got an answer would lay its lost writes over what others have written since.
+  Result<void> check_not_fenced(const LedShard& led, SessionId session) const;
   // True if no lease is in the way now.
   bool free_for(const LedShard& led, SessionId session, const Claims& claims) const;
   // Grants leases along with an answer. For the last `writable` inodes these are write leases, if nobody else

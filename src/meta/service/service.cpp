@@ -235,6 +235,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
       co_return decoded->read(machine.reader(), [](InodeId) { return true; }).reply;
     co_await check_volume(machine.reader(), session, claims.named);
     const LeaseKeeper::Guard guard = co_await leases_.admit(request.shard, session, claims);
+    co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
     if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) continue;
     DecodedRequest::Answer answer = decoded->read(

@@ -42,9 +42,9 @@ TEST_F(Seeds, that_once_found_bugs) {
 // The bugs were: a notice that voids the answer to the kernel's question; a client that ends while it answers
 // a recall; two questions of the kernel, of which the older gets older attributes; a session whose late
 // request waits for the lease of its successor; a rename over two shards, of which one had fenced the
-// session.
+// session; a fenced client that read its lost write over a later one.
 TEST_F(Seeds, whose_hand_overs_once_found_bugs) {
-  for (const u64 seed : {10, 189, 317, 526, 2072}) expect_good(draw_plan(seed));
+  for (const u64 seed : {10, 189, 210, 317, 526, 2072}) expect_good(draw_plan(seed));
   expect_good(draw_dense_plan(50));
 }
 
