@@ -414,6 +414,7 @@ class FencedUnawareTest : public LeasesTest {
     const HandleId there = open(b, file.inode.id, writing());
     ASSERT_TRUE(write(b, there, 0, "new").has_value());
     ASSERT_TRUE(cluster.run(b, b.fs->fsync(there)).has_value());
+    cluster.world.run_for(15s);  // b's lease is gone too, so none is in a's way
     ASSERT_EQ(a.fs->lease_stats().sessions_lost, 0u);
   }
   void TearDown() override {
