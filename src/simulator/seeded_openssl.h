@@ -2,6 +2,7 @@
 // differ from run to run. So would the lengths of some messages, and then the order of events.
 #pragma once
 
+#include <openssl/crypto.h>
 #include <openssl/rand.h>
 
 #include <optional>
@@ -19,7 +20,7 @@ class SeededOpenssl {
  public:
   explicit SeededOpenssl(u64 seed) {
     static constexpr RAND_METHOD kMethod{.bytes = draw, .pseudorand = draw, .status = [] { return 1; }};
-    CFS_CHECK(!stream_);
+    CFS_CHECK(kIgnoresConfiguration && !stream_);
     stream_.emplace(seed, "openssl");
     CFS_CHECK(RAND_set_rand_method(&kMethod) == 1);
   }
@@ -39,6 +40,10 @@ class SeededOpenssl {
     return 1;
   }
   static inline std::optional<sim::RandomStream> stream_;
+  // The machine's openssl.cnf may prefer other curves, and then a seed would be another run there. OpenSSL
+  // reads that file at its first use, so this must happen before main().
+  static inline const bool kIgnoresConfiguration =
+      OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr) == 1;
 };
 
 }  // namespace claudefs::simulator
