@@ -18,6 +18,11 @@ constexpr std::size_t kSendBytes = 1u << 20;
 // RFC 8446 asks for a new key after 24 million records.
 constexpr u64 kBytesOfKey = u64{64} << 30;
 
+// ERR_clear_error() goes through sixteen places even if all are empty.
+void clear_openssl_errors() {
+  if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 TlsStream::Records& records_of(BIO* bio) { return *static_cast<TlsStream::Records*>(BIO_get_data(bio)); }
 
 int write_records(BIO* bio, const char* data, std::size_t size, std::size_t* written) {
@@ -272,19 +277,27 @@ Result<CertificateFacts> TlsStream::facts_of_peer() {
 Task<Result<std::size_t>> TlsStream::read(MutableByteSpan into) {
   if (into.empty()) co_return std::size_t{0};
   for (;;) {
-    std::size_t total = 0, got = 0;
-    ERR_clear_error();
-    int status = 1;
-    while (total < into.size() &&
-           (status = SSL_read_ex(tls_.get(), into.data() + total, into.size() - total, &got)) == 1)
+    std::size_t total = 0;
+    while (!end_ && total < into.size() && has_unread()) {
+      std::size_t got = 0;
+      clear_openssl_errors();
+      const int status = SSL_read_ex(tls_.get(), into.data() + total, into.size() - total, &got);
       total += got;
-    if (total != 0) co_return total;  // an error comes again with the next read
-    const int why = SSL_get_error(tls_.get(), status);
-    if (why == SSL_ERROR_ZERO_RETURN) co_return std::size_t{0};
-    if (why != SSL_ERROR_WANT_READ) co_return fail(why_failed({}));
+      if (status == 1) continue;
+      const int why = SSL_get_error(tls_.get(), status);
+      if (why == SSL_ERROR_WANT_READ) break;
+      end_ = why == SSL_ERROR_ZERO_RETURN ? Result<std::size_t>(0) : fail(why_failed({}));
+    }
+    if (total != 0) co_return total;
+    if (end_) co_return *end_;
     const std::size_t received = co_await receive_records();
     if (received == 0) co_return std::size_t{0};
   }
+}
+
+// Each message would else cost two more calls of OpenSSL that find nothing.
+bool TlsStream::has_unread() const {
+  return records_.received_from != records_.received_end || SSL_has_pending(tls_.get()) == 1;
 }
 
 Task<Result<void>> TlsStream::write(std::vector<Buffer> pieces) {
@@ -294,7 +307,7 @@ Task<Result<void>> TlsStream::write(std::vector<Buffer> pieces) {
     under_this_key_ += piece.size();
     for (std::size_t at = 0; at < piece.size();) {
       std::size_t written = 0;
-      ERR_clear_error();
+      clear_openssl_errors();
       if (SSL_write_ex(tls_.get(), piece.data() + at, std::min(piece.size() - at, kSendBytes), &written) != 1)
         co_return fail(Errc::connection_lost, fmt::format("{}: TLS failed: {}", peer(), openssl_reason()));
       at += written;

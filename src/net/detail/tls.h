@@ -59,6 +59,7 @@ class TlsStream final : public runtime::Stream {
  private:
   runtime::Task<Result<void>> send_records();
   runtime::Task<Result<std::size_t>> receive_records();
+  bool has_unread() const;
   runtime::Task<void> let_peer_read();
   Error why_failed(WallTime now);
   Result<CertificateFacts> facts_of_peer();
@@ -69,6 +70,8 @@ class TlsStream final : public runtime::Stream {
   Records records_;
   u64 under_this_key_ = 0;  // bytes that were sent
   bool own_block_ = false;  // records_.received is this stream's own, and can be filled again
+  // The end of the stream, or its error: reads return it after the bytes that came before.
+  std::optional<Result<std::size_t>> end_;
   TlsPtr tls_;
 };
 
