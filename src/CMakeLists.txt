@@ -42,3 +42,6 @@ install(CODE "foreach(link bin/cfs sbin/mount.claudefs sbin/mount.fuse.claudefs)
   file(MAKE_DIRECTORY \${directory})
   file(CREATE_LINK ../bin/claudefs \${at} SYMBOLIC)
 endforeach()")
+
+# These take longest. ctest begins with them, so that no core is idle at the end.
+set_tests_properties(simulator data raft cluster PROPERTIES COST 1000)
