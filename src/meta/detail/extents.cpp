@@ -1,5 +1,7 @@
 #include "meta/detail/extents.h"
 
+#include <algorithm>
+
 #include "base/mutant.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
@@ -12,6 +14,21 @@ namespace {
 u64 end_of(const Extent& extent) { return extent.offset + extent.length; }
 
 }  // namespace
+
+// The store steps over each removed row until it is compacted, and a file that shrinks leaves many behind its
+// end. So the scan keeps to the keys that begin like the first and the last possible one.
+void scan_extents(const ReadContext& context, const Inode& inode, u64 from, u64 size,
+                  const std::function<bool(Extent, std::size_t)>& visit) {
+  if (from >= size) return;
+  const std::string first = extent_key(inode.id, inode.extent_generation, from + 1);
+  const std::string last = extent_key(inode.id, inode.extent_generation, size);
+  const std::string prefix(first.begin(), std::ranges::mismatch(first, last).in1);
+  context.scan(prefix, first, [&](std::string_view, std::string_view value) {
+    Result<Extent> extent = wire::decode<Extent>(as_bytes(value));
+    CFS_CHECK(extent.has_value());
+    return visit(std::move(*extent), value.size());
+  });
+}
 
 Extent part_of(const Extent& extent, u64 begin, u64 end) {
   const u64 from = std::max(begin, extent.offset);
@@ -104,18 +121,13 @@ void ContentEdit::drop(const Extent& extent) {
 }
 
 void ContentEdit::cut(u64 begin, u64 end) {
-  // A new file, or bytes behind all others: spares a search of the store.
-  if (inode_.allocated_bytes == 0 || begin >= std::max(inode_.size, added_until_)) return;
+  if (inode_.allocated_bytes == 0) return;  // a new file: spares a search of the store
   std::vector<Extent> touched;
-  const std::string prefix = extents_key(inode_.id, inode_.extent_generation);
-  context_.scan(prefix, extent_key(inode_.id, inode_.extent_generation, begin + 1),
-                [&](std::string_view, std::string_view value) {
-                  Result<Extent> extent = wire::decode<Extent>(as_bytes(value));
-                  CFS_CHECK(extent.has_value());
-                  if (extent->offset >= end) return false;
-                  touched.push_back(std::move(*extent));
-                  return true;
-                });
+  scan_extents(context_, inode_, begin, std::max(inode_.size, added_until_), [&](Extent extent, std::size_t) {
+    if (extent.offset >= end) return false;
+    touched.push_back(std::move(extent));
+    return end_of(touched.back()) < end;
+  });
   for (const Extent& extent : touched) {
     drop(extent);
     if (extent.offset < begin) put(part_of(extent, extent.offset, begin));

@@ -1,6 +1,7 @@
 // The content of files: extents, the references they hold on chunks, and what is inline.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <vector>
 
@@ -10,6 +11,11 @@
 namespace claudefs::meta {
 
 inline constexpr u64 kExtentMax = 16u << 20;  // bytes that one extent may cover
+
+// Visits the extents that end behind `from`, ascending, while `visit` returns true. None ends behind `size`.
+// `visit` also gets the bytes of the extent's row.
+void scan_extents(const ReadContext& context, const Inode& inode, u64 from, u64 size,
+                  const std::function<bool(Extent, std::size_t)>& visit);
 
 // Changes the extents of one inode within one command, then settles what follows from it.
 class ContentEdit {

@@ -1,3 +1,4 @@
+#include "meta/detail/extents.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
@@ -19,20 +20,16 @@ Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtent
   const u64 end = op.offset + std::min(op.length, kFileSizeMax - op.offset);
   const u32 most = std::clamp<u32>(op.extents_max, 1, kExtentsMax);
   std::size_t bytes = 0;
-  const u64 generation = reply.inode.extent_generation;
-  context.scan(extents_key(op.inode, generation), extent_key(op.inode, generation, op.offset + 1),
-               [&](std::string_view, std::string_view value) {
-                 Result<Extent> extent = wire::decode<Extent>(as_bytes(value));
-                 CFS_CHECK(extent.has_value());
-                 if (extent->offset >= end) return false;
-                 if (reply.extents.size() == most || bytes > kBytesMax) {
-                   reply.truncated = true;
-                   return false;
-                 }
-                 bytes += value.size();
-                 reply.extents.push_back(std::move(*extent));
-                 return true;
-               });
+  scan_extents(context, reply.inode, op.offset, reply.inode.size, [&](Extent extent, std::size_t row_bytes) {
+    if (extent.offset >= end) return false;
+    if (reply.extents.size() == most || bytes > kBytesMax) {
+      reply.truncated = true;
+      return false;
+    }
+    bytes += row_bytes;
+    reply.extents.push_back(std::move(extent));
+    return true;
+  });
   return reply;
 }
 

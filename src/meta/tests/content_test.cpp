@@ -3,6 +3,7 @@
 // index in the same shard sums up the references from the messages.
 #include <gtest/gtest.h>
 
+#include "meta/detail/extents.h"
 #include "meta/detail/keys.h"
 #include "meta/tests/one_shard.h"
 #include "sim/random_stream.h"
@@ -169,6 +170,35 @@ TEST_P(Content, reads_back_and_counts_exactly) {
   EXPECT_FALSE(left);
 }
 INSTANTIATE_TEST_SUITE_P(seeds, Content, ::testing::Range<u64>(1, 9));
+
+// Notes which keys a scan may come to.
+struct ScanSpy final : ReadContext {
+  std::optional<std::string> get(std::string_view) const override { return std::nullopt; }
+  void scan(std::string_view within, std::string_view,
+            const std::function<bool(std::string_view, std::string_view)>&) const override {
+    prefix = within;
+  }
+  ShardId shard() const override { return {}; }
+  u16 shard_count() const override { return 1; }
+  mutable std::optional<std::string> prefix;
+};
+
+TEST(ScanExtentsTest, stays_near_the_end_of_a_file_that_has_shrunk) {
+  Inode inode;
+  inode.id = InodeId{7};
+  const auto reaches = [&](u64 from, u64 size, u64 end) {
+    const ScanSpy spy;
+    scan_extents(spy, inode, from, size, [](const Extent&, std::size_t) { return true; });
+    return spy.prefix && extent_key(inode.id, 0, end).starts_with(*spy.prefix);
+  };
+  EXPECT_TRUE(reaches(1_MiB, 1_MiB + 4096, 1_MiB + 1));
+  EXPECT_TRUE(reaches(1_MiB, 1_MiB + 4096, 1_MiB + 4096));
+  EXPECT_FALSE(reaches(1_MiB, 1_MiB + 4096, 2_MiB));
+  EXPECT_TRUE(reaches(16_MiB - 2, 16_MiB + 1, 16_MiB - 1));
+  EXPECT_TRUE(reaches(16_MiB - 2, 16_MiB + 1, 16_MiB + 1));
+  EXPECT_TRUE(reaches(99, 100, 100));
+  EXPECT_FALSE(reaches(100, 100, 101));
+}
 
 TEST(CommitWriteTest, refuses_what_came_too_late) {
   OneShard shard;
