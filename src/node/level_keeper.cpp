@@ -53,6 +53,7 @@ Task<void> LevelKeeper::follow() {
     if (!done)
       log::warn("server", "the superblock cannot be written, trying again",
                 {log::kv("error", done.error().to_string())});
+    if (done && wanted == parts_.reads && level_ == parts_.reads) co_return;  // none of them ever falls
   } while (!co_await stopped_.wait_until(parts_.env.now() + kFollowEvery));
 }
 

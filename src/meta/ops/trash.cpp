@@ -32,7 +32,10 @@ bool rows_behind(const ReadContext& context, TrashPlace after, Hlc before, u32 r
   const u32 most = std::clamp<u32>(rows_max, 1, kTrashRowsMost);
   std::size_t bytes = 0;
   bool end = true;
-  context.scan(key_of_table(Table::trash), trash_key(after.removed, InodeId{after.inode.value + 1}),
+  // After a scan from the table's very beginning, the state remembers that the table is empty.
+  const bool from_start = after.removed == Hlc{} && after.inode == InodeId{};
+  context.scan(key_of_table(Table::trash),
+               from_start ? std::string() : trash_key(after.removed, InodeId{after.inode.value + 1}),
                [&](std::string_view key, std::string_view value) {
                  const TrashPlace place{Hlc{number_in(key, 1)}, InodeId{number_in(key, 9)}};
                  if (place.removed >= before) return false;

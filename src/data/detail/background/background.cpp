@@ -69,12 +69,13 @@ runtime::Task<bool> SegmentWalk::next() {
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
   segments.clear();
-  state->scan(kSegmentPrefix, segment_key(SegmentId{last_.value + 1}),
-              [this](std::string_view, std::string_view value) {
-                Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
-                if (record) segments.push_back(std::move(*record));
-                return segments.size() < kSegmentsAStep;
-              });
+  // After a scan from the table's very beginning, the state remembers that the table is empty.
+  const std::string first = last_ == SegmentId{} ? std::string() : segment_key(SegmentId{last_.value + 1});
+  state->scan(kSegmentPrefix, first, [this](std::string_view, std::string_view value) {
+    Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
+    if (record) segments.push_back(std::move(*record));
+    return segments.size() < kSegmentsAStep;
+  });
   saw_all_ = segments.size() < kSegmentsAStep;
   if (!segments.empty()) last_ = segments.back().id;
   co_return true;
