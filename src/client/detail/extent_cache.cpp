@@ -89,6 +89,22 @@ std::optional<u64> ExtentCache::first_unknown(u64 offset, u64 end) const {
   return reached >= end ? std::nullopt : std::optional<u64>(reached);
 }
 
+ExtentCache::Range ExtentCache::to_ask_for(Range needed, u64 length, u64 back) const {
+  const u64 far = std::max(needed.end, needed.offset + length);
+  auto next = known_.upper_bound(needed.end);
+  if (next != known_.begin() && std::prev(next)->second > needed.end) --next;
+  if (next == known_.end() || next->first > far) return {needed.offset, far};
+  const auto after = known_.upper_bound(needed.offset);
+  const u64 known_until = after == known_.begin() ? 0 : std::prev(after)->second;
+  return {needed.offset - std::min(back, needed.offset - known_until), std::max(needed.end, next->first)};
+}
+
+const meta::Extent* ExtentCache::first_from(u64 offset) const {
+  auto at = extents_.upper_bound(offset);
+  if (at != extents_.begin() && std::prev(at)->first + std::prev(at)->second.length > offset) --at;
+  return at == extents_.end() ? nullptr : &at->second;
+}
+
 std::vector<meta::Extent> ExtentCache::in(u64 offset, u64 end) const {
   std::vector<meta::Extent> out;
   auto at = extents_.upper_bound(offset);

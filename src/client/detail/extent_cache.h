@@ -20,8 +20,19 @@ class ExtentCache {
   void overwrite(u64 version, const std::vector<meta::Extent>& extents);
   // The first byte of [offset, end) whose extent is not known.
   std::optional<u64> first_unknown(u64 offset, u64 end) const;
+  struct Range {
+    u64 offset = 0;
+    u64 end = 0;
+    bool operator==(const Range&) const = default;
+  };
+  // What to ask for in order to learn `needed`, whose first byte is unknown. The range grows to `length`
+  // bytes, but not into what is known. If known bytes stop it, the reader may be going backwards. So it then
+  // also takes up to `back` unknown bytes before it.
+  Range to_ask_for(Range needed, u64 length, u64 back) const;
   // The extents that touch the range, ascending.
   std::vector<meta::Extent> in(u64 offset, u64 end) const;
+  // The first extent that ends behind `offset`, or null. It is valid until the cache changes.
+  const meta::Extent* first_from(u64 offset) const;
   std::size_t size() const { return extents_.size(); }
   u64 memory() const { return memory_; }  // bytes, roughly
 

@@ -16,6 +16,17 @@ meta::FileLock file_lock(SessionId session, const Lock& lock) {
   return out;
 }
 
+void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
+  handle.lock_owners.emplace(owner, flock);
+  if (!flock) handle.file->locks.taken_through.emplace(owner, id);
+}
+
+std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle) {
+  for (const auto& [owner, flock] : handle.lock_owners)
+    if (!flock) handle.file->locks.taken_through.erase({owner, id});
+  return std::exchange(handle.lock_owners, {});
+}
+
 Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool flock) {
   Lock all;
   all.owner = owner;

@@ -54,6 +54,7 @@ struct OpenFile {
   Inode attributes;  // as the server last sent them
   ExtentCache extents;
   u32 handles = 0;
+  u32 writers = 0;         // how many of the handles may write
   bool unlinked = false;   // no name is left
   bool in_trash = false;   // the file may get a name again, so its bytes must be written
   bool told_open = false;  // a HoldOpen has told the shard's leader that it is open, and is repeated
@@ -107,6 +108,8 @@ struct OpenFile {
     bool taken = false;  // by programs, through this client
     u32 releasing = 0;   // handles that are closing: nobody asks for a lock before their locks are released
     runtime::Condition released;  // notified when `releasing` is zero
+    // (owner, handle) of POSIX locks. A close ends those of its owner, whichever handle took them.
+    std::set<std::pair<u64, HandleId>> taken_through;
   } locks;
 };
 using FilePtr = std::shared_ptr<OpenFile>;

@@ -45,13 +45,14 @@ Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags f
   if (file == nullptr) {
     file = std::make_shared<OpenFile>(common_.env.executor(), inode);
     file->quota.charged_as_of = leaders_.limited_at(inode.id.shard());
-    const ExtentCache* const kept = closed_extents_.find(inode.id);
-    if (kept != nullptr && kept->version() == inode.data_version) file->extents = *kept;
+    ExtentCache* const kept = closed_extents_.find(inode.id);
+    if (kept != nullptr && kept->version() == inode.data_version) file->extents = std::move(*kept);
     closed_extents_.erase(inode.id);
   } else {
     file->learn(inode);
   }
   ++file->handles;
+  if (flags.write) ++file->writers;
   return handles_.emplace(handle, Handle{file, flags, file->failures.count}).first->second;
 }
 
@@ -73,14 +74,9 @@ Result<FilePtr> OpenFiles::file_of(HandleId handle) {
   return found->file;
 }
 
-bool OpenFiles::is_open_for_writing(const OpenFile& file) const {
-  return file.handles != 0 && std::ranges::any_of(handles_, [&file](const auto& handle) {
-           return handle.second.file.get() == &file && handle.second.flags.write;
-         });
-}
-
 void OpenFiles::remove_handle(HandleId handle) {
   const FilePtr file = handles_.at(handle).file;
+  if (handles_.at(handle).flags.write) --file->writers;
   handles_.erase(handle);
   if (--file->handles == 0) file->told_open = false;
   drop_if_idle(file);
@@ -94,20 +90,26 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
     recount(*file);
   }
   if (file->is_dirty()) return;
-  if (!file->unlinked && file->extents.size() != 0) keep_closed(file->id(), file->extents);
+  if (!file->unlinked && file->extents.size() != 0) {
+    // A copy would cost each open and close of a large file as much as all its extents.
+    const u64 version = file->extents.version();
+    keep_closed(file->id(), std::exchange(file->extents, {}));
+    file->extents.reset(version);  // tasks that read ahead may still have the file
+  }
   files_.erase(file->id());
 }
 
-void OpenFiles::keep_closed(InodeId inode, const ExtentCache& extents) {
+void OpenFiles::keep_closed(InodeId inode, ExtentCache extents) {
   constexpr u64 kEntry = 320;  // bytes that a file takes there beside its extents
-  closed_extents_.put(inode, extents, kEntry + extents.memory());
+  const u64 cost = kEntry + extents.memory();
+  closed_extents_.put(inode, std::move(extents), cost);
 }
 
 void OpenFiles::keep_extents(const Inode& inode, std::vector<meta::Extent> extents) {
   ExtentCache all;
   all.reset(inode.data_version);
   all.learn(0, inode.size, std::move(extents));
-  keep_closed(inode.id, all);
+  keep_closed(inode.id, std::move(all));
 }
 
 Result<void> OpenFiles::take_failure(HandleId handle) {

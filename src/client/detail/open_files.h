@@ -29,7 +29,6 @@ class OpenFiles {
   // For content. Fails for a handle whose locks were lost with their session.
   Result<Handle*> find_usable_handle(HandleId handle);
   Result<FilePtr> file_of(HandleId handle);
-  bool is_open_for_writing(const OpenFile& file) const;
   std::map<HandleId, Handle>& handles() { return handles_; }
   const std::map<HandleId, Handle>& handles() const { return handles_; }
   void remove_handle(HandleId handle);
@@ -59,7 +58,7 @@ class OpenFiles {
   runtime::Condition& room() { return room_; }  // notified when that has fallen or a write-back has ended
 
  private:
-  void keep_closed(InodeId inode, const ExtentCache& extents);
+  void keep_closed(InodeId inode, ExtentCache extents);
 
   Common common_;
   ClusterSession& session_;

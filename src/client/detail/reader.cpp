@@ -7,6 +7,7 @@ namespace claudefs::client {
 namespace {
 constexpr std::size_t kExtentsCachedMax = 65536;  // of one file
 constexpr int kAttempts = 64;
+constexpr u64 kLookBack = 4_MiB;
 constexpr u64 kReadAheadFirst = 1_MiB;
 constexpr u64 kLargeRead = 64_KiB;
 constexpr u64 kReordered = 2_MiB;
@@ -32,11 +33,13 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     const std::optional<u64> unknown = file->extents.first_unknown(offset, end);
     if (!unknown) co_return Result<void>();
+    // Look back only once: the answer may be full before it comes to `unknown`.
+    const ExtentCache::Range asked =
+        file->extents.to_ask_for({*unknown, end}, ask_for, attempt == 0 ? kLookBack : 0);
     meta::GetExtents get;
     get.inode = file->id();
-    get.offset = *unknown;
-    get.length = std::max(end - *unknown, ask_for);
-    const u64 asked_until = get.offset + get.length;
+    get.offset = asked.offset;
+    get.length = asked.end - asked.offset;
     meta::GetExtentsReply reply = co_await session_.ask(file->id().shard(), std::move(get));
     file->learn(reply.inode);
     // A commit by this client overtook the answer, which shows the old content. Ask again.
@@ -45,10 +48,10 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
       continue;
     }
     if (file->extents.size() > kExtentsCachedMax) file->extents.reset(file->extents.version());
-    u64 known_until = asked_until;
+    u64 known_until = asked.end;
     if (reply.truncated && !reply.extents.empty())
       known_until = reply.extents.back().offset + reply.extents.back().length;
-    file->extents.learn(*unknown, known_until, std::move(reply.extents));
+    file->extents.learn(asked.offset, known_until, std::move(reply.extents));
   }
   co_return fail(Errc::busy, "the file changes faster than its extents can be read");
 }

@@ -103,7 +103,7 @@ Task<void> WriteBack::run_behind(FilePtr file, runtime::Mutex::Guard lock) {
   if (held_.leave_place(file->id()) && held_.needs(file->id())) leases_.touched(file->id());
   if (file->failures.count != failures) {
     behind_again_ = common_.env.now() + kWaitAfterFailure;
-    if (!files_.is_open_for_writing(*file)) held_.lose(file->id());
+    if (file->writers == 0) held_.lose(file->id());
   }
   file->write_back.running = file->write_back.behind = false;
   lock.release();

@@ -60,6 +60,32 @@ TEST(ExtentCache, ACommitOfAnotherClientInBetweenLeavesOnlyTheOwnOne) {
   EXPECT_EQ(cache.size(), 1u);
 }
 
+TEST(ExtentCache, FindsTheFirstExtentFromAByteOn) {
+  ExtentCache cache;
+  EXPECT_EQ(cache.first_from(0), nullptr);
+  cache.learn(0, 20'000, {chunk(4096, 4096), chunk(12'288, 4096)});
+  for (const u64 at : {0, 4096, 8191}) EXPECT_EQ(*cache.first_from(at), chunk(4096, 4096)) << at;
+  for (const u64 at : {8192, 16'383}) EXPECT_EQ(*cache.first_from(at), chunk(12'288, 4096)) << at;
+  EXPECT_EQ(cache.first_from(16'384), nullptr);
+}
+
+TEST(ExtentCache, AsksAheadForNothingThatItKnows) {
+  using Range = ExtentCache::Range;
+  ExtentCache cache;
+  EXPECT_EQ(cache.to_ask_for({500, 510}, 100, 50), (Range{500, 600}));
+  cache.learn(100, 200, {});
+  cache.learn(1000, 2000, {});
+  EXPECT_EQ(cache.to_ask_for({500, 510}, 100, 50), (Range{500, 600}));
+  EXPECT_EQ(cache.to_ask_for({2000, 2010}, 100, 50), (Range{2000, 2100}));
+  EXPECT_EQ(cache.to_ask_for({990, 1000}, 100, 50), (Range{940, 1000}));
+  EXPECT_EQ(cache.to_ask_for({990, 995}, 100, 0), (Range{990, 1000}));
+  EXPECT_EQ(cache.to_ask_for({210, 220}, 5000, 50), (Range{200, 1000}));
+  EXPECT_EQ(cache.to_ask_for({20, 30}, 100, 50), (Range{0, 100}));
+  // One question is enough for all that is needed, however many known ranges lie in it.
+  EXPECT_EQ(cache.to_ask_for({0, 1500}, 5000, 50), (Range{0, 1500}));
+  EXPECT_EQ(cache.to_ask_for({0, 3000}, 100, 50), (Range{0, 3000}));
+}
+
 TEST(ExtentCache, WhatIsOnlyWrittenTakesLittleMemory) {
   ExtentCache cache;
   for (u64 i = 0; i < 10'000; ++i)

@@ -6,11 +6,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct Never : LockWait {
-  bool cancelled() const override { return stop; }
-  bool stop = false;
-};
-
 Lock exclusive(u64 owner, bool flock = false) {
   Lock out;
   out.owner = owner;
@@ -98,6 +93,23 @@ TEST_F(LeasesTest, a_lock_is_free_when_its_holder_has_called_close) {
 }
 
 // The kernel closes the handle of a killed program although its request for a lock still waits here.
+TEST_F(LeasesTest, a_close_ends_the_locks_of_its_owner_on_that_file_only) {
+  const Opened file = create(a, "f");
+  const Opened other = create(a, "other");
+  const HandleId second = open(a, file.inode.id, writing());
+  const HandleId there = open(b, file.inode.id, writing());
+  const HandleId other_there = open(b, other.inode.id, writing());
+  for (int round = 0; round < 2; ++round) {
+    EXPECT_TRUE(*cluster.run(a, a.fs->set_lock(file.handle, exclusive(1))));
+    EXPECT_TRUE(*cluster.run(a, a.fs->set_lock(other.handle, exclusive(1))));
+    ASSERT_TRUE(cluster.run(a, a.fs->unlock_all(second, 2)).has_value());
+    EXPECT_TRUE(cluster.run(b, b.fs->test_lock(there, exclusive(3)))->has_value());
+    ASSERT_TRUE(cluster.run(a, a.fs->unlock_all(second, 1)).has_value());
+    EXPECT_FALSE(cluster.run(b, b.fs->test_lock(there, exclusive(3)))->has_value());
+    EXPECT_TRUE(cluster.run(b, b.fs->test_lock(other_there, exclusive(3)))->has_value());
+  }
+}
+
 TEST_F(LeasesTest, a_handle_that_was_closed_gets_no_lock) {
   const Opened file = create(a, "f");
   const HandleId other = open(a, file.inode.id, writing());

@@ -222,6 +222,54 @@ TEST_F(HeldInodesTest, a_tree_is_made_and_removed_without_waiting) {
 }
 
 // A database locks its file several times for each transaction.
+TEST_F(HeldInodesTest, a_program_that_would_wait_for_a_free_lock_sends_no_message) {
+  const InodeId file = create(a, meta::kRootInode, "db")->inode.id;
+  const HandleId here = cluster.run(a, a.fs->open(file, writing()))->handle;
+  const HandleId there = cluster.run(b, b.fs->open(file, writing()))->handle;
+  Lock lock;
+  lock.owner = 1;
+  lock.exclusive = true;
+  Never wait;
+  const auto take = [&] {
+    EXPECT_EQ(*cluster.run(a, a.fs->wait_for_lock(here, lock, wait)), LockOutcome::held);
+  };
+  const u64 before = cluster.requests;
+  for (int i = 0; i < 100; ++i) {
+    take();
+    EXPECT_TRUE(cluster.run(a, a.fs->unlock(here, lock)).has_value());
+  }
+  EXPECT_LT(cluster.requests - before, 20u);
+
+  take();
+  std::optional<Result<LockOutcome>> outcome;
+  runtime::Scope scope(b.node.executor());
+  scope.spawn([](FileSystem* fs, HandleId handle, Lock wanted, LockWait* how,
+                 std::optional<Result<LockOutcome>>* out) -> Task<void> {
+    out->emplace(co_await fs->wait_for_lock(handle, wanted, *how).result());
+  }(b.fs.get(), there, lock, &wait, &outcome));
+  cluster.world.run_for(3300ms);
+  EXPECT_FALSE(outcome.has_value());
+  EXPECT_TRUE(cluster.run(a, a.fs->unlock(here, lock)).has_value());
+  ASSERT_TRUE(cluster.world.run_until([&] { return outcome.has_value(); }, 300ms));
+  EXPECT_EQ(**outcome, LockOutcome::held);
+}
+
+TEST_F(HeldInodesTest, a_file_that_is_read_backwards_costs_few_questions) {
+  constexpr u64 kWrites = 2000, kApart = 8192;
+  const Opened made = *create(a, meta::kRootInode, "sparse");
+  for (u64 i = 0; i < kWrites; ++i)
+    ASSERT_TRUE(cluster.run(a, a.fs->write(made.handle, i * kApart, Buffer::copy_of(std::to_string(i)))));
+  ASSERT_TRUE(cluster.run(a, a.fs->release(made.handle)));
+  const HandleId there = cluster.run(b, b.fs->open(made.inode.id, reading()))->handle;
+  const u64 before = cluster.requests;
+  for (u64 i = kWrites; i-- != 0;) {
+    const auto got = cluster.run(b, b.fs->read(there, i * kApart, std::to_string(i).size()));
+    ASSERT_TRUE(got.has_value());
+    ASSERT_EQ(Buffer::join(got->pieces).text(), std::to_string(i));
+  }
+  EXPECT_LT(cluster.requests - before, 20u);
+}
+
 TEST_F(HeldInodesTest, locks_that_nobody_else_wants_cost_no_message) {
   const InodeId file = create(a, meta::kRootInode, "db")->inode.id;
   const HandleId here = cluster.run(a, a.fs->open(file, writing()))->handle;

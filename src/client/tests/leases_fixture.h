@@ -7,6 +7,11 @@
 
 namespace claudefs::client::testing {
 
+struct Never : LockWait {
+  bool cancelled() const override { return stop; }
+  bool stop = false;
+};
+
 inline NewNode node(const std::string& name) {
   NewNode out;
   out.parent = meta::kRootInode;

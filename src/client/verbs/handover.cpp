@@ -83,7 +83,8 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.past_cache = std::ranges::binary_search(from.past_cache, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
     handle.locks_lost = file.locks_lost;
-    for (const Handover::LockOwner& lock : file.locks) handle.lock_owners.emplace(lock.owner, lock.flock);
+    for (const Handover::LockOwner& lock : file.locks)
+      note_lock_owner(file.handle, handle, lock.owner, lock.flock);
     handle.file->locks.taken |= !file.locks.empty();
     handle.file->unlinked = known[file.inode].nlink == 0;
   }

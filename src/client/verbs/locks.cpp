@@ -40,7 +40,7 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   set.lock = file_lock(state.session.id(), lock);
   const SessionId session = state.session.id();
   // Note the owner before the request: a lock whose answer is lost must be released too.
-  found->lock_owners.emplace(lock.owner, lock.flock);
+  note_lock_owner(handle, *found, lock.owner, lock.flock);
   meta::SetLockReply reply = co_await state.session.command(file->id().shard(), std::move(set));
   if (state.session.id() != session)
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
@@ -125,11 +125,17 @@ Task<Result<bool>> FileSystem::reclaim_lock(HandleId handle, Lock lock) {
 }
 
 void FileSystem::leave_locks() {
-  for (auto& [number, handle] : state_->files.handles()) handle.lock_owners.clear();
+  for (auto& [number, handle] : state_->files.handles()) (void)take_lock_owners(number, handle);
 }
 
 Task<Result<LockOutcome>> FileSystem::wait_for_lock(HandleId handle, Lock lock, LockWait& wait) {
   State& state = *state_;
+  // Only the shard can tell a waiter when its turn comes. But most locks are free, and a client that holds
+  // the file grants those itself.
+  if (state.session.names() == NameSync::fast) {
+    const std::vector<meta::FileLock> others = co_await try_lock(state, handle, lock, Asks::once);
+    if (others.empty()) co_return LockOutcome::held;
+  }
   const bool looks_for_circles = !lock.flock;
   bool told = false;
   Result<LockOutcome> outcome = LockOutcome::held;
@@ -173,8 +179,12 @@ Task<Result<void>> FileSystem::unlock_all(HandleId handle, u64 owner) {
   const FilePtr file = co_await state.files.file_of(handle);
   if (!file->locks.taken) co_return Result<void>();
   bool any = false;
-  for (auto& [number, other] : state.files.handles())
-    if (other.file == file) any |= other.lock_owners.erase({owner, false}) != 0;
+  auto& through = file->locks.taken_through;
+  for (auto at = through.lower_bound({owner, HandleId{}}); at != through.end() && at->first == owner;) {
+    if (const Result<Handle*> other = state.files.find_handle(at->second))
+      any |= (*other)->lock_owners.erase({owner, false}) != 0;
+    at = through.erase(at);
+  }
   if (any) co_await release_lock(&state.session, file, owner, false);
   co_return Result<void>();
 }

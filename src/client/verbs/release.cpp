@@ -7,7 +7,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   State& state = *state_;
   Handle* const found = co_await state.files.find_handle(handle);
   const FilePtr file = found->file;
-  co_await release_locks(&state.session, file, std::exchange(found->lock_owners, {}));
+  co_await release_locks(&state.session, file, take_lock_owners(handle, *found));
   // At the last use of an unlinked file: nobody will ever read the bytes that are not written yet.
   const bool last = file->handles == 1 && file->is_lost_at_close();
   const bool pointless =

@@ -14,10 +14,13 @@ Task<Result<u64>> FileSystem::seek(HandleId handle, u64 offset, SeekTarget targe
     // Ask for the rest of the file at once: a hole costs nothing, however long it is.
     co_await state.reader.load_extents(file, at, at + 1, size - at);
     const u64 end = file->extents.first_unknown(at, size).value_or(size);
-    for (const meta::Extent& extent : file->extents.in(at, end)) {
-      if (target == SeekTarget::data) co_return std::max(at, extent.offset);
-      if (extent.offset > at) co_return at;
-      at = extent.offset + extent.length;
+    // Look only as far as the answer lies: a program that copies a sparse file asks once for each extent.
+    while (at < end) {
+      const meta::Extent* extent = file->extents.first_from(at);
+      if (extent == nullptr || extent->offset >= end) break;
+      if (target == SeekTarget::data) co_return std::max(at, extent->offset);
+      if (extent->offset > at) co_return at;
+      at = extent->offset + extent->length;
     }
     if (target == SeekTarget::hole && at < end) co_return at;
     at = std::max(at, end);

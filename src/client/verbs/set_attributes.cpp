@@ -75,7 +75,7 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
     return false;
   // The quota of the new owner may have no room for the file.
   if ((change.uid || change.gid) && state.leaders.limited_at(file.id().shard()) != meta::Hlc{}) return false;
-  const bool written_here = state.files.is_open_for_writing(file);
+  const bool written_here = file.writers != 0;
   const Inode now = state.files.visible(file);
   const bool root = change.caller.uid == 0 && !state.options.squash_root;
   const bool allowed = root || (change.caller.uid == now.uid && !change.uid && !change.gid);
