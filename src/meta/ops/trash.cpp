@@ -34,8 +34,8 @@ bool rows_behind(const ReadContext& context, TrashPlace after, Hlc before, u32 r
   bool end = true;
   // After a scan from the table's very beginning, the state remembers that the table is empty.
   const bool from_start = after.removed == Hlc{} && after.inode == InodeId{};
-  context.scan(key_of_table(Table::trash),
-               from_start ? std::string() : trash_key(after.removed, InodeId{after.inode.value + 1}),
+  const std::string table = key_of_table(Table::trash);
+  context.scan(table, from_start ? table : trash_key(after.removed, InodeId{after.inode.value + 1}),
                [&](std::string_view key, std::string_view value) {
                  const TrashPlace place{Hlc{number_in(key, 1)}, InodeId{number_in(key, 9)}};
                  if (place.removed >= before) return false;

@@ -70,7 +70,8 @@ runtime::Task<bool> SegmentWalk::next() {
   if (state == nullptr || background_.stopping) co_return false;
   segments.clear();
   // After a scan from the table's very beginning, the state remembers that the table is empty.
-  const std::string first = last_ == SegmentId{} ? std::string() : segment_key(SegmentId{last_.value + 1});
+  const std::string first =
+      last_ == SegmentId{} ? std::string(kSegmentPrefix) : segment_key(SegmentId{last_.value + 1});
   state->scan(kSegmentPrefix, first, [this](std::string_view, std::string_view value) {
     Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
     if (record) segments.push_back(std::move(*record));
