@@ -168,7 +168,7 @@ class Mounting:
 
         def mount(options):
             return self.claudefs("mount", self.pg.address(1), where, "--cluster", self.pg.cluster_file, "--log-file", log, "--pid-file",
-                                 pid_file, "--metrics", "127.0.0.1:%d" % port, "-o", options)
+                                 pid_file, "--metrics", "127.0.0.1:%d" % port, "-o", options + ",uring=off")  # else it cannot be replaced
         write_token("first")
         one_line(mount("metrics-token-file=" + wrong), wrong, code=1)
         check(not os.path.ismount(where), "a mount without the page that was asked for")
