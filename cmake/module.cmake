@@ -45,7 +45,7 @@ function(claudefs_module name)
     endforeach()
     add_dependencies(unit_tests test_${id})
     add_test(NAME ${id} COMMAND test_${id})
-    set_tests_properties(${id} PROPERTIES TIMEOUT 2400)  # `check` runs the long ones at low priority
+    set_tests_properties(${id} PROPERTIES TIMEOUT 1200)
   endif()
   claudefs_fuzz(${name})
 endfunction()
