@@ -246,6 +246,78 @@ TEST(Host, AnEmptyNodeAsksThePresentMembers) {
   expect_all_kept(cluster);
 }
 
+// The node must be down. Its state machines keep what they have.
+void lose_log(HostCluster& cluster, int i) { cluster.restore(i, {{}, cluster.member(i).disks}); }
+
+void expect_no_leader(HostCluster& cluster) {
+  cluster.world().run_for(4s);
+  for (u16 g = 0; g < HostCluster::kGroups; ++g) EXPECT_EQ(cluster.leader_of(ShardId{g}), -1) << g;
+}
+
+// After a power cut, the node whose log is lost starts first. Its state does not say who the members are.
+TEST(Host, ANodeThatKnowsNoMembersWaitsForAllNodes) {
+  HostCluster cluster(47);
+  start(cluster, 3, 3);
+  cluster.world().run_for(2s);
+  cluster.crash(2);
+  cluster.world().run_for(2s);
+  cluster.crash(0);
+  cluster.crash(1);  // only this node has the last entries
+  lose_log(cluster, 0);
+  again(cluster, 0);
+  expect_no_leader(cluster);
+  again(cluster, 2);
+  expect_no_leader(cluster);
+  EXPECT_FALSE(cluster.member(0).host->is_whole());
+  again(cluster, 1);
+  EXPECT_TRUE(cluster.reach(&HostCluster::all_led, 6s));
+  expect_all_kept(cluster);
+}
+
+// The cluster began as one node. Without its disk, that node takes itself for the only voter again.
+TEST(Host, TheFounderOfAGrownClusterDoesNotBeginAgainAlone) {
+  HostCluster cluster(48);
+  start(cluster, 1, 3);
+  for (u16 g = 0; g < HostCluster::kGroups; ++g) ASSERT_EQ(change(cluster, g, {kOne, kTwo, kThree}), "") << g;
+  cluster.crash(1);
+  cluster.crash(2);
+  cluster.lose_disk(0);
+  again(cluster, 0);
+  expect_no_leader(cluster);
+  again(cluster, 1);
+  again(cluster, 2);
+  EXPECT_TRUE(cluster.reach(&HostCluster::all_led, 6s));
+  expect_all_kept(cluster);
+}
+
+// What both had acknowledged may be nowhere now. They wait, although their states are ahead of the third log.
+TEST(Host, TwoNodesWithoutTheirLogsWait) {
+  HostCluster cluster(49);
+  start(cluster, 3, 3);
+  cluster.crash(2);
+  cluster.world().run_for(4s);
+  for (int i : {0, 1}) cluster.crash(i);
+  for (int i : {0, 1}) lose_log(cluster, i);
+  for (int i : {2, 0, 1}) again(cluster, i);
+  expect_no_leader(cluster);
+  for (int i : {0, 1}) EXPECT_FALSE(cluster.member(i).host->is_whole()) << i;
+}
+
+// The same, but one of the two has lost its state as well, and does not know that it became a member.
+TEST(Host, AnEmptyNodeWaitsWhileTheLongestLogNamesNoMembers) {
+  HostCluster cluster(50);
+  start(cluster, 2, 3);
+  for (u16 g = 0; g < HostCluster::kGroups; ++g) ASSERT_EQ(change(cluster, g, {kOne, kTwo, kThree}), "") << g;
+  cluster.crash(1);
+  cluster.world().run_for(4s);
+  cluster.crash(0);
+  cluster.lose_disk(2);
+  lose_log(cluster, 0);
+  for (int i : {1, 0, 2}) again(cluster, i);
+  expect_no_leader(cluster);
+  for (int i : {0, 2}) EXPECT_FALSE(cluster.member(i).host->is_whole()) << i;
+}
+
 // A node has no memory, and another node is down. It continues if the missing node cannot be the only one
 // that knows about its membership.
 TEST(Host, AnEmptyNodeDoesWithoutWhoIsDown) {

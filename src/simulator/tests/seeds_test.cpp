@@ -55,6 +55,9 @@ TEST_F(Seeds, whose_new_servers_once_found_bugs) {
   for (const u64 seed : {19, 1636}) expect_good(draw_plan(seed));
 }
 
+// The bug was: all servers crashed, and the one that had lost its log started first and asked nobody.
+TEST_F(Seeds, whose_damage_once_found_bugs) { expect_good(draw_plan(186)); }
+
 TEST_F(Seeds, one_seed_is_one_run) {
   const Plan plan = draw_plan(3);
   EXPECT_EQ(run(plan).trace_hash, run(plan).trace_hash);

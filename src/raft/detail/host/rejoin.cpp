@@ -22,6 +22,14 @@ constexpr runtime::Duration kSayAgainAfter = 30s;
 // Whether this node is still a member of the groups that it waits for.
 constexpr runtime::Duration kAskAgainAfter = 15s;
 
+// True if these members cannot have decided anything without a node other than `self`. That node remembers
+// the decision, also one that brought other members.
+bool has_witness(const Configuration& members, NodeId self) {
+  if (CFS_MUTANT(raft_host_needs_no_witness,
+                 "raft: a node without memory that knows of no other voter goes on although nobody answers"))
+    return true;
+  return !members.voters.empty() && !members.quorum([&](NodeId node) { return node == self; });
+}
 }  // namespace
 
 runtime::Task<Result<void>> forget_membership(runtime::Env& env, std::string log_directory) {
@@ -123,26 +131,39 @@ bool HostImpl::host_told(const Told& told) {
 }
 
 // True if enough nodes have answered. Of each group that is hosted here, that is every member, by the newest
-// word on who the members are. Of each other group, it is so many that they would know if this node had been
-// made a member.
+// word on who the members are. If that word names no other voter, any node may be one by now, so all must
+// answer. Of each other group, it is so many that they would know if this node had been made a member.
 bool HostImpl::is_complete(Told& told) {
+  const auto to_start = [&](NodeId node) {
+    return fmt::format("node {} at {} answers too: start it", node, address_of_(node));
+  };
   for (auto& [id, group] : groups_) {
     const std::map<NodeId, Stand>& stands = told.groups[id];
     Configuration members = newest_of(stands).configuration;
+    if (!has_witness(members, options_.self) && !told.silent.empty()) {
+      waits_for_ = to_start(*told.silent.begin());
+      return false;
+    }
     if (members.voters.empty()) members = group->core.configuration();
     for (NodeId node : members.everyone()) {
       if (node == options_.self || stands.contains(node)) continue;
       waits_for_ = told.silent.contains(node)
-                       ? fmt::format("node {} at {} answers too: start it", node, address_of_(node))
+                       ? to_start(node)
                        : fmt::format("all members of shard {} are ready; node {} is not", id, node);
       return false;
     }
   }
-  if (told.silent.empty()) return true;
   for (u16 id = 0; id < options_.groups; ++id) {
     const std::map<NodeId, Stand>& stands = told.groups[ShardId{id}];
     const auto spoke = [&](NodeId node) { return stands.contains(node); };
-    if (groups_.contains(ShardId{id}) || newest_of(stands).configuration.quorum(spoke)) continue;
+    if (groups_.contains(ShardId{id})) continue;
+    const Stand newest = newest_of(stands);
+    if (newest.configuration.voters.empty() && newest.end != LogEnd{}) {
+      waits_for_ =
+          fmt::format("a node knows the members of shard {}; the one that has most of it does not", id);
+      return false;
+    }
+    if (told.silent.empty() || newest.configuration.quorum(spoke)) continue;
     waits_for_ = fmt::format("most members of shard {} answer; node {} at {} does not: start it", id,
                              *told.silent.begin(), address_of_(*told.silent.begin()));
     return false;
@@ -161,7 +182,9 @@ runtime::Task<bool> HostImpl::try_rejoin() {
     const bool is_new = newest.end == LogEnd{} && newest.term == Term{} && group->core.log_end() == LogEnd{};
     untouched = untouched && is_new;
     for (NodeId node : told.forgetful) {
-      if (is_new || !newest.configuration.is_voter(node)) continue;
+      // A node that has lost its log, but not its state, may have the longest log and name no members.
+      const bool may_vote = newest.configuration.voters.empty() || newest.configuration.is_voter(node);
+      if (is_new || !may_vote) continue;
       waits_for_ = fmt::format(
           "node {}, whose log is new or lost something as well, has its old one back: "
           "what both held may exist nowhere else",
