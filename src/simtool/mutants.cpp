@@ -71,6 +71,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_balance_crowds_racks", "test_simulator", "Growth.balancing_keeps_racks_apart*", true},
     {"data_balance_", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
+    {"store_empty_range_", "test_store", "EmptyRangesTest.*", true},
     {"store_device_", "test_store", "*Device*", true},
     {"store_formats_unmounted_disk", "test_store", "*ADiskThatIsNotMountedIsLeftAloneUntilItIsReplaced*",
      true},

@@ -4,6 +4,7 @@
 #include <rocksdb/env.h>
 #include <rocksdb/file_checksum.h>
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/perf_context.h>
 #include <rocksdb/sst_file_reader.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
@@ -11,6 +12,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "store/detail/empty_ranges.h"
 #include "store/detail/kv_cache.h"
 #include "store/detail/recent_rows.h"
 #include "store/kv.h"
@@ -121,7 +123,8 @@ rocksdb::Status verify_blocks(const std::string& path) {
 
 class RocksIterator final : public KvIterator {
  public:
-  explicit RocksIterator(rocksdb::DB& db) {
+  // Adds each removed row that it steps over to `passed`.
+  RocksIterator(rocksdb::DB& db, u64& passed) : passed_(passed) {
     rocksdb::ReadOptions how;
     how.iterate_upper_bound = &end_;  // every Seek reads it again
     it_.reset(db.NewIterator(how));
@@ -129,7 +132,7 @@ class RocksIterator final : public KvIterator {
   void seek(std::string_view key, std::string_view end) override {
     end_text_ = end.empty() ? kBehindAll : end;
     end_ = slice(end_text_);
-    it_->Seek(slice(key));
+    counting([&] { it_->Seek(slice(key)); });
   }
   bool valid() const override {
     if (it_->Valid()) return true;
@@ -138,7 +141,9 @@ class RocksIterator final : public KvIterator {
       log::error("store", "key-value scan failed", {log::kv("error", it_->status().ToString())});
     return false;
   }
-  void next() override { it_->Next(); }
+  void next() override {
+    counting([&] { it_->Next(); });
+  }
   std::string_view key() const override { return view(it_->key()); }
   std::string_view value() const override { return view(it_->value()); }
   Result<void> status() const override {
@@ -147,11 +152,19 @@ class RocksIterator final : public KvIterator {
   }
 
  private:
+  void counting(auto move) {
+    const auto& skipped = rocksdb::get_perf_context()->internal_delete_skipped_count;
+    const u64 before = skipped;
+    move();
+    passed_ += skipped - before;
+  }
+
   static constexpr std::string_view kBehindAll =
       "\xff\xff\xff\xff\xff\xff\xff\xff";  // no shard has this number
   std::string end_text_{kBehindAll};
   rocksdb::Slice end_ = slice(end_text_);
   std::unique_ptr<rocksdb::Iterator> it_;
+  u64& passed_;
 };
 
 class RocksKv final : public Kv {
@@ -177,6 +190,7 @@ class RocksKv final : public Kv {
   Result<void> write(const KvBatch& batch) override {
     const bool ranges = std::ranges::any_of(
         batch.ops(), [](const KvBatch::Op& op) { return op.kind == KvBatch::Op::Kind::remove_range; });
+    empty_.note(batch);
     if (ranges || recent_.watched() || recent_.bytes() >= kRecentBytes) TRY(make_way(ranges));
     if (ranges)
       TRY(write_below(batch));
@@ -187,9 +201,9 @@ class RocksKv final : public Kv {
   }
 
   std::unique_ptr<KvIterator> iterate() const override {
-    auto below = std::make_unique<RocksIterator>(*db_);
-    if (recent_.empty()) return below;
-    return detail::merge(recent_.watch(), std::move(below));
+    std::unique_ptr<KvIterator> all = std::make_unique<RocksIterator>(*db_, empty_.removed_passed());
+    if (!recent_.empty()) all = detail::merge(recent_.watch(), std::move(all), empty_.removed_passed());
+    return empty_.skip_in(std::move(all));
   }
 
   runtime::Task<Result<void>> flush() override {
@@ -321,6 +335,7 @@ class RocksKv final : public Kv {
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
   mutable detail::KvCache rows_{kRowCacheBytes};
   detail::RecentRows recent_;
+  mutable detail::EmptyRanges empty_;
   bool is_disk_full_ = false;  // at the last flush
 };
 }  // namespace

@@ -15,8 +15,8 @@ u64 end_of(const Extent& extent) { return extent.offset + extent.length; }
 
 }  // namespace
 
-// The store steps over each removed row until it is compacted, and a file that shrinks leaves many behind its
-// end. So the scan keeps to the keys that begin like the first and the last possible one.
+// A file that shrinks leaves many removed rows behind its end. So the scan keeps to the keys that begin like
+// the first and the last possible one.
 void scan_extents(const ReadContext& context, const Inode& inode, u64 from, u64 size,
                   const std::function<bool(Extent, std::size_t)>& visit) {
   if (from >= size) return;

@@ -9,8 +9,13 @@ namespace {
 
 class MergedIterator final : public KvIterator {
  public:
-  MergedIterator(std::shared_ptr<const RecentRows::Rows> recent, std::unique_ptr<KvIterator> below)
-      : recent_(std::move(recent)), below_(std::move(below)), at_(recent_->end()), end_(at_) {}
+  MergedIterator(std::shared_ptr<const RecentRows::Rows> recent, std::unique_ptr<KvIterator> below,
+                 u64& passed)
+      : recent_(std::move(recent)),
+        below_(std::move(below)),
+        passed_(passed),
+        at_(recent_->end()),
+        end_(at_) {}
   void seek(std::string_view key, std::string_view end) override {
     at_ = recent_->lower_bound(SearchedKey(key));
     end_ = end.empty() ? recent_->end() : recent_->lower_bound(SearchedKey(std::max(key, end)));
@@ -48,12 +53,14 @@ class MergedIterator final : public KvIterator {
       on_recent_ =
           at_ != end_ && (below_ended ? below_->status().has_value() : at_->first.text <= below_->key());
       if (!on_recent_ || at_->second) return;
+      ++passed_;
       step_recent();
     }
   }
 
   std::shared_ptr<const RecentRows::Rows> recent_;
   std::unique_ptr<KvIterator> below_;
+  u64& passed_;
   RecentRows::Rows::const_iterator at_;
   RecentRows::Rows::const_iterator end_;
   bool on_recent_ = false;
@@ -99,8 +106,8 @@ void RecentRows::clear() {
 }
 
 std::unique_ptr<KvIterator> merge(std::shared_ptr<const RecentRows::Rows> recent,
-                                  std::unique_ptr<KvIterator> below) {
-  return std::make_unique<MergedIterator>(std::move(recent), std::move(below));
+                                  std::unique_ptr<KvIterator> below, u64& passed) {
+  return std::make_unique<MergedIterator>(std::move(recent), std::move(below), passed);
 }
 
 }  // namespace claudefs::store::detail

@@ -36,8 +36,8 @@ class RecentRows {
   std::size_t bytes_ = 0;
 };
 
-// Iterates over `below`, with the recent rows on top.
+// Iterates over `below`, with the recent rows on top. Adds each removal that it steps over to `passed`.
 std::unique_ptr<KvIterator> merge(std::shared_ptr<const RecentRows::Rows> recent,
-                                  std::unique_ptr<KvIterator> below);
+                                  std::unique_ptr<KvIterator> below, u64& passed);
 
 }  // namespace claudefs::store::detail
