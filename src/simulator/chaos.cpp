@@ -21,6 +21,7 @@ constexpr u32 kFirstVisitor = 8'000'000;
 constexpr u32 kFirstStoreTrouble = 9'000'000;
 constexpr u32 kFirstGateway = 10'000'000;
 constexpr u32 kFirstNfsUser = 11'000'000;
+constexpr u32 kPowerCut = 12'000'000;
 
 runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<NodeId> members) {
   (void)co_await host->change_members(shard, std::move(members), {}, 20s).result();
@@ -88,6 +89,7 @@ void Chaos::begin_round(u32 round) {
   strike_often(round, "nfs user", kFirstNfsUser, plan_.nfs_users, &Chaos::begin_nfs);
   if (cluster_.store() != nullptr) cluster_.store()->set_faults(plan_.store_faults);
   strike_often(round, "store trouble", kFirstStoreTrouble, plan_.store_troubles, &Chaos::trouble_store);
+  strike_often(round, "power cut", kPowerCut, plan_.power_cut ? 1 : 0, &Chaos::cut_power);
   strike_often(round, "wrong clock", kWrongClock, round == 0 && plan_.wrong_clock ? 1 : 0,
                &Chaos::set_clock_days_off);
 }
@@ -307,6 +309,33 @@ void Chaos::wipe_victim(runtime::Duration down) {
   cluster_.wipe_server(victim, device);
   wiped_ = true;
   bring_up_later(victim, down);
+}
+
+// The worst start for a server that has lost its memory: it is up first, and the next one may be behind.
+void Chaos::cut_power(sim::RandomStream random) {
+  if (wiped_) return;
+  const std::size_t count = cluster_.servers().size();
+  Server& behind = *cluster_.servers()[(*plan_.victim + random.between(1, count - 1)) % count];
+  workload_.note(fmt::format("FAULT   server {} crashes before a power cut", behind.number + 1));
+  const runtime::Duration before = random.between_times(1s, 10s);
+  bring_down(behind, before + random.between_times(1s, 5s));
+  after(before, [this, random]() mutable {
+    if (wiped_) return;
+    Server& victim = *cluster_.servers()[*plan_.victim];
+    const bool only_log = random.coin();
+    cluster_.world().count_fault("power cut");
+    workload_.note(fmt::format("FAULT   power cut; server {} loses its {}", victim.number + 1,
+                               only_log ? "log" : "disk"));
+    for (const auto& each : cluster_.servers())
+      if (each.get() != &victim) bring_down(*each, random.between_times(2s, 15s));
+    if (victim.machine->is_up()) cluster_.crash_server(victim);
+    if (only_log)
+      cluster_.wipe_log(victim);
+    else
+      cluster_.wipe_server(victim);
+    wiped_ = true;
+    bring_up_later(victim, random.between_times(10ms, 1s));
+  });
 }
 
 void Chaos::lose_replies(Server& server, runtime::Duration time) {

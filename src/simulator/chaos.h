@@ -65,6 +65,7 @@ class Chaos {
   void end_gateway(sim::RandomStream random);
   void begin_nfs(sim::RandomStream random);
   void trouble_store(sim::RandomStream random);
+  void cut_power(sim::RandomStream random);
   void set_clock_days_off(sim::RandomStream random);
   void strike_handover(InodeId inode, Client& writer, sim::RandomStream random);
   void strike(FaultKind kind, sim::RandomStream random);

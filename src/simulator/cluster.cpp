@@ -165,6 +165,8 @@ void Cluster::wipe_server(Server& server, const std::string& directory) {
   if (directory.empty()) server.lacks_device = false;
 }
 
+void Cluster::wipe_log(Server& server) { server.machine->wipe_disk(directories(server).raft()); }
+
 runtime::Task<void> Cluster::boot(Server* server) {
   if (std::exchange(server->pairs_first, false)) {
     const store::Owner owner{spec_.id, id_of(*server)};

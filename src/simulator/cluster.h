@@ -104,6 +104,7 @@ class Cluster {
   void crash_server(Server& server);  // does not restart it
   // Erases the whole disk of a server that is down, or only one of its devices.
   void wipe_server(Server& server, const std::string& directory = {});
+  void wipe_log(Server& server);             // the Raft log alone
   std::vector<std::string> devices() const;  // of each server; one is "data", without `fast_devices` the home
   void restart_server(Server& server) {
     if (server.machine->is_up()) crash_server(server);

@@ -45,6 +45,7 @@ struct Plan {
   u32 faults_most = 0;                  // scheduled faults per round
   std::optional<DiskFault> disk_fault;  // strikes after the first round
   u32 fillings = 0;                     // how often per round something else fills the victim's disk
+  bool power_cut = false;               // once all servers crash, and the victim loses its log or its disk
   u32 moves = 0;                        // how often per round a metadata shard moves to other servers
   u32 new_servers = 0;                  // servers that are added to the cluster, one per round
   u32 gateways = 0;                     // per round that end while their clients have locks
