@@ -82,6 +82,9 @@ Task<Result<void>> SimFile::do_write(Shared state, u64 offset, std::vector<Buffe
     if (state->direct) check_aligned(offset, piece.data(), piece.size());
     total += piece.size();
   }
+  // Who writes past the cache copies what is not aligned. So its pieces depend on addresses, which no seed
+  // decides, and they must not change the run.
+  if (state->direct && pieces.size() > 1) pieces.assign(1, Buffer::join(pieces));
   co_await state->disk.check_works(state->path);
   co_await state->check_growth(offset + total);
   RandomStream& stream = state->disk.stream_;

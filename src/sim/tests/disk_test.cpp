@@ -2,6 +2,7 @@
 // Method: random histories over many seeds, compared with models of what each crash may leave.
 #include <gtest/gtest.h>
 
+#include "runtime/direct_file.h"
 #include "sim/run.h"
 
 namespace claudefs::sim {
@@ -331,6 +332,33 @@ TEST(SimDisk, OneOfSeveralDiesUntilItIsReplaced) {
   node.wipe_disk("a");
   node.restart();
   EXPECT_TRUE((*run(world, node, node.disk().make_directory("a"))).has_value());
+}
+
+Task<Result<void>> write_past_cache(Env& env, std::size_t pieces) {
+  auto file = co_await env.disk().open("f", OpenMode::read_write);
+  co_await file->allocate(16_KiB);
+  co_await file->flush();
+  co_await dynamic_cast<DirectFile&>(*file).go_direct();
+  Buffer all = Buffer::allocate(16_KiB, 4_KiB);
+  std::ranges::fill(all.mutable_span(), std::byte{'x'});
+  std::vector<Buffer> cut;
+  for (std::size_t at = 0; at < all.size(); at += all.size() / pieces)
+    cut.push_back(all.slice(at, all.size() / pieces));
+  co_return co_await file->write_at(0, std::move(cut)).result();
+}
+
+// Memory that is aligned by chance gives other pieces, and one seed must be one run all the same.
+TEST(SimDisk, ACrashDoesNotDependOnThePiecesOfADirectWrite) {
+  const auto left_of = [](u64 seed, std::size_t pieces) {
+    World world(seed);
+    Node& node = world.add_node("a");
+    EXPECT_TRUE(run(world, node, create_synced(node, "f"))->has_value());
+    EXPECT_TRUE(run(world, node, write_past_cache(node, pieces))->has_value());
+    node.crash();
+    node.restart();
+    return **run(world, node, read_all(node, "f"));
+  };
+  for (u64 seed = 1; seed <= 20; ++seed) EXPECT_TRUE(left_of(seed, 1) == left_of(seed, 4)) << seed;
 }
 
 TEST(SimDisk, Directories) {
