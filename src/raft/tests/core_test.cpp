@@ -420,6 +420,13 @@ TEST(Configuration, JointConsensusNeedsBothMajorities) {
   EXPECT_FALSE(Configuration{}.quorum([](NodeId) { return true; }));
 }
 
+TEST(Stand, OfEqualLogsTheOneThatNamesMembersCounts) {
+  const Stand lost{Term{2}, {Term{2}, LogIndex{9}}, {}};
+  const Stand whole{Term{2}, lost.end, Configuration::of({NodeId{1}, NodeId{2}, NodeId{3}})};
+  EXPECT_EQ(newest_of({{NodeId{1}, lost}, {NodeId{2}, whole}}), whole);
+  EXPECT_EQ(newest_of({{NodeId{1}, whole}, {NodeId{2}, lost}}), whole);
+}
+
 TEST(EntryLog, RestartsAndBacksUp) {
   EntryLog log;
   for (u64 i = 1; i <= 9; ++i) log.append(Entry{LogIndex{i}, Term{(i + 2) / 3}, EntryKind::command, {}});

@@ -63,12 +63,16 @@ u64 Configuration::quorum_value(const std::function<u64(NodeId)>& value_of) cons
 // First looks at all replicas, because only then it is known who votes. After that only voters count: what
 // other replicas have beyond them is not committed, and may never be.
 Stand newest_of(const std::map<NodeId, Stand>& told) {
+  // Of two equally long logs, one may not know the members.
+  const auto rank_of = [](const Stand& stand) {
+    return std::pair(stand.end, !stand.configuration.voters.empty());
+  };
   Stand newest;
   const auto look = [&](const auto& counts) {
     std::optional<Stand> longest;
     for (const auto& [node, stand] : told) {
       newest.term = std::max(newest.term, stand.term);
-      if (counts(node) && (!longest || stand.end > longest->end)) longest = stand;
+      if (counts(node) && (!longest || rank_of(stand) > rank_of(*longest))) longest = stand;
     }
     const bool same =
         !longest || (longest->end == newest.end && longest->configuration == newest.configuration);
