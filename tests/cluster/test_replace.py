@@ -66,8 +66,23 @@ def mistakes_are_told(pg, work):
     check("no ClaudeFS" in one_line(done) or "mounted" in one_line(done), "a directory that is no mount: %s" % done.err)
 
 
+def do_without_io_uring(pg):
+    """Where Linux sends requests over io_uring, no process can take the mount over. The refusal says why."""
+    log, pid = (os.path.join(pg.directory, "client." + end) for end in ("log", "pid"))
+    with open(log) as f:
+        if "requests come over io_uring" not in f.read():
+            return
+    done = call([claudefs(), "mount", "--replace", pg.mount], 60, env=clean_environment(pg.work))
+    check("io_uring" in one_line(done), "a mount over io_uring: %s" % done.err)
+    pg.umount(pg.mount)
+    wait_for(lambda: pg.client_pid() is None, 20, "the end of the client after umount")
+    must([claudefs(), "mount", pg.address(1), pg.mount, "--cluster", pg.cluster_file, "--log-file", log, "--pid-file", pid,
+          "-o", "uring=off"], 60, env=clean_environment(pg.work))
+
+
 def run(context):
     pg = Playground(context.work).up()
+    do_without_io_uring(pg)
     mistakes_are_told(pg, context.work)
     tree = os.path.join(context.work, "tree")
     trees.sample(tree, context.pick(150, 500, 3000))
