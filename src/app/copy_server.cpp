@@ -43,6 +43,7 @@ Task<Result<void>> CopyServer::start_node() {
   options.self = NodeId{1};
   options.directories.data = parts_.directory;
   options.open_kv = open_kv;
+  options.listen_for_others = {};  // nobody knows its address
   options.object_store = [store = store_] { return store; };
   options.copies.every = 0s;
   node_ = std::make_unique<node::Node>(parts_.env, std::move(options));

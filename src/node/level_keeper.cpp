@@ -19,7 +19,10 @@ constexpr runtime::Duration kFollowEvery = 500ms;  // as often as nodes hear of 
 LevelKeeper::LevelKeeper(Parts parts)
     : parts_(std::move(parts)), stopped_(parts_.env.executor()), scope_(parts_.env.executor()) {}
 
-void LevelKeeper::start() { scope_.spawn(follow()); }
+void LevelKeeper::start(bool is_first) {
+  is_first_ = is_first;
+  scope_.spawn(follow());
+}
 
 Task<void> LevelKeeper::stop() {
   stopped_.set();
@@ -58,7 +61,7 @@ Task<void> LevelKeeper::follow() {
 }
 
 bool LevelKeeper::is_due(const cluster::Formats& formats) const {
-  const bool is_new = parts_.is_first && formats.away.empty();
+  const bool is_new = is_first_ && formats.away.empty();
   return asked_ || is_new ||
          (formats.common == common_ && parts_.env.now() - common_since_ >= parts_.time_to_go_back);
 }
@@ -80,7 +83,7 @@ Task<Result<void>> LevelKeeper::lead_once(ShardId shard) {
   if (formats.common <= level) co_return Result<void>();
   if (is_due(formats)) wanted_ = formats.common;
   if (formats.stored <= level) co_return Result<void>();
-  co_await parts_.service.propose_op(shard, meta::SetLevel{formats.stored, parts_.is_first});
+  co_await parts_.service.propose_op(shard, meta::SetLevel{formats.stored, is_first_});
   CFS_PROBE(node_level_raised, "all nodes have a newer format, and the cluster's level rises");
   log::info("cluster", "all nodes have the newer format; the cluster uses it from now on",
             {log::kv("format", formats.stored)});

@@ -30,12 +30,12 @@ class LevelKeeper {
     std::function<runtime::Task<Result<void>>(u32 format)> raise;
     u32 reads = 1;  // the newest format that this node reads
     runtime::Duration time_to_go_back = kTimeToGoBack;
-    bool is_first = false;  // the cluster began when this process did, so nobody could go back to anything
     std::function<bool(ShardId)> is_member = {};  // whether this node has a replica of the shard
   };
   explicit LevelKeeper(Parts parts);
 
-  void start();  // every node follows the others
+  // Every node follows the others. `is_first`: the cluster begins now, so nobody could go back to anything.
+  void start(bool is_first);
   runtime::Task<void> stop();
   runtime::Task<void> lead(ShardId shard);              // a leader task
   runtime::Task<Result<Buffer>> finish(ShardId shard);  // meta::FinishUpgrade
@@ -53,6 +53,7 @@ class LevelKeeper {
   // Since when all nodes that are up have read `common_`.
   u32 common_ = 0;
   runtime::Instant common_since_{};
+  bool is_first_ = false;
   bool asked_ = false;  // the operator does not want to wait
   u32 wanted_ = 1;      // the format that this node is to have, because it leads the switch
   runtime::Event stopped_;

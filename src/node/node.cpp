@@ -153,6 +153,8 @@ runtime::Task<bool> Node::ask_for_nodes() {
   std::vector<runtime::Task<Result<cluster::NodeMap>>> questions;
   for (const cluster::NodeSpec& node : options_.spec.nodes)
     if (node.id != options_.self) questions.push_back(ask_one(client_.get(), node.address));
+  for (const std::string& address : options_.spec.others)
+    questions.push_back(ask_one(client_.get(), address));
   std::vector<Result<cluster::NodeMap>> answers =
       co_await runtime::join_all(env_.executor(), std::move(questions));
   for (Result<cluster::NodeMap>& answer : answers)
@@ -176,6 +178,21 @@ runtime::Task<Result<void>> Node::find_place() {
                   options_.self));
 }
 
+// The cluster file names nodes that were added. So the cluster has begun, and founders with new disks must
+// not begin it again.
+runtime::Task<Result<void>> Node::find_grown_cluster() {
+  for (const runtime::Instant until = env_.now() + kFindPlaceWithin; env_.now() < until;) {
+    co_await env_.executor().sleep(500ms);
+    co_await ask_for_nodes();
+    if (told_.epoch != 0) co_return co_await nodes_->learn(told_).result();
+  }
+  co_return fail(
+      Errc::unavailable,
+      fmt::format("node {} has a new disk, and none of the nodes that `others` names in the cluster "
+                  "file answers: start them first. If all nodes are lost, take `others` out",
+                  options_.self));
+}
+
 runtime::Task<Result<void>> Node::open_stores() {
   const store::DeviceDirectories& directories = options_.directories;
   devices_ = co_await store::open_devices(env_, directories, owner());
@@ -188,7 +205,7 @@ runtime::Task<Result<void>> Node::open_stores() {
   // The node may have had another disk before, and the cluster file may have been changed.
   if (nodes_->map().epoch == 0 && told_.epoch == 0) co_await ask_for_nodes();
   co_await nodes_->learn(told_);
-  is_first_ = nodes_->map().epoch == 0;
+  if (nodes_->map().epoch == 0 && !options_.spec.others.empty()) co_await find_grown_cluster();
   if (nodes_->map().find(options_.self) == nullptr) {
     co_await find_place();
     co_await nodes_->learn(told_);
@@ -298,11 +315,14 @@ runtime::Task<Result<void>> Node::start_services() {
     log::warn("server",
               "the old default of --listen is ignored: others could not reach this node there; remove it",
               {log::kv("listen", options_.listen), log::kv("address", at)});
-  server_ = co_await net::Server::start(env_, at, identity(), methods_);
+  if (nodes_->map().nodes.size() == 1)
+    lone_ = std::make_unique<LoneNode>(env_, options_.self, nodes_, methods_);
+  server_ = co_await net::Server::start(env_, at, identity(), lone_ ? lone_->methods() : methods_);
   client_->call_self_by(*server_);
+  if (lone_ && !raft_->is_whole()) co_await lone_->listen_for_others(options_.listen_for_others);
   raft_->start();
   service_->start();
-  levels_->start();
+  levels_->start(nodes_->map().epoch == 0);
   object_store_->start();
   co_return Result<void>();
 }
@@ -389,7 +409,6 @@ void Node::keep_level() {
       [this](u32 format) { return raise_format(format); },
       options_.reads,
       options_.time_to_go_back,
-      is_first_,
       [this](ShardId shard) { return std::ranges::count(raft_->status(shard).members, options_.self) != 0; }};
   levels_ = std::make_shared<LevelKeeper>(std::move(parts));
   register_level_keeper(*service_, levels_);

@@ -12,6 +12,7 @@
 #include "node/data_disks.h"
 #include "node/enroller.h"
 #include "node/level_keeper.h"
+#include "node/lone_node.h"
 #include "node/metadata_copier.h"
 #include "node/object_store_keeper.h"
 #include "raft/host.h"
@@ -38,7 +39,8 @@ struct Options {
   // The newest format of stored data that this node reads. Tests set 1 to let it act like the first release.
   u32 reads = store::kNewestFormat;
   net::Identity::Tls tls = net::Identity::Tls::offered;
-  runtime::Duration time_to_go_back = kTimeToGoBack;  // to the older release, after an upgrade
+  runtime::Duration time_to_go_back = kTimeToGoBack;       // to the older release, after an upgrade
+  runtime::Duration listen_for_others = kListenForOthers;  // before a single node begins a cluster
   // Opens the metadata store in a directory that it makes for it.
   std::function<runtime::Task<Result<std::unique_ptr<store::Kv>>>(runtime::Env& env, std::string directory)>
       open_kv;
@@ -100,6 +102,7 @@ class Node {
   runtime::Task<Result<void>> raise_format(u32 format);
   void keep_level();
   runtime::Task<Result<void>> find_place();
+  runtime::Task<Result<void>> find_grown_cluster();
   runtime::Task<bool> ask_for_nodes();
   runtime::Task<Result<void>> open_stores();
   runtime::Task<Result<void>> size_devices();
@@ -129,7 +132,6 @@ class Node {
   cluster::NodeMap told_;  // by others, before this node's own store was open
   // Shared with connections, which refuse nodes that do not read it.
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
-  bool is_first_ = false;  // no node knew of a cluster when this one started
   std::unique_ptr<store::Kv> kv_;
   std::shared_ptr<cluster::NodeList> nodes_;
   // The same, once it is open, for connections: they exist before and after it.
@@ -149,6 +151,7 @@ class Node {
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;
+  std::unique_ptr<LoneNode> lone_;  // nullptr: it knew of other nodes at its start
   std::unique_ptr<net::Server> server_;
 };
 

@@ -64,6 +64,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_unknown_command_proposed", "test_meta", "Unknown.a_leader_refuses_what_it_does_not_know", true},
     {"data_maintenance_ignored", "test_simulator", "Growth.a_node_in_maintenance_is_waited_for", true},
     {"client_write_in_parts", "test_client", "SharedWritingTest.a_long_write*", true},
+    {"node_lone_founder_", "test_simulator", "LoneFounder.*", true},
     {"node_shards_stay", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"cluster_clock_of_one", "test_simulator", "Clocks.*", true},
     {"node_disk_is_its_own", "test_simulator", "Disks.*", true},

@@ -96,7 +96,8 @@ Result<void> bring_back_file(const RepairFlags& options, const StoreAccess& acce
                 fmt::format("there is no cluster file {}; to bring it back, give the passphrase: --key-file, "
                             "CLAUDEFS_PASSPHRASE, or at a terminal",
                             options.file));
-  TRY_ASSIGN(const cluster::ClusterSpec spec, node::unwrap_cluster_file(keys.object, passphrase));
+  TRY_ASSIGN(cluster::ClusterSpec spec, node::unwrap_cluster_file(keys.object, passphrase));
+  spec.others.clear();  // these nodes are lost, and new servers would wait for them
   TRY(check_owner(spec, keys.claim));
   const std::size_t slash = options.file.rfind('/');
   if (slash != std::string::npos && slash != 0) TRY(make_directory(options.file.substr(0, slash)));

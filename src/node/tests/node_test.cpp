@@ -99,6 +99,14 @@ TEST_F(NodeTest, IsOutOfUseWithoutTheDiskOfItsLogs) {
   EXPECT_NE(node->stats().disk_fault, "");
 }
 
+TEST_F(NodeTest, DoesNotBeginAClusterThatHasGrown) {
+  options.spec.others.emplace_back("b:7400");
+  node = std::make_unique<Node>(machine, options);
+  const auto started = sim::run(world, machine, node->start());
+  ASSERT_TRUE(started && !started->has_value());
+  EXPECT_TRUE(started->error().text.contains("start them first")) << started->error().text;
+}
+
 TEST_F(NodeTest, ListensAtItsOwnAddressDespiteTheOldDefault) {
   options.listen = "127.0.0.1:7700";
   start();
