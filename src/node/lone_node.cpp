@@ -17,12 +17,14 @@ constexpr runtime::Duration kSayAgainAfter = 60s;
 
 runtime::Task<Result<net::Reply>> refuse(Error why) { co_return fail(std::move(why)); }
 
+Error starting(NodeId self) { return {Errc::unavailable, fmt::format("node {} is starting", self)}; }
+
 std::string began_again(NodeId self, NodeId other) {
   return fmt::format(
-      "node {} began the cluster anew with an empty disk, but node {} has the former one. Stop node {}, "
-      "empty "
-      "its directories, and start it while the others are up",
-      self, other, self);
+      "node {0} began the cluster anew with an empty disk, but node {1} has the former one. To go on with "
+      "that, stop node {0}, empty its directories, and start it while the others are up. What was written "
+      "to node {0} alone is then lost",
+      self, other);
 }
 
 }  // namespace
@@ -53,8 +55,10 @@ Result<void> LoneNode::admit(const net::Request& request) {
     if (beat && beat->nodes_epoch > nodes_->map().epoch) note_newer_map(request.peer);
   }
   if (listens_ && is_heartbeat) return {};  // its handler asks for the newer map
-  if (listens_) return fail(Errc::unavailable, fmt::format("node {} is starting", self_));
+  if (listens_) return fail(starting(self_));
   if (request.peer == self_ || !is_alone()) return {};
+  // Nobody may be told to empty a directory before this is sure.
+  if (knows_more_ != NodeId{} && env_.now() < sure_at_) return fail(starting(self_));
   if (knows_more_ != NodeId{}) return fail(Errc::unavailable, began_again(self_, knows_more_));
   // A node with a wrong number must hear that the cluster does not have it.
   if (!is_stranger || request.method == cluster::AskNodes::kMethod) return {};
@@ -62,7 +66,7 @@ Result<void> LoneNode::admit(const net::Request& request) {
 }
 
 void LoneNode::note_newer_map(NodeId of) {
-  if (std::exchange(knows_more_, of) == NodeId{}) say_at_ = env_.now() + kSureAfter;
+  if (std::exchange(knows_more_, of) == NodeId{}) say_at_ = sure_at_ = env_.now() + kSureAfter;
   if (listens_ || env_.now() < say_at_) return;
   say_at_ = env_.now() + kSayAgainAfter;
   log::error("server", "this node serves nobody: " + began_again(self_, of));
@@ -76,10 +80,9 @@ runtime::Task<Result<void>> LoneNode::listen_for_others(runtime::Duration time) 
   while (is_alone() && env_.now() - began < (knows_more_ == NodeId{} ? time : kMapComesWithin))
     co_await env_.executor().sleep(50ms);
   if (is_alone() && knows_more_ != NodeId{})
-    co_return fail(
-        Errc::unavailable,
-        fmt::format("node {} knows this cluster, and then fell silent: start it, and this node again",
-                    knows_more_));
+    co_return fail(Errc::unavailable, fmt::format("node {} has called, and did not send its list of nodes: "
+                                                  "see that it runs, and start this node again",
+                                                  knows_more_));
   listens_ = false;
   co_return Result<void>();
 }

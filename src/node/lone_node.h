@@ -35,7 +35,8 @@ class LoneNode {
   const std::shared_ptr<const cluster::NodeList> nodes_;
   net::MethodTable guarded_;
   bool listens_ = false;
-  NodeId knows_more_{};  // a node that has a newer node map; 0: none was heard
+  NodeId knows_more_{};         // a node that has a newer node map; 0: none was heard
+  runtime::Instant sure_at_{};  // that this node has begun anew
   runtime::Instant say_at_{};
 };
 
