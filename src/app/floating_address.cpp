@@ -119,24 +119,27 @@ void AddressKeeper::take(Place& place, u64 since, runtime::Instant trusted_until
   prolong(place);
 }
 
+meta::AddressClients AddressKeeper::clients_at(const Place& place) {
+  std::vector<std::string> clients =
+      parts_.interfaces.peers_of(place.address.address, options_.port).value_or(std::vector<std::string>());
+  if (clients.size() > meta::kAddressClientsMost) clients.resize(meta::kAddressClientsMost);
+  return {place.address.address, std::move(clients)};
+}
+
 runtime::Task<void> AddressKeeper::ask_cluster() {
   meta::AskForAddresses question{process_, ++number_, options_.host, {}};
   for (Place& place : places_) {
+    const bool was_here = place.held_since != 0;
     const Result<void> able = look_at(place);
     std::string trouble = able ? "" : able.error().text;
     if (!able) let_go(place, trouble);
+    // Also when it has just gone: clients have connected to a service that hangs, and wait for it.
+    if (was_here) question.clients.push_back(clients_at(place));
     if (trouble != place.trouble && !trouble.empty())
       log::warn("address", "cannot be here",
                 {log::kv("address", place.address.address), log::kv("reason", trouble)});
     place.trouble = std::move(trouble);
     question.wanted.push_back({place.address.address, able.has_value(), place.held_since});
-  }
-  for (const Place& place : places_) {
-    if (place.held_since == 0) continue;
-    std::vector<std::string> clients =
-        parts_.interfaces.peers_of(place.address.address, options_.port).value_or(std::vector<std::string>());
-    if (clients.size() > meta::kAddressClientsMost) clients.resize(meta::kAddressClientsMost);
-    question.clients.push_back({place.address.address, std::move(clients)});
   }
   const std::vector<meta::WantedAddress> wanted = question.wanted;
   const runtime::Instant asked = parts_.env.now();
@@ -203,7 +206,9 @@ runtime::Task<void> AddressKeeper::run(runtime::Event* stopping) {
   co_await scope.join();
   meta::AskForAddresses last{process_, ++number_, options_.host, {}};
   for (Place& place : places_) {
+    const bool was_here = place.held_since != 0;
     let_go(place, "this process ends");
+    if (was_here) last.clients.push_back(clients_at(place));
     if (place.held_since != 0) last.wanted.push_back({place.address.address, false, place.held_since});
   }
   (void)co_await parts_.ask(std::move(last)).result();

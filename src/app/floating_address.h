@@ -55,6 +55,7 @@ class AddressKeeper {
   runtime::Task<void> ask_cluster();
   runtime::Task<void> watch_time(runtime::Event* stopping);
   Result<void> look_at(Place& place);
+  meta::AddressClients clients_at(const Place& place);
   Result<void> check_free(const Place& place);
   void take(Place& place, u64 since, runtime::Instant trusted_until);
   void prolong(Place& place);

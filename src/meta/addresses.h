@@ -93,6 +93,9 @@ class FloatingAddresses {
     u64 process = 0;
     u64 since = 0;
     bool is_to_leave = false;  // when the process has let go, somebody else gets it
+  };
+  struct Connected {  // to the process that has the address, or had it last
+    u64 process = 0;
     std::vector<std::string> clients;
   };
   void begin(const Moment& moment);
@@ -108,6 +111,7 @@ class FloatingAddresses {
   runtime::Instant moved_{};  // the last address that moved only for balance
   std::map<u64, Process> processes_;
   std::map<std::string, Holder> holders_;
+  std::map<std::string, Connected> connected_;
 };
 
 }  // namespace claudefs::meta

@@ -18,6 +18,17 @@ FLOATING = ["10.77.2.100/24", "10.77.2.101/24", "fd77:2::100/64"]
 SERVED = "10.77.2.100"
 HOLD = "import socket, sys, signal; socket.sethostname(sys.argv[1]); print('ready', flush=True); signal.pause()"
 
+# Asks once, and waits as a kernel does: it sends nothing more until somebody resets the connection.
+WAIT = """
+import socket, sys
+connection = socket.create_connection((sys.argv[1], 2049))
+connection.send(b"\\x80")
+try:
+    connection.recv(1)
+except ConnectionResetError:
+    print("reset")
+"""
+
 
 class Machine:
     """A network namespace, held by a process that does nothing."""
@@ -201,6 +212,9 @@ def bytes_read(process, path):
 
 def take_over(what, nodes, watch, client, harm, mend):
     """Harm comes to the holder while a client copies a large file and another one small files: both go on."""
+    # The node that was harmed last must be back. Else two of three are away, and no time is promised.
+    status = [claudefs(), "status", "--json", "--cluster", os.path.join(client.machine.work, "cluster.toml")]
+    wait_for(lambda: json.loads(nodes[0].call(status, 30).out)["cluster"]["state"] == "healthy", 60, "%s: all are well before" % what, 0.5)
     settled(nodes, watch)
     holder = watch.holders(SERVED)[0]
     big = os.path.join(client.machine.work, "big")
@@ -266,6 +280,7 @@ def run(context):
           "three addresses are not spread over three nodes: %s" % shown(nodes[0]))
     client = Client(machine)
     wait_for(lambda: client.done > 3, 30, "a client works through the address")
+    waiting = []
 
     def die(node):  # the processes stop first, or they would notice that the link is gone
         node.signal(signal.SIGSTOP)
@@ -278,6 +293,16 @@ def run(context):
         network.plug(node, "cluster", "up")
         node.start_all()
 
+    def hang_nfs_server(node):  # its kernel still accepts a connection, of which the server never hears
+        node.signal(signal.SIGSTOP, ["nfs"])
+        waiting.append(subprocess.Popen(machine.enter + [sys.executable, "-c", WAIT, SERVED, context.work], stdin=subprocess.DEVNULL,
+                                        stdout=subprocess.PIPE, start_new_session=True))
+
+    def wake_nfs_server(node):
+        wait_for(lambda: waiting[0].poll() is not None, 10, "a client that connected to the hanging server is woken")
+        check(waiting[0].stdout.read() == b"reset\n", "the connection to the hanging server ended without a reset")
+        node.signal(signal.SIGCONT, ["nfs"])
+
     def kill_address_process(node):
         node.signal(signal.SIGKILL, ["address"])
 
@@ -287,8 +312,7 @@ def run(context):
     worst = [
         take_over("the node dies", nodes, watch, client, die, come_back),
         take_over("it hangs", nodes, watch, client, lambda n: n.signal(signal.SIGSTOP), lambda n: n.signal(signal.SIGCONT)),
-        take_over("its NFS server hangs", nodes, watch, client, lambda n: n.signal(signal.SIGSTOP, ["nfs"]),
-                  lambda n: n.signal(signal.SIGCONT, ["nfs"])),
+        take_over("its NFS server hangs", nodes, watch, client, hang_nfs_server, wake_nfs_server),
         take_over("it is cut off from the cluster, not from clients", nodes, watch, client, lambda n: network.plug(n, "cluster", "down"),
                   lambda n: network.plug(n, "cluster", "up")),
         take_over("kill -9 of `claudefs address`", nodes, watch, client, kill_address_process, start_address_process),

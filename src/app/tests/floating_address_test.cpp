@@ -7,6 +7,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 
 #include "base/log.h"
 #include "base/tests/with_mutant.h"
@@ -48,10 +49,14 @@ class FakeInterfaces final : public runtime::Interfaces {
     return {};
   }
   Result<void> announce(const std::string&, const std::string&) override { return {}; }
-  Result<std::vector<std::string>> peers_of(const std::string&, u16) override {
-    return std::vector<std::string>();
+  Result<std::vector<std::string>> peers_of(const std::string&, u16) override { return connected; }
+  Result<void> wake_peer(const std::string&, u16, const std::string& peer) override {
+    woken.insert(peer);
+    return {};
   }
-  Result<void> wake_peer(const std::string&, u16, const std::string&) override { return {}; }
+
+  std::vector<std::string> connected;
+  std::set<std::string> woken;
 
  private:
   sim::World& world_;
@@ -198,6 +203,13 @@ TEST_F(Floating, an_address_leaves_a_dead_service_at_once) {
   EXPECT_EQ(load(1), 0u) << "it moved without need";
   pass(30s);
   EXPECT_EQ(load(1), 1u) << "one node does the work of two";
+}
+
+TEST_F(Floating, who_has_connected_to_a_service_that_hangs_is_woken) {
+  interfaces[1]->connected = {"10.0.0.7 812"};
+  served[1] = false;
+  (void)time_to_leave(1);
+  EXPECT_EQ(interfaces[0]->woken.count("10.0.0.7 812") + interfaces[2]->woken.count("10.0.0.7 812"), 1u);
 }
 
 TEST_F(Floating, a_process_that_ends_passes_its_address_on) {

@@ -29,7 +29,8 @@ runtime::Task<Result<FloatingAddresses::Moment>> sure_moment(NamespaceService& l
   co_return out;
 }
 
-// To who may get an address: what gateways know of its clients. It is newer than what the last holder said.
+// To who may get an address: what gateways know of its clients. They know of one sooner than the holder says
+// it, unless they hang.
 void add_clients(const ReadContext& context, const AskForAddresses& op, AskForAddresses::Reply& reply) {
   for (AddressUsers& users : load_address_users(context)) {
     const auto wanted = std::ranges::find(op.wanted, users.address, &WantedAddress::address);
@@ -72,6 +73,10 @@ void FloatingAddresses::begin(const Moment& moment) {
     std::erase_if(holders_, [&](const auto& held) { return held.second.process == one.first; });
     return true;
   });
+  std::erase_if(connected_, [&](const auto& one) {
+    return std::ranges::none_of(
+        processes_, [&](const auto& process) { return process.second.able_since.contains(one.first); });
+  });
 }
 
 std::size_t FloatingAddresses::load_of(u64 process) const {
@@ -97,15 +102,18 @@ void FloatingAddresses::hear(const AskForAddresses& op, Process& process, const 
     if (one.held_since != 0) held[one.address] = one.held_since;
   }
   process.able_since = std::move(able_since);
-  std::erase_if(holders_, [&](const auto& known) {
-    return known.second.process == op.process && !held.contains(known.first);
-  });
   // The leader before us gave it these.
-  for (const auto& [address, since] : held)
-    holders_.try_emplace(address, Holder{op.process, since, false, {}});
+  for (const auto& [address, since] : held) holders_.try_emplace(address, Holder{op.process, since, false});
   for (const AddressClients& one : op.clients)
     if (const auto at = holders_.find(one.address); at != holders_.end() && at->second.process == op.process)
-      at->second.clients = one.clients;
+      connected_[one.address] = {op.process, one.clients};
+  std::erase_if(holders_, [&](const auto& known) {
+    const bool lets_go = known.second.process == op.process && !held.contains(known.first);
+    if (lets_go &&
+        CFS_MUTANT(meta_address_clients_forgotten, "meta: who gives up an address takes its clients along"))
+      connected_.erase(known.first);
+    return lets_go;
+  });
 }
 
 // Each free address goes to the process that has the fewest, when that one asks.
@@ -116,7 +124,7 @@ void FloatingAddresses::give(const AskForAddresses& op, const Moment& moment) {
     const bool is_for_another = std::ranges::any_of(processes_, [&](const auto& other) {
       return may_take(other.second, one.address, moment.now, moment.now) && load_of(other.first) < own;
     });
-    if (!is_for_another) holders_[one.address] = {op.process, moment.wall, false, {}};
+    if (!is_for_another) holders_[one.address] = {op.process, moment.wall, false};
   }
 }
 
@@ -159,12 +167,12 @@ Result<AskForAddresses::Reply> FloatingAddresses::ask(const AskForAddresses& op,
     }
   }
   AskForAddresses::Reply out;
-  for (const auto& [address, holder] : holders_) {
+  for (const auto& [address, holder] : holders_)
     if (holder.process == op.process && !holder.is_to_leave)
       out.given.push_back({address, true, holder.since});
-    if (holder.process != op.process && process.able_since.contains(address) && !holder.clients.empty())
-      out.clients.push_back({address, holder.clients});
-  }
+  for (const auto& [address, last] : connected_)
+    if (last.process != op.process && process.able_since.contains(address) && !last.clients.empty())
+      out.clients.push_back({address, last.clients});
   return out;
 }
 
