@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "app/clock_report.h"
 #include "app/text.h"
@@ -26,6 +27,13 @@ std::string others_alert(NodeId node, const admin::Device& device) {
       "the disk below node {}'s {} directory {} is nearly full: {} left, of {} that the node may still use; "
       "delete what else lies on that disk, or give the node a larger one",
       node, device.name, device.directory, format_size(device.free), format_size(device.left()));
+}
+
+std::string strangers_alert(const std::vector<NodeId>& nodes) {
+  return fmt::format(
+      "this cluster was begun twice, and the other beginning has {} {}: if files are missing here, they are "
+      "there. Stop the nodes of the one that you do not want, and empty their directories",
+      nodes.size() == 1 ? "node" : "nodes", fmt::join(nodes, ", "));
 }
 
 void judge_space(StatusReport& report, std::size_t at) {
@@ -153,14 +161,15 @@ std::string state_of(const StatusReport& report, bool clocks_agree) {
   });
   const bool whole = storage.missing_shards == 0 && storage.unchecked.empty() && storage.behind.empty() &&
                      storage.degraded + storage.at_risk == 0;
-  return all_well && all_disks && whole && clocks_agree && shards_on_few_nodes(report.map) == 0 ? "healthy"
-                                                                                                : "degraded";
+  const bool in_order = clocks_agree && shards_on_few_nodes(report.map) == 0 && report.map.strangers.empty();
+  return all_well && all_disks && whole && in_order ? "healthy" : "degraded";
 }
 
 }  // namespace
 
 void judge(StatusReport& report) {
   const bool starting = is_starting(report);
+  if (!report.map.strangers.empty()) report.alerts.push_back(strangers_alert(report.map.strangers));
   for (std::size_t i = 0; i < report.map.nodes.size(); ++i)
     if (!starting || report.map.nodes[i].state == cluster::NodeState::up) judge_node(report, i);
   // A node that has not come yet is no problem, because nothing depends on it.

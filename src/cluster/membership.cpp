@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "base/log.h"
 #include "base/mutant.h"
@@ -100,10 +101,12 @@ struct Shared {
     out.draining = nodes->map().draining;
     out.leaving = nodes->map().leaving;
     out.maintained = nodes->map().maintained(env.wall_now());
+    std::set<NodeId> strangers;
     for (const NodeEntry& node : nodes->map().nodes) {
       const Heartbeat& said = heard.find(node.id)->said;
       NodeView view{node.id, node.address, heard.state_of(node.id), said.stats};
       if (nodes->map().drains(node.id) && view.stats.disk_fault.empty()) view.stats.disk_fault = kDrains;
+      if (view.state == NodeState::up) strangers.insert(said.strangers.begin(), said.strangers.end());
       (node.joined ? out.nodes : out.awaited).push_back(std::move(view));
       if (!node.joined) continue;
       out.racks.push_back(node.rack);
@@ -111,6 +114,7 @@ struct Shared {
       out.shard_bytes_allowed.push_back(said.shard_bytes_allowed);
       out.formats.push_back(said.formats);
     }
+    out.strangers.assign(strangers.begin(), strangers.end());
     const detail::Leaders& leaders = heard.leaders();
     for (u16 s = 0; s < spec.shards; ++s) {
       const bool is_known = heard.state_of(leaders.leader(s)) == NodeState::up;
@@ -144,7 +148,7 @@ Task<Result<void>> ask_for_nodes(std::shared_ptr<Shared> shared, std::weak_ptr<n
     co_return Result<void>();
   const net::Reply reply =
       co_await channel->call(AskNodes::kMethod, wire::encode(AskNodes()), {}, shared->options.interval);
-  NodeMap newer = co_await wire::decode<NodeMap>(reply.body);
+  ToldNodes newer = co_await ToldNodes::from(reply);
   co_return co_await shared->nodes->learn(std::move(newer)).result();
 }
 Task<Result<net::TypedReply<HeartbeatReply>>> take_heartbeat(std::shared_ptr<Shared> shared, Heartbeat beat,
@@ -169,7 +173,8 @@ Task<Result<net::TypedReply<HeartbeatReply>>> take_heartbeat(std::shared_ptr<Sha
   co_return net::TypedReply<HeartbeatReply>{std::move(reply), {}};
 }
 Task<Result<net::TypedReply<NodeMap>>> give_nodes(std::shared_ptr<Shared> shared) {
-  co_return net::TypedReply<NodeMap>{shared->nodes->map(), {}};
+  const ToldNodes told = co_await shared->nodes->tell();
+  co_return told.to_reply();
 }
 Task<Result<net::TypedReply<ClusterMap>>> give_map(std::shared_ptr<Shared> shared) {
   co_return net::TypedReply<ClusterMap>{shared->map(), {}};
@@ -234,10 +239,10 @@ class MembershipImpl final : public Membership {
 
   // Another node does not listen to this one: perhaps it is off the list.
   Task<Result<void>> hear_of_own_end(std::string address) {
-    const auto newest = co_await net::call(client_, address, AskNodes(), shared_->options.interval);
-    const bool is_off = newest.message.find(shared_->self) == nullptr;
-    if (newest.message.epoch <= shared_->nodes->map().epoch || !is_off) co_return Result<void>();
-    co_await shared_->nodes->learn(newest.message);
+    const ToldNodes newest = co_await ask_nodes(&client_, address, shared_->options.interval);
+    const bool is_off = newest.map.find(shared_->self) == nullptr;
+    if (newest.map.epoch <= shared_->nodes->map().epoch || !is_off) co_return Result<void>();
+    co_await shared_->nodes->learn(newest);
     log::error("cluster",
                "this node was taken off the cluster's list; stop its server: what is in its directories is "
                "not needed any more");

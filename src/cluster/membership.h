@@ -79,10 +79,11 @@ struct ClusterMap {
   // NodeMap::draining and leaving. To whoever chooses where data go, these nodes have a faulty disk: kDrains.
   std::vector<NodeId> draining, leaving;
   std::vector<NodeId> maintained;  // away on purpose, for now
+  std::vector<NodeId> strangers;   // Heartbeat::strangers of all that are up
   static auto fields(auto& self) {
     return std::tie(self.name, self.id, self.nodes, self.shards, self.nodes_epoch, self.awaited, self.racks,
                     self.clocks_ahead, self.shard_bytes_allowed, self.formats, self.draining, self.leaving,
-                    self.maintained);
+                    self.maintained, self.strangers);
   }
   const NodeView* find(NodeId id) const;
   void take_out(std::size_t node);  // an index of `nodes`
@@ -113,12 +114,13 @@ struct Heartbeat {
   // A node's beats grow, also over restarts, so the higher one is the newer. 0: an older release, which
   // passes no news on.
   u64 beat = 0;
-  u64 figures = 0;          // the beat since which the node says about the same of itself
-  std::vector<Term> terms;  // in which it leads each of `leads`
+  u64 figures = 0;                // the beat since which the node says about the same of itself
+  std::vector<Term> terms;        // in which it leads each of `leads`
+  std::vector<NodeId> strangers;  // nodes of another birth (net/birth.h) that it has met lately
   static auto fields(auto& self) {
     return std::tie(self.from, self.stats, self.leads, self.nodes_epoch, self.replicas,
                     self.shard_bytes_allowed, self.formats.reads, self.formats.format, self.formats.level,
-                    self.beat, self.figures, self.terms);
+                    self.beat, self.figures, self.terms, self.strangers);
   }
 };
 // The payload of a heartbeat: what its sender knows of the other nodes that are up.

@@ -60,7 +60,7 @@ struct NodeMap {
   Racks racks() const;
   std::vector<NodeId> founders() const;  // nodes that held the shards in the beginning
 };
-// To any server, which returns the newest map that it knows.
+// To any server, which returns the newest map that it knows, and its birth (ToldNodes).
 struct AskNodes {
   static constexpr u16 kMethod = 0x0203;
   using Reply = NodeMap;

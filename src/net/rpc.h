@@ -17,6 +17,7 @@
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "net/birth.h"
 #include "net/certificates.h"
 #include "net/stats.h"
 #include "runtime/env.h"
@@ -49,6 +50,9 @@ struct Identity {
   // What the cluster decides while this process runs. Empty: false.
   std::function<bool()> tls_only = {};                  // nobody may do without TLS
   std::function<bool(const Subject&)> is_revoked = {};  // the certificate is no longer believed
+  // The birth of a node's cluster. Empty: the process keeps the first one that it meets.
+  std::function<Birth()> birth = {};
+  std::function<void(NodeId)> met_stranger = {};  // a node of another birth was refused; may be empty
 };
 
 struct Reply;

@@ -17,8 +17,6 @@ namespace claudefs::node {
 namespace {
 
 using namespace std::chrono_literals;
-// Every node hears of an added node within a second or two.
-constexpr runtime::Duration kFindPlaceWithin = 10s;
 constexpr u64 kJournalMin = 64_MiB;
 constexpr u64 kJournalMax = 2_GiB;
 constexpr u64 kRaftFileMin = 8_MiB;
@@ -118,6 +116,7 @@ bool Node::is_space_short() const { return router_->map().is_filled_by_shards();
 runtime::Task<Result<void>> Node::start() {
   client_ = net::Client::create(env_, identity(), &methods_);
   for (const cluster::NodeSpec& node : options_.spec.nodes) client_->expect(node.address, node.id);
+  founding_ = std::make_unique<Founding>(env_, options_.spec, options_.self, *client_);
   // Check this before anything is written, so that a wrong node number leaves no trace.
   if (options_.spec.find(options_.self) == nullptr) {
     const store::DevicePath data = options_.directories.identity();
@@ -127,70 +126,11 @@ runtime::Task<Result<void>> Node::start() {
       const auto found = co_await store::look_for_superblock(env_, data, owner());
       has_place = found.superblock.has_value();
     }
-    if (!has_place) co_await find_place();
+    if (!has_place) co_await founding_->find_place();
   }
   co_await open_stores();
   co_await start_services();
   co_return Result<void>();
-}
-
-namespace {
-Error not_a_node(NodeId node) {
-  return {Errc::not_configured,
-          fmt::format(
-              "the cluster has no node {}: `claudefs cluster add-node --address HOST:PORT` adds one and says "
-              "its number; `claudefs status` lists those that there are",
-              node)};
-}
-runtime::Task<Result<cluster::NodeMap>> ask_one(net::Client* client, std::string address) {
-  co_return (co_await net::call(*client, std::move(address), cluster::AskNodes(), 1s)).message;
-}
-}  // namespace
-
-// Asks all nodes of the cluster file for the newest map. Returns false if nobody answers; in the beginning
-// all nodes start at once.
-runtime::Task<bool> Node::ask_for_nodes() {
-  std::vector<runtime::Task<Result<cluster::NodeMap>>> questions;
-  for (const cluster::NodeSpec& node : options_.spec.nodes)
-    if (node.id != options_.self) questions.push_back(ask_one(client_.get(), node.address));
-  for (const std::string& address : options_.spec.others)
-    questions.push_back(ask_one(client_.get(), address));
-  std::vector<Result<cluster::NodeMap>> answers =
-      co_await runtime::join_all(env_.executor(), std::move(questions));
-  for (Result<cluster::NodeMap>& answer : answers)
-    if (answer && answer->epoch > told_.epoch) told_ = std::move(*answer);
-  co_return std::ranges::any_of(answers, [](const auto& answer) { return answer.has_value(); });
-}
-
-// For a node that is not in the cluster file and does not know its own place in the cluster.
-runtime::Task<Result<void>> Node::find_place() {
-  bool asked = false;
-  for (const runtime::Instant until = env_.now() + kFindPlaceWithin; env_.now() < until;) {
-    asked = co_await ask_for_nodes();
-    if (told_.find(options_.self) != nullptr) co_return Result<void>();
-    co_await env_.executor().sleep(500ms);
-  }
-  if (asked) co_return fail(not_a_node(options_.self));
-  co_return fail(
-      Errc::unavailable,
-      fmt::format("node {} is not in the cluster file, and none of the nodes there answers to say where its "
-                  "place is: start them first",
-                  options_.self));
-}
-
-// The cluster file names nodes that were added. So the cluster has begun, and founders with new disks must
-// not begin it again.
-runtime::Task<Result<void>> Node::find_grown_cluster() {
-  for (const runtime::Instant until = env_.now() + kFindPlaceWithin; env_.now() < until;) {
-    co_await env_.executor().sleep(500ms);
-    co_await ask_for_nodes();
-    if (told_.epoch != 0) co_return co_await nodes_->learn(told_).result();
-  }
-  co_return fail(
-      Errc::unavailable,
-      fmt::format("node {} has a new disk, and none of the nodes that `others` names in the cluster "
-                  "file answers: start them first. If all nodes are lost, take `others` out",
-                  options_.self));
 }
 
 runtime::Task<Result<void>> Node::open_stores() {
@@ -202,14 +142,9 @@ runtime::Task<Result<void>> Node::open_stores() {
   kv_ = co_await options_.open_kv(env_, directories.metadata());
   nodes_ = co_await cluster::NodeList::open(*kv_, options_.spec);
   *known_nodes_ = nodes_;
-  // The node may have had another disk before, and the cluster file may have been changed.
-  if (nodes_->map().epoch == 0 && told_.epoch == 0) co_await ask_for_nodes();
-  co_await nodes_->learn(told_);
-  if (nodes_->map().epoch == 0 && !options_.spec.others.empty()) co_await find_grown_cluster();
-  if (nodes_->map().find(options_.self) == nullptr) {
-    co_await find_place();
-    co_await nodes_->learn(told_);
-  }
+  // The first release knows no births, and says that of all its clusters.
+  if (options_.reads == 1) co_await nodes_->learn(cluster::ToldNodes{{}, net::Birth::first_release});
+  co_await founding_->complete(nodes_);
   journal_ = co_await store::Journal::open(env_, directories.journal(), journal_bytes_);
   co_return co_await data_disks_->open(journal_bytes_ + kRaftFilesMost * raft_file_bytes_).result();
 }
@@ -247,6 +182,7 @@ runtime::Task<Result<void>> Node::start_services() {
   raft_options.log_keep_bytes = kRaftFilesKept * raft_file_bytes_;
   raft_options.proposals_max = options_.proposals_max;
   raft_options.nodes = [nodes = nodes_] { return nodes->map().ids(); };
+  raft_options.waits_for = [this] { return founding_->waits_for(); };
   raft_options.groups = spec.shards;
   raft_options.adopt = [this](ShardId shard) { return service_->add_shard(shard, {}); };
   std::function<std::string(NodeId)> addresses = [this](NodeId id) { return address_of(id); };
@@ -315,11 +251,9 @@ runtime::Task<Result<void>> Node::start_services() {
     log::warn("server",
               "the old default of --listen is ignored: others could not reach this node there; remove it",
               {log::kv("listen", options_.listen), log::kv("address", at)});
-  if (nodes_->map().nodes.size() == 1)
-    lone_ = std::make_unique<LoneNode>(env_, options_.self, nodes_, methods_);
-  server_ = co_await net::Server::start(env_, at, identity(), lone_ ? lone_->methods() : methods_);
+  server_ = co_await net::Server::start(env_, at, identity(), methods_);
   client_->call_self_by(*server_);
-  if (lone_ && !raft_->is_whole()) co_await lone_->listen_for_others(options_.listen_for_others);
+  if (!raft_->is_whole()) co_await founding_->start(options_.listen_for_others);
   raft_->start();
   service_->start();
   levels_->start(nodes_->map().epoch == 0);
@@ -339,6 +273,7 @@ cluster::Heartbeat Node::heartbeat() const {
     out.terms.push_back(status.term);
   }
   out.formats = {options_.reads, format(), level()};
+  out.strangers = strangers_->lately(env_.now());
   return out;
 }
 
@@ -387,6 +322,8 @@ net::Identity Node::identity() const {
   out.is_revoked = [nodes = known_nodes_](const net::Subject& subject) {
     return *nodes && (*nodes)->map().is_revoked(subject.client);
   };
+  out.birth = [nodes = known_nodes_] { return *nodes ? (*nodes)->birth() : net::Birth::none; };
+  out.met_stranger = [strangers = strangers_, &env = env_](NodeId node) { strangers->met(node, env.now()); };
   return out;
 }
 
@@ -417,6 +354,7 @@ void Node::keep_level() {
 runtime::Task<void> Node::stop() {
   if (shard_copier_) shard_copier_->stop();
   if (object_store_) object_store_->stop();
+  if (founding_) co_await founding_->stop();
   if (levels_) co_await levels_->stop();
   if (membership_) co_await membership_->stop();
   if (fast_watch_) co_await fast_watch_->stop();

@@ -11,8 +11,8 @@
 #include "meta/shard_service.h"
 #include "node/data_disks.h"
 #include "node/enroller.h"
+#include "node/founding.h"
 #include "node/level_keeper.h"
-#include "node/lone_node.h"
 #include "node/metadata_copier.h"
 #include "node/object_store_keeper.h"
 #include "raft/host.h"
@@ -101,9 +101,6 @@ class Node {
   store::Owner owner() const { return {options_.spec.id, options_.self, options_.reads}; }
   runtime::Task<Result<void>> raise_format(u32 format);
   void keep_level();
-  runtime::Task<Result<void>> find_place();
-  runtime::Task<Result<void>> find_grown_cluster();
-  runtime::Task<bool> ask_for_nodes();
   runtime::Task<Result<void>> open_stores();
   runtime::Task<Result<void>> size_devices();
   u64 log_bytes() const;         // of journal, Raft log and metadata, on the home
@@ -129,7 +126,7 @@ class Node {
   u64 journal_bytes_ = 0;
   u64 raft_file_bytes_ = 0;
   const u64 incarnation_;
-  cluster::NodeMap told_;  // by others, before this node's own store was open
+  const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();  // shared with connections
   // Shared with connections, which refuse nodes that do not read it.
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
   std::unique_ptr<store::Kv> kv_;
@@ -140,6 +137,7 @@ class Node {
   std::unique_ptr<store::Journal> journal_;
   std::unique_ptr<DataDisks> data_disks_;
   std::unique_ptr<net::Client> client_;
+  std::unique_ptr<Founding> founding_;
   std::unique_ptr<raft::Host> raft_;
   std::unique_ptr<cluster::Router> router_;
   std::unique_ptr<meta::ShardService> service_;
@@ -151,7 +149,6 @@ class Node {
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;
-  std::unique_ptr<LoneNode> lone_;  // nullptr: it knew of other nodes at its start
   std::unique_ptr<net::Server> server_;
 };
 

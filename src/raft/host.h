@@ -37,6 +37,8 @@ struct HostOptions {
   // Called when a group wants this node as a member but is not hosted here. It must call add_group without
   // initial members.
   std::function<Result<void>(ShardId)> adopt;
+  // What else a node with a new log waits for, as the end of "it takes part once ..."; empty: nothing.
+  std::function<std::string()> waits_for;
 };
 
 struct GroupStatus {

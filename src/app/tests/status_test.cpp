@@ -46,6 +46,14 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   EXPECT_TRUE(report.alerts.empty());
 }
 
+TEST(Status, TellsOfAnotherBeginning) {
+  StatusReport report = healthy(1);
+  report.map.strangers = {NodeId{2}, NodeId{3}};
+  judge(report);
+  EXPECT_EQ(report.state, "degraded");
+  EXPECT_TRUE(has_alert(report, "begun twice, and the other beginning has nodes 2, 3"));
+}
+
 TEST(Status, NamesTheNodesThatHoldAnUpgradeBack) {
   StatusReport report = healthy();
   EXPECT_TRUE(status_text(report).contains("level: 1\n"));

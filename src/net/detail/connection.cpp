@@ -121,8 +121,7 @@ Task<void> Connection::read_loop() {
 void Connection::dispatch(Frame frame) {
   switch (frame.header.type) {
     case FrameType::request:
-      if (Result<void> fits = check_format(peer_, peer_reads_, context_->self); !fits)
-        return close(fits.error());
+      if (Result<void> fits = check_welcome(); !fits) return close(fits.error());
       if (Result<void> believed = check_certificate();
           !believed && !CFS_MUTANT(net_connection_outlives_certificate,
                                    "net: who was let in once stays, whatever becomes of its certificate"))

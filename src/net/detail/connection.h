@@ -22,10 +22,12 @@ struct Context {
   bool speaks_plain() const {
     return self.tls != Identity::Tls::required && !self.secret.empty() && !(self.tls_only && self.tls_only());
   }
+  Birth birth() const { return self.birth ? self.birth() : first_birth; }
 
   runtime::Env& env;
   Identity self;
-  const MethodTable* methods;  // null: no request is answered
+  Birth first_birth = Birth::none;  // that a node has said
+  const MethodTable* methods;       // null: no request is answered
   Limits limits;
   Stats stats;
   Result<std::shared_ptr<const TlsSettings>> tls;
@@ -62,8 +64,9 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   void abandon();
   const Error& closed_why() const { return why_; }
   NodeId peer() const { return peer_; }
-  // False if the cluster has got a format since the hello that the other node does not read.
-  bool is_welcome() const { return check_format(peer_, peer_reads_, context_->self).has_value(); }
+  // Fails if the hello holds no longer: the cluster has a format now that the other node does not read, or
+  // this process has a birth now that the other one may not have.
+  Result<void> check_welcome() const;
 
   // Fails with unavailable if the call was surely not sent. The caller's frame shares the connection.
   static runtime::Task<Result<Reply>> call_until(std::shared_ptr<Connection> self, u16 method, Buffer body,
@@ -91,6 +94,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   // Is the peer's certificate still believed? Errors: access_denied
   Result<void> check_certificate() const;
   runtime::Task<Result<void>> check_peer(Hello theirs);
+  Hello make_hello();
+  Result<void> check_birth(const Hello& theirs);
   runtime::Task<Result<Frame>> read_hello(u16 step);
   runtime::Task<Result<void>> write_hello(u16 step, Buffer body);
   runtime::Task<void> refuse(Error why);
@@ -115,6 +120,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   State state_ = State::hello;
   Error why_;
   u32 peer_reads_ = 1;
+  Birth said_birth_ = Birth::none;
+  Birth peer_birth_ = Birth::none;
   NodeId peer_{};
   std::shared_ptr<const Subject> subject_;  // what a certificate has proved; without TLS, the secret
   WallTime certificate_ends_{};

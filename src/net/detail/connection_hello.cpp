@@ -39,8 +39,7 @@ Task<Result<void>> Connection::open(Dialled dialled) {
 Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
   const Identity& self = context_->self;
   if (dialled.tls) co_await begin_tls({});
-  Hello mine{.cluster = self.cluster, .node = self.node, .reads = self.reads, .tls = context_->speaks_tls()};
-  context_->env.random().fill_secret(mine.challenge);
+  const Hello mine = make_hello();
   co_await write_hello(kClientHello, wire::encode(mine));
   const Frame frame = co_await read_hello(kServerHello);
   const Hello theirs = co_await wire::decode<Hello>(frame.body);
@@ -63,7 +62,7 @@ Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
     co_await write_hello(kClientProof,
                          wire::encode(ClientProof{make_proof(Side::client, self.secret, mine, theirs)}));
   peer_ = theirs.node;
-  co_return Result<void>();
+  co_return check_birth(theirs);
 }
 
 Task<Result<void>> Connection::hello_as_server() {
@@ -82,8 +81,7 @@ Task<Result<void>> Connection::hello_as_server() {
     co_return fits;
   }
   co_await check_peer(theirs);
-  Hello mine{.cluster = self.cluster, .node = self.node, .reads = self.reads, .tls = context_->speaks_tls()};
-  context_->env.random().fill_secret(mine.challenge);
+  Hello mine = make_hello();
   if (!tls) mine.proof = make_proof(Side::server, self.secret, theirs, mine);
   co_await write_hello(kServerHello, wire::encode(mine));
   if (!tls) {
@@ -95,7 +93,44 @@ Task<Result<void>> Connection::hello_as_server() {
     }
   }
   peer_ = theirs.node;
-  co_return Result<void>();
+  co_return check_birth(theirs);
+}
+
+Hello Connection::make_hello() {
+  const Identity& self = context_->self;
+  said_birth_ = context_->birth();
+  Hello out{.cluster = self.cluster,
+            .node = self.node,
+            .reads = self.reads,
+            .tls = context_->speaks_tls(),
+            .birth = said_birth_};
+  context_->env.random().fill_secret(out.challenge);
+  return out;
+}
+
+// This comes last: the peer has proved who it is, and both sides have heard both births. A client of another
+// birth goes by itself.
+Result<void> Connection::check_birth(const Hello& theirs) {
+  if (theirs.node == NodeId{} ||
+      CFS_MUTANT(net_birth_ignored, "net: two beginnings of a cluster speak with each other"))
+    return {};
+  const Identity& self = context_->self;
+  if (context_->first_birth == Birth::none) context_->first_birth = theirs.birth;
+  peer_birth_ = theirs.birth;
+  if (!conflict(context_->birth(), theirs.birth)) return {};
+  if (self.met_stranger) self.met_stranger(theirs.node);
+  return fail(Errc::wrong_node, other_birth_text(fmt::format("node {}", theirs.node), theirs.birth,
+                                                 context_->birth(), self.node != NodeId{}));
+}
+
+Result<void> Connection::check_welcome() const {
+  TRY(check_format(peer_, peer_reads_, context_->self));
+  const Birth own = context_->birth();
+  if (own == said_birth_ || own == peer_birth_ ||
+      CFS_MUTANT(net_birth_after_hello_ignored, "net: a connection from before the birth stays open"))
+    return {};
+  return fail(Errc::connection_lost,
+              "this process has joined the cluster since the hello, and says it again");
 }
 
 // Looks at the first bytes: a TLS record of a handshake begins with 22, a frame with 'C'.

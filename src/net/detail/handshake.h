@@ -21,9 +21,10 @@ struct Hello {
   Proof proof{};     // only the server's hello has one
   u32 reads = 1;     // Identity::reads
   bool tls = false;  // it would speak TLS, too
+  Birth birth = Birth::first_release;
   static auto fields(auto& self) {
     return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof, self.reads,
-                    self.tls);
+                    self.tls, self.birth);
   }
 };
 struct ClientProof {

@@ -64,6 +64,7 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected(Instant deadline) {
   if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
   if (!dialling_) {
     if (executor_.now() < retry_at_) co_return fail(last_error_);
+    if (connection_ && connection_->is_open()) connection_->close(connection_->check_welcome().error());
     dialling_ = true;
     dial_began_ = executor_.now();
     dials_->spawn(dial(shared_from_this()));
@@ -96,8 +97,11 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self) {
   Error& error = done.error();
   const bool refused = error.code == Errc::wrong_cluster || error.code == Errc::wrong_version ||
                        error.code == Errc::access_denied || error.code == Errc::invalid_argument;
-  self->last_error_ = {refused ? error.code : Errc::unavailable,
-                       fmt::format("{}: {}", self->address_, error.text)};
+  const std::string text = fmt::format("{}: {}", self->address_, error.text);
+  // Callers try other nodes then, so only the log tells of it.
+  if (error.code == Errc::wrong_node && text != self->last_error_.text)
+    log::warn("net", "the wrong node answers", {log::kv("error", text)});
+  self->last_error_ = {refused ? error.code : Errc::unavailable, text};
   self->back_off_ = std::clamp(2 * self->back_off_, kBackOffMin, kBackOffMax);
   self->retry_at_ = self->executor_.now() + self->back_off_;
   log::debug("net", "dial failed", {log::kv("address", self->address_), log::kv("error", error.to_string())});

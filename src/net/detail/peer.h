@@ -14,7 +14,7 @@ class Peer final : public std::enable_shared_from_this<Peer> {
        runtime::Scope& handlers);
 
   const std::shared_ptr<Connection>& connection() const { return connection_; }
-  bool is_open() const { return connection_ && connection_->is_open() && connection_->is_welcome(); }
+  bool is_open() const { return connection_ && connection_->is_open() && connection_->check_welcome(); }
   // Connects if necessary, then calls. During the back-off it fails at once with unavailable.
   static runtime::Task<Result<Reply>> call_until(std::shared_ptr<Peer> self, u16 method, Buffer body,
                                                  Buffer payload, runtime::Instant deadline);

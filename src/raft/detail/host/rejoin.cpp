@@ -131,16 +131,21 @@ bool HostImpl::host_told(const Told& told) {
 }
 
 // True if enough nodes have answered. Of each group that is hosted here, that is every member, by the newest
-// word on who the members are. If that word names no other voter, any node may be one by now, so all must
-// answer. Of each other group, it is so many that they would know if this node had been made a member.
+// word on who the members are. If that word names no other voter, or all who answer have forgotten the group,
+// any node may be one by now, so all must answer. Of each other group, it is so many that they would know if
+// this node had been made a member.
 bool HostImpl::is_complete(Told& told) {
   const auto to_start = [&](NodeId node) {
     return fmt::format("node {} at {} answers too: start it", node, address_of_(node));
   };
   for (auto& [id, group] : groups_) {
     const std::map<NodeId, Stand>& stands = told.groups[id];
-    Configuration members = newest_of(stands).configuration;
-    if (!has_witness(members, options_.self) && !told.silent.empty()) {
+    const Stand newest = newest_of(stands);
+    Configuration members = newest.configuration;
+    const bool looks_new =
+        newest.end == LogEnd{} && !CFS_MUTANT(raft_host_begins_without_all,
+                                              "raft: members with new logs begin anew while others are away");
+    if ((looks_new || !has_witness(members, options_.self)) && !told.silent.empty()) {
       waits_for_ = to_start(*told.silent.begin());
       return false;
     }
@@ -174,6 +179,10 @@ bool HostImpl::is_complete(Told& told) {
 // Makes what the others say the floor of every group. If that is not possible now, sets waits_for_ and
 // returns false.
 runtime::Task<bool> HostImpl::try_rejoin() {
+  if (std::string other = options_.waits_for ? options_.waits_for() : ""; !other.empty()) {
+    waits_for_ = std::move(other);
+    co_return false;
+  }
   Told told = co_await ask_all();
   if (!host_told(told) || !is_complete(told)) co_return false;
   bool untouched = true;
