@@ -9,8 +9,9 @@
 
 namespace claudefs::node {
 
-// Other nodes send a heartbeat twice a second, and dial again after a second at most.
-inline constexpr runtime::Duration kListenForOthers = std::chrono::seconds(2);
+// Another node may have dialled just before this machine came up. It gives that up after two seconds, waits
+// for one, and dials again with its next heartbeat.
+inline constexpr runtime::Duration kListenForOthers = std::chrono::seconds(4);
 
 class Founding {
  public:

@@ -21,6 +21,14 @@ def tells_of(pg, address, strangers):
     return told["cluster"]["state"] != "healthy" and any("begun twice" in alert and strangers in alert for alert in told["alerts"])
 
 
+def name_others(pg, addresses):
+    with open(pg.cluster_file) as f:
+        text = f.read()
+    check("[cluster]\n" in text, "the cluster file has no [cluster]")
+    with open(pg.cluster_file, "w") as f:
+        f.write(text.replace("[cluster]\n", "[cluster]\nothers = %s\n" % json.dumps(list(addresses))))
+
+
 def run(context):
     source = os.path.join(context.work, "source")
     count = trees.sample(source, context.pick(50, 200, 2000))
@@ -47,6 +55,7 @@ def run(context):
 
     pg.kill(1)
     shutil.rmtree(pg.data(1))
+    name_others(pg, addresses.values())
     began = time.monotonic()
     pg.start(1)
     wait_for(lambda: len(pg.is_whole()["nodes"]) == 3, 120, "the founder has its part again", 1)

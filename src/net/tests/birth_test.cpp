@@ -29,13 +29,17 @@ struct Births : ::testing::Test {
   }
   void call_as(Identity who) { caller = Client::create(reactor->env(), std::move(who)); }
   // The first try may meet a connection that has just lost its welcome.
-  static Task<Result<void>> echo_twice(Births* self, std::string address) {
-    (void)co_await call(*self->caller, address, Echo{"x"}, 5s).result();
-    co_await self->reactor->env().executor().sleep(20ms);
-    co_await call(*self->caller, address, Echo{"x"}, 5s);
-    co_return Result<void>();
+  Task<void> echo_twice(std::string address, Result<void>* outcome) {
+    (void)co_await call(*caller, address, Echo{"x"}, 5s).result();
+    co_await reactor->env().executor().sleep(20ms);
+    const auto reply = co_await call(*caller, address, Echo{"x"}, 5s).result();
+    if (!reply) *outcome = fail(reply.error());
   }
-  Result<void> echo(const Server& at) { return reactor->run(echo_twice(this, at.address())); }
+  Result<void> echo(const Server& at) {
+    Result<void> out;
+    reactor->run(echo_twice(at.address(), &out));
+    return out;
+  }
 
   Birth of_server = Birth::none;
   Birth of_caller = Birth::none;

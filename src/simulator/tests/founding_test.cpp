@@ -72,16 +72,21 @@ struct Grown : ::testing::Test {
 
 struct LoneFounder : Grown {
   LoneFounder() : Grown(1, 2) {}
-  void start_founder_with_new_disk() {
+  void start_founder_with_new_disk(runtime::Duration away = 11s) {
     if (server(0).machine->is_up()) crash({0});
     stage.cluster.wipe_server(server(0));
-    run_for(11s);
+    run_for(away);
     start({0});
   }
 };
 
 TEST_F(LoneFounder, with_a_new_disk_hears_of_the_others) {
-  start_founder_with_new_disk();
+  // The others dial in rounds of some seconds, and the founder may come at any point of one.
+  for (runtime::Duration away = 11s; away < 15s; away += 250ms) {
+    start_founder_with_new_disk(away);
+    ASSERT_TRUE(stage.reach("the founder is a member again", 2min, [&] { return all_are_members(); }));
+    run_for(1min);  // its data are made anew
+  }
   expect_all_files();
   EXPECT_FALSE(said.contains("begun twice"));
 }
