@@ -63,10 +63,10 @@ TEST_F(NodeTest, KeepsRoomForItsMetadataStore) {
     world.run_for(3s);
     return node->shards().capacity_bytes() - node->shards().used_bytes();
   };
+  world.run_for(std::chrono::minutes(1));  // the logs make their first files
   const u64 before = room_for_shards(1_GiB);
   kv->room = 100_MiB;
-  // The logs may have grown by a file meanwhile, and then need less.
-  EXPECT_LT(room_for_shards(1_GiB - 1_MiB) + 60_MiB, before);
+  EXPECT_LT(room_for_shards(1_GiB - 1_MiB) + 100_MiB, before);
 }
 
 TEST_F(NodeTest, GoesOnWithoutOneOfItsDataDisks) {
