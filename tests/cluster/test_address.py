@@ -233,8 +233,10 @@ def take_over(what, nodes, watch, client, harm, mend):
     try:
         _, err = copy.communicate(timeout=60)
     except subprocess.TimeoutExpired:
+        # A connection that the new holder lacks was not woken. One that both have waits for something else.
+        sockets = ["%s:\n%s" % (one.name, one.call(["ss", "-tnpo"]).out) for one in (client.machine, taker)]
         copy.kill()
-        raise Failure("%s: the copy that was under way hangs" % what)
+        raise Failure("%s: the copy that was under way hangs\n%s" % (what, "".join(sockets)))
     check(copy.returncode == 0, "%s: the copy that was under way fails: %s" % (what, tail(err)))
     copied = time.monotonic() - began
     mend(holder)
