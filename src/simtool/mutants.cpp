@@ -131,6 +131,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_steps_overtake_content", "test_client", "ClosedFilesTest.*", true},
     {"client_stream_overtakes_itself", "test_client", "FileSystemTest.AStreamIsWrittenBackWhileItGoesOn",
      true},
+    {"client_times_overtake_bytes", "test_client", "TimesTest.times_that_are_set_last_*", true},
     {"client_takes_unknown_for_absent", "test_client",
      "LeasesTest.who_fills_a_new_directory_asks_for_no_name", true},
     {"overdue_leases_prolonged", "test_client",

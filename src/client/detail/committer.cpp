@@ -161,13 +161,16 @@ StoreAgain keep(ClusterSession* session, const CommitPart& part, const meta::Tim
 }  // namespace
 
 Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
+  // A change comes after all bytes written before it. So it must wait if a part of those bytes stays here, or
+  // if it is made while we plan: it may follow bytes that are not in `flushing`.
+  std::vector<meta::SetAttributes> changes = file->changes.list;
   CommitParts parts;
   const bool whole =
       co_await plan_parts(file, runs_of(file->flushing, mode, file->flushing.appended_from()), parts);
-  // The changes come after all bytes written before them, so they must wait if a part of those bytes stays
-  // here.
-  const std::vector<meta::SetAttributes> changes =
-      whole && !parts.empty() ? file->changes.list : std::vector<meta::SetAttributes>();
+  if (CFS_MUTANT(client_times_overtake_bytes,
+                 "client: times that are set during a write-back are committed before earlier bytes"))
+    changes = file->changes.list;
+  if (!whole || parts.empty()) changes.clear();
   for (bool streams = mode == FlushMode::keep_stream;;) {
     streams = streams && !file->write_back.lock.has_waiters();  // let waiting flushes have their turn soon
     if (streams && may_take_more(*file)) streams = co_await take_more(file, parts);

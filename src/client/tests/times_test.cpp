@@ -75,6 +75,33 @@ TEST_F(TimesTest, a_time_that_was_shown_stays_when_the_file_is_committed) {
   }
 }
 
+// As tar does: it writes a large file, sets its time and closes it. Write-backs run meanwhile.
+Task<Result<void>> extract(sim::Node* node, FileSystem* fs, Opened file, u64 pieces, meta::Time time) {
+  constexpr u64 kPiece = 256_KiB;
+  const Buffer zeros = Buffer::copy_of(as_bytes(std::string(kPiece, '\0')));
+  for (u64 piece = 0; piece < pieces; ++piece) {
+    co_await fs->write(file.handle, piece * kPiece, zeros);
+    co_await node->executor().sleep(runtime::Duration(node->random().next() % 20'000));
+  }
+  AttributeChange change;
+  change.modified = time;
+  co_await fs->set_attributes(file.inode.id, change);
+  co_return co_await fs->flush(file.handle).result();
+}
+
+TEST_F(TimesTest, times_that_are_set_last_stay_whenever_a_write_back_begins) {
+  Options options;
+  options.flush_run_bytes = 1_MiB;
+  SharedCluster::Client& writer = cluster.add_client("writer", options);
+  for (u64 pieces = 1; pieces <= 20; ++pieces) {
+    const Opened file = create(writer, "f" + std::to_string(pieces));
+    const meta::Time time{1'000'000, static_cast<u32>(pieces)};
+    ASSERT_TRUE(cluster.run(writer, extract(&writer.node, writer.fs.get(), file, pieces, time)).has_value());
+    EXPECT_EQ(stat(writer, file.inode.id).modified, time) << pieces << " pieces";
+    EXPECT_EQ(stat(b, file.inode.id).modified, time) << pieces << " pieces";
+  }
+}
+
 TEST_F(TimesTest, a_write_to_a_file_of_the_future_is_of_now) {
   const Opened file = create(a, "f");
   AttributeChange future;
