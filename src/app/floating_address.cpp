@@ -14,8 +14,12 @@ namespace {
 
 using namespace std::chrono_literals;
 constexpr runtime::Duration kWatchEvery = 250ms;
+// A packet may be lost.
+constexpr u32 kTellTimes = 5;
 constexpr runtime::Duration kTellEvery = 1s;
-constexpr u32 kTellAgain = 4;  // a packet may be lost
+// Not every kernel can end its old connections. A client gets its reset only when keepalive has done that.
+constexpr u32 kWakeTimes = kTellTimes + 12;
+constexpr runtime::Duration kWakeEvery = 5s;
 
 }  // namespace
 
@@ -93,14 +97,33 @@ void AddressKeeper::prolong(Place& place) {
   // We may have been stopped right before the call.
   if (parts_.env.now() >= place.trusted_until) return let_go(place, "the cluster did not answer in time");
   if (!is_new) return;
-  place.tell_again = kTellAgain;
+  place.times_told = 0;
   tell_network(place);
+}
+
+// Our kernel may still have connections from the last time that the address was here. A Linux client
+// connects again from the same port, so our kernel would take its newer connection for such an old one, and
+// would never reset it.
+void AddressKeeper::end_old_connections(Place& place) {
+  if (CFS_MUTANT(address_old_connections_stay, "address: old connections stay when an address comes back"))
+    return;
+  auto ended = parts_.interfaces.end_connections(place.address.address, options_.port);
+  if (!ended)
+    log::info("address", "old connections are left to end by themselves",
+              {log::kv("address", place.address.address), log::kv("reason", ended.error().to_string())});
+  place.ended = std::move(ended).value_or(std::vector<std::string>());
+  if (place.ended.size() > meta::kAddressClientsMost) place.ended.resize(meta::kAddressClientsMost);
 }
 
 void AddressKeeper::tell_network(Place& place) {
   place.told_at = parts_.env.now();
-  const Result<void> told = parts_.interfaces.announce(place.address.address, place.interface);
-  for (const std::string& client : place.clients)
+  Result<void> told;
+  if (place.times_told++ < kTellTimes)
+    told = parts_.interfaces.announce(place.address.address, place.interface);
+  std::set<std::string> clients(place.clients.begin(), place.clients.end());
+  // If nobody had the address meanwhile, these still wait on the connections that we have ended.
+  clients.insert(place.ended.begin(), place.ended.end());
+  for (const std::string& client : clients)
     (void)parts_.interfaces.wake_peer(place.address.address, options_.port, client);
   if (!told)
     log::warn("address", "the network is not told where an address is; clients may take minutes to find it",
@@ -113,6 +136,7 @@ void AddressKeeper::take(Place& place, u64 since, runtime::Instant trusted_until
   place.trusted_until = trusted_until;
   if (is_new) {
     place.kernel_until = {};
+    end_old_connections(place);
     log::info("address", "here now",
               {log::kv("address", place.address.address), log::kv("interface", place.interface)});
   }
@@ -188,9 +212,9 @@ runtime::Task<void> AddressKeeper::watch_time(runtime::Event* stopping) {
         continue;
       }
       prolong(place);
-      if (place.held_since == 0 || place.tell_again == 0 || now - place.told_at < kTellEvery) continue;
-      --place.tell_again;
-      tell_network(place);
+      if (place.held_since == 0 || place.times_told >= kWakeTimes) continue;
+      if (now - place.told_at >= (place.times_told < kTellTimes ? kTellEvery : kWakeEvery))
+        tell_network(place);
     }
     (void)co_await stopping->wait_until(parts_.env.now() + kWatchEvery);
   }

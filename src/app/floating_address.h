@@ -48,9 +48,10 @@ class AddressKeeper {
     runtime::Instant trusted_until{};  // then somebody else may get it
     runtime::Instant kernel_until{};   // then the kernel takes it off
     runtime::Instant told_at{};        // the network
-    u32 tell_again = 0;
+    u32 times_told = ~u32{0};          // since the kernel got it; at first there is nothing to tell
     std::string trouble;               // why it cannot be here
     std::vector<std::string> clients;  // connected to the node that had it last
+    std::vector<std::string> ended;    // connected to this node when it had the address before
   };
   runtime::Task<void> ask_cluster();
   runtime::Task<void> watch_time(runtime::Event* stopping);
@@ -59,6 +60,7 @@ class AddressKeeper {
   Result<void> check_free(const Place& place);
   void take(Place& place, u64 since, runtime::Instant trusted_until);
   void prolong(Place& place);
+  void end_old_connections(Place& place);
   void tell_network(Place& place);
   void let_go(Place& place, const std::string& why);
 

@@ -40,6 +40,9 @@ class Interfaces {
   // For a connection that another machine had at this address: the peer waits for its answer, perhaps for
   // minutes. This makes it ask, and it hears from our kernel that there is no such connection.
   virtual Result<void> wake_peer(const std::string& address, u16 port, const std::string& peer) = 0;
+  // Ends the TCP connections that the kernel has to this port of the address. Returns their peers. Errors:
+  // not_permitted, and others if the kernel cannot do that.
+  virtual Result<std::vector<std::string>> end_connections(const std::string& address, u16 port) = 0;
 };
 std::unique_ptr<Interfaces> system_interfaces();
 

@@ -199,6 +199,7 @@ constexpr UnitTest kUnitTests[] = {
     {"nfs_address_", "test_access_nfs", "AddressUses.*", true},
     {"nfs_secured_", "test_access_nfs", "Gss.*", true},
     {"address_kept_without_cluster", "test_app", "Floating.an_old_holder_lets_go_before_*", true},
+    {"address_old_connections_stay", "test_app", "Floating.an_old_connection_*", true},
     {"meta_address_clients_forgotten", "test_app", "Floating.who_has_connected_*", true},
     {"meta_address_given_at_once", "test_meta", "WhoHasAddresses.a_new_leader_gives_nothing_away_*", true},
     {"nfs_restart_", "", ""},  // found by seeds

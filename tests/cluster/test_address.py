@@ -29,6 +29,19 @@ except ConnectionResetError:
     print("reset")
 """
 
+# Connects again from the same port after each reset, as Linux's NFS client does.
+RETURN = """
+import socket, sys
+while True:
+    with socket.create_connection((sys.argv[1], 2049), source_address=("", 812)) as connection:
+        connection.send(b"\\x80")
+        print("connected", flush=True)
+        try:
+            connection.recv(1)
+        except ConnectionResetError:
+            print("reset", flush=True)
+"""
+
 
 class Machine:
     """A network namespace, held by a process that does nothing."""
@@ -247,6 +260,39 @@ def take_over(what, nodes, watch, client, harm, mend):
     return longest
 
 
+def there_and_back(nodes, watch, machine, start_address_process):
+    """The address comes back to a node whose kernel still has a connection with the ports that the client uses now."""
+    settled(nodes, watch)
+    first = watch.holders(SERVED)[0]
+    log = os.path.join(machine.work, "returning-client.log")
+    with open(log, "wb") as out:
+        client = subprocess.Popen(machine.enter + [sys.executable, "-c", RETURN, SERVED, machine.work], stdin=subprocess.DEVNULL, stdout=out,
+                                  stderr=subprocess.STDOUT, start_new_session=True)
+
+    def connects(times, what):
+        def holds():
+            with open(log) as f:
+                return f.read().split() == (["connected", "reset"] * times)[:-1]
+        wait_for(holds, 10, what)
+        time.sleep(1)  # the holder tells the cluster of it
+
+    def end_address_process(node):
+        node.signal(signal.SIGTERM, ["address"])
+        node.programs["address"].wait(20)
+
+    connects(1, "a client connects")
+    end_address_process(first)
+    connects(2, "the client follows the address")
+    start_address_process(first)
+    others = sorted((node for node in nodes if node is not first), key=lambda node: node in watch.holders(SERVED))
+    for node in others:  # the holder ends last
+        end_address_process(node)
+    connects(3, "the client follows the address back to its first node")
+    client.kill()
+    for node in others:
+        start_address_process(node)
+
+
 def mistakes(node):
     """What an administrator may do wrong gets one line that says how to mend it."""
     cluster = ["--cluster", os.path.join(node.work, "cluster.toml")]
@@ -320,6 +366,7 @@ def run(context):
         take_over("kill -9 of `claudefs address`", nodes, watch, client, kill_address_process, start_address_process),
         take_over("`claudefs address` is stopped", nodes, watch, client, lambda n: n.signal(signal.SIGTERM, ["address"]), start_address_process),
     ]
+    there_and_back(nodes, watch, machine, start_address_process)
     settled(nodes, watch)
     mistakes(nodes[0])
     client.stop()

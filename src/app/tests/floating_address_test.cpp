@@ -51,11 +51,18 @@ class FakeInterfaces final : public runtime::Interfaces {
   Result<void> announce(const std::string&, const std::string&) override { return {}; }
   Result<std::vector<std::string>> peers_of(const std::string&, u16) override { return connected; }
   Result<void> wake_peer(const std::string&, u16, const std::string& peer) override {
-    woken.insert(peer);
+    if (std::ranges::count(old, peer) == 0) woken.insert(peer);
     return {};
+  }
+  Result<std::vector<std::string>> end_connections(const std::string& address, u16) override {
+    EXPECT_FALSE(has(address)) << "a client may have connected anew";
+    if (!can_end_connections) return fail(Errc::unavailable, "this kernel cannot do that");
+    return std::exchange(old, {});
   }
 
   std::vector<std::string> connected;
+  std::vector<std::string> old;  // connections from the last time; the kernel does not reset their peers
+  bool can_end_connections = true;
   std::set<std::string> woken;
 
  private:
@@ -210,6 +217,33 @@ TEST_F(Floating, who_has_connected_to_a_service_that_hangs_is_woken) {
   served[1] = false;
   (void)time_to_leave(1);
   EXPECT_EQ(interfaces[0]->woken.count("10.0.0.7 812") + interfaces[2]->woken.count("10.0.0.7 812"), 1u);
+}
+
+TEST_F(Floating, an_old_connection_with_the_same_ports_does_not_keep_a_client_waiting) {
+  interfaces[1]->connected = interfaces[0]->old = interfaces[2]->old = {"10.0.0.7 812"};
+  served[1] = false;
+  (void)time_to_leave(1);
+  EXPECT_EQ(interfaces[0]->woken.size() + interfaces[2]->woken.size(), 1u);
+}
+
+TEST_F(Floating, whose_old_connection_is_ended_is_woken) {
+  interfaces[0]->old = interfaces[2]->old = {"10.0.0.7 812"};
+  served[1] = false;
+  (void)time_to_leave(1);
+  EXPECT_EQ(interfaces[0]->woken.size() + interfaces[2]->woken.size(), 1u);
+}
+
+TEST_F(Floating, a_client_is_woken_when_an_old_connection_has_ended_by_itself) {
+  interfaces[1]->connected = interfaces[0]->old = interfaces[2]->old = {"10.0.0.7 812"};
+  interfaces[0]->can_end_connections = interfaces[2]->can_end_connections = false;
+  served[1] = false;
+  (void)time_to_leave(1);
+  interfaces[1]->connected.clear();
+  pass(25s);  // the time of keepalive
+  ASSERT_EQ(interfaces[0]->woken.size() + interfaces[2]->woken.size(), 0u);
+  interfaces[0]->old = interfaces[2]->old = {};
+  pass(6s);
+  EXPECT_EQ(interfaces[0]->woken.size() + interfaces[2]->woken.size(), 1u);
 }
 
 TEST_F(Floating, a_process_that_ends_passes_its_address_on) {

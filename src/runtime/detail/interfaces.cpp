@@ -5,7 +5,9 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <linux/if_packet.h>
+#include <linux/inet_diag.h>
 #include <linux/rtnetlink.h>
+#include <linux/sock_diag.h>
 #include <net/ethernet.h>
 #include <net/if.h>
 #include <net/if_arp.h>
@@ -114,6 +116,22 @@ std::unexpected<Error> refused(int error, const std::string& doing) {
                   "claudefs-address.service gives it: `systemctl start claudefs-address`; or run it as root");
 }
 
+// Sends a request to the kernel and waits for its outcome. Returns the kernel's errno; 0: done.
+int ask_kernel(int protocol, const nlmsghdr& request) {
+  const Descriptor socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol));
+  if (!socket || ::send(socket.get(), &request, request.nlmsg_len, 0) < 0) return errno;
+  struct {
+    nlmsghdr head;
+    nlmsgerr outcome;
+    char more[512];
+  } answer{};
+  const ssize_t got = ::recv(socket.get(), &answer, sizeof(answer), 0);
+  if (got < 0) return errno;
+  if (static_cast<std::size_t>(got) < NLMSG_LENGTH(sizeof(nlmsgerr)) || answer.head.nlmsg_type != NLMSG_ERROR)
+    return EPROTO;
+  return -answer.outcome.error;
+}
+
 // A request about one address, with its attributes.
 class AddressRequest {
  public:
@@ -138,22 +156,7 @@ class AddressRequest {
     message_.head.nlmsg_len =
         static_cast<u32>(NLMSG_ALIGN(message_.head.nlmsg_len) + RTA_ALIGN(head.rta_len));
   }
-  // Returns the kernel's errno; 0: done.
-  int send() {
-    const Descriptor socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
-    if (!socket || ::send(socket.get(), &message_, message_.head.nlmsg_len, 0) < 0) return errno;
-    struct {
-      nlmsghdr head;
-      nlmsgerr outcome;
-      char more[512];
-    } answer{};
-    const ssize_t got = ::recv(socket.get(), &answer, sizeof(answer), 0);
-    if (got < 0) return errno;
-    if (static_cast<std::size_t>(got) < NLMSG_LENGTH(sizeof(nlmsgerr)) ||
-        answer.head.nlmsg_type != NLMSG_ERROR)
-      return EPROTO;
-    return -answer.outcome.error;
-  }
+  int send() const { return ask_kernel(NETLINK_ROUTE, message_.head); }
 
  private:
   struct {
@@ -241,6 +244,15 @@ Result<void> tell_by_advertisement(const Place& place, const HardwareAddress& ow
   return {};
 }
 
+// An IPv4 client of a server that listens for both has an IPv6 address in the kernel's tables.
+IpAddress unmapped(const IpAddress& ip) {
+  constexpr std::array<u8, 12> kMapped = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
+  if (ip.family == AF_INET || std::memcmp(ip.bytes.data(), kMapped.data(), kMapped.size()) != 0) return ip;
+  IpAddress v4;
+  std::memcpy(v4.bytes.data(), &ip.bytes[12], 4);
+  return v4;
+}
+
 // Addresses in /proc/net/tcp are 32-bit numbers in the machine's own order, in hexadecimal.
 std::optional<IpAddress> ip_in_table(std::string_view hex) {
   IpAddress out;
@@ -250,13 +262,8 @@ std::optional<IpAddress> ip_in_table(std::string_view hex) {
     const auto value = static_cast<u32>(std::strtoul(digits.c_str(), nullptr, 16));
     std::memcpy(&out.bytes[word * 4], &value, sizeof(value));
   }
-  constexpr std::array<u8, 12> kMapped = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
-  if (hex.size() == 8) return out;
-  out.family = AF_INET6;
-  if (std::memcmp(out.bytes.data(), kMapped.data(), kMapped.size()) != 0) return out;
-  IpAddress v4;  // an IPv4 client of a server that listens for both
-  std::memcpy(v4.bytes.data(), &out.bytes[12], 4);
-  return v4;
+  if (hex.size() == 32) out.family = AF_INET6;
+  return unmapped(out);
 }
 
 std::string text_of(const IpAddress& ip) {
@@ -283,6 +290,52 @@ void add_peers(const char* table, const IpAddress& address, u16 port, std::vecto
     if (const std::optional<IpAddress> peer = ip_in_table(remote.substr(0, remote_colon)))
       out.push_back(
           fmt::format("{} {}", text_of(*peer), std::strtoul(remote.c_str() + remote_colon + 1, nullptr, 16)));
+  }
+}
+
+// A request about TCP sockets (man 7 sock_diag).
+struct SocketRequest {
+  SocketRequest(u16 type, u16 flags, int family) {
+    head.nlmsg_len = sizeof(SocketRequest);
+    head.nlmsg_type = type;
+    head.nlmsg_flags = static_cast<u16>(NLM_F_REQUEST | flags);
+    about.sdiag_family = static_cast<u8>(family);
+    about.sdiag_protocol = IPPROTO_TCP;
+  }
+  nlmsghdr head{};
+  inet_diag_req_v2 about{};
+};
+
+IpAddress ip_of_socket(int family, const void* bytes) {
+  IpAddress out;
+  out.family = family;
+  std::memcpy(out.bytes.data(), bytes, out.size());
+  return unmapped(out);
+}
+
+// The connections to a port of this machine. Those that only wait out their time are left out.
+Result<std::vector<inet_diag_msg>> connections_at(int family, u16 port) {
+  SocketRequest request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, family);
+  request.about.idiag_states = 1 << TCP_ESTABLISHED | 1 << TCP_FIN_WAIT1 | 1 << TCP_FIN_WAIT2 |
+                               1 << TCP_CLOSE_WAIT | 1 << TCP_LAST_ACK | 1 << TCP_CLOSING;
+  request.about.id.idiag_sport = htons(port);
+  const Descriptor socket(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+  if (!socket || ::send(socket.get(), &request, sizeof(request), 0) < 0)
+    return refused(errno, "list connections");
+  std::vector<inet_diag_msg> out;
+  std::vector<char> batch(32768);  // the kernel sends no more at once
+  for (;;) {
+    const ssize_t got = ::recv(socket.get(), batch.data(), batch.size(), 0);
+    if (got <= 0) return refused(got < 0 ? errno : EPROTO, "list connections");
+    for (std::size_t at = 0; at + NLMSG_HDRLEN <= static_cast<std::size_t>(got);) {
+      nlmsghdr head{};
+      std::memcpy(&head, &batch[at], sizeof(head));
+      if (head.nlmsg_type == NLMSG_DONE) return out;
+      if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || head.nlmsg_len < NLMSG_LENGTH(sizeof(inet_diag_msg)))
+        return fail_errno(EOPNOTSUPP, "list connections");
+      std::memcpy(&out.emplace_back(), &batch[at + NLMSG_HDRLEN], sizeof(inet_diag_msg));
+      at += NLMSG_ALIGN(head.nlmsg_len);
+    }
   }
 }
 
@@ -411,6 +464,25 @@ class SystemInterfaces final : public Interfaces {
         ::sendto(socket.get(), &segment, sizeof(segment), MSG_DONTWAIT, other.get(), other.size) < 0)
       return refused(errno, "wake clients");
     return {};
+  }
+
+  Result<std::vector<std::string>> end_connections(const std::string& address, u16 port) override {
+    std::vector<std::string> peers;
+    const std::optional<IpAddress> ip = parse_ip(address);
+    for (const int family : {AF_INET, AF_INET6}) {
+      TRY_ASSIGN(const std::vector<inet_diag_msg> connections, connections_at(family, port));
+      for (const inet_diag_msg& one : connections) {
+        if (ip_of_socket(family, one.id.idiag_src) != ip) continue;
+        SocketRequest request(SOCK_DESTROY, NLM_F_ACK, family);
+        // With its cookie. Without one, the kernel takes the listener for a connection that has just ended.
+        request.about.id = one.id;
+        const int error = ask_kernel(NETLINK_SOCK_DIAG, request.head);
+        if (error != 0 && error != ENOENT && error != ESTALE) return refused(error, "end a connection");
+        peers.push_back(
+            fmt::format("{} {}", text_of(ip_of_socket(family, one.id.idiag_dst)), ntohs(one.id.idiag_dport)));
+      }
+    }
+    return peers;
   }
 };
 
