@@ -185,8 +185,8 @@ class FileSystem {
   Task<Result<void>> sync_all();  // syncfs
 
   // Directories.
-  // The first read checks whether `caller` may read the directory.
-  Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {});
+  // The first read checks whether `caller` may read the directory. `keep_access_time`: as in OpenFlags.
+  Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {}, bool keep_access_time = false);
   // Entries after `after_cookie` (0: from the start), without "." and "..".
   Task<Result<DirectoryPage>> read_directory(HandleId handle, u64 after_cookie, bool with_attributes);
   void release_directory(HandleId handle);

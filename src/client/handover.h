@@ -40,9 +40,10 @@ struct Handover {
   std::vector<Directory> directories;
   std::vector<Inode> removed;  // directories that are gone and still in use, with their last attributes
   std::vector<InodeId> kernel_knows;  // something of these, under leases
-  // Files that were opened with OpenFlags::past_cache. MountHandover sends them at its end: releases that
+  // The handles that have these OpenFlags, ascending. MountHandover sends them at its end: releases that
   // know less read what is here as one piece.
   std::vector<HandleId> past_cache{};
+  std::vector<HandleId> keep_access_time{};  // also of directories
   static auto fields(auto& self) {
     return std::tie(self.session, self.last_request, self.key, self.last_handle, self.files, self.directories,
                     self.removed, self.kernel_knows);

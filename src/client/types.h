@@ -31,6 +31,7 @@ struct OpenFlags {
   bool execute = false;       // the file is opened to be run: needs the right to execute, not to read
   bool past_cache = false;    // the kernel sends what is written here without keeping it in its pages
   Caller caller;
+  bool keep_access_time = false;  // O_NOATIME: reads through this handle do not renew it
 };
 struct Opened {
   Inode inode;

@@ -198,6 +198,7 @@ constexpr UnitTest kUnitTests[] = {
     {"nfs_delegation_", "test_access_nfs", "DelegationTest.*", true},
     {"nfs_address_", "test_access_nfs", "AddressUses.*", true},
     {"nfs_secured_", "test_access_nfs", "Gss.*", true},
+    {"client_fetches_passed_files", "test_client", "FilesAheadById.one_of_several_workers_*", true},
     {"address_kept_without_cluster", "test_app", "Floating.an_old_holder_lets_go_before_*", true},
     {"address_old_connections_stay", "test_app", "Floating.an_old_connection_*", true},
     {"meta_address_clients_forgotten", "test_app", "Floating.who_has_connected_*", true},

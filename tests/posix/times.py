@@ -80,6 +80,22 @@ def a_read_after_a_change_renews_atime(d):
 
 
 @test()
+def o_noatime_keeps_atime(d):
+    path = write_file(d + "/f", b"x" * 200000)
+    target = os.open(d + "/copy", os.O_CREAT | os.O_WRONLY)
+    for what, where, use in (("read", path, lambda fd: os.read(fd, 1000)), ("copy", path, lambda fd: os.copy_file_range(fd, target, 200000)),
+                             ("listing", d, os.listdir)):
+        utimensat(where, 10**18, 15 * 10**17)
+        fd = os.open(where, os.O_RDONLY | os.O_NOATIME)
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        check(use(fd), "the %s gives something" % what)
+        os.close(fd)
+        os.chmod(where, 0o700)  # so that the next stat does not come from the kernel's cache
+        equal(times(where)[0], 10**18, "atime after a %s with O_NOATIME" % what)
+    os.close(target)
+
+
+@test()
 def birth(d):
     before = time.time_ns() - 2 * 10**9
     path = write_file(d + "/f", b"x")

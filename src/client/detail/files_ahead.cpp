@@ -10,8 +10,6 @@ namespace claudefs::client {
 namespace {
 
 constexpr std::size_t kPagesMost = 512;
-constexpr std::size_t kWindowLeast = 4;  // a smaller one fetches nothing
-constexpr std::size_t kWindowMost = 32;
 constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
 constexpr runtime::Duration kPatience = std::chrono::milliseconds(200);
 
@@ -32,23 +30,41 @@ ListedPage* FilesAhead::find_page(InodeId inode) {
 
 // The window doubles with each file that follows its neighbour, and shrinks faster with each that does not.
 // So a program that picks files from all over a data set causes nothing.
-void FilesAhead::begins_to_read(InodeId file) {
-  if (file == last_read_) return;
+std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
   const InodeId before = std::exchange(last_read_, file);
-  ListedPage* const page = find_page(file);
   const bool follows = page != nullptr && (last_was_ahead_ || page->has(before));
   window_ = follows ? std::clamp<std::size_t>(2 * window_, 2, kWindowMost) : window_ / 4;
   last_was_ahead_ = page != nullptr && page->note_read(file);
-  if (page == nullptr || window_ < kWindowLeast || page->ahead() > window_ / 2) return;
+  if (page == nullptr) return runs_.note_read(file);
+  if (window_ < kWindowLeast || page->ahead() > window_ / 2) return {};
+  return page->take_next(file, before, window_ - page->ahead());
+}
+
+void FilesAhead::begins_to_read(const OpenFile& file) {
+  if (file.id() == last_read_) return;
+  ListedPage* const page = find_page(file.id());
   std::vector<InodeId> wanted;
-  for (const InodeId next : page->take_next(file, before, window_ - page->ahead())) {
-    // The kernel may have the pages of a file that was open here. Then no read of it will come.
-    if (files_.pages().of(next))
-      page->note_read(next);
-    else
+  for (const InodeId next : next_in(page, file.id())) {
+    // The kernel may have the pages of a file that was open here. Then no read of it will come. But if it has
+    // lost those of this file, it has most likely lost the next ones, too.
+    if (files_.pages().of(next) && !file.was_open_before) {
+      if (page != nullptr) page->note_read(next);
+    } else if (!fetch_known(next)) {
       wanted.push_back(next);
+    }
   }
   ask(wanted, kSmallFile);
+}
+
+// False if the shard has to be asked what the file consists of.
+bool FilesAhead::fetch_known(InodeId file) {
+  const Inode* const inode = leases_.attributes(file);
+  if (inode == nullptr) return false;
+  if (inode->type != FileType::regular || inode->size == 0 || inode->size > kSmallFile) return true;
+  const ExtentCache* const extents = files_.closed_extents(*inode);
+  if (extents == nullptr || extents->first_unknown(0, inode->size)) return false;
+  for (const meta::Extent& extent : extents->in(0, inode->size)) reader_.fetch_ahead(extent);
+  return true;
 }
 
 Task<void> FilesAhead::asks_for_xattrs(InodeId inode) {
@@ -83,7 +99,7 @@ Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64
   Result<meta::GetFilesReply> reply = co_await session_.ask(shard, std::move(get)).result();
   if (!reply) reply = meta::GetFilesReply();  // who needs one of these files asks for it, and hears the error
   for (meta::GetFilesReply::File& file : reply->files) {
-    CFS_PROBE(client_listed_file_ahead, "a client gets a listed file before a program asks for it");
+    CFS_PROBE(client_file_ahead, "a client gets a file before a program asks for it");
     (void)files_.learn(started, file.inode);
     if (!file.has_xattrs) leases_.learn_no_xattrs(started, file.inode.id);
     if (!file.extents) continue;

@@ -1,10 +1,12 @@
-// Fetches files before a program comes to them, when it goes through a directory that it has listed:
-// docs/architecture/client.md#files-ahead. All of it is a guess: who reads asks again for what is missing.
+// Fetches files before a program comes to them, when it goes through a listed directory or reads files in the
+// order of their creation: docs/architecture/client.md#files-ahead. All of it is a guess: who reads asks
+// again for what is missing.
 #pragma once
 
 #include <deque>
 #include <vector>
 
+#include "client/detail/file_runs.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/listed_page.h"
 #include "client/detail/reader.h"
@@ -19,7 +21,7 @@ class FilesAhead {
 
   void listed(const std::vector<DirectoryEntry>& entries);
   // A program begins to read the file. If it has read others beside it, the next ones are fetched.
-  void begins_to_read(InodeId file);
+  void begins_to_read(const OpenFile& file);
   // A program asks for extended attributes. From the second file of a page on, the lease cache learns which
   // of its files have none.
   Task<void> asks_for_xattrs(InodeId inode);
@@ -28,6 +30,8 @@ class FilesAhead {
 
  private:
   ListedPage* find_page(InodeId inode);
+  std::vector<InodeId> next_in(ListedPage* page, InodeId file);
+  bool fetch_known(InodeId file);
   struct Asking {
     explicit Asking(runtime::Executor& executor) : done(executor) {}
     std::size_t left = 0;  // shards that have not answered
@@ -45,6 +49,7 @@ class FilesAhead {
   const HeldInodes& held_;
   Reader& reader_;
   std::deque<ListedPage> pages_;  // the one that was used last comes first
+  FileRuns runs_;                 // for files that are in no page
   InodeId last_read_{};
   bool last_was_ahead_ = false;
   std::size_t window_ = 0;  // so many files of a page may be fetched and not read yet

@@ -12,6 +12,7 @@ namespace claudefs::client {
 struct DirectoryHandle {
   InodeId inode{};
   InodeId parent{};
+  bool keep_access_time = false;
   std::vector<DirectoryEntry> page;  // the entries that follow `page_after`
   u64 page_after = 0;
   bool page_valid = false;

@@ -54,10 +54,11 @@ struct OpenFile {
   Inode attributes;  // as the server last sent them
   ExtentCache extents;
   u32 handles = 0;
-  u32 writers = 0;         // how many of the handles may write
-  bool unlinked = false;   // no name is left
-  bool in_trash = false;   // the file may get a name again, so its bytes must be written
-  bool told_open = false;  // a HoldOpen has told the shard's leader that it is open, and is repeated
+  u32 writers = 0;               // how many of the handles may write
+  bool unlinked = false;         // no name is left
+  bool in_trash = false;         // the file may get a name again, so its bytes must be written
+  bool told_open = false;        // a HoldOpen has told the shard's leader that it is open, and is repeated
+  bool was_open_before = false;  // at its last open, the kernel may have had pages of it
   // Made here, under a write lease that nobody has recalled since: no other client has it open.
   bool only_ours = false;
   // Until then we answer that the file has no capability. The kernel asks for it before each write.

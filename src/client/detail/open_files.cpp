@@ -112,6 +112,11 @@ void OpenFiles::keep_extents(const Inode& inode, std::vector<meta::Extent> exten
   keep_closed(inode.id, std::move(all));
 }
 
+const ExtentCache* OpenFiles::closed_extents(const Inode& inode) const {
+  const ExtentCache* const kept = closed_extents_.peek(inode.id);
+  return kept != nullptr && kept->version() == inode.data_version ? kept : nullptr;
+}
+
 Result<void> OpenFiles::take_failure(HandleId handle) {
   TRY_ASSIGN(Handle* const found, find_handle(handle));
   if (found->failures_seen == found->file->failures.count) return {};

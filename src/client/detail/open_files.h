@@ -35,6 +35,8 @@ class OpenFiles {
   void drop_if_idle(const FilePtr& file);
   // All extents of a file that may be opened soon.
   void keep_extents(const Inode& inode, std::vector<meta::Extent> extents);
+  // What is known of the extents of a file that is not open, at this data version. Null: nothing.
+  const ExtentCache* closed_extents(const Inode& inode) const;
   Result<void> take_failure(HandleId handle);  // returns each failure once per handle
   void drop_what_is_not_committed();           // it is lost with the session or the volume
 

@@ -686,6 +686,22 @@ TEST_F(FileSystemTest, AReadChangesTheAccessTimeOnceAndTheServerHearsOfIt) {
   for (auto* each : {&fs, &other, &quiet}) ASSERT_TRUE(run((*each)->stop()));
 }
 
+TEST_F(FileSystemTest, WhoKeepsTheAccessTimeAlsoKeepsTheKernelsPages) {
+  auto fs = mount();
+  const Opened made = run(fs->create_file(named("f"), kReadWrite)).value();
+  ASSERT_TRUE(run(fs->write(made.handle, 0, Buffer::copy_of("content"))));
+  ASSERT_TRUE(run(fs->release(made.handle)));
+  world_.run_for(1s);
+  OpenFlags flags;
+  flags.keep_access_time = true;
+  const Opened quiet = run(fs->open(made.inode.id, flags)).value();
+  EXPECT_TRUE(quiet.keep_cache);
+  EXPECT_EQ(read_all(*fs, quiet.handle), "content");
+  EXPECT_EQ(run(fs->get_attributes(made.inode.id)).value().accessed, quiet.inode.accessed);
+  EXPECT_FALSE(run(fs->open(made.inode.id, OpenFlags{})).value().keep_cache);
+  ASSERT_TRUE(run(fs->stop()));
+}
+
 TEST_F(FileSystemTest, ARemovedDirectoryInUseKeepsItsId) {
   auto fs = mount();
   const Inode first = run(fs->make_directory(named("d"))).value();

@@ -1,4 +1,4 @@
-// Goal: a program that goes through a listed directory causes few questions, and never sees anything old for
+// Goal: a program that goes through a directory causes few questions, and never sees anything old for
 // that. One that picks files here and there causes no work for others. Method: one client of a simulated
 // cluster makes the files, and another one reads them.
 #include <algorithm>
@@ -16,21 +16,35 @@ struct FilesAheadTest : LeasesTest {
     while (out.size() < size) out += fmt::format("{} {}\n", name, out.size());
     return out;
   }
-  // Client b makes a directory with so many files. Client a lists it.
-  std::vector<DirectoryEntry> listed(const std::string& name, int count, std::size_t size) {
-    const InodeId directory = cluster.run(b, b.fs->make_directory(node(name)))->id;
+  // Client b makes so many files. Returns them in that order.
+  std::vector<DirectoryEntry> fill(InodeId directory, const std::string& name, int count, std::size_t size) {
+    std::vector<DirectoryEntry> files;
     for (int i = 0; i < count; ++i) {
       NewNode file = node(fmt::format("{}{}", name, i));
       file.parent = directory;
-      const HandleId handle = cluster.run(b, b.fs->create_file(file, writing()))->handle;
-      EXPECT_TRUE(write(b, handle, 0, content_for(file.name, size)).has_value());
-      EXPECT_TRUE(cluster.run(b, b.fs->release(handle)).has_value());
+      const Opened made = *cluster.run(b, b.fs->create_file(file, writing()));
+      EXPECT_TRUE(write(b, made.handle, 0, content_for(file.name, size)).has_value());
+      EXPECT_TRUE(cluster.run(b, b.fs->release(made.handle)).has_value());
+      files.emplace_back().name = file.name;
+      files.back().inode = made.inode.id;
     }
+    a.chunks->chunks_of = b.chunks.get();
+    return files;
+  }
+  // Client a knows these files by their names alone.
+  std::vector<DirectoryEntry> not_listed(int count, std::size_t size) {
+    std::vector<DirectoryEntry> files = fill(meta::kRootInode, "f", count, size);
+    for (const DirectoryEntry& file : files) size_of(a, file.inode);
+    return files;
+  }
+  // Client b makes a directory with so many files. Client a lists it.
+  std::vector<DirectoryEntry> listed(const std::string& name, int count, std::size_t size) {
+    const InodeId directory = cluster.run(b, b.fs->make_directory(node(name)))->id;
+    fill(directory, name, count, size);
     const HandleId handle = *cluster.run(a, a.fs->open_directory(directory));
     std::vector<DirectoryEntry> entries = cluster.run(a, a.fs->read_directory(handle, 0, true))->entries;
     a.fs->release_directory(handle);
     for (const DirectoryEntry& entry : entries) size_of(a, entry.inode);  // as a program's stat would
-    a.chunks->chunks_of = b.chunks.get();
     return entries;
   }
   std::string content_of(InodeId file) {
@@ -64,6 +78,30 @@ TEST_F(FilesAheadTest, so_does_who_reads_in_the_order_of_inodes) {
   std::vector<DirectoryEntry> files = listed("d", 200, 100);
   std::ranges::sort(files, {}, &DirectoryEntry::inode);
   EXPECT_LT(requests_to_read(files, 100), 25u);
+}
+
+TEST_F(FilesAheadTest, so_does_who_reads_in_the_order_of_creation_and_lists_nothing) {
+  EXPECT_LT(requests_to_read(not_listed(200, 100), 100), 25u);
+}
+
+TEST_F(FilesAheadTest, a_file_that_was_guessed_and_changes_is_read_as_it_is_now) {
+  const std::vector<DirectoryEntry> files = not_listed(20, 20'000);
+  requests_to_read({files.begin(), files.begin() + 3}, 20'000);
+  ASSERT_EQ(a.chunks->stats().chunks_read, 3u + 4);
+  EXPECT_TRUE(write(b, open(b, files[3].inode, writing()), 0, content_for("new", 20'000)).has_value());
+  EXPECT_EQ(content_of(files[3].inode), content_for("new", 20'000));
+}
+
+// As in the second pass over a data set that is larger than the kernel's cache.
+TEST_F(FilesAheadTest, files_that_the_kernel_has_lost_come_ahead_again_without_a_question) {
+  const std::vector<DirectoryEntry> files = not_listed(40, 20'000);
+  requests_to_read(files, 20'000);
+  cluster.world.run_for(6s);  // the access times are told
+  const u64 before = a.chunks->stats().chunks_read;
+  const u64 asked = cluster.requests;
+  requests_to_read({files.begin(), files.begin() + 4}, 20'000);
+  EXPECT_GE(a.chunks->stats().chunks_read - before, 4u + 3);
+  EXPECT_EQ(cluster.requests, asked);
 }
 
 TEST_F(FilesAheadTest, chunks_come_ahead_but_not_far) {

@@ -68,5 +68,17 @@ TEST_F(HandoverTest, files_open_only_for_appends_stay_so) {
   EXPECT_EQ(hand_over(next).past_cache, logs);
 }
 
+TEST_F(HandoverTest, a_backup_goes_on_without_changing_access_times) {
+  const Opened file = create(a, "f");
+  OpenFlags flags = reading();
+  flags.keep_access_time = true;
+  const HandleId directory = *cluster.run(a, a.fs->open_directory(meta::kRootInode, {}, true));
+  const std::vector<HandleId> quiet{directory, open(a, file.inode.id, flags)};
+  const Handover first = hand_over(a);
+  EXPECT_EQ(first.keep_access_time, quiet);
+  SharedCluster::Client& next = cluster.add_client("next", {}, first);
+  EXPECT_EQ(hand_over(next).keep_access_time, quiet);
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

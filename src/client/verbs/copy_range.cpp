@@ -109,12 +109,13 @@ Task<Result<u64>> FileSystem::copy_range(CopyRequest request) {
     co_return fail(Errc::file_too_big, "copy_file_range: beyond the largest file");
   const FilePtr source = from->file;
   const FilePtr target = to->file;
+  const bool keep_access_time = from->flags.keep_access_time;
   // References cost a commit, which the bytes of a small file do not where its close need not wait.
   const bool by_bytes =
       state.session.names() == NameSync::fast && state.files.visible(*source).size <= kSmallSource;
   u64 copied = 0;
   if (!by_bytes) copied = co_await copy_references(state, source, target, request);
-  state.read_times.note(source->attributes);
+  if (!keep_access_time) state.read_times.note(source->attributes);
   co_await state.kernel.no_open_questions(target->id());
   // The index does not know chunks that are very new. Read and write their bytes instead.
   while (copied < request.length) {

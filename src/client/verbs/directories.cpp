@@ -126,10 +126,11 @@ std::optional<std::vector<DirectoryEntry>> rest_of(const DirectoryHandle& direct
 
 }  // namespace
 
-Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller caller) {
+Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller caller, bool keep_access_time) {
   const HandleId handle = state_->files.next_handle();
   DirectoryHandle opened;
   opened.inode = directory;
+  opened.keep_access_time = keep_access_time;
   opened.opener = state_->session.known_as(std::move(caller));
   state_->directories.handles.emplace(handle, std::move(opened));
   co_return handle;
@@ -147,9 +148,10 @@ Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 afte
   }
   if (!entries) {
     co_await fetch_page(state, handle, after_cookie, with_attributes);
-    entries = state.directories.handles.at(handle).page;
-    const InodeId inode = state.directories.handles.at(handle).inode;
-    if (const Inode* known = state.leases.own_attributes(inode)) state.read_times.note(*known);
+    const DirectoryHandle& fetched = state.directories.handles.at(handle);
+    entries = fetched.page;
+    const Inode* const known = state.leases.own_attributes(fetched.inode);
+    if (known != nullptr && !fetched.keep_access_time) state.read_times.note(*known);
   }
   DirectoryPage page;
   page.entries = std::move(*entries);

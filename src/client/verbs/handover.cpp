@@ -49,9 +49,13 @@ Task<Result<Handover>> FileSystem::hand_over() {
   for (const auto& [number, handle] : state.files.handles()) {
     out.files.push_back(file_of(number, handle));
     if (handle.flags.past_cache) out.past_cache.push_back(number);
+    if (handle.flags.keep_access_time) out.keep_access_time.push_back(number);
   }
-  for (const auto& [number, directory] : state.directories.handles)
+  for (const auto& [number, directory] : state.directories.handles) {
     out.directories.push_back({number, directory.inode});
+    if (directory.keep_access_time) out.keep_access_time.push_back(number);
+  }
+  std::ranges::sort(out.keep_access_time);
   for (const auto& [inode, attributes] : state.directories.removed) out.removed.push_back(attributes);
   out.kernel_knows = state.kernel.known();
   state.kernel.inherit(out.kernel_knows);  // in case this process goes on
@@ -81,6 +85,7 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.write = file.write;
     flags.execute = file.execute;
     flags.past_cache = std::ranges::binary_search(from.past_cache, file.handle);
+    flags.keep_access_time = std::ranges::binary_search(from.keep_access_time, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
     handle.locks_lost = file.locks_lost;
     for (const Handover::LockOwner& lock : file.locks)
@@ -88,8 +93,11 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     handle.file->locks.taken |= !file.locks.empty();
     handle.file->unlinked = known[file.inode].nlink == 0;
   }
-  for (const Handover::Directory& directory : from.directories)
-    state.directories.handles[directory.handle].inode = directory.inode;
+  for (const Handover::Directory& directory : from.directories) {
+    DirectoryHandle& handle = state.directories.handles[directory.handle];
+    handle.inode = directory.inode;
+    handle.keep_access_time = std::ranges::binary_search(from.keep_access_time, directory.handle);
+  }
   for (const Inode& inode : from.removed) state.directories.note_removed(inode);
   state.files.continue_handles(from.last_handle);
   state.kernel.inherit(from.kernel_knows);

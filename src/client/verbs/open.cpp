@@ -69,8 +69,10 @@ Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
   const std::optional<u64> seen = state.files.pages().of(inode);
   // Reads of cached pages do not reach this client. If a read is due to change the access time, drop the
   // pages once.
-  const bool hides_a_read = flags.read && state.read_times.is_due(file->attributes);
+  const bool hides_a_read =
+      flags.read && !flags.keep_access_time && state.read_times.is_due(file->attributes);
   opened.keep_cache = seen == version && !hides_a_read;
+  file->was_open_before = seen.has_value();
   state.files.pages().set(inode, version);
   co_await state.purge_guard.tell(inode);
   opened.inode = state.files.visible(*file);

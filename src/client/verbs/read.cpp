@@ -86,6 +86,7 @@ ReadResult merge(const std::vector<const std::vector<Segment>*>& layers, u64 off
 Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length) {
   Handle* const found = co_await state.files.find_usable_handle(handle);
   const FilePtr file = found->file;
+  const bool keep_access_time = found->flags.keep_access_time;
   co_await state.reader.ensure_current(file);
   state.kernel.give_content(file->id());
   if (offset > meta::kFileSizeMax) co_return ReadResult{};
@@ -96,7 +97,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
       state.files.shows_flushing(*file) ? file->flushing.in(offset, length) : std::vector<Segment>();
   u64 end = std::min(offset + length, state.files.visible(*file).size);
   if (offset >= end) co_return ReadResult{};
-  state.read_times.note(file->attributes);
+  if (!keep_access_time) state.read_times.note(file->attributes);
   if (cover_all(newest, offset, end)) co_return as_pieces(newest);
   if (newest.empty() && cover_all(older, offset, end)) co_return as_pieces(older);
 
@@ -122,7 +123,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
 
 Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 length) {
   const runtime::Instant began = state_->env.now();
-  if (offset == 0) state_->ahead.begins_to_read((co_await state_->files.file_of(handle))->id());
+  if (offset == 0) state_->ahead.begins_to_read(*co_await state_->files.file_of(handle));
   for (;;) {
     Result<ReadResult> got = co_await read_once(*state_, handle, offset, length).result();
     if (got) co_return got;

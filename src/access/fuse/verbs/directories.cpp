@@ -1,4 +1,5 @@
 #include <dirent.h>
+#include <fcntl.h>
 
 #include "access/fuse/verbs/verbs.h"
 
@@ -113,8 +114,9 @@ Task<Result<Reply>> list(Context& context, Request request, bool plus) {
 }  // namespace
 
 Task<Result<Reply>> opendir(Context& context, Request request) {
+  const bool keep_access_time = (request.as<fuse_open_in>().flags & O_NOATIME) != 0;
   const client::HandleId handle =
-      co_await context.fs.open_directory(request.node(), caller_of(context, request));
+      co_await context.fs.open_directory(request.node(), caller_of(context, request), keep_access_time);
   fuse_open_out out{};
   out.fh = handle.value;
   Reply reply = Reply::of(out);

@@ -1,0 +1,87 @@
+// Goal: files come ahead for programs that read them in the order of their ids, and hardly any for others.
+// Method: lists of ids, as programs read them.
+#include "client/detail/file_runs.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <set>
+
+#include "sim/random_stream.h"
+
+namespace claudefs::client {
+namespace {
+
+struct Outcome {
+  std::size_t useful = 0;  // were told before they were read
+  std::size_t told = 0;
+};
+Outcome read_files(const std::vector<u64>& ids) {
+  FileRuns runs;
+  std::set<u64> ahead;
+  Outcome out;
+  for (const u64 id : ids) {
+    out.useful += ahead.erase(id);
+    for (const InodeId next : runs.note_read(InodeId{id})) {
+      EXPECT_GT(next.value, id);
+      EXPECT_LE(next.value, id + kWindowMost);
+      ahead.insert(next.value);
+      ++out.told;
+    }
+  }
+  return out;
+}
+std::vector<u64> every(u64 step, u64 count) {
+  std::vector<u64> ids;
+  for (u64 i = 0; i < count; ++i) ids.push_back(100 + i * step);
+  return ids;
+}
+
+TEST(FilesAheadById, all_but_the_first_three_come_ahead_and_each_once) {
+  const Outcome outcome = read_files(every(1, 1000));
+  EXPECT_EQ(outcome.useful, 997u);
+  EXPECT_LE(outcome.told, 997 + kWindowMost);
+}
+
+TEST(FilesAheadById, directories_between_files_do_not_stop_it) {
+  std::vector<u64> ids = every(1, 1000);
+  std::erase_if(ids, [](u64 id) { return id % 5 == 4; });
+  EXPECT_EQ(read_files(ids).useful, ids.size() - 3);
+}
+
+TEST(FilesAheadById, threads_may_overtake_each_other) {
+  std::vector<u64> ids = every(1, 1000);
+  for (auto four = ids.begin(); four != ids.end(); four += 4) std::reverse(four, four + 4);
+  EXPECT_GT(read_files(ids).useful, 980u);
+}
+
+TEST(FilesAheadById, eight_programs_read_at_once) {
+  std::vector<u64> ids;
+  for (const u64 id : every(1, 100))
+    for (u64 program = 0; program < 8; ++program) ids.push_back(program * 1000 + id);
+  EXPECT_EQ(read_files(ids).useful, 8u * 97);
+}
+
+TEST(FilesAheadById, one_of_several_workers_gets_none_of_the_others_files) {
+  for (u64 workers = 2; workers <= 64; ++workers)
+    EXPECT_EQ(read_files(every(workers, 500)).told, 0u) << workers;
+}
+
+TEST(FilesAheadById, who_reads_backwards_or_one_file_again_and_again_causes_nothing) {
+  std::vector<u64> ids = every(1, 1000);
+  std::ranges::reverse(ids);
+  EXPECT_EQ(read_files(ids).told, 0u);
+  EXPECT_EQ(read_files(every(0, 1000)).told, 0u);
+}
+
+TEST(FilesAheadById, a_shuffled_data_set_causes_next_to_nothing) {
+  for (u64 seed = 1; seed <= 20; ++seed) {
+    sim::RandomStream random(seed, "shuffle");
+    std::vector<u64> ids = every(1, 5000);
+    for (std::size_t i = ids.size() - 1; i > 0; --i) std::swap(ids[i], ids[random.between(0, i)]);
+    EXPECT_LT(read_files(ids).told, 50u) << seed;
+  }
+}
+
+}  // namespace
+}  // namespace claudefs::client
