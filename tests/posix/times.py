@@ -96,6 +96,23 @@ def o_noatime_keeps_atime(d):
 
 
 @test()
+def a_time_that_is_set_during_a_write_back_stays(d):
+    # As tar does. A write-back begins at 8 MiB, so the time is set while one is under way.
+    piece = bytes(256 * 1024)  # zeros: with other content the write-back is too seldom at the right step
+    for pieces in range(33, 41):
+        path = "%s/f%d" % (d, pieces)
+        fd = os.open(path, os.O_CREAT | os.O_WRONLY)
+        for _ in range(pieces):
+            os.write(fd, piece)
+        os.utime(fd, ns=(10**18, 10**18))
+        os.fsync(fd)
+        os.close(fd)
+        os.chmod(path, 0o600)  # so that the next stat does not come from the kernel's cache
+        equal(times(path)[1], 10**18, "mtime of a file of %d pieces" % pieces)
+        os.unlink(path)
+
+
+@test()
 def birth(d):
     before = time.time_ns() - 2 * 10**9
     path = write_file(d + "/f", b"x")
