@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "base/ids.h"
 #include "base/mutant.h"
@@ -36,7 +37,11 @@ class KnownNames {
   void forget_all() {
     names_.clear();
     has_all_ = false;
+    lookups_ = 0;
+    was_due_ = false;
   }
+  // Counts a lookup that went to the shard. True once, when there were so many.
+  bool note_lookup(u64 enough) { return !has_all_ && ++lookups_ >= enough && !std::exchange(was_due_, true); }
   // The directory is empty. While the lease lasts, only this client makes names in it. So those that it makes
   // are all that there are, and a program that fills the directory need not ask for each name first.
   void set_none() {
@@ -52,6 +57,8 @@ class KnownNames {
   }
   std::map<std::string, std::optional<InodeId>> names_;  // none: it may have changed
   bool has_all_ = false;                                 // what is not in `names_` does not exist
+  bool was_due_ = false;
+  u32 lookups_ = 0;
 };
 
 }  // namespace claudefs::client

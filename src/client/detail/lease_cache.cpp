@@ -234,6 +234,23 @@ void LeaseCache::learn_name(u64 started, InodeId parent, const std::string& name
   if (entry != nullptr && may_learn(*entry, started)) entry->names.set(name, inode);
 }
 
+void LeaseCache::learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole) {
+  Entry* entry = find(directory);
+  if (entry == nullptr) return;
+  if (!may_learn(*entry, started) &&
+      !CFS_MUTANT(client_believes_old_listing,
+                  "client: a listing that is older than a change is taken for all names"))
+    return;
+  entry->names.set_none();
+  for (const meta::ReadDirectoryReply::Entry& each : whole.entries)
+    entry->names.set(each.dentry.name, each.dentry.inode);
+}
+
+bool LeaseCache::is_time_to_list(InodeId directory, u64 enough) {
+  Entry* entry = find(directory);
+  return entry != nullptr && entry->names.note_lookup(enough);
+}
+
 void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map) {
   Entry* entry = find(directory);
   if (entry != nullptr && may_learn(*entry, started)) entry->fragments = map;

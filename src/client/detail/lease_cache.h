@@ -53,6 +53,8 @@ class LeaseCache {
   // mode_changes() before it changes a mode.
   bool knows_no_set_id(InodeId inode) const;
   void mode_changes(InodeId inode);
+  // Counts a lookup that went to the shard. True once under a lease, when there were `enough` of them.
+  bool is_time_to_list(InodeId directory, u64 enough);
 
   // --- For what the kernel is given.
   // How long others may trust what is known of the inode. None while the lease is being given back.
@@ -67,6 +69,7 @@ class LeaseCache {
   // --- These take what an answer says. `started` is the time at which the question was asked.
   void learn_attributes(u64 started, const meta::Inode& inode);
   void learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode);
+  void learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole);
   void learn_no_xattrs(u64 started, InodeId inode);
   void learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map);
 

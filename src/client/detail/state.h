@@ -7,6 +7,7 @@
 #include "client/detail/held_inodes.h"
 #include "client/detail/lease_session.h"
 #include "client/detail/names.h"
+#include "client/detail/names_ahead.h"
 #include "client/detail/open_directories.h"
 #include "client/detail/open_files.h"
 #include "client/detail/purge_guard.h"
@@ -40,6 +41,7 @@ class State {
   WriteLeases write_leases;
   Reader reader;
   FilesAhead ahead;
+  NamesAhead names_ahead;
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;

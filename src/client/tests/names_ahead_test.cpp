@@ -1,0 +1,92 @@
+// Goal: a program that looks up many names in a directory causes few questions, and never sees anything old
+// for that. Method: one client of a simulated cluster makes the files, and another one looks for them.
+#include "client/tests/leases_fixture.h"
+
+namespace claudefs::client::testing {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct NamesAheadTest : LeasesTest {
+  void make(SharedCluster::Client& at, const std::string& name) {
+    NewNode file = node(name);
+    file.parent = directory;
+    const HandleId handle = cluster.run(at, at.fs->create_file(file, writing()))->handle;
+    EXPECT_TRUE(cluster.run(at, at.fs->release(handle)).has_value());
+  }
+  // Client b makes files with the names 0, 1, 2 and so on. Client a has walked to their directory.
+  void fill(int count, u16 mode = 0755) {
+    NewNode made = node("d");
+    made.mode = mode;
+    directory = cluster.run(b, b.fs->make_directory(made))->id;
+    for (int i = 0; i < count; ++i) make(b, std::to_string(i));
+    cluster.world.run_for(1s);
+    for (int i = 0; i < count; ++i) {  // b gives its write leases back
+      const InodeId file = cluster.run(third, third.fs->lookup(directory, std::to_string(i)))->id;
+      size_of(third, file);
+    }
+    size_of(a, directory);
+    cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
+  }
+  bool has(const std::string& name, const Caller& caller = {}) {
+    const Result<Inode> found = cluster.run(a, a.fs->lookup(directory, name, caller));
+    if (!found) EXPECT_EQ(found.error().code, Errc::not_found) << name;
+    cluster.world.run_for(10ms);  // the program works with it
+    return found.has_value();
+  }
+  u64 requests_to_find(int from, int to, const Caller& caller = {}) {
+    const u64 before = cluster.requests;
+    for (int i = from; i < to; ++i) EXPECT_TRUE(has(std::to_string(i), caller)) << i;
+    return cluster.requests - before;
+  }
+
+  SharedCluster::Client& third = cluster.add_client("third");
+  InodeId directory{};
+};
+
+TEST_F(NamesAheadTest, an_eighth_of_the_names_is_asked_for_and_the_rest_comes_at_once) {
+  fill(200);
+  EXPECT_EQ(requests_to_find(0, 24), 24u);
+  EXPECT_EQ(requests_to_find(24, 200), 2u);
+}
+
+TEST_F(NamesAheadTest, names_that_are_not_there_cost_no_question_each) {
+  fill(10);
+  const u64 before = cluster.requests;
+  for (int i = 0; i < 100; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
+  EXPECT_EQ(cluster.requests - before, 3u);
+}
+
+TEST_F(NamesAheadTest, changes_after_the_listing_are_seen_at_once_whoever_makes_them) {
+  fill(10);
+  for (SharedCluster::Client* at : {&a, &b}) {
+    const std::string name = at == &a ? "0" : "1";
+    for (int i = 0; i < 3; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
+    make(*at, "new" + name);
+    EXPECT_TRUE(has("new" + name));
+    ASSERT_TRUE(cluster.run(*at, at->fs->unlink(directory, name, {})).has_value());
+    EXPECT_FALSE(has(name));
+  }
+}
+
+TEST_F(NamesAheadTest, a_listing_that_a_new_name_has_overtaken_counts_for_nothing) {
+  fill(10);
+  EXPECT_TRUE(has("0"));
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(directory, "1")).has_value());
+  cluster.next_answer_after = 100ms;
+  cluster.world.run_for(10ms);
+  ASSERT_EQ(cluster.next_answer_after, 0ms) << "nothing is listed";
+  make(a, "new");
+  cluster.world.run_for(200ms);
+  EXPECT_TRUE(has("new"));
+}
+
+TEST_F(NamesAheadTest, a_directory_that_may_not_be_read_is_tried_once) {
+  fill(10, 0711);
+  Caller user;
+  user.uid = user.gid = 4711;
+  EXPECT_EQ(requests_to_find(0, 10, user), 11u);
+}
+
+}  // namespace
+}  // namespace claudefs::client::testing
