@@ -34,11 +34,13 @@ option(CLAUDEFS_FUZZ "Build the fuzz targets (clang only); best with CLAUDEFS_SA
 if(CLAUDEFS_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
+# The compiler takes a fifth less time with jemalloc and huge pages, and makes the same code.
+set(compiler_heap LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_ms:-1)
 find_program(CCACHE ccache)
 if(CCACHE)
   # Paths count relative to the sources, so every clone and worktree shares one cache.
   set(CMAKE_CXX_COMPILER_LAUNCHER
-      ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      ${CMAKE_COMMAND} -E env ${compiler_heap} CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})  # which a precompiled header needs
 endif()
 find_program(MOLD mold)
