@@ -1,5 +1,7 @@
 #include "access/nfs/detail/changes.h"
 
+#include "meta/acl.h"
+
 namespace claudefs::access::nfs::detail {
 
 Task<Result<client::Inode>> change_attributes(Context& context, Target target,
@@ -28,10 +30,23 @@ Task<Result<client::Inode>> complete(Context& context, Target directory, client:
   co_return co_await change_attributes(context, std::move(directory), std::move(change)).result();
 }
 
-Task<Result<void>> clear_set_id(Target target) {
-  if ((target.inode.mode & 06000) == 0 || target.caller.uid == 0) co_return Result<void>();
+static Task<Result<void>> drop_capability(Target target) {
+  const Result<void> done = co_await target.files()
+                                .remove_xattr(target.inode.id, std::string(meta::kCapability), target.caller)
+                                .result();
+  // Another write may have been first.
+  co_return done || done.error().code == Errc::no_data ? Result<void>() : done;
+}
+
+Task<Result<void>> drop_privileges(Target target) {
+  const bool has_capability = (target.inode.flags & meta::kHasCapability) != 0;
+  if (target.caller.uid == 0) {
+    if (has_capability) co_await drop_capability(target);
+    co_return Result<void>();
+  }
+  if ((target.inode.mode & 06000) == 0 && !has_capability) co_return Result<void>();
   client::AttributeChange change;
-  change.clear_set_id = true;
+  change.clear_set_id = true;  // takes the capability along
   change.caller = target.caller;
   co_await target.files().set_attributes(target.inode.id, std::move(change));
   co_return Result<void>();

@@ -12,7 +12,8 @@ Task<Result<client::Inode>> change_attributes(Context& context, Target target,
 // Gives a new inode what its creation could not give it.
 Task<Result<client::Inode>> complete(Context& context, Target directory, client::Inode made,
                                      client::AttributeChange change);
-// Before the caller writes: only root's writes leave set-user-id bits.
-Task<Result<void>> clear_set_id(Target target);
+// Call this before the caller changes a file's content in any way. The capability goes, and so do the set-id
+// bits, unless the caller is root.
+Task<Result<void>> drop_privileges(Target target);
 
 }  // namespace claudefs::access::nfs::detail

@@ -50,6 +50,54 @@ TEST_F(Nfs4Test, a_clone_is_durable_though_its_chunks_are_too_new_for_the_index)
   EXPECT_EQ(sim::run(world, node, cluster.router.call(ShardId{0}, get)).value()->inode.size, 20'000u);
 }
 
+TEST_F(Nfs4Test, every_change_of_content_drops_the_privileges_of_a_program) {
+  const Stateid from = open_file("a");
+  write(from, "other code");
+  const Buffer source = file;
+  const Stateid to = open_file("b");
+  const InodeId program = sim::run(world, node, fs->resolve("b")).value()->id;
+  const auto give = [&](InodeId inode, u16 mode) {
+    client::AttributeChange change;
+    change.mode = mode;
+    ASSERT_TRUE(sim::run(world, node, fs->set_attributes(inode, change)).value());
+    ASSERT_TRUE(
+        sim::run(world, node,
+                 fs->set_xattr(inode, "security.capability", Buffer::zeros(20), meta::XattrMode::set, {}))
+            .value());
+  };
+  give(sim::run(world, node, fs->resolve("a")).value()->id, 0644);
+  const auto change_by = [&](Op op) {
+    Operations all = with_session();
+    all.then(Op::put_handle, source).then(Op::save_handle).then(Op::put_handle, file);
+    if (op == Op::write)
+      all.then(op, to, u64{0}, u32{0}, std::string("other code"));
+    else if (op == Op::clone)
+      all.then(op, from, to, u64{0}, u64{0}, u64{0});
+    else if (op == Op::copy)
+      all.then(op, from, to, u64{0}, u64{0}, u64{0}, true, true, u32{0});
+    else
+      all.then(op, to, u64{0}, u64{100});
+    ask(std::move(all));
+  };
+  struct Case {
+    u32 user;
+    u16 before, after;
+  };
+  for (const Case each : {Case{0, 06777, 06777}, Case{1000, 06777, 0777}, Case{1000, 0777, 0777}}) {
+    who.uid = each.user;
+    for (const Op op : {Op::write, Op::clone, Op::copy, Op::allocate, Op::deallocate}) {
+      SCOPED_TRACE(
+          fmt::format("user {}, mode {:o}, operation {}", each.user, each.before, static_cast<u32>(op)));
+      give(program, each.before);
+      change_by(op);
+      ASSERT_EQ(status, Status::ok);
+      const client::Inode now = *sim::run(world, node, fs->get_attributes(program)).value();
+      EXPECT_EQ(now.mode, each.after);
+      EXPECT_EQ(now.flags & meta::kHasCapability, 0u);
+    }
+  }
+}
+
 // RFC 8276: Linux uses extended attributes only where ACCESS allows it.
 TEST_F(Nfs4Test, access_says_who_may_use_extended_attributes) {
   open_file("a");

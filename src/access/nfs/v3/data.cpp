@@ -37,7 +37,7 @@ Told write(Context& context, Asked<Write> asked) {
   const detail::OpenFiles::Use open = co_await context.open.get(target.files(), target.inode.id, true);
   // Content that is lost from now on must show in the verifier of the commit.
   const u64 verifier = context.write_verifier(target.files());
-  co_await detail::clear_set_id(target);
+  co_await detail::drop_privileges(target);
   if (length != 0)
     co_await target.files().write(open.handle(), asked.args.offset, asked.args.data.slice(0, length));
   context.open.traffic.written += length;

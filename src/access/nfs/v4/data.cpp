@@ -43,6 +43,7 @@ Done change_room(Compound& c, client::AllocateMode mode) {
   if (request.length == 0 || request.offset > kOffsetMost || request.length > kOffsetMost - request.offset)
     co_return c.refuse(Status::invalid);
   const Used file = co_await use(&c, c.handle, id, true);
+  co_await detail::drop_privileges(file.target);
   co_await file.target.files().allocate(file.handle(), request);
   co_return Result<void>();
 }
@@ -64,6 +65,7 @@ Task<Result<u64>> copy_range(Compound* c, Ranges args) {
     co_return c->refuse(Status::invalid);
   u64 left = args.length == 0 ? source.size - args.from_offset : args.length;
   if (args.to_offset > kOffsetMost - left) co_return c->refuse(Status::file_too_big);
+  co_await detail::drop_privileges(to.target);
   u64 copied = 0;
   while (left != 0) {
     client::CopyRequest copy;
@@ -106,7 +108,7 @@ Done write(Compound& c) {
   if (offset > kOffsetMost - data.size()) co_return c.refuse(Status::file_too_big);
   const Used file = co_await use(&c, c.handle, id, true);
   const u64 verifier = c.context.write_verifier(file.target.files());
-  co_await detail::clear_set_id(file.target);
+  co_await detail::drop_privileges(file.target);
   if (!data.empty()) co_await file.target.files().write(file.handle(), offset, data);
   c.context.open.traffic.written += data.size();
   if (stable != kUnstable) co_await file.target.files().fsync(file.handle());
