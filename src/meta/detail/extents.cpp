@@ -13,6 +13,25 @@ namespace {
 
 u64 end_of(const Extent& extent) { return extent.offset + extent.length; }
 
+// The extents that have bytes in [begin, end). None ends behind `size`.
+std::vector<Extent> extents_in(const ReadContext& context, const Inode& inode, u64 begin, u64 end, u64 size) {
+  // A database writes the same pages again and again. Their rows are cached, while a scan goes to the store.
+  if (end <= size && end - begin <= kInlineMax) {
+    const auto last = context.load<Extent>(extent_key(inode.id, inode.extent_generation, end));
+    if (last && (last->offset <= begin ||
+                 CFS_MUTANT(meta_cut_sees_last_extent,
+                            "meta: a short write replaces only the last extent that it covers")))
+      return {*last};
+  }
+  std::vector<Extent> found;
+  scan_extents(context, inode, begin, size, [&](Extent extent, std::size_t) {
+    if (extent.offset >= end) return false;
+    found.push_back(std::move(extent));
+    return end_of(found.back()) < end;
+  });
+  return found;
+}
+
 }  // namespace
 
 // A file that shrinks leaves many removed rows behind its end. So the scan keeps to the keys that begin like
@@ -122,12 +141,8 @@ void ContentEdit::drop(const Extent& extent) {
 
 void ContentEdit::cut(u64 begin, u64 end) {
   if (inode_.allocated_bytes == 0) return;  // a new file: spares a search of the store
-  std::vector<Extent> touched;
-  scan_extents(context_, inode_, begin, std::max(inode_.size, added_until_), [&](Extent extent, std::size_t) {
-    if (extent.offset >= end) return false;
-    touched.push_back(std::move(extent));
-    return end_of(touched.back()) < end;
-  });
+  const std::vector<Extent> touched =
+      extents_in(context_, inode_, begin, end, std::max(inode_.size, added_until_));
   for (const Extent& extent : touched) {
     drop(extent);
     if (extent.offset < begin) put(part_of(extent, extent.offset, begin));

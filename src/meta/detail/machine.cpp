@@ -20,7 +20,9 @@ class Machine::Context final : public ApplyContext {
  public:
   Context(Machine& machine, Batch& batch, const cluster::RequestId& request, bool may_refuse)
       : machine_(machine), batch_(batch), request_(request), may_refuse_(may_refuse) {}
-  std::optional<std::string> get(std::string_view key) const override { return batch_.overlay.get(key); }
+  std::optional<std::string> get(std::string_view key) const override {
+    return is_in_new_directory(key) ? batch_.overlay.get_written(key) : batch_.overlay.get(key);
+  }
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const override {
     batch_.overlay.scan(prefix, first, visit);
@@ -63,6 +65,14 @@ class Machine::Context final : public ApplyContext {
   QuotaNeeds needs;
 
  private:
+  // True for an entry of one of the last directories that this batch has made. Programs fill those next.
+  bool is_in_new_directory(std::string_view key) const {
+    constexpr std::size_t kLookedAt = 16;
+    if (Table{static_cast<u8>(key.front())} != Table::dentry) return false;
+    const std::span all(batch_.new_directories);
+    return std::ranges::count(all.last(std::min(all.size(), kLookedAt)), InodeId{number_in(key, 1)}) != 0;
+  }
+
   Machine& machine_;
   Batch& batch_;
   const cluster::RequestId& request_;

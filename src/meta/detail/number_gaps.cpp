@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "meta/detail/keys.h"
+#include "meta/steps.h"
 
 namespace claudefs::meta {
 namespace {
@@ -26,6 +27,8 @@ bool NumberGaps::lacks(std::string_view key) const {
 // Each block gets one search at most: where rows lie between the missing ones, more would not pay.
 bool NumberGaps::note_missing(std::string_view key) {
   if (key.size() != kKeyBytes) return false;
+  // A new directory between new files has a number far from theirs, and must not displace their gap.
+  if (const InodeId id{number_in(key, 1)}; id == as_directory(id)) return false;
   const Gap nothing{key.front(), block_in(key), place_in(key), 0};
   const auto gap = std::ranges::find(gaps_, key.front(), &Gap::table);
   if (gap == gaps_.end())

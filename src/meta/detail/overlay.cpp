@@ -9,6 +9,11 @@ std::optional<std::string> Overlay::get(std::string_view key) const {
   return found != writes_.end() ? found->second : stored_.get(key);
 }
 
+std::optional<std::string> Overlay::get_written(std::string_view key) const {
+  const auto found = writes_.find(SearchedKey(key));
+  return found != writes_.end() ? found->second : std::nullopt;
+}
+
 void Overlay::scan(std::string_view prefix, std::string_view first,
                    const std::function<bool(std::string_view, std::string_view)>& visit) const {
   const std::string& shard_prefix = stored_.prefix();

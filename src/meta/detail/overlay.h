@@ -17,6 +17,8 @@ class Overlay {
  public:
   explicit Overlay(const StoredState& stored) : stored_(stored) {}
   std::optional<std::string> get(std::string_view key) const;
+  // For a row that the store is known to lack.
+  std::optional<std::string> get_written(std::string_view key) const;
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const;
   void put(std::string key, std::string value) { change(std::move(key), std::move(value)); }

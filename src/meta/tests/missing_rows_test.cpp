@@ -10,6 +10,7 @@
 #include "meta/detail/new_directories.h"
 #include "meta/detail/stored_state.h"
 #include "meta/names.h"
+#include "meta/steps.h"
 #include "meta/tests/one_shard.h"
 #include "sim/run.h"
 
@@ -89,10 +90,14 @@ class SearchedKv final : public store::Kv {
     return row;
   }
   Result<void> write(const store::KvBatch& batch) override { return rows_.write(batch); }
-  std::unique_ptr<store::KvIterator> iterate() const override { return rows_.iterate(); }
+  std::unique_ptr<store::KvIterator> iterate() const override {
+    ++scans;
+    return rows_.iterate();
+  }
   runtime::Task<Result<void>> flush() override { return rows_.flush(); }
   store::KvStats stats() const override { return rows_.stats(); }
   mutable std::set<std::string> missed;
+  mutable int scans = 0;
 
  private:
   store::MemoryKv rows_;
@@ -160,6 +165,51 @@ TEST_F(MissingRows, a_new_directory_knows_which_names_it_lacks) {
   EXPECT_EQ(shard.run(Create{directory, "f"}).error().code, Errc::exists);
   EXPECT_TRUE(shard.run(Create{directory, "g"}));
   EXPECT_EQ(searches(), 1);
+}
+
+TEST_F(MissingRows, a_tree_that_comes_in_one_batch_costs_no_search_for_each_file) {
+  InodeId next = shard.run(GrantInodes{200})->first;
+  const auto tree = [&](const std::string& name, int directories, const std::vector<std::string>& files) {
+    ApplySteps batch;
+    for (int i = 0; i < directories; ++i) {
+      const InodeId directory = as_directory(InodeId{next.value++});
+      batch.steps.push_back({MakeDirectory::kKind,
+                             wire::encode(MakeDirectory{kRootInode, name + std::to_string(i)}),
+                             {},
+                             directory});
+      for (const std::string& file : files)
+        batch.steps.push_back(
+            {Create::kKind, wire::encode(Create{directory, file}), {}, InodeId{next.value++}});
+    }
+    return shard.run(batch);
+  };
+  const auto searches_in = [&](Table table) {
+    return std::ranges::count_if(
+        kv.missed, [&](const std::string& key) { return key.starts_with(key_of_table(table)); });
+  };
+  kv.missed.clear();
+  ASSERT_TRUE(tree("d", 20, {"a", "b", "c", "d"}));
+  EXPECT_EQ(searches_in(Table::dentry), 20);
+  EXPECT_LE(searches_in(Table::inode), 22);
+  EXPECT_EQ(tree("twice", 1, {"a", "a"}).error().code, Errc::exists);
+}
+
+TEST_F(MissingRows, a_short_write_scans_only_where_it_does_not_end_with_the_one_extent_that_it_covers) {
+  const InodeId file = shard.run(Create{kRootInode, "database"})->inode.id;
+  const auto scans_to_write = [&](u64 offset, u64 length) {
+    CommitWrite op;
+    op.inode = file;
+    op.extents.push_back({offset, length, InlineData{Buffer::zeros(length)}});
+    kv.scans = 0;
+    const Inode now = shard.run(op).value().inode;
+    EXPECT_EQ(now.allocated_bytes, now.size) << "no two extents overlap";
+    return kv.scans;
+  };
+  for (const u64 page : {0, 1, 2}) scans_to_write(page * 4096, 4096);
+  EXPECT_EQ(scans_to_write(4096, 4096), 0);
+  EXPECT_EQ(scans_to_write(8000, 192), 0);
+  EXPECT_EQ(scans_to_write(0, 8192), 1);
+  EXPECT_EQ(scans_to_write(0, 12), 1);
 }
 
 TEST_F(MissingRows, transactions_are_found_where_they_are_prepared) {
