@@ -4,6 +4,8 @@ import os
 
 from suite import *  # noqa
 
+CAPABILITY = bytes.fromhex("0100000200200000000000000000000000000000")  # cap_net_raw
+
 
 @test()
 def set_get_list_remove(d):
@@ -60,11 +62,25 @@ def classes(d):
 @test(who="root")
 def a_write_takes_the_capability_away(d):
     path = write_file(d + "/f", b"program")
-    capability = bytes.fromhex("0100000200200000000000000000000000000000")  # cap_net_raw
-    os.setxattr(path, "security.capability", capability)
+    os.setxattr(path, "security.capability", CAPABILITY)
     os.chmod(path, 0o777)
     as_user(ALICE, lambda: os.truncate(path, 1))
     must_fail(errno.ENODATA, os.getxattr, path, "security.capability")
-    os.setxattr(path, "security.capability", capability)
+    os.setxattr(path, "security.capability", CAPABILITY)
     os.chown(path, BOB, BOB)
     must_fail(errno.ENODATA, os.getxattr, path, "security.capability")
+
+
+@test(who="root")
+def every_kind_of_descriptor_takes_the_capability_away(d):
+    path = d + "/f"
+    for flags in (os.O_WRONLY | os.O_CREAT, os.O_WRONLY, os.O_WRONLY | os.O_APPEND, os.O_RDWR, os.O_RDWR | os.O_APPEND):
+        fd = os.open(path, flags)
+        os.chmod(path, 0o777)
+        for user in (0, ALICE):
+            os.setxattr(path, "security.capability", CAPABILITY)
+            as_user(user, lambda: os.write(fd, b"other code"))
+            must_fail(errno.ENODATA, os.getxattr, path, "security.capability")
+        os.setxattr(path, "security.capability", CAPABILITY)
+        os.close(fd)
+        equal(os.getxattr(path, "security.capability"), CAPABILITY, "a capability that was given after the last write")

@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
+#include "meta/acl.h"
 
 namespace claudefs::client {
 namespace {
@@ -19,6 +20,20 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, u64 bytes, bool past_ca
   co_return std::move(turn);
 }
 
+// Linux removes a file's capability before a write into its pages, but not before one that goes past them.
+Task<Result<void>> drop_capability(FileSystem& fs, InodeId file, Caller caller) {
+  if (CFS_MUTANT(write_keeps_capability, "client: a write past the kernel's pages leaves the capability"))
+    co_return Result<void>();
+  const std::string name(meta::kCapability);
+  const Result<Buffer> found = co_await fs.get_xattr(file, name, caller).result();
+  Result<void> done;
+  if (found)
+    done = co_await fs.remove_xattr(file, name, caller).result();
+  else
+    done = fail(found.error());
+  co_return done || done.error().code == Errc::no_data ? Result<void>() : done;
+}
+
 }  // namespace
 
 Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append) {
@@ -27,6 +42,8 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
   const FilePtr file = found->file;
   const bool past_cache = found->flags.past_cache;
+  if (past_cache && !state.leases.knows_no_capability(file->id()))
+    co_await drop_capability(*this, file->id(), found->flags.caller);
   Turn turn = co_await take_turn(&state, file, data.size(), past_cache);
   // After all that waiting the session may be another, which holds no lease yet.
   while (turn.use.has_ended() &&

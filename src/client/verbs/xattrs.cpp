@@ -28,7 +28,8 @@ Task<Result<std::optional<u16>>> mode_instead(FileSystem& fs, State& state, Inod
 
 Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Caller caller) {
   const FilePtr file = name == kCapability ? state_->files.find(inode) : nullptr;
-  if (file != nullptr && state_->env.now() < file->no_capability_until) co_return fail(Errc::no_data);
+  if (file != nullptr && file->only_ours && state_->env.now() < file->no_capability_until)
+    co_return fail(Errc::no_data);
   if (name == kCapability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
   // Everybody may read these, and ls asks for one of them with each file. For others the shard judges.
   if (name.starts_with("security.") && co_await has_no_xattrs(*state_, inode)) co_return fail(Errc::no_data);
