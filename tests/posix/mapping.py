@@ -22,6 +22,27 @@ def shared_is_coherent_with_read_and_write(d):
 
 
 @test()
+def who_only_writes_a_new_file_is_coherent_with_maps_and_readers(d):
+    writer = os.open(d + "/f", os.O_CREAT | os.O_WRONLY, 0o600)
+    model = bytearray(b"." * 10000)
+    os.write(writer, model)
+    other = os.open(d + "/f", os.O_RDWR)
+    m = mmap.mmap(other, len(model))
+    for at in range(0, 9900, 330):
+        m[at:at + 6] = model[at:at + 6] = b"mapped"
+        os.pwrite(writer, b"written", at + 50)
+        model[at + 50:at + 57] = b"written"
+        os.write(writer, b"end")
+        model += b"end"
+        equal(m[:], model[:10000], "the mapping after a write at %d" % at)
+        equal(os.pread(other, 20000, 0), model, "a read after a write at %d" % at)
+    m.close()
+    os.close(other)
+    os.close(writer)
+    equal(read_file(d + "/f"), model, "content")
+
+
+@test()
 def private_changes_nothing(d):
     path = write_file(d + "/f", b"x" * 8192)
     fd = os.open(path, os.O_RDONLY)

@@ -29,6 +29,7 @@ struct Context {
   // Requests that wait for a lock, by their number. An interrupt ends the wait.
   std::map<u64, class LockRequest*> lock_waits;
   NameTrust name_trust{};
+  u32 kernel_minor = 0;  // the version of the protocol that the kernel has offered
   DirectAppends direct_appends{env};
 };
 class LockRequest final : public client::LockWait {

@@ -134,6 +134,7 @@ Task<void> Session::initialise(Request request) {
   const auto offered = request.as<fuse_init_in>();
   Result<fuse_init_out> agreed = negotiate(offered, context_.options);
   context_.name_trust = name_trust(offered, context_.options.kernel_release);
+  context_.kernel_minor = offered.minor;
   if (!agreed) {
     log::error("fuse", agreed.error().text);
     co_await answer_error(request.header.unique, EPROTO);

@@ -73,10 +73,10 @@ class FuseSessionTest : public ::testing::Test {
     EXPECT_TRUE(answered(unique)) << "opcode " << opcode;
     return wire_.answers[unique];
   }
-  void initialise() {
+  void initialise(u32 minor = 45) {
     fuse_init_in in{};
     in.major = 7;
-    in.minor = 45;
+    in.minor = minor;
     in.max_readahead = 131072;
     in.flags = ~u32{0};
     in.flags2 = ~u32{0};
@@ -355,8 +355,23 @@ TEST_F(FuseSessionTest, ALongAppendInPiecesIsStoredInOrder) {
   EXPECT_TRUE(got == expected);
 }
 
+TEST_F(FuseSessionTest, ANewFileThatIsOnlyWrittenHasNoPagesWhereTheKernelKeepsMapsInOrder) {
+  const auto has_pages = [this](const std::string& file, u32 access) {
+    fuse_create_in in{};
+    in.flags = access | O_CREAT;
+    in.mode = S_IFREG | 0640;
+    const Answer answer = ask(FUSE_CREATE, FUSE_ROOT_ID, bytes_of(in) + name(file));
+    EXPECT_EQ(answer.error, 0);
+    return (answer.as<fuse_open_out>(sizeof(fuse_entry_out)).open_flags & FOPEN_DIRECT_IO) == 0;
+  };
+  EXPECT_FALSE(has_pages("written", O_WRONLY));
+  EXPECT_TRUE(has_pages("may be mapped", O_RDWR));
+  initialise(38);
+  EXPECT_TRUE(has_pages("on Linux 6.5", O_WRONLY));
+}
+
 // The kernel does not follow such a write with an fsync.
-TEST_F(FuseSessionTest, AnAppendWithSyncIsDurableWhenItIsAnswered) {
+TEST_F(FuseSessionTest, AWriteWithSyncIsDurableWhenItIsAnswered) {
   const Created file = create("f");
   fuse_write_in in{};
   in.fh = file.handle;
@@ -364,8 +379,8 @@ TEST_F(FuseSessionTest, AnAppendWithSyncIsDurableWhenItIsAnswered) {
   in.flags = O_WRONLY | O_APPEND;
   ASSERT_EQ(ask(FUSE_WRITE, file.node, bytes_of(in) + "one").error, 0);
   EXPECT_EQ(fs_->dirty_bytes(), 3u);
-  for (const int sync : {O_DSYNC, O_SYNC}) {
-    in.flags = O_WRONLY | O_APPEND | static_cast<u32>(sync);
+  for (const int sync : {O_DSYNC | O_APPEND, O_SYNC | O_APPEND, O_DSYNC, O_SYNC}) {
+    in.flags = O_WRONLY | static_cast<u32>(sync);
     ASSERT_EQ(ask(FUSE_WRITE, file.node, bytes_of(in) + "two").error, 0);
     EXPECT_EQ(fs_->dirty_bytes(), 0u);
   }

@@ -55,7 +55,7 @@ Task<Result<Reply>> write(Context& context, Request request) {
   }
   co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append);
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
-  if (append && (in.flags & O_DSYNC) != 0 && (in.flags & O_ACCMODE) == O_WRONLY)
+  if ((in.flags & O_DSYNC) != 0 && (in.flags & O_ACCMODE) == O_WRONLY)
     co_await context.fs.fsync(client::HandleId{in.fh});
   fuse_write_out out{};
   out.size = in.size;

@@ -24,6 +24,14 @@ client::OpenFlags flags_of(const Context& context, u32 flags, u32 open_flags) {
   return out;
 }
 
+// The kernel would drop the pages of a new file before its first read, because its time has changed. So a
+// program that only writes it is faster without them: docs/decisions/0013-new-files-without-pages.md.
+client::OpenFlags for_new_file(const Context& context, client::OpenFlags flags) {
+  flags.past_cache |= !flags.read && context.options.shared && !context.options.kernel_writeback &&
+                      context.kernel_minor >= detail::kMinorOfOrderedWrites;
+  return flags;
+}
+
 fuse_open_out open_out_of(const client::Opened& opened, bool past_cache) {
   fuse_open_out out{};
   out.fh = opened.handle.value;
@@ -49,7 +57,7 @@ Task<Result<Reply>> open(Context& context, Request request) {
 
 Task<Result<Reply>> create(Context& context, Request request) {
   const auto in = request.as<fuse_create_in>();
-  client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
+  client::OpenFlags flags = for_new_file(context, flags_of(context, in.flags, in.open_flags));
   flags.caller = caller_of(context, request);
   client::NewNode node;
   node.parent = request.node();
@@ -78,11 +86,12 @@ Task<Result<Reply>> tmpfile(Context& context, Request request) {
   const auto in = request.as<fuse_create_in>();
   client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   flags.truncate = false;
+  flags.caller = caller_of(context, request);
   client::NewNode node;
   node.parent = request.node();
   node.mode = static_cast<u16>(in.mode & 07777);
   node.umask = static_cast<u16>(in.umask & 0777);
-  node.caller = caller_of(context, request);
+  node.caller = flags.caller;
   const bool linkable = (in.flags & O_EXCL) == 0;
   const client::Opened made = co_await context.fs.create_unnamed(std::move(node), flags, linkable);
   Reply reply = entry_reply(context, request.node(), {}, made.inode);
