@@ -34,18 +34,23 @@ unsigned char* raw(MutableByteSpan bytes) { return reinterpret_cast<unsigned cha
 
 enum class Direction { open = 0, seal = 1 };
 
+void associate(const Cipher& cipher, ByteSpan bytes) {
+  CFS_CHECK(bytes.size() < (std::size_t{1} << 31));
+  int done = 0;
+  if (!bytes.empty())
+    CFS_CHECK(EVP_CipherUpdate(cipher.get(), nullptr, &done, raw(bytes), static_cast<int>(bytes.size())) ==
+              1);
+}
+
 // Returns a context that is ready for the message. Lengths are below 2^31, because the largest message is a
 // chunk's frame.
 Cipher begin(const AeadContext& in, Direction direction, std::size_t length) {
-  CFS_CHECK(length < (std::size_t{1} << 31) && in.associated.size() < (std::size_t{1} << 31));
+  CFS_CHECK(length < (std::size_t{1} << 31));
   Cipher cipher(EVP_CIPHER_CTX_new());
   CFS_CHECK(cipher != nullptr);
   CFS_CHECK(EVP_CipherInit_ex2(cipher.get(), algorithm(), raw(ByteSpan(in.key.bytes)),
                                raw(ByteSpan(in.nonce)), static_cast<int>(direction), nullptr) == 1);
-  int done = 0;
-  if (!in.associated.empty())
-    CFS_CHECK(EVP_CipherUpdate(cipher.get(), nullptr, &done, raw(in.associated),
-                               static_cast<int>(in.associated.size())) == 1);
+  associate(cipher, in.associated);
   return cipher;
 }
 
@@ -57,17 +62,36 @@ void update(const Cipher& cipher, ByteSpan from, MutableByteSpan to) {
   CFS_CHECK(static_cast<std::size_t>(done) == from.size());
 }
 
-}  // namespace
-
-AeadTag aead_seal(const AeadContext& context, ByteSpan plain, MutableByteSpan out) {
-  const Cipher cipher = begin(context, Direction::seal, plain.size());
-  update(cipher, plain, out);
+AeadTag take_tag(const Cipher& cipher) {
   unsigned char none[16];
   int done = 0;
   CFS_CHECK(EVP_CipherFinal_ex(cipher.get(), none, &done) == 1 && done == 0);
   AeadTag tag;
   CFS_CHECK(EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_AEAD_GET_TAG, tag.size(), tag.data()) == 1);
   return tag;
+}
+
+}  // namespace
+
+AeadTag aead_seal(const AeadContext& context, ByteSpan plain, MutableByteSpan out) {
+  const Cipher cipher = begin(context, Direction::seal, plain.size());
+  update(cipher, plain, out);
+  return take_tag(cipher);
+}
+
+// One context serves all messages, because to make it takes longer than a tag of 4 KiB.
+std::vector<AeadTag> secret_tags(const SecretKey& key, std::span<const ByteSpan> messages) {
+  const AeadNonce zero{};
+  const Cipher cipher = begin({key, zero, {}}, Direction::seal, 0);
+  std::vector<AeadTag> tags;
+  tags.reserve(messages.size());
+  for (const ByteSpan message : messages) {
+    if (!tags.empty())
+      CFS_CHECK(EVP_EncryptInit_ex2(cipher.get(), nullptr, nullptr, raw(ByteSpan(zero)), nullptr) == 1);
+    associate(cipher, message);
+    tags.push_back(take_tag(cipher));
+  }
+  return tags;
 }
 
 bool aead_open(const AeadContext& context, ByteSpan in, const AeadTag& tag, MutableByteSpan plain) {

@@ -4,11 +4,11 @@
 #include <array>
 
 #include <fmt/format.h>
+#include <openssl/crypto.h>
 
 #include "base/check.h"
 #include "base/mutant.h"
 #include "codec/compress.h"
-#include "codec/detail/blake3.h"
 #include "codec/detail/chunk_layout.h"
 #include "codec/detail/zstd_pieces.h"
 
@@ -17,17 +17,8 @@ namespace claudefs::codec {
 namespace {
 
 // Pieces of content that is stored as it is may have any length.
-constexpr std::uint32_t kRawPieceLength = 16 << 10;
+constexpr std::uint32_t kRawPieceLength = 4 << 10;
 constexpr std::size_t kPackedMost = kPieceLength + 1024;  // more than a compressed piece ever has
-
-SecretKey check_key(const DomainKey& domain, const ChunkHash& hash) {
-  return detail::key_of_chunk(domain, hash, "claudefs chunk piece check v1");
-}
-PieceCheck check_of(const SecretKey& key, ByteSpan stored_piece) {
-  PieceCheck out;
-  detail::keyed_hash(key, {stored_piece}, out);
-  return out;
-}
 
 SecretKey chunk_key(const DomainKey& domain, const ChunkHash& hash) {
   return detail::key_of_chunk(domain, hash, detail::kEncryptionPurpose);
@@ -35,11 +26,12 @@ SecretKey chunk_key(const DomainKey& domain, const ChunkHash& hash) {
 
 }  // namespace
 
-std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const ChunkHash& hash,
-                                             ByteSpan stored) {
+std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+                                             const SecretKey& secret) {
   const Result<ChunkHeader> header = check_chunk(stored);
   if (!header) return std::nullopt;
   PieceTable out;
+  out.secret_ = secret;
   out.encoding_ = header->encoding;
   out.encrypted_ = header->encrypted;
   out.plain_length_ = header->plain_length;
@@ -54,13 +46,11 @@ std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const Chun
   } else {
     out.find_pieces(body);
   }
-  if (out.pieces_.size() < 2) return std::nullopt;
-  const SecretKey key = check_key(domain, hash);
-  for (std::size_t i = 0; i < out.pieces_.size(); ++i) {
-    const ByteSpan piece = body.subspan(out.begin_of(i), out.pieces_[i].end - out.begin_of(i));
-    if (piece.size() > kPackedMost) return std::nullopt;
-    out.pieces_[i].check = check_of(key, piece);
-  }
+  if (out.count() < 2) return std::nullopt;
+  const std::vector<ByteSpan> pieces = out.cut(body, 0, out.count());
+  if (std::ranges::any_of(pieces, [](ByteSpan piece) { return piece.size() > kPackedMost; }))
+    return std::nullopt;
+  out.checks_ = out.checks_of(pieces);
   return out;
 }
 
@@ -68,24 +58,48 @@ std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const Chun
 void PieceTable::find_pieces(ByteSpan body) {
   if (encoding_ == ChunkEncoding::raw) {
     piece_length_ = kRawPieceLength;
-    for (std::uint32_t begin = 0; begin < plain_length_; begin += piece_length_)
-      pieces_.push_back({std::min(begin + piece_length_, plain_length_), {}});
   } else if (encoding_ == ChunkEncoding::lz4) {
     piece_length_ = kPieceLength;
     lz4_ = detail::find_lz4_pieces(kPieceLength, body, plain_length_);
-    for (const detail::Lz4Piece& piece : lz4_) pieces_.push_back({piece.end, {}});
+    for (const detail::Lz4Piece& piece : lz4_) ends_.push_back(piece.end);
   } else if (encoding_ == ChunkEncoding::zstd) {
     const detail::ZstdPieces found = detail::find_zstd_pieces(body, plain_length_);
     if (found.length > kPieceLength) return;
     piece_length_ = found.length;
-    for (const std::uint32_t end : found.ends) pieces_.push_back({end, {}});
+    ends_ = found.ends;
   }
+}
+
+std::size_t PieceTable::count() const {
+  return encoding_ == ChunkEncoding::raw ? last_piece({0, plain_length_}) + 1 : ends_.size();
+}
+
+std::uint32_t PieceTable::begin_of(std::size_t piece) const {
+  if (encoding_ == ChunkEncoding::raw)
+    return std::min(static_cast<std::uint32_t>(piece) * piece_length_, plain_length_);
+  return piece == 0 ? 0 : ends_[piece - 1];
+}
+
+std::vector<ByteSpan> PieceTable::cut(ByteSpan stored, std::size_t first, std::size_t end) const {
+  std::vector<ByteSpan> pieces;
+  pieces.reserve(end - first);
+  for (std::size_t i = first; i < end; ++i)
+    pieces.push_back(stored.subspan(begin_of(i) - begin_of(first), begin_of(i + 1) - begin_of(i)));
+  return pieces;
+}
+
+std::vector<PieceCheck> PieceTable::checks_of(const std::vector<ByteSpan>& pieces) const {
+  const std::vector<AeadTag> tags = secret_tags(secret_, pieces);
+  std::vector<PieceCheck> checks(tags.size());
+  for (std::size_t i = 0; i < tags.size(); ++i)
+    std::copy_n(tags[i].begin(), checks[i].size(), checks[i].begin());
+  return checks;
 }
 
 PieceTable::Range PieceTable::stored_range(Range part) const {
   CFS_CHECK(part.length > 0 && part.length <= plain_length_ && part.offset <= plain_length_ - part.length);
   const std::uint32_t begin = begin_of(first_piece(part));
-  return {body_offset_ + begin, pieces_[last_piece(part)].end - begin};
+  return {body_offset_ + begin, begin_of(last_piece(part) + 1) - begin};
 }
 
 Result<Buffer> PieceTable::open(const DomainKey& domain, const ChunkHash& hash, Range part,
@@ -95,42 +109,44 @@ Result<Buffer> PieceTable::open(const DomainKey& domain, const ChunkHash& hash, 
   };
   if (stored.size() != stored_range(part).length) return wrong("a part of it has another length");
   const std::size_t first = first_piece(part), last = last_piece(part);
-  const std::uint32_t begin = begin_of(first);
-  const SecretKey key = encrypted_ ? chunk_key(domain, hash) : SecretKey(), checks = check_key(domain, hash);
+  const std::vector<ByteSpan> pieces = cut(stored, first, last + 1);
+  if (CRYPTO_memcmp(checks_of(pieces).data(), &checks_[first], pieces.size() * sizeof(PieceCheck)) != 0 &&
+      !CFS_MUTANT(codec_piece_unchecked,
+                  "codec: a piece of a chunk is opened though its check does not hold"))
+    return wrong("a piece of it is not what it was");
+  const SecretKey key = encrypted_ ? chunk_key(domain, hash) : SecretKey();
   Buffer out = Buffer::allocate(part.length);
   MutableByteSpan rest = out.mutable_span();
+  if (encoding_ == ChunkEncoding::raw) {
+    decrypt(key, part.offset, stored.span().subspan(part.offset - begin_of(first), part.length), rest);
+    return out;
+  }
   for (std::size_t i = first; i <= last; ++i) {
-    const ByteSpan piece = stored.span().subspan(begin_of(i) - begin, pieces_[i].end - begin_of(i));
-    if (check_of(checks, piece) != pieces_[i].check &&
-        !CFS_MUTANT(codec_piece_unchecked,
-                    "codec: a piece of a chunk is opened though its check does not hold"))
-      return wrong("a piece of it is not what it was");
     const std::size_t at = i * piece_length_, end = std::min<std::size_t>(at + piece_length_, plain_length_);
     const std::size_t from = part.offset + part.length - rest.size();
     const MutableByteSpan wanted = rest.first(std::min(rest.size(), end - from));
-    if (!open_piece(i, key, piece, from - at, wanted)) return wrong("a piece of it does not decompress");
+    if (!unpack(i, key, pieces[i - first], from - at, wanted))
+      return wrong("a piece of it does not decompress");
     rest = rest.subspan(wanted.size());
   }
   return out;
 }
 
-// Gives the content of a piece from `skip` on. Works on the stack, because the system takes long to give new
-// memory.
-Result<> PieceTable::open_piece(std::size_t index, const SecretKey& key, ByteSpan stored, std::size_t skip,
-                                MutableByteSpan out) const {
-  const auto decrypt = [&](std::size_t from, ByteSpan bytes, MutableByteSpan to) {
-    if (encrypted_)
-      aead_decrypt_part(key, nonce_, begin_of(index) + from, bytes, to);
-    else
-      std::ranges::copy(bytes, to.begin());
-  };
-  if (encoding_ == ChunkEncoding::raw) {
-    decrypt(skip, stored.subspan(skip, out.size()), out);
-    return {};
-  }
+void PieceTable::decrypt(const SecretKey& key, std::size_t body_offset, ByteSpan stored,
+                         MutableByteSpan out) const {
+  if (encrypted_)
+    aead_decrypt_part(key, nonce_, body_offset, stored, out);
+  else
+    std::ranges::copy(stored, out.begin());
+}
+
+// Gives the content of a compressed piece from `skip` on. Works on the stack, because the system takes long
+// to give new memory.
+Result<> PieceTable::unpack(std::size_t index, const SecretKey& key, ByteSpan stored, std::size_t skip,
+                            MutableByteSpan out) const {
   std::array<std::byte, kPackedMost> decrypted;
   const MutableByteSpan packed = MutableByteSpan(decrypted).first(stored.size());
-  decrypt(0, stored, packed);
+  decrypt(key, begin_of(index), stored, packed);
   std::array<std::byte, kPieceLength> unpacked;
   const std::size_t length = std::min<std::size_t>(piece_length_, plain_length_ - index * piece_length_);
   const MutableByteSpan plain = MutableByteSpan(unpacked).first(length);

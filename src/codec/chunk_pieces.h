@@ -20,14 +20,15 @@
 namespace claudefs::codec {
 
 // Proves that the stored bytes of a piece are those that were opened and verified with the whole chunk.
-using PieceCheck = std::array<std::byte, 16>;
+using PieceCheck = std::array<std::byte, 8>;
 
 class PieceTable {
  public:
   // `stored` must be a chunk that open_chunk has opened with the same key and hash: the table vouches for
   // these very bytes. Nothing if the chunk can only be opened whole: it is a delta, or compressed in one, or
-  // short.
-  static std::optional<PieceTable> create(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored);
+  // short. `secret` is the key of the checks. It must be random, and never leave this process.
+  static std::optional<PieceTable> create(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+                                          const SecretKey& secret);
 
   struct Range {
     std::uint32_t offset = 0;
@@ -44,21 +45,23 @@ class PieceTable {
   bool is_encrypted() const { return encrypted_; }
   std::uint32_t plain_length() const { return plain_length_; }
   std::size_t memory() const {
-    return sizeof *this + pieces_.size() * sizeof(Piece) + lz4_.size() * sizeof(detail::Lz4Piece);
+    return sizeof *this + checks_.size() * sizeof(PieceCheck) + ends_.size() * sizeof(std::uint32_t) +
+           lz4_.size() * sizeof(detail::Lz4Piece);
   }
 
  private:
-  struct Piece {
-    std::uint32_t end = 0;  // in the body
-    PieceCheck check{};
-  };
   PieceTable() = default;
   void find_pieces(ByteSpan body);
   std::size_t first_piece(Range part) const { return part.offset / piece_length_; }
   std::size_t last_piece(Range part) const { return (part.offset + part.length - 1) / piece_length_; }
-  std::uint32_t begin_of(std::size_t piece) const { return piece == 0 ? 0 : pieces_[piece - 1].end; }
-  Result<> open_piece(std::size_t index, const SecretKey& key, ByteSpan stored, std::size_t skip,
-                      MutableByteSpan out) const;
+  std::size_t count() const;
+  std::uint32_t begin_of(std::size_t piece) const;  // in the body; behind the last piece it is the body's end
+  // Cuts stored bytes into the pieces in [first, end).
+  std::vector<ByteSpan> cut(ByteSpan stored, std::size_t first, std::size_t end) const;
+  std::vector<PieceCheck> checks_of(const std::vector<ByteSpan>& pieces) const;
+  void decrypt(const SecretKey& key, std::size_t body_offset, ByteSpan stored, MutableByteSpan out) const;
+  Result<> unpack(std::size_t index, const SecretKey& key, ByteSpan stored, std::size_t skip,
+                  MutableByteSpan out) const;
 
   ChunkEncoding encoding_ = ChunkEncoding::raw;
   bool encrypted_ = false;
@@ -66,7 +69,9 @@ class PieceTable {
   std::uint32_t body_offset_ = 0;  // in the stored chunk
   std::uint32_t piece_length_ = 0;
   AeadNonce nonce_{};
-  std::vector<Piece> pieces_;
+  SecretKey secret_;
+  std::vector<PieceCheck> checks_;
+  std::vector<std::uint32_t> ends_;    // of compressed pieces, in the body
   std::vector<detail::Lz4Piece> lz4_;  // of an LZ4 block, what the pieces' bytes do not say
 };
 

@@ -5,7 +5,9 @@
 
 namespace claudefs::client {
 namespace {
-constexpr std::size_t kExtentsCachedMax = 65536;  // of one file
+constexpr std::size_t kExtentsCachedMax = 65536;             // of one file
+constexpr u64 kAllExtentsFit = kExtentsCachedMax * 128_KiB;  // with chunks of the usual size
+constexpr u64 kAroundRandomRead = 1_MiB;
 constexpr int kAttempts = 64;
 constexpr u64 kLookBack = 4_MiB;
 constexpr u64 kReadAheadFirst = 1_MiB;
@@ -82,6 +84,14 @@ static bool is_next(const OpenFile& file, u64 offset, u64 end) {
   const u64 away =
       offset > file.read_ahead.next ? offset - file.read_ahead.next : file.read_ahead.next - offset;
   return end - offset >= kLargeRead && away <= kReordered;
+}
+
+// In a file with more extents than the cache holds, those around a random read are dropped before another
+// read comes near them.
+Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {
+  if (file->attributes.allocated_bytes > kAllExtentsFit && !is_next(*file, offset, end))
+    return load_extents(std::move(file), offset, end, kAroundRandomRead);
+  return load_extents(std::move(file), offset, end);
 }
 
 // The distance is twice what was read in order so far: who stops early has not caused much.

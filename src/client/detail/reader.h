@@ -14,6 +14,8 @@ class Reader {
   Task<Result<void>> ensure_current(FilePtr file);
   // Loads the extents in [offset, end). If some are missing, asks for `ask_for` bytes at least.
   Task<Result<void>> load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for = 64_MiB);
+  // Loads the extents for a read, and as many more as later reads are likely to use.
+  Task<Result<void>> load_to_read(FilePtr file, u64 offset, u64 end);
   // Returns `length` bytes of a chunk. `in_order`: a part of a sequence, which will want the rest of the
   // chunk too.
   Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);

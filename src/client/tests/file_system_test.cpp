@@ -72,6 +72,27 @@ class FileSystemTest : public ::testing::Test {
   FakeCluster cluster_{node_};
 };
 
+TEST_F(FileSystemTest, ARandomReadOfAHugeFileAsksOnlyForTheExtentsNearIt) {
+  const auto fs = mount();
+  const InodeId file = run(fs->make_node(named("huge"))).value().id;
+  const meta::ChunkRef chunk = run(cluster_.chunks->store({Buffer::zeros(1_MiB)})).value().chunks.front().ref;
+  const auto questions_for = [&](u64 size, u64 step, u64 length) {
+    meta::CommitWrite grow;
+    grow.inode = file;
+    for (u64 at = size_of(*fs, file); at < size; at += 1_MiB) grow.extents.push_back({at, 1_MiB, chunk});
+    EXPECT_TRUE(run(cluster_.router.call(ShardId{0}, grow)));
+    const HandleId handle = run(fs->open(file, {})).value().handle;
+    const int before = cluster_.router.calls[meta::GetExtents::kKind];
+    for (u64 i = 0; i < 6; ++i)
+      EXPECT_EQ(run(fs->read(handle, 100_MiB + i * step, length)).value().size(), length);
+    EXPECT_TRUE(run(fs->release(handle)));
+    return cluster_.router.calls[meta::GetExtents::kKind] - before;
+  };
+  EXPECT_EQ(questions_for(1_GiB, 8_MiB, 4096), 1) << "all its extents fit into the cache";
+  EXPECT_EQ(questions_for(8_GiB + 1_MiB, 8_MiB, 4096), 6);
+  EXPECT_EQ(questions_for(8_GiB + 2_MiB, 1_MiB, 1_MiB), 2) << "the second read shows that they are in order";
+}
+
 // Without this, a read that renews the access time would make the kernel drop its pages, which these tests do
 // not expect.
 Options without_access_times() {

@@ -101,7 +101,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
   if (cover_all(newest, offset, end)) co_return as_pieces(newest);
   if (newest.empty() && cover_all(older, offset, end)) co_return as_pieces(older);
 
-  co_await state.reader.load_extents(file, offset, end);
+  co_await state.reader.load_to_read(file, offset, end);
   const Range range{offset, end, state.reader.read_ahead(file, offset, end)};
   Result<std::vector<Segment>> stored = co_await committed(state, file, range).result();
   for (int attempt = 0; !stored && attempt < kFreshExtents; ++attempt) {

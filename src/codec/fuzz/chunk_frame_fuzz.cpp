@@ -22,7 +22,7 @@ void require(bool holds) {
 // Opens a part that the input chooses, and the same with one damaged bit.
 void open_part(const DomainKey& key, const ChunkHash& hash, const Buffer& stored, std::size_t where,
                ByteSpan plain) {
-  const std::optional<PieceTable> table = PieceTable::create(key, hash, stored);
+  const std::optional<PieceTable> table = PieceTable::create(key, hash, stored, SecretKey());
   if (!table) return;
   const auto offset = static_cast<std::uint32_t>(where % table->plain_length());
   const PieceTable::Range part{offset, std::min<std::uint32_t>(table->plain_length() - offset, 4096)};

@@ -34,7 +34,7 @@ struct Sealed {
     key.bytes[3] = std::byte{7};
     hash = hash_chunk(key, plain);
     stored = seal_chunk(how, key, hash, plain).value();
-    table = PieceTable::create(key, hash, stored);
+    table = PieceTable::create(key, hash, stored, SecretKey());
   }
   Buffer stored_part(Part part) const {
     const Part range = table->stored_range(part);
@@ -109,7 +109,7 @@ TEST(ChunkPieces, ASmallPartNeedsFewStoredBytes) {
   Rng rng(2);
   for (const ChunkCodecOptions& how : kForms) {
     const Sealed noise(how, test::random_bytes(rng, 200'000)), text(how, test::text_like(rng, 200'000));
-    EXPECT_LE(noise.table->stored_range({100'000, 4096}).length, 32u << 10);
+    EXPECT_LE(noise.table->stored_range({100'000, 4096}).length, 8u << 10);
     EXPECT_LE(text.table->stored_range({100'000, 4096}).length, kPieceLength);
   }
 }
@@ -132,9 +132,9 @@ TEST(ChunkPieces, ShortChunksAndOldFormsOpenOnlyWhole) {
   edited.data()[50'000] ^= std::byte{1};
   const ChunkHash hash = hash_chunk(base.key, edited);
   const Buffer delta = seal_delta(base.key, hash, edited, {base.hash, base.plain.span()}).value();
-  EXPECT_FALSE(PieceTable::create(base.key, hash, delta));
-  EXPECT_FALSE(PieceTable::create(base.key, hash, {}));
-  EXPECT_FALSE(PieceTable::create(base.key, hash, test::random_bytes(rng, 100)));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, delta, SecretKey()));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, {}, SecretKey()));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, test::random_bytes(rng, 100), SecretKey()));
 }
 
 // Also kills codec_piece_unchecked.
@@ -160,6 +160,32 @@ TEST(ChunkPieces, EveryDamagedByteIsFound) {
       EXPECT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, elsewhere)), Errc::corrupt);
     }
   }
+}
+
+TEST(ChunkPieces, EachOfSeveralPiecesIsCheckedAtItsPlace) {
+  Rng rng(8);
+  const Sealed chunk({}, test::random_bytes(rng, 90'000));
+  const Part part{5'000, 20'000};
+  const Buffer good = chunk.stored_part(part);
+  for (std::size_t at = 0; at < good.size(); at += 4096) {
+    Buffer damaged = Buffer::copy_of(good.span());
+    damaged.data()[at] ^= std::byte{1};
+    EXPECT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, damaged)), Errc::corrupt) << at;
+  }
+  const Buffer swapped = Buffer::join({good.slice(4096, 4096), good.slice(0, 4096), good.slice(8192)});
+  EXPECT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, swapped)), Errc::corrupt);
+}
+
+TEST(ChunkPieces, ChecksAreTheGmacOfEachPieceAlone) {
+  Rng rng(9);
+  const Buffer bytes = test::random_bytes(rng, 10'000);
+  const std::vector<ByteSpan> pieces{bytes.span().first(4097), {}, bytes.span().subspan(1), bytes.span()};
+  SecretKey key;
+  key.bytes[0] = std::byte{1};
+  std::vector<AeadTag> alone;
+  for (const ByteSpan piece : pieces) alone.push_back(aead_seal({key, AeadNonce{}, piece}, {}, {}));
+  EXPECT_EQ(secret_tags(key, pieces), alone);
+  EXPECT_NE(secret_tags(SecretKey(), pieces).front(), alone.front());
 }
 
 // Releases that know no pieces unpack the whole body at once.
@@ -246,7 +272,7 @@ TEST(ChunkPieces, ReadsTheDocumentedFormat) {
     const Buffer stored = Buffer::adopt(std::move(bytes));
     ASSERT_TRUE(check_chunk(stored)) << name;
     EXPECT_EQ(open_chunk(key, hash, stored).value().text(), plain);
-    const std::optional<PieceTable> table = PieceTable::create(key, hash, stored);
+    const std::optional<PieceTable> table = PieceTable::create(key, hash, stored, SecretKey());
     ASSERT_TRUE(table);
     const Part part{70'000, 5'000};
     const Part range = table->stored_range(part);

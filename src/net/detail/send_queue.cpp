@@ -5,7 +5,8 @@
 namespace claudefs::net::detail {
 namespace {
 constexpr std::size_t kBlockBytes = 32u << 10;
-constexpr std::size_t kCopyBytes = 4u << 10;  // copying less than this is cheaper than another piece
+// To copy so much is cheaper than another piece, which is a TLS record of its own. A read of 4 KiB fits.
+constexpr std::size_t kCopyBytes = 8u << 10;
 }  // namespace
 
 void SendQueue::push(FrameHeader header, const Buffer& body, const Buffer& payload) {

@@ -13,8 +13,9 @@ using runtime::Task;
 namespace {
 constexpr std::size_t kReceiveBytes = 128u << 10;
 constexpr std::size_t kRecordBlockBytes = 64u << 10;
-// So much is encrypted before it is sent. While the kernel sends it, other tasks run.
-constexpr std::size_t kSendBytes = 1u << 20;
+// So much is encrypted before it is sent. While the kernel sends it, other tasks run. More would not stay in
+// the processor's cache until the kernel copies it.
+constexpr std::size_t kSendBytes = 256u << 10;
 // RFC 8446 asks for a new key after 24 million records.
 constexpr u64 kBytesOfKey = u64{64} << 30;
 

@@ -65,6 +65,7 @@ class ChunkIoImpl final : public ChunkIo {
   };
   using PiecesPtr = std::shared_ptr<Pieces>;
   bool worth_all(Pieces& pieces) const;
+  const codec::SecretKey& piece_secret();
   void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at);
   runtime::Task<Result<Buffer>> read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
                                             codec::PieceTable::Range part);
@@ -90,6 +91,7 @@ class ChunkIoImpl final : public ChunkIo {
   Lru<codec::ChunkHash, Buffer> cache_;
   DiskCache* const disk_;  // nullptr if there is none
   Lru<codec::ChunkHash, PiecesPtr> pieces_;
+  std::optional<codec::SecretKey> piece_secret_;  // drawn when the first table is made
   u64 parts_asked_ = 0;
   SegmentDirectory directory_;
   JournalWriter journal_;

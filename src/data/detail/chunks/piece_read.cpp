@@ -44,6 +44,11 @@ bool ChunkIoImpl::worth_all(Pieces& pieces) const {
   return pieces.close_reads >= kWorthAllReads;
 }
 
+const codec::SecretKey& ChunkIoImpl::piece_secret() {
+  if (!piece_secret_) env_.random().fill_secret(piece_secret_.emplace().bytes);
+  return *piece_secret_;
+}
+
 void ChunkIoImpl::keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at) {
   constexpr u64 kEntry = 256;  // what an entry needs besides its table
   const u64 cost = kEntry + table.memory();
