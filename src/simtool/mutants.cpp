@@ -136,6 +136,7 @@ constexpr UnitTest kUnitTests[] = {
      "LeasesTest.who_fills_a_new_directory_asks_for_no_name", true},
     {"write_keeps_capability", "test_client", "CapabilityTest.*", true},
     {"meta_cut_sees_last_extent", "test_meta", "MissingRows.a_short_write_*", true},
+    {"recall_leaves_many_names", "test_client", "GivenNamesTest.thousands_*", true},
     {"client_believes_old_listing", "test_client", "NamesAheadTest.a_listing_that_*", true},
     {"overdue_leases_prolonged", "test_client",
      "LeasesTest.who_owes_a_lease_when_it_is_fenced_trusts_no_other_either"},

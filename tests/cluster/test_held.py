@@ -57,6 +57,17 @@ def recall(mounts, count):
     return "the last of %d new files is seen after %.0f ms" % (count, 1000 * took)
 
 
+def change(mounts, count):
+    """The kernel of the first mount still trusts all these names when the second one renames some."""
+    here, there = new_directory(mounts, "change")
+    create(here, range(count))
+    began = time.monotonic()
+    for number in range(count - 1, 0, -100):
+        os.rename(os.path.join(there, str(number)), os.path.join(there, "moved %d" % number))
+        check(not os.path.exists(os.path.join(here, str(number))), "%d is still seen under its old name" % number)
+    return "each hundredth of %d new files is renamed by another mount in %.0f ms" % (count, 1000 * (time.monotonic() - began))
+
+
 def turns(mounts, waiting, count):
     rates = []
     for name, pair in (("turns", mounts), ("turns that wait", waiting)):
@@ -175,6 +186,7 @@ def run(context):
     waiting = [pg.mount_again(name, options="names=sync") for name in ("waits", "waits-too")]
     facts = []
     for name, function, *arguments in (("recall", recall, mounts, context.pick(10_000, 100_000, 100_000)),
+                                       ("change", change, mounts, 2000),
                                        ("turns", turns, mounts, waiting, context.pick(200, 1000, 3000)),
                                        ("client_killed", client_killed, pg, mounts[1]), ("mount_ends", mount_ends, pg, mounts[1]),
                                        ("leaders_killed", leaders_killed, pg, mounts), ("quota_full", quota_full, pg, mounts),

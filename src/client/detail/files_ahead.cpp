@@ -70,8 +70,36 @@ bool FilesAhead::fetch_known(InodeId file) {
 Task<void> FilesAhead::asks_for_xattrs(InodeId inode) {
   // With the write lease the answer may be known here.
   ListedPage* const page = leases_.held(inode) == LeaseMode::write ? nullptr : find_page(inode);
-  if (page == nullptr || !page->note_xattr_question(inode)) co_return;
-  co_await get_attributes(page->inodes());
+  if (page != nullptr) co_await get_attributes(page->note_xattr_question(inode));
+}
+
+Task<bool> FilesAhead::misses_attributes(InodeId inode) {
+  // A question about what this client is changing would wait until that is durable.
+  const auto is_own = [this](InodeId file) {
+    return held_.needs(file) || leases_.held(file) != LeaseMode::none;
+  };
+  ListedPage* const page = is_own(inode) || !common_.scope.accepting() ? nullptr : find_page(inode);
+  if (page == nullptr) co_return false;
+  std::vector<InodeId> wanted = page->take_next_without_attributes(inode);
+  std::erase_if(wanted, is_own);
+  if (wanted.empty()) co_return false;
+  CFS_PROBE(client_attributes_ahead,
+            "a client asks for the attributes of several files that another one holds");
+  wanted.push_back(inode);
+  const auto asking = std::make_shared<Asking>(common_.env.executor());
+  asking->left = wanted.size();
+  for (const InodeId file : wanted) common_.scope.spawn(ask_with_recall(file, asking));
+  (void)co_await asking->done.wait_until(common_.env.now() + kPatience);
+  co_return true;
+}
+
+// GetFiles recalls no lease. These questions do, and their messages travel together.
+Task<void> FilesAhead::ask_with_recall(InodeId inode, std::shared_ptr<Asking> asking) {
+  const u64 started = leases_.now();
+  const Result<meta::InodeReply> reply =
+      co_await session_.ask(inode.shard(), meta::GetAttributes(inode)).result();
+  if (reply) (void)files_.learn(started, reply->inode);
+  if (--asking->left == 0) asking->done.set();
 }
 
 Task<void> FilesAhead::get_attributes(std::vector<InodeId> inodes) {

@@ -25,6 +25,9 @@ class FilesAhead {
   // A program asks for extended attributes. From the second file of a page on, the lease cache learns which
   // of its files have none.
   Task<void> asks_for_xattrs(InodeId inode);
+  // A program wants attributes that are not known. If it goes through a page whose files another client has
+  // written, this asks for them together with those of the next files, and returns true.
+  Task<bool> misses_attributes(InodeId inode);
   // The lease cache learns the attributes. This does not wait for a shard that is slow.
   Task<void> get_attributes(std::vector<InodeId> inodes);
 
@@ -34,13 +37,14 @@ class FilesAhead {
   bool fetch_known(InodeId file);
   struct Asking {
     explicit Asking(runtime::Executor& executor) : done(executor) {}
-    std::size_t left = 0;  // shards that have not answered
+    std::size_t left = 0;  // questions that are not answered
     runtime::Event done;
   };
   // Asks each shard for its files, in the background.
   std::shared_ptr<Asking> ask(const std::vector<InodeId>& inodes, u64 content_up_to);
   Task<void> ask_shard(ShardId shard, std::vector<InodeId> inodes, u64 content_up_to,
                        std::shared_ptr<Asking> asking);
+  Task<void> ask_with_recall(InodeId inode, std::shared_ptr<Asking> asking);
 
   Common common_;
   ClusterSession& session_;

@@ -10,7 +10,8 @@ namespace claudefs::client {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr std::size_t kKernelNamesMax = 256;    // in one directory; a recall takes these back one by one
+constexpr std::size_t kKernelNamesMax = 256;    // of one directory that can be searched; GivenNames has more
+constexpr std::size_t kNoticesTogether = 256;   // each may need a thread
 constexpr runtime::Duration kNameTrusted = 1s;  // how long the kernel may trust a name
 constexpr runtime::Duration kTidyNamesEvery = 10ms;
 constexpr runtime::Duration kQuestionsWithin = 1s;
@@ -63,10 +64,12 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
     std::erase_if(given.names, [&](const auto& known) { return known.second <= now; });
     given.next_tidy = now + kTidyNamesEvery;
   }
-  if (given.names.size() < kKernelNamesMax)
+  if (given.names.size() < kKernelNamesMax) {
     given.names[name] = now + valid;
-  else
-    given.names_until = now + valid;
+    return valid;
+  }
+  given.names_until = std::max(given.names_until, now + valid);
+  if (!more_names_.add(place, name, now, valid)) given.unlisted_until = given.names_until;
   return valid;
 }
 
@@ -144,7 +147,7 @@ void KernelTrust::inherit(const std::vector<InodeId>& known) {
     inherited_.insert(inode);
     content_.insert(inode);
     given_[inode].attributes_until = now + meta::kLeaseTrusted;
-    given_[inode].names_until = now + kNameTrusted;
+    given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted;
   }
   // Pages are trusted without a limit. A new leader would not know of the lease, and ask nobody.
   for (const InodeId inode : known) forget_content_soon(inode);
@@ -219,27 +222,37 @@ Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
     std::erase_if(contended_, [&](const auto& other) { return other.second <= now; });
     contended_[place] = now + kContendedFor;
   }
-  runtime::Instant last = now;
+  runtime::Instant last = std::max(now, given.names_until);
   std::vector<std::string> names;
+  if (given.names_until > now &&
+      !CFS_MUTANT(recall_leaves_many_names,
+                  "client: the kernel keeps most names of a large directory that is recalled"))
+    names = more_names_.trusted_in(place, now);
   for (const auto& [name, until] : given.names) {
     if (until <= now) continue;
     names.push_back(name);
     last = std::max(last, until);
   }
-  const runtime::Instant unlisted = given.names_until;
-  if (names.empty() && unlisted <= now) co_return;
+  const runtime::Instant unlisted = given.unlisted_until;
   const InodeId directory = given.fragment_of == InodeId{} ? place : given.fragment_of;
+  for (std::size_t sent = 0; sent < names.size() && common_.env.now() < last; sent += kNoticesTogether)
+    co_await forget_together(
+        directory, std::span(names).subspan(sent, std::min(kNoticesTogether, names.size() - sent)), last);
+  if (unlisted > common_.env.now()) co_await common_.env.executor().sleep_until(unlisted);
+}
+
+Task<void> KernelTrust::forget_together(InodeId directory, std::span<const std::string> names,
+                                        runtime::Instant limit) {
   const auto left = std::make_shared<std::size_t>(names.size());
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
-  for (std::string& name : names)
+  for (const std::string& name : names)
     common_.scope.spawn([](KernelTrust* self, InodeId parent, std::string which,
                            std::shared_ptr<std::size_t> count,
                            std::shared_ptr<runtime::Event> all) -> Task<void> {
       co_await self->forget_name(parent, std::move(which));
       if (--*count == 0) all->set();
-    }(this, directory, std::move(name), left, done));
-  if (!names.empty()) (void)co_await done->wait_until(last);
-  if (unlisted > common_.env.now()) co_await common_.env.executor().sleep_until(unlisted);
+    }(this, directory, name, left, done));
+  (void)co_await done->wait_until(limit);
 }
 
 bool KernelTrust::asked_since(InodeId inode, u64 started) const {

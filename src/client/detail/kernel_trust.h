@@ -4,11 +4,13 @@
 #include <map>
 #include <memory>
 #include <set>
+#include <span>
 #include <string>
 
 #include "base/id_map.h"
 #include "client/detail/common.h"
 #include "client/detail/fragments.h"
+#include "client/detail/given_names.h"
 #include "client/detail/lease_clock.h"
 #include "client/kernel_caches.h"
 
@@ -114,8 +116,9 @@ class KernelTrust {
     InodeId fragment_of{};
     runtime::Instant attributes_until{};
     std::map<std::string, runtime::Instant> names;
-    runtime::Instant names_until{};  // for names beyond kKernelNamesMax, which are not in `names`
-    runtime::Instant next_tidy{};    // of `names`, if they are that many
+    runtime::Instant names_until{};     // for names beyond kKernelNamesMax, which are not in `names`
+    runtime::Instant unlisted_until{};  // for those of them that are not in `more_names_` either
+    runtime::Instant next_tidy{};       // of `names`, if they are that many
   };
   struct Questions {
     u32 open = 0;
@@ -124,6 +127,7 @@ class KernelTrust {
   Task<void> forget_content(InodeId inode);
   Task<void> forget_content_then_set(InodeId inode, std::shared_ptr<bool> done);
   Task<void> forget_name(InodeId parent, std::string name);
+  Task<void> forget_together(InodeId directory, std::span<const std::string> names, runtime::Instant limit);
 
   Common common_;
   LeaseClock& clock_;
@@ -136,6 +140,7 @@ class KernelTrust {
   std::map<InodeId, Questions> questions_;         // not answered yet
   std::map<InodeId, u32> held_up_;                 // number of HeldUp by file
   std::set<InodeId> inherited_;
+  GivenNames more_names_;
 };
 
 }  // namespace claudefs::client

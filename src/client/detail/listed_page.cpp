@@ -6,14 +6,16 @@
 namespace claudefs::client {
 namespace {
 constexpr std::size_t kNextById = 4;  // ranks; directories and links lie between the files
+constexpr std::size_t kAttributesAheadMost = 128;
 }  // namespace
 
 ListedPage::ListedPage(const std::vector<DirectoryEntry>& entries) : by_id_(entries.size()) {
   listed_.reserve(entries.size());
   for (const DirectoryEntry& entry : entries) {
     const bool is_empty = entry.attributes && entry.attributes->size == 0;
-    listed_.push_back(
-        {entry.inode, entry.type == FileType::regular && !is_empty ? Content::unread : Content::done});
+    listed_.push_back({entry.inode,
+                       entry.type == FileType::regular && !is_empty ? Content::unread : Content::done,
+                       entry.type == FileType::regular && !entry.attributes});
   }
   std::iota(by_id_.begin(), by_id_.end(), 0u);
   std::ranges::sort(by_id_, {}, [this](u32 place) { return listed_[place].inode; });
@@ -58,9 +60,26 @@ std::vector<InodeId> ListedPage::take_next(InodeId file, InodeId before, std::si
   return out;
 }
 
-bool ListedPage::note_xattr_question(InodeId inode) {
+// Each of these questions may cost a writer its lease. So their number doubles only as the program goes on,
+// and a program that looks at a single file causes none.
+std::vector<InodeId> ListedPage::take_next_without_attributes(InodeId file) {
+  const std::size_t place = by_id_[rank_of(file)];
+  std::vector<InodeId> out;
+  if (!std::exchange(listed_[place].lacks_attributes, false)) return out;
+  const std::size_t most = std::min(attributes_taken_, kAttributesAheadMost);
+  for (std::size_t step = 1; step < listed_.size() && out.size() < most; ++step) {
+    Listed& next = listed_[(place + step) % listed_.size()];
+    if (std::exchange(next.lacks_attributes, false)) out.push_back(next.inode);
+  }
+  attributes_taken_ += 1 + out.size();
+  if (xattrs_asked_) taken_since_xattrs_.insert(taken_since_xattrs_.end(), out.begin(), out.end());
+  return out;
+}
+
+std::vector<InodeId> ListedPage::note_xattr_question(InodeId inode) {
   if (first_with_xattr_question_ == InodeId{}) first_with_xattr_question_ = inode;
-  return inode != first_with_xattr_question_ && !std::exchange(xattrs_asked_, true);
+  if (inode == first_with_xattr_question_) return {};
+  return std::exchange(xattrs_asked_, true) ? std::exchange(taken_since_xattrs_, {}) : inodes();
 }
 
 }  // namespace claudefs::client

@@ -22,14 +22,21 @@ class ListedPage {
   // The files that a program is likely to read after `before` and `file`. Each is taken only once.
   std::vector<InodeId> take_next(InodeId file, InodeId before, std::size_t most);
 
-  // True once: for the second inode of the page whose extended attributes somebody wants.
-  bool note_xattr_question(InodeId inode);
+  // A program wants the attributes of this file, which the listing lacked. Returns the next such files, as
+  // many as it is likely to want. Each is taken only once.
+  std::vector<InodeId> take_next_without_attributes(InodeId file);
+
+  // Somebody wants the extended attributes of this inode. Returns for which inodes to ask: all, at the second
+  // inode of the page. Later those whose attributes were taken since, because only their lease keeps the
+  // answer.
+  std::vector<InodeId> note_xattr_question(InodeId inode);
 
  private:
   enum class Content : u8 { unread, ahead, done };  // done: it was read, or it has no content
   struct Listed {
     InodeId inode{};
     Content content = Content::unread;
+    bool lacks_attributes = false;  // and nobody has asked for them yet
   };
   std::size_t rank_of(InodeId inode) const;  // in `by_id_`; its size if the inode is not here
 
@@ -37,8 +44,10 @@ class ListedPage {
   std::vector<u32> by_id_;      // places in `listed_`
   InodeId least_{}, most_{};    // a search of all pages passes over most of them by these
   std::size_t ahead_ = 0;
+  std::size_t attributes_taken_ = 0;
   InodeId first_with_xattr_question_{};
   bool xattrs_asked_ = false;
+  std::vector<InodeId> taken_since_xattrs_;
 };
 
 }  // namespace claudefs::client

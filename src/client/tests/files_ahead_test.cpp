@@ -38,12 +38,16 @@ struct FilesAheadTest : LeasesTest {
     return files;
   }
   // Client b makes a directory with so many files. Client a lists it.
-  std::vector<DirectoryEntry> listed(const std::string& name, int count, std::size_t size) {
+  std::vector<DirectoryEntry> only_listed(const std::string& name, int count, std::size_t size) {
     const InodeId directory = cluster.run(b, b.fs->make_directory(node(name)))->id;
     fill(directory, name, count, size);
     const HandleId handle = *cluster.run(a, a.fs->open_directory(directory));
     std::vector<DirectoryEntry> entries = cluster.run(a, a.fs->read_directory(handle, 0, true))->entries;
     a.fs->release_directory(handle);
+    return entries;
+  }
+  std::vector<DirectoryEntry> listed(const std::string& name, int count, std::size_t size) {
+    std::vector<DirectoryEntry> entries = only_listed(name, count, size);
     for (const DirectoryEntry& entry : entries) size_of(a, entry.inode);  // as a program's stat would
     return entries;
   }
@@ -90,6 +94,38 @@ TEST_F(FilesAheadTest, a_file_that_was_guessed_and_changes_is_read_as_it_is_now)
   ASSERT_EQ(a.chunks->stats().chunks_read, 3u + 4);
   EXPECT_TRUE(write(b, open(b, files[3].inode, writing()), 0, content_for("new", 20'000)).has_value());
   EXPECT_EQ(content_of(files[3].inode), content_for("new", 20'000));
+}
+
+TEST_F(FilesAheadTest, the_attributes_of_files_that_another_client_holds_come_in_few_rounds) {
+  const std::vector<DirectoryEntry> files = only_listed("d", 200, 100);
+  std::vector<u64> rounds;
+  for (const DirectoryEntry& file : files) {
+    ASSERT_FALSE(file.attributes);
+    const u64 before = cluster.requests;
+    EXPECT_EQ(size_of(a, file.inode), content_for(file.name, 100).size());
+    if (cluster.requests != before) rounds.push_back(cluster.requests - before);
+  }
+  EXPECT_EQ(rounds, (std::vector<u64>{1, 2, 4, 8, 16, 32, 64, 73}));
+}
+
+TEST_F(FilesAheadTest, so_do_their_labels_for_which_ls_asks) {
+  u64 requests = 0;
+  for (const DirectoryEntry& file : only_listed("d", 200, 100)) {
+    size_of(a, file.inode);
+    const u64 before = cluster.requests;
+    EXPECT_EQ(label_of(file.inode), Errc::no_data);
+    requests += cluster.requests - before;
+  }
+  EXPECT_LE(requests, 2u * 8);
+}
+
+TEST_F(FilesAheadTest, attributes_that_came_ahead_show_writes_before_and_after) {
+  const std::vector<DirectoryEntry> files = only_listed("d", 10, 100);
+  ASSERT_TRUE(write(b, open(b, files[4].inode, writing()), 999, "x"));
+  for (int i = 0; i < 4; ++i) size_of(a, files[i].inode);
+  ASSERT_TRUE(write(b, open(b, files[5].inode, writing()), 1999, "x"));
+  EXPECT_EQ(size_of(a, files[4].inode), 1000u);
+  EXPECT_EQ(size_of(a, files[5].inode), 2000u);
 }
 
 // As in the second pass over a data set that is larger than the kernel's cache.

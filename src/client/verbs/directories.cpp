@@ -101,6 +101,9 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
     out.cookie = entry.cookie;
     if (entry.inode && !is_split(*entry.inode) && !state.kernel.asked_since(out.inode, started))
       out.attributes = state.files.learn(started, *entry.inode);
+    // The kernel will look this name up, and then only the attributes are missing.
+    if (with_attributes && !entry.inode)
+      state.leases.learn_name(started, place, entry.dentry.name, out.inode);
     out.name = std::move(entry.dentry.name);
     directory.page.push_back(std::move(out));
   }

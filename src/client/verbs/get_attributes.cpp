@@ -60,6 +60,7 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
       ++state.leases.counts().answered_here;
       co_return state.files.present(*known);
     }
+    if (round == 1 && co_await state.ahead.misses_attributes(inode)) continue;
     meta::GetAttributes get;
     get.inode = inode;
     const u64 started = state.leases.now();

@@ -1,0 +1,60 @@
+// Goal: another client's change of a directory waits until the kernel trusts none of its names, and no
+// longer. Method: a kernel that notes which names it has, under one of two clients of a simulated cluster.
+#include "client/detail/given_names.h"
+
+#include <set>
+
+#include "client/tests/leases_fixture.h"
+
+namespace claudefs::client::testing {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct GivenNamesTest : LeasesTest, KernelCaches {
+  void SetUp() override { a.fs->set_kernel(this); }
+  void TearDown() override {
+    cluster.world.run_for(notice_takes + 1s);
+    a.fs->set_kernel(nullptr);
+  }
+  void forget_attributes(InodeId) override {}
+  Task<void> forget_content(InodeId) override { co_return; }
+  Task<void> forget_name(InodeId, std::string name) override {
+    co_await a.node.executor().sleep(notice_takes);
+    trusted.erase(name);
+  }
+  // How long a change by b takes after the kernel of a was given so many names.
+  runtime::Duration change_after(std::size_t names) {
+    const InodeId file = create(a, "file").inode.id;
+    size_of(a, meta::kRootInode);
+    cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
+    for (std::size_t i = 0; i < names; ++i)
+      if (a.fs->give_name(meta::kRootInode, std::to_string(i), file) == 1s) trusted.insert(std::to_string(i));
+    EXPECT_EQ(trusted.size(), names);
+    const runtime::Instant began = a.node.now();
+    create(b, "other");
+    return a.node.now() - began;
+  }
+
+  std::set<std::string> trusted;
+  runtime::Duration notice_takes = 1ms;
+};
+
+TEST_F(GivenNamesTest, thousands_are_taken_back_before_their_time_is_over) {
+  EXPECT_LT(change_after(3000), 200ms);
+  EXPECT_EQ(trusted.size(), 0u);
+}
+
+TEST_F(GivenNamesTest, too_many_to_note_are_waited_for) {
+  EXPECT_GE(change_after(GivenNames::kMost + 1000), 1s);
+}
+
+TEST_F(GivenNamesTest, a_locked_directory_is_waited_for_only_as_long_as_they_are_trusted) {
+  notice_takes = 5s;
+  const runtime::Duration took = change_after(3000);
+  EXPECT_GE(took, 1s);
+  EXPECT_LT(took, 1200ms);
+}
+
+}  // namespace
+}  // namespace claudefs::client::testing
