@@ -98,6 +98,7 @@ TEST_F(FilesAheadTest, a_file_that_was_guessed_and_changes_is_read_as_it_is_now)
 
 TEST_F(FilesAheadTest, the_attributes_of_files_that_another_client_holds_come_in_few_rounds) {
   const std::vector<DirectoryEntry> files = only_listed("d", 200, 100);
+  cluster.world.run_for(1s);  // the first keep-alive of a is a request, too
   std::vector<u64> rounds;
   for (const DirectoryEntry& file : files) {
     ASSERT_FALSE(file.attributes);
