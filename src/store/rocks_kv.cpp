@@ -5,7 +5,6 @@
 #include <rocksdb/file_checksum.h>
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/perf_context.h>
-#include <rocksdb/slice_transform.h>
 #include <rocksdb/sst_file_reader.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
@@ -79,10 +78,6 @@ rocksdb::Options options_for(const RocksOptions& wanted) {
   // the tables.
   options.memtable_prefix_bloom_size_ratio = 0.04;
   options.memtable_whole_key_filtering = true;
-  // Rows are written in the order of their keys, and new inodes lie behind the last ones. So the search for a
-  // row's place begins at the last row of the same shard and table, which a key's first bytes name.
-  constexpr std::size_t kShardAndTable = 3;
-  options.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewCappedPrefixTransform(kShardAndTable));
   options.target_file_size_base = std::max<u64>(wanted.write_buffer_bytes, 8_MiB);
   options.max_bytes_for_level_base = 8 * options.target_file_size_base;
   options.level_compaction_dynamic_level_bytes = true;
