@@ -34,7 +34,7 @@ option(CLAUDEFS_FUZZ "Build the fuzz targets (clang only); best with CLAUDEFS_SA
 if(CLAUDEFS_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
-# The compiler takes a fifth less time with jemalloc and huge pages, and makes the same code.
+# The compiler is faster with jemalloc and huge pages, and makes the same code.
 set(compiler_heap LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_ms:-1)
 find_program(CCACHE ccache)
 if(CCACHE)
