@@ -50,7 +50,7 @@ std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const Chun
   const std::vector<ByteSpan> pieces = out.cut(body, 0, out.count());
   if (std::ranges::any_of(pieces, [](ByteSpan piece) { return piece.size() > kPackedMost; }))
     return std::nullopt;
-  out.checks_ = out.checks_of(pieces);
+  out.checks_ = secret_tags(secret, pieces);
   return out;
 }
 
@@ -88,14 +88,6 @@ std::vector<ByteSpan> PieceTable::cut(ByteSpan stored, std::size_t first, std::s
   return pieces;
 }
 
-std::vector<PieceCheck> PieceTable::checks_of(const std::vector<ByteSpan>& pieces) const {
-  const std::vector<AeadTag> tags = secret_tags(secret_, pieces);
-  std::vector<PieceCheck> checks(tags.size());
-  for (std::size_t i = 0; i < tags.size(); ++i)
-    std::copy_n(tags[i].begin(), checks[i].size(), checks[i].begin());
-  return checks;
-}
-
 PieceTable::Range PieceTable::stored_range(Range part) const {
   CFS_CHECK(part.length > 0 && part.length <= plain_length_ && part.offset <= plain_length_ - part.length);
   const std::uint32_t begin = begin_of(first_piece(part));
@@ -110,7 +102,8 @@ Result<Buffer> PieceTable::open(const DomainKey& domain, const ChunkHash& hash, 
   if (stored.size() != stored_range(part).length) return wrong("a part of it has another length");
   const std::size_t first = first_piece(part), last = last_piece(part);
   const std::vector<ByteSpan> pieces = cut(stored, first, last + 1);
-  if (CRYPTO_memcmp(checks_of(pieces).data(), &checks_[first], pieces.size() * sizeof(PieceCheck)) != 0 &&
+  const std::vector<PieceCheck> found = secret_tags(secret_, pieces);
+  if (CRYPTO_memcmp(found.data(), &checks_[first], pieces.size() * sizeof(PieceCheck)) != 0 &&
       !CFS_MUTANT(codec_piece_unchecked,
                   "codec: a piece of a chunk is opened though its check does not hold"))
     return wrong("a piece of it is not what it was");

@@ -20,7 +20,7 @@
 namespace claudefs::codec {
 
 // Proves that the stored bytes of a piece are those that were opened and verified with the whole chunk.
-using PieceCheck = std::array<std::byte, 8>;
+using PieceCheck = AeadTag;
 
 class PieceTable {
  public:
@@ -58,7 +58,6 @@ class PieceTable {
   std::uint32_t begin_of(std::size_t piece) const;  // in the body; behind the last piece it is the body's end
   // Cuts stored bytes into the pieces in [first, end).
   std::vector<ByteSpan> cut(ByteSpan stored, std::size_t first, std::size_t end) const;
-  std::vector<PieceCheck> checks_of(const std::vector<ByteSpan>& pieces) const;
   void decrypt(const SecretKey& key, std::size_t body_offset, ByteSpan stored, MutableByteSpan out) const;
   Result<> unpack(std::size_t index, const SecretKey& key, ByteSpan stored, std::size_t skip,
                   MutableByteSpan out) const;
