@@ -214,6 +214,10 @@ class FileSystem {
   runtime::Duration give_attributes(InodeId inode);
   // The same for the answer that the name leads to `inode`; 0: that there is no such name.
   runtime::Duration give_name(InodeId parent, const std::string& name, InodeId inode);
+  // Hold this while you delay an answer with the inode's attributes. Notices wait meanwhile, because the
+  // kernel would ignore that answer.
+  [[nodiscard]] std::shared_ptr<void> kernel_waits_for(InodeId inode);
+  bool is_past_cache(HandleId handle) const;  // OpenFlags::past_cache
   // Inode::flags, or nothing if no lease covers them.
   std::optional<u32> flags_under_lease(InodeId inode) const;
   // Others may be told that a file stays as it is: a promise. `take_back` is awaited before anybody changes

@@ -1,5 +1,6 @@
 """Two mounts of one cluster behave as one file system: what a call on one returned the next call on the other sees, locks have one
 holder, a dead server or a mount that stands still changes neither."""
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -105,16 +106,31 @@ sys.stdout.buffer.write(seen)
 """
 
 
+@contextlib.contextmanager
+def watched(paths):
+    """Programs ask for the size all the time. So the kernel learns of new bytes in other threads than the readers'."""
+    script = "import os,sys,time\nwhile True: os.stat(sys.argv[1]); time.sleep(0.0003)"
+    watchers = [subprocess.Popen([sys.executable, "-c", script, path]) for path in paths]
+    try:
+        yield
+    finally:
+        for watcher in watchers:
+            watcher.kill()
+            watcher.wait()
+
+
 def appends(mounts, count, files):
     """Lines of several processes on both mounts: all there, none torn, also for those who follow the file."""
     for number in range(files):
-        append_to([os.path.join(m, "log-%d" % number) for m in mounts], count)
+        paths = [os.path.join(m, "log-%d" % number) for m in mounts]
+        open(paths[0], "w").close()
+        with watched(paths if number % 2 else []):
+            append_to(paths, count)
 
 
 def append_to(paths, count):
     script = "import os,sys\nfd=os.open(sys.argv[1],os.O_WRONLY|os.O_APPEND|os.O_CREAT,0o644)\n" \
              "for n in range(%d): os.write(fd,b'%%s %%d %%s\\n'%%(sys.argv[2].encode(),n,b'x'*(n%%90)))" % count
-    open(paths[0], "w").close()
     followers = [subprocess.Popen([sys.executable, "-c", FOLLOWER, path, str(4 * count)], stdout=subprocess.PIPE) for path in paths]
     running = [subprocess.Popen([sys.executable, "-c", script, paths[i % 2], "w%d" % i]) for i in range(4)]
     for process in running:

@@ -350,6 +350,26 @@ TEST_F(LeasesTest, a_write_is_not_answered_before_what_the_kernel_asked_earlier)
   a.fs->set_kernel(nullptr);
 }
 
+// The kernel would fill the gap between the two with zeros.
+TEST_F(LeasesTest, a_read_does_not_end_before_a_size_that_was_told_meanwhile) {
+  const Opened file = create(b, "log");
+  ASSERT_TRUE(write(b, file.handle, 0, "one").has_value());
+  const HandleId here = open(a, file.inode.id, reading());
+  cluster.next_answer_after = 300ms;  // that with the extents
+  runtime::Scope scope(a.node.executor());
+  u64 got = 0;
+  scope.spawn([](SharedCluster::Client* at, HandleId handle, u64* bytes) -> runtime::Task<void> {
+    const Result<ReadResult> done = co_await at->fs->read(handle, 0, 4096).result();
+    if (done) *bytes = done->size();
+  }(&a, here, &got));
+  cluster.world.run_for(100ms);
+  ASSERT_TRUE(write(b, file.handle, 3, "two").has_value());
+  ASSERT_EQ(size_of(a, file.inode.id), 6u);
+  ASSERT_EQ(got, 0u);
+  cluster.world.run_for(1s);
+  EXPECT_EQ(got, 6u);
+}
+
 TEST_F(LeasesTest, appends_of_two_are_both_there) {
   const Opened file = create(a, "log");
   const HandleId there = open(b, file.inode.id, writing());

@@ -83,21 +83,14 @@ ReadResult merge(const std::vector<const std::vector<Segment>*>& layers, u64 off
   return result;
 }
 
-Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length) {
-  Handle* const found = co_await state.files.find_usable_handle(handle);
-  const FilePtr file = found->file;
-  const bool keep_access_time = found->flags.keep_access_time;
-  co_await state.reader.ensure_current(file);
-  state.kernel.give_content(file->id());
-  if (offset > meta::kFileSizeMax) co_return ReadResult{};
-  length = std::min(length, meta::kFileSizeMax - offset);
+// Reads up to the end of the file as this client knows it now.
+Task<Result<ReadResult>> read_known(State& state, FilePtr file, u64 offset, u64 length) {
   // Take these before the committed content: a write-back that ends meanwhile moves bytes from here to there.
   const std::vector<Segment> newest = file->dirty.in(offset, length);
   const std::vector<Segment> older =
       state.files.shows_flushing(*file) ? file->flushing.in(offset, length) : std::vector<Segment>();
   u64 end = std::min(offset + length, state.files.visible(*file).size);
   if (offset >= end) co_return ReadResult{};
-  if (!keep_access_time) state.read_times.note(file->attributes);
   if (cover_all(newest, offset, end)) co_return as_pieces(newest);
   if (newest.empty() && cover_all(older, offset, end)) co_return as_pieces(older);
 
@@ -117,6 +110,29 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
     co_return as_pieces(std::move(content));
   const std::vector<const std::vector<Segment>*> layers{&content, &older, &newest};
   co_return merge(layers, offset, end);
+}
+
+Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length) {
+  Handle* const found = co_await state.files.find_usable_handle(handle);
+  const FilePtr file = found->file;
+  const bool keep_access_time = found->flags.keep_access_time;
+  co_await state.reader.ensure_current(file);
+  state.kernel.give_content(file->id());
+  if (offset > meta::kFileSizeMax) co_return ReadResult{};
+  length = std::min(length, meta::kFileSizeMax - offset);
+  u64 size = state.files.visible(*file).size;
+  if (length == 0 || offset >= size) co_return ReadResult{};
+  if (!keep_access_time) state.read_times.note(file->attributes);
+  for (;;) {
+    ReadResult got = co_await read_known(state, file, offset, length);
+    if (size >= offset + length) co_return got;
+    // The kernel fills the rest of a short answer with zeros. If it has heard of a larger size meanwhile, it
+    // takes these zeros for content.
+    const u64 before = std::exchange(size, state.files.visible(*file).size);
+    if (size <= before ||
+        CFS_MUTANT(read_ends_at_old_size, "client: a read ends before a size that was told meanwhile"))
+      co_return got;
+  }
 }
 
 }  // namespace

@@ -45,6 +45,13 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
   return std::max(context.options.entry_valid, context.fs.give_name(parent, name, inode.id));
 }
 
+// How long the kernel may keep the attributes.
+runtime::Duration give_attributes(const Context& context, const client::Inode& inode) {
+  // Each reader must ask, so that it waits for its turn.
+  if (context.growing.uncovers_zeros(inode)) return runtime::Duration(0);
+  return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
+}
+
 }  // namespace
 
 fuse_attr attributes_of(const client::Inode& inode) {
@@ -73,8 +80,7 @@ fuse_entry_out entry_of(const Context& context, InodeId parent, const std::strin
   out.nodeid = context.node_of(inode.id);
   out.generation = client::generation_of(inode);
   const Validity entry = validity_of(give_name(context, parent, name, inode));
-  const Validity attributes =
-      validity_of(std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id)));
+  const Validity attributes = validity_of(give_attributes(context, inode));
   out.entry_valid = entry.seconds;
   out.entry_valid_nsec = entry.nanoseconds;
   out.attr_valid = attributes.seconds;
@@ -85,8 +91,7 @@ fuse_entry_out entry_of(const Context& context, InodeId parent, const std::strin
 
 fuse_attr_out attr_out_of(const Context& context, const client::Inode& inode) {
   fuse_attr_out out{};
-  const Validity attributes =
-      validity_of(std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id)));
+  const Validity attributes = validity_of(give_attributes(context, inode));
   out.attr_valid = attributes.seconds;
   out.attr_valid_nsec = attributes.nanoseconds;
   out.attr = attributes_of(inode);

@@ -4,6 +4,7 @@
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
 #include "access/fuse/detail/directory_places.h"
+#include "access/fuse/detail/growing_files.h"
 #include "access/fuse/detail/held_directories.h"
 #include "access/fuse/detail/lookup_table.h"
 #include "access/fuse/detail/name_trust.h"
@@ -31,6 +32,7 @@ struct Context {
   NameTrust name_trust{};
   u32 kernel_minor = 0;  // the version of the protocol that the kernel has offered
   DirectAppends direct_appends{env};
+  GrowingFiles growing{env};
 };
 class LockRequest final : public client::LockWait {
  public:

@@ -73,7 +73,9 @@ void Session::forget_attributes(InodeId inode) {
 
 Task<void> Session::forget_content(InodeId inode) {
   if (ended_) co_return;
+  context_.growing.begin_drop(inode);
   co_await notify_patiently(inode_notice(context_.node_of(inode), 0));
+  context_.growing.end_drop(inode);
 }
 
 Task<void> Session::forget_end(InodeId inode, u64 from) {

@@ -1,6 +1,7 @@
 // The answer of a handler.
 #pragma once
 
+#include <memory>
 #include <type_traits>
 #include <vector>
 
@@ -24,6 +25,8 @@ struct Reply {
   std::vector<client::Inode> told;                     // directories whose attributes are in the answer
   client::HandleId opened_file{};
   client::HandleId opened_directory{};
+  std::shared_ptr<void>
+      question;  // FileSystem::kernel_waits_for: it lasts until the kernel has taken the answer
 
   void tells(const client::Inode& inode) {
     flags.emplace_back(inode.id, inode.flags);

@@ -166,6 +166,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
+  context_.growing.asks(request.header.pid);
   Result<Reply> outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
@@ -227,6 +228,10 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
     if (context_.lookups.count_of(directory.id) != 0) context_.held.note(directory);
   for (const auto& [inode, flags] : outcome->flags)
     context_.lookups.note_flags(inode, flags, env_.now() + context_.options.attributes_valid);
+  if (context_.growing.drops(request.header.pid))
+    scope_.spawn(context_.growing.drop_if_late(request.header.pid, this));
+  if (outcome->question != nullptr)
+    scope_.spawn(context_.growing.keep_until_taken(request.header.pid, std::move(outcome->question)));
   if (co_await send(unique, 0, std::move(outcome->pieces))) co_return;
   for (const InodeId inode : outcome->looked_up) context_.lookups.forget(inode, 1);
   co_await discard(std::move(*outcome));

@@ -60,7 +60,7 @@ class FuseSessionTest : public ::testing::Test {
     header.nodeid = node;
     header.uid = 1000;
     header.gid = 100;
-    header.pid = 4711;
+    header.pid = thread_;
     header.len = static_cast<u32>(sizeof(header) + body.size());
     wire_.post(bytes_of(header) + body);
     return header.unique;
@@ -88,9 +88,9 @@ class FuseSessionTest : public ::testing::Test {
     u64 node;
     u64 handle;
   };
-  Created create(const std::string& file) {
+  Created create(const std::string& file, u32 flags = O_RDWR) {
     fuse_create_in in{};
-    in.flags = O_RDWR | O_CREAT;
+    in.flags = flags | O_CREAT;
     in.mode = S_IFREG | 0640;
     const Answer answer = ask(FUSE_CREATE, FUSE_ROOT_ID, bytes_of(in) + name(file));
     EXPECT_EQ(answer.error, 0);
@@ -133,6 +133,7 @@ class FuseSessionTest : public ::testing::Test {
   runtime::Scope scope_{node_.executor()};
   fuse_init_out init_{};
   u64 next_unique_ = 0;
+  u32 thread_ = 4711;  // that sends the requests
   std::vector<u32> groups_;
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
@@ -372,7 +373,7 @@ TEST_F(FuseSessionTest, ANewFileThatIsOnlyWrittenHasNoPagesWhereTheKernelKeepsMa
 
 // The kernel does not follow such a write with an fsync.
 TEST_F(FuseSessionTest, AWriteWithSyncIsDurableWhenItIsAnswered) {
-  const Created file = create("f");
+  const Created file = create("f", O_WRONLY);
   fuse_write_in in{};
   in.fh = file.handle;
   in.size = 3;
@@ -384,6 +385,19 @@ TEST_F(FuseSessionTest, AWriteWithSyncIsDurableWhenItIsAnswered) {
     ASSERT_EQ(ask(FUSE_WRITE, file.node, bytes_of(in) + "two").error, 0);
     EXPECT_EQ(fs_->dirty_bytes(), 0u);
   }
+}
+
+// The kernel follows such a write with an fsync, also if it has cut the write in two.
+TEST_F(FuseSessionTest, AWriteWithSyncThroughPagesIsNotCommittedTwice) {
+  const u64 node = create("f").node;
+  fuse_open_in open{};
+  open.flags = O_WRONLY | O_DSYNC;
+  fuse_write_in in{};
+  in.fh = ask(FUSE_OPEN, node, bytes_of(open)).as<fuse_open_out>().fh;
+  in.size = 3;
+  in.flags = open.flags;
+  ASSERT_EQ(ask(FUSE_WRITE, node, bytes_of(in) + "one").error, 0);
+  EXPECT_EQ(fs_->dirty_bytes(), 3u);
 }
 
 // The kernel sends the second one while the first still waits if the program of the first was killed.
@@ -593,6 +607,83 @@ TEST_F(FuseSessionTest, ANoticeAboutAnInodeThatTheKernelDoesNotKnowYetComesAgain
   world_.run_for(1s);
   ASSERT_EQ(wire_.notices.size(), 1u);
   EXPECT_EQ(wire_.notices[0].as<fuse_notify_inval_inode_out>().ino, file.node);
+}
+
+// A thread has read the file to its end, and then the file grows without the kernel's knowledge.
+class GrowingFileTest : public FuseSessionTest {
+ protected:
+  static constexpr u32 kReader = 1, kOther = 2;
+  void SetUp() override {
+    FuseSessionTest::SetUp();
+    file_ = create("log");
+    ASSERT_EQ(write(file_, 0, "one").error, 0);
+    thread_ = kReader;
+    ASSERT_EQ(read(file_, 0, 4096).body, "one");
+    ASSERT_TRUE(sim::run(world_, node_,
+                         fs_->write(client::HandleId{file_.handle}, 3, Buffer::adopt(std::string("two"))))
+                    .value());
+  }
+  u64 post_question(u32 thread) {
+    thread_ = thread;
+    fuse_getattr_in in{};
+    if (thread == kReader) in.getattr_flags = FUSE_GETATTR_FH;
+    return post(FUSE_GETATTR, file_.node, bytes_of(in));
+  }
+  fuse_attr_out attributes(u64 question) {
+    EXPECT_TRUE(answered(question, 20ms));
+    return wire_.answers[question].as<fuse_attr_out>();
+  }
+  Created file_{};
+};
+
+TEST_F(GrowingFileTest, AReaderAndAnotherThreadGetTheSizeInTurns) {
+  const u64 other = post_question(kOther);
+  EXPECT_FALSE(answered(other, 2ms));
+  const u64 reader = post_question(kReader);
+  EXPECT_TRUE(answered(other, 1ms));
+  EXPECT_EQ(attributes(other).attr.size, 6u);
+  EXPECT_EQ(attributes(other).attr_valid, 0u);
+  EXPECT_FALSE(answered(reader, 2ms));
+  // The other thread does not come back, so the page is dropped for it.
+  wire_.notices.clear();
+  wire_.notice_takes = 3ms;
+  EXPECT_EQ(attributes(reader).attr.size, 6u);
+  ASSERT_EQ(wire_.notices.size(), 1u);
+  EXPECT_EQ(wire_.notices[0].as<fuse_notify_inval_inode_out>().off, 0);
+}
+
+TEST_F(GrowingFileTest, ALookupWaitsForAReaderButNotForLong) {
+  thread_ = kOther;
+  const u64 lookup = post(FUSE_LOOKUP, FUSE_ROOT_ID, name("log"));
+  EXPECT_FALSE(answered(lookup, 2ms));
+  EXPECT_TRUE(answered(lookup, 10ms));
+}
+
+TEST_F(GrowingFileTest, NobodyWaitsOnceThePageWasReadAgain) {
+  EXPECT_TRUE(answered(post_question(kReader), 1ms));
+  EXPECT_EQ(read(file_, 0, 4096).body, "onetwo");
+  const u64 other = post_question(kOther);
+  EXPECT_TRUE(answered(other, 1ms));
+  EXPECT_GT(attributes(other).attr_valid, 0u);
+}
+
+TEST_F(GrowingFileTest, AttributesAreKeptAgainThoughNobodyReads) {
+  for (int i = 0; i < 8; ++i) EXPECT_EQ(attributes(post_question(kOther)).attr.size, 6u);
+  EXPECT_GT(attributes(post_question(kOther)).attr_valid, 0u);
+}
+
+// The end of a write voids an answer as a notice does, and both wait for the same thing.
+TEST_F(GrowingFileTest, AWriteEndsAfterTheReaderHasTakenItsSize) {
+  EXPECT_EQ(attributes(post_question(kReader)).attr.size, 6u);
+  fuse_write_in in{};
+  in.fh = file_.handle;
+  in.size = 1;
+  thread_ = kOther;
+  const u64 written = post(FUSE_WRITE, file_.node, bytes_of(in) + "O");
+  EXPECT_FALSE(answered(written, 3ms));
+  thread_ = kReader;
+  EXPECT_EQ(read(file_, 0, 4096).body, "Onetwo");
+  EXPECT_TRUE(answered(written, 2ms));
 }
 
 TEST_F(FuseSessionTest, AnUnmountEndsTheSessionWithoutError) {

@@ -1,6 +1,7 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
+#include "access/fuse/detail/in_turn.h"
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/verbs/verbs.h"
 
@@ -34,13 +35,19 @@ Task<Result<client::Inode>> attributes_now(Context& context, InodeId inode) {
 }  // namespace
 
 Task<Result<Reply>> getattr(Context& context, Request request) {
-  const client::Inode inode = co_await attributes_now(context, request.node());
-  co_return attributes_reply(context, inode);
+  // Before a read Linux asks with the handle; for `fstat` it does not.
+  const bool reads = (request.as<fuse_getattr_in>().getattr_flags & FUSE_GETATTR_FH) != 0;
+  const auto ask = [&] { return attributes_now(context, request.node()); };
+  const client::Inode inode = co_await ask_in_turn(context, {request.header.pid, reads}, ask);
+  Reply reply = attributes_reply(context, inode);
+  if (reads && context.growing.is_news(inode)) reply.question = context.fs.kernel_waits_for(inode.id);
+  co_return reply;
 }
 
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.
 Task<Result<Reply>> statx(Context& context, Request request) {
-  const client::Inode inode = co_await attributes_now(context, request.node());
+  const auto ask = [&] { return attributes_now(context, request.node()); };
+  const client::Inode inode = co_await ask_in_turn(context, {request.header.pid}, ask);
   const fuse_attr_out basic = attr_out_of(context, inode);
   const auto time_of_inode = [](meta::Time at) { return detail::StatxTime{at.seconds, at.nanoseconds, 0}; };
   detail::StatxOut out{};

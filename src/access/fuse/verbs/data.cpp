@@ -29,6 +29,14 @@ Task<Result<Reply>> read(Context& context, Request request) {
   const u64 length = std::min(in.size, context.options.io_bytes_max);
   client::ReadResult got = co_await context.fs.read(client::HandleId{in.fh}, in.offset, length);
   Reply reply;
+  if (context.options.shared && (in.flags & O_DIRECT) == 0) {
+    const u64 end = in.offset + got.size();
+    const bool is_short = got.size() < length;
+    context.growing.read(request.node(), request.header.pid, end, is_short);
+    // The file has grown since the reader's question, so its next one is about to come.
+    if (is_short && context.growing.lags_behind(request.node(), end))
+      reply.question = context.fs.kernel_waits_for(request.node());
+  }
   if (got.pieces.size() > kPiecesMax)
     reply.pieces.push_back(Buffer::join(got.pieces));
   else
@@ -55,8 +63,9 @@ Task<Result<Reply>> write(Context& context, Request request) {
   }
   co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append);
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
-  if ((in.flags & O_DSYNC) != 0 && (in.flags & O_ACCMODE) == O_WRONLY)
+  if ((in.flags & O_DSYNC) != 0 && context.fs.is_past_cache(client::HandleId{in.fh}))
     co_await context.fs.fsync(client::HandleId{in.fh});
+  context.growing.written(request.node(), in.offset + in.size);
   fuse_write_out out{};
   out.size = in.size;
   co_return Reply::of(out);

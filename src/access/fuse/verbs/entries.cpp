@@ -1,3 +1,4 @@
+#include "access/fuse/detail/in_turn.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
@@ -7,6 +8,7 @@ void forget_one(Context& context, InodeId inode, u64 count) {
   if (!context.lookups.forget(inode, count)) return;
   context.places.forget(inode);
   context.held.forget(inode);
+  context.growing.forget(inode);
   context.fs.forget(inode);
 }
 
@@ -25,8 +27,8 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
     const InodeId parent = node.parent.value != 0 ? node.parent : node.id;
     co_return entry_reply(context, request.node(), name, co_await context.fs.get_attributes(parent));
   }
-  const Result<client::Inode> inode =
-      co_await context.fs.lookup(request.node(), name, caller_of(context, request)).result();
+  const auto ask = [&] { return context.fs.lookup(request.node(), name, caller_of(context, request)); };
+  const Result<client::Inode> inode = co_await ask_in_turn(context, {request.header.pid}, ask).result();
   if (!inode || inode->type != client::FileType::directory) context.places.vacate({request.node(), name});
   if (inode) co_return entry_reply(context, request.node(), name, *inode);
   if (inode.error().code == Errc::not_found)
