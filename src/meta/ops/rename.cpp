@@ -160,10 +160,21 @@ Result<RenameReply> apply_rename(ApplyContext& context, const Rename& op) {
   return reply;
 }
 
+// True if the command would only say cross_device, after the time of a commit. Both parents are in this
+// shard.
+bool needs_transaction(const ReadContext& state, const Rename& op, Time now) {
+  const std::optional<DentrySlot> slot = find_dentry(state, op.old_parent, op.old_name);
+  if (!slot || (is_local(state, slot->dentry.inode) && slot->dentry.type != kDirectory)) return false;
+  const Result<FindDentryReply> there_is = find_target(state, op);
+  if (!there_is) return false;
+  const Result<Plan<RenameReply>> plan = plan_rename(state, op, *there_is, now);
+  return plan && (!all_local(state, plan->parts) || (!plan->moves.empty() && state.shard_count() > 1));
+}
+
 runtime::Task<Result<Buffer>> run_rename(NamespaceService& leader, Asked<Rename> asked) {
   const ShardId shard = asked.shard;
   const Rename& op = asked.op;
-  if (op.new_parent.shard() == shard) {
+  if (op.new_parent.shard() == shard && !needs_transaction(leader.state(shard), op, leader.now())) {
     Result<Buffer> done =
         co_await leader.service().propose(shard, Rename::kKind, asked.id, asked.body).result();
     if (done || done.error().code != Errc::cross_device) co_return std::move(done);

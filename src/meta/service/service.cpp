@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "meta/commands.h"
 #include "meta/detail/unknown.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
@@ -17,6 +18,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr runtime::Duration kBusyPatience = 1s;  // how long a request waits for a transaction to end
 constexpr runtime::Duration kCheckpointEvery = 10s;
+constexpr runtime::Duration kFirstPause = 2ms;
 constexpr int kQuotaAttempts = 4;  // others may take the quota that was asked for
 
 cluster::ShardReply reply_of(Result<Buffer> result) {
@@ -188,11 +190,17 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
     co_return reply_of(fail(known ? decoded.error() : known.error()));
   }
   const runtime::Instant give_up = parts_.env.now() + kBusyPatience;
-  runtime::Duration pause = 2ms;
+  runtime::Duration pause = kFirstPause;
   const ShardId shard = request.shard;
+  HostedShard& hosted = *shards_.at(shard);
   for (;;) {
     cluster::LeaseGrants grants;
+    const u64 deliveries = hosted.deliveries;
     Result<Buffer> result = co_await attempt(request, *decoded, &grants).result();
+    if (result && request.kind == Deliver::kKind) {
+      ++hosted.deliveries;
+      hosted.delivered.notify_all();
+    }
     if (!result && result.error().code == Errc::not_leader) co_return not_leader(shard);
     if (result || result.error().code != Errc::busy) {
       cluster::ShardReply reply = reply_of(std::move(result));
@@ -201,8 +209,14 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
     }
     if (parts_.env.now() >= give_up)
       co_return cluster::ShardReply{Errc::unavailable, std::move(result.error().text), {}, {}};
-    co_await parts_.env.executor().sleep(pause +
-                                         runtime::Duration(parts_.env.random().between(0, 2'000'000)));
+    const runtime::Instant again =
+        parts_.env.now() + pause + runtime::Duration(parts_.env.random().between(0, 2'000'000));
+    // Mostly a client meets the locks of its own last request, whose commit is on its way. Requests that are
+    // refused again get in each other's way, and pauses by chance part them.
+    if (pause != kFirstPause)
+      co_await parts_.env.executor().sleep_until(again);
+    else if (deliveries == hosted.deliveries)
+      co_await hosted.delivered.wait_until(again);
     pause = std::min<runtime::Duration>(pause * 2, 50ms);
   }
 }

@@ -13,7 +13,11 @@ namespace claudefs::meta {
 // One shard that is replicated here. Its address is stable while the service lives.
 struct HostedShard {
   HostedShard(ShardId id_, std::unique_ptr<ShardMachine> machine_, runtime::Executor& executor)
-      : id(id_), machine(std::move(machine_)), leadership_changed(executor), outbox_grew(executor) {}
+      : id(id_),
+        machine(std::move(machine_)),
+        leadership_changed(executor),
+        outbox_grew(executor),
+        delivered(executor) {}
   ShardId id;
   std::unique_ptr<ShardMachine> machine;
   Term leading{};  // 0: not the leader
@@ -21,6 +25,8 @@ struct HostedShard {
   bool outbox_dirty = false;
   bool outbox_urgent = false;
   runtime::Condition outbox_grew;
+  u64 deliveries = 0;  // from outboxes; they end transactions here
+  runtime::Condition delivered;
   std::unique_ptr<runtime::Scope> tasks;  // exists while leading; only supervise() makes and destroys it
 };
 
