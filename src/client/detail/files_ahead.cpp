@@ -10,14 +10,16 @@ namespace claudefs::client {
 namespace {
 
 constexpr std::size_t kPagesMost = 512;
+constexpr std::size_t kSortedPagesMost =
+    64;                              // one file ahead in each takes half of the cache of chunks at most
 constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
 constexpr runtime::Duration kPatience = std::chrono::milliseconds(200);
 
 }  // namespace
 
-void FilesAhead::listed(const std::vector<DirectoryEntry>& entries) {
+void FilesAhead::listed(HandleId listing, const std::vector<DirectoryEntry>& entries) {
   if (entries.empty()) return;
-  pages_.emplace_front(entries);
+  pages_.emplace_front(listing, entries);
   if (pages_.size() > kPagesMost) pages_.pop_back();
 }
 
@@ -32,12 +34,23 @@ ListedPage* FilesAhead::find_page(InodeId inode) {
 // So a program that picks files from all over a data set causes nothing.
 std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
   const InodeId before = std::exchange(last_read_, file);
-  const bool follows = page != nullptr && (last_was_ahead_ || page->has(before));
+  if (page == nullptr) {
+    window_ /= 4;
+    last_was_ahead_ = false;
+    return runs_.note_read(file);
+  }
+  // A program that sorts a large directory goes through all its pages at once. These share the window.
+  const ListedPage::Order order = page->come_to(file);
+  const std::size_t pages =
+      order == ListedPage::Order::listed
+          ? 1
+          : static_cast<std::size_t>(std::ranges::count(pages_, page->listing(), &ListedPage::listing));
+  const bool follows = last_was_ahead_ || page->has(before) || pages > 1;
   window_ = follows ? std::clamp<std::size_t>(2 * window_, 2, kWindowMost) : window_ / 4;
-  last_was_ahead_ = page != nullptr && page->note_read(file);
-  if (page == nullptr) return runs_.note_read(file);
-  if (window_ < kWindowLeast || page->ahead() > window_ / 2) return {};
-  return page->take_next(file, before, window_ - page->ahead());
+  last_was_ahead_ = page->note_read(file);
+  const std::size_t share = (window_ + pages - 1) / pages;
+  if (window_ < kWindowLeast || pages > kSortedPagesMost || page->ahead() > share / 2) return {};
+  return page->take_next(file, order, share - page->ahead());
 }
 
 void FilesAhead::begins_to_read(const OpenFile& file) {

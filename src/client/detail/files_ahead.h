@@ -19,7 +19,7 @@ class FilesAhead {
              const HeldInodes& held, Reader& reader)
       : common_(common), session_(session), leases_(leases), files_(files), held_(held), reader_(reader) {}
 
-  void listed(const std::vector<DirectoryEntry>& entries);
+  void listed(HandleId listing, const std::vector<DirectoryEntry>& entries);
   // A program begins to read the file. If it has read others beside it, the next ones are fetched.
   void begins_to_read(const OpenFile& file);
   // A program asks for extended attributes. From the second file of a page on, the lease cache learns which

@@ -5,11 +5,12 @@
 
 namespace claudefs::client {
 namespace {
-constexpr std::size_t kNextById = 4;  // ranks; directories and links lie between the files
+constexpr std::size_t kNextRanks = 4;  // ranks; directories and links lie between the files
 constexpr std::size_t kAttributesAheadMost = 128;
 }  // namespace
 
-ListedPage::ListedPage(const std::vector<DirectoryEntry>& entries) : by_id_(entries.size()) {
+ListedPage::ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries)
+    : listing_(listing), by_id_(entries.size()) {
   listed_.reserve(entries.size());
   for (const DirectoryEntry& entry : entries) {
     const bool is_empty = entry.attributes && entry.attributes->size == 0;
@@ -19,6 +20,9 @@ ListedPage::ListedPage(const std::vector<DirectoryEntry>& entries) : by_id_(entr
   }
   std::iota(by_id_.begin(), by_id_.end(), 0u);
   std::ranges::sort(by_id_, {}, [this](u32 place) { return listed_[place].inode; });
+  by_name_ = by_id_;
+  std::ranges::sort(by_name_, {}, [&entries](u32 place) { return std::string_view(entries[place].name); });
+  for (u32 rank = 0; rank < by_name_.size(); ++rank) listed_[by_name_[rank]].name_rank = rank;
   if (entries.empty()) return;
   least_ = listed_[by_id_.front()].inode;
   most_ = listed_[by_id_.back()].inode;
@@ -46,12 +50,29 @@ bool ListedPage::note_read(InodeId file) {
 }
 
 // tar and grep keep the order of the listing. cp sorts by inode number, which is also the order of creation.
-std::vector<InodeId> ListedPage::take_next(InodeId file, InodeId before, std::size_t most) {
-  const std::size_t rank = rank_of(file), rank_before = rank_of(before), count = listed_.size();
-  const bool by_id = rank_before < rank && rank - rank_before <= kNextById;
+// git, rsync and the patterns of a shell sort by name.
+ListedPage::Order ListedPage::come_to(InodeId file) {
+  const std::size_t rank = rank_of(file), before = rank_of(std::exchange(last_, file));
+  const u32 name_rank = listed_[by_id_[rank]].name_rank;
+  if (before == by_id_.size())
+    return rank == 0 ? Order::by_id : name_rank == 0 ? Order::by_name : Order::listed;
+  const auto follows = [](std::size_t earlier, std::size_t later) {
+    return earlier < later && later - earlier <= kNextRanks;
+  };
+  if (follows(before, rank)) return Order::by_id;
+  return follows(listed_[by_id_[before]].name_rank, name_rank) ? Order::by_name : Order::listed;
+}
+
+std::vector<InodeId> ListedPage::take_next(InodeId file, Order order, std::size_t most) {
+  const std::size_t rank = rank_of(file), place = by_id_[rank], count = listed_.size();
+  const auto place_after = [&](std::size_t steps) -> std::size_t {
+    if (order == Order::by_id) return by_id_[(rank + steps) % count];
+    return order == Order::by_name ? by_name_[(listed_[place].name_rank + steps) % count]
+                                   : (place + steps) % count;
+  };
   std::vector<InodeId> out;
   for (std::size_t step = 1; step < count && out.size() < most; ++step) {
-    Listed& next = listed_[by_id ? by_id_[(rank + step) % count] : (by_id_[rank] + step) % count];
+    Listed& next = listed_[place_after(step)];
     if (next.content != Content::unread) continue;
     next.content = Content::ahead;
     out.push_back(next.inode);

@@ -9,7 +9,9 @@ namespace claudefs::client {
 
 class ListedPage {
  public:
-  explicit ListedPage(const std::vector<DirectoryEntry>& entries);
+  // `listing` is the handle by which the page was read.
+  ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries);
+  HandleId listing() const { return listing_; }
 
   bool has(InodeId inode) const {
     return least_ <= inode && inode <= most_ && rank_of(inode) != by_id_.size();
@@ -19,8 +21,12 @@ class ListedPage {
   // A program reads this file of the page. True if it was taken ahead.
   bool note_read(InodeId file);
   std::size_t ahead() const { return ahead_; }  // files that were taken, and not read yet
-  // The files that a program is likely to read after `before` and `file`. Each is taken only once.
-  std::vector<InodeId> take_next(InodeId file, InodeId before, std::size_t most);
+  enum class Order : u8 { listed, by_id, by_name };
+  // A program comes to this file. Returns the order in which it follows the page's file before; else
+  // `listed`.
+  Order come_to(InodeId file);
+  // The files that follow `file`. Each is taken only once.
+  std::vector<InodeId> take_next(InodeId file, Order order, std::size_t most);
 
   // A program wants the attributes of this file, which the listing lacked. Returns the next such files, as
   // many as it is likely to want. Each is taken only once.
@@ -37,12 +43,15 @@ class ListedPage {
     InodeId inode{};
     Content content = Content::unread;
     bool lacks_attributes = false;  // and nobody has asked for them yet
+    u32 name_rank = 0;              // in `by_name_`
   };
   std::size_t rank_of(InodeId inode) const;  // in `by_id_`; its size if the inode is not here
 
-  std::vector<Listed> listed_;  // in the order of the listing
-  std::vector<u32> by_id_;      // places in `listed_`
-  InodeId least_{}, most_{};    // a search of all pages passes over most of them by these
+  HandleId listing_;
+  InodeId last_{};                    // to which a program has come
+  std::vector<Listed> listed_;        // in the order of the listing
+  std::vector<u32> by_id_, by_name_;  // places in `listed_`
+  InodeId least_{}, most_{};          // a search of all pages passes over most of them by these
   std::size_t ahead_ = 0;
   std::size_t attributes_taken_ = 0;
   InodeId first_with_xattr_question_{};

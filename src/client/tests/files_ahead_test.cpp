@@ -84,6 +84,24 @@ TEST_F(FilesAheadTest, so_does_who_reads_in_the_order_of_inodes) {
   EXPECT_LT(requests_to_read(files, 100), 25u);
 }
 
+TEST_F(FilesAheadTest, so_does_who_sorts_the_names_of_several_pages) {
+  const InodeId directory = cluster.run(b, b.fs->make_directory(node("d")))->id;
+  const u32 count = meta::ReadDirectory().entries_max * 2 + 100;
+  for (u32 i = 0; i < count; ++i) fill(directory, fmt::format("{:05}", i * 7919 % 10007), 1, 100);
+  const HandleId handle = *cluster.run(a, a.fs->open_directory(directory));
+  std::vector<DirectoryEntry> files;
+  while (files.size() < count) {
+    const auto page =
+        cluster.run(a, a.fs->read_directory(handle, files.empty() ? 0 : files.back().cookie, true));
+    ASSERT_FALSE(page->entries.empty());
+    files.insert(files.end(), page->entries.begin(), page->entries.end());
+  }
+  std::ranges::sort(files, {}, &DirectoryEntry::name);
+  files.resize(300);
+  for (const DirectoryEntry& file : files) size_of(a, file.inode);
+  EXPECT_LT(requests_to_read(files, 100), 75u);
+}
+
 TEST_F(FilesAheadTest, so_does_who_reads_in_the_order_of_creation_and_lists_nothing) {
   EXPECT_LT(requests_to_read(not_listed(200, 100), 100), 25u);
 }

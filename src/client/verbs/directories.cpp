@@ -109,7 +109,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   }
   // Time has passed, so only what a lease covers is sure to be right.
   if (completes) refresh(state, directory.page);
-  state.ahead.listed(directory.page);
+  state.ahead.listed(handle, directory.page);
   co_return Result<void>();
 }
 
