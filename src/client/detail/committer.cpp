@@ -161,9 +161,13 @@ StoreAgain keep(ClusterSession* session, const CommitPart& part, const meta::Tim
 }  // namespace
 
 Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
+  file->write_back.riding = file->changes.list.size();
+  if (!file->write_back.lock.has_waiters()) co_await held_.gather(file->id());
+  const std::size_t riding = *std::exchange(file->write_back.riding, std::nullopt);
   // A change comes after all bytes written before it. So it must wait if a part of those bytes stays here, or
   // if it is made while we plan: it may follow bytes that are not in `flushing`.
   std::vector<meta::SetAttributes> changes = file->changes.list;
+  if (changes.size() > riding) changes.resize(riding);
   CommitParts parts;
   const bool whole =
       co_await plan_parts(file, runs_of(file->flushing, mode, file->flushing.appended_from()), parts);
@@ -262,7 +266,6 @@ Task<Result<data::StoredChunks>> Committer::store(FilePtr file, CommitPart& part
   }
   std::vector<Buffer> chunks = chunks_of(part);
   if (chunks.empty()) co_return data::StoredChunks();
-  if (!file->write_back.lock.has_waiters()) co_await held_.gather(file->id());
   co_return co_await store_chunks(&session_, std::move(chunks)).result();
 }
 

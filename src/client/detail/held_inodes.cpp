@@ -28,6 +28,11 @@ bool contains(const std::vector<InodeId>& inodes, InodeId inode) {
   return std::ranges::find(inodes, inode) != inodes.end();
 }
 
+// No step can do that, so it would be of no use to get what it changes.
+bool spans_shards(ShardId shard, const meta::Claims& claims) {
+  return std::ranges::any_of(claims.named, [shard](InodeId inode) { return inode.shard() != shard; });
+}
+
 }  // namespace
 
 // A change that servers execute while names=sync. Its inodes are not looked up, to save the work. So if the
@@ -91,7 +96,8 @@ bool HeldInodes::suffices(const Held& held, u16 kind, const Buffer& body) const 
   if (kind == meta::Lookup::kKind) return held.whole;
   if (kind == meta::GetExtents::kKind) return held.whole;
   if (kind == meta::GetAttributes::kKind || kind == meta::AcquireLease::kKind) return held.current;
-  if (kind == meta::CommitWrite::kKind) return held.whole && held.current;
+  if (kind == meta::CommitWrite::kKind)
+    return held.current && (held.whole || sets_only_attributes(kind, body));
   if (kind == meta::SetAttributes::kKind) {
     const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
     return held.current && op && (!op->size || held.whole || (*op->size == 0 && held.bare));
@@ -206,6 +212,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   // Later steps wait for the one that has a place. So it may wait for nothing that comes behind these.
   const bool in_place = has_place(kind, claims);
   for (int attempt = 0; more && attempt < kHoldAttempts && claims && is_on(shard); ++attempt) {
+    if (changes_names(kind) && spans_shards(shard, *claims)) break;
     const InodeId wanted = missing(*claims, kind, body);
     if (wanted != InodeId{}) {
       // What a name leads to is cheaper to get than to have changed by its shard.
@@ -218,11 +225,12 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       const bool empties = empties_file(kind, body) && !worth_.is_left_to_others(wanted);
       const bool pays =
           (known != nullptr && !known->current) || (attempt == 0 && empties) ||
-          (may_get && (is_behind_name || worth_.pays(wanted) || goes_on_removing(kind, wanted))) ||
+          (may_get && (is_behind_name || worth_.pays(wanted) || comes_to_next_directory(kind, wanted))) ||
           (attempt == 0 && goes_on_with_attributes(kind, body));
       if (in_place || !pays) break;
       const Also also = is_of_locks(kind) ? Also::locks : empties ? Also::xattrs : Also::nothing;
-      more = is_behind_name ? co_await get_behind_name(wanted, kind, body) : co_await get(wanted, also);
+      more = is_behind_name ? co_await get_behind_name(wanted, kind, body)
+                            : co_await get_with_next(wanted, also);
     } else if (query) {
       if (std::optional<Result<Buffer>> reply = answer(shard, kind, body)) co_return std::move(*reply);
       break;
@@ -358,8 +366,15 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     held_[step.made] = {leases_.write_since(step.made), directory, true, true, true, !directory};
     inodes.push_back(step.made);
   }
-  for (const InodeId inode : inodes)
+  for (const InodeId inode : inodes) {
     if (const auto at = loading_.find(inode); at != loading_.end()) at->second->disturbed = true;
+    if (const auto at = held_.find(inode); at != held_.end()) ++at->second.steps;
+  }
+  // Files that were got ahead cause no more questions, but the program goes on.
+  if (!makes) {
+    of_attributes_.keep(common_.env.now());
+    older_files_.keep(common_.env.now());
+  }
   steps_.add(shard, std::move(step), std::move(inodes), store_again);
   if (const InodeId gone = removed_by(kind, body, *reply); gone != InodeId{}) {
     forget(gone);

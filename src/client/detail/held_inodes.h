@@ -7,6 +7,7 @@
 
 #include "base/id_map.h"
 #include "client/detail/allowances.h"
+#include "client/detail/entry_changes.h"
 #include "client/detail/session.h"
 #include "client/detail/step_queue.h"
 #include "client/detail/worth_holding.h"
@@ -26,6 +27,7 @@ class HeldInodes final : public RequestFilter {
   // on becomes durable after it. False: the caller must wait for the commit. leave_place() ends it.
   bool keep_place(InodeId file, u64 bytes);
   bool leave_place(InodeId file) { return steps_.leave_place(file); }
+  bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void hurry() { steps_.hurry(); }
   // The file's content could not be stored, and no handle is left to tell of it: the next fsync does.
@@ -54,6 +56,7 @@ class HeldInodes final : public RequestFilter {
     bool whole = false;    // extents and extended attributes are known too; of a directory, all entries
     bool locks = false;    // so are the locks on the file
     bool bare = false;     // the file has no extended attributes: once it is emptied, it is whole
+    u32 steps = 0;         // that have changed it since it was loaded
   };
   enum class Also : u8 { nothing, locks, xattrs };  // what is loaded beside the attributes of a file
   struct Granted {
@@ -73,8 +76,8 @@ class HeldInodes final : public RequestFilter {
 
   // True if the program changes the attributes of one file after the other. Then it is cheaper to get each.
   bool goes_on_with_attributes(u16 kind, const Buffer& body);
-  // True if the program removes a tree, and comes to a directory that nobody else is known to use.
-  bool goes_on_removing(u16 kind, InodeId directory);
+  // True if the program changes a tree, and comes to a directory that nobody else is known to use.
+  bool comes_to_next_directory(u16 kind, InodeId directory);
   bool is_on(ShardId shard) const;
   bool has_place(u16 kind, const std::optional<meta::Claims>& claims) const;
   // With names=sync, when no step is left: forgets what is held. Then requests go to the servers as they are.
@@ -88,10 +91,14 @@ class HeldInodes final : public RequestFilter {
   // Gets the file behind a name that the request changes. A program that goes through a directory, like rm
   // -r, gets the next files with it.
   Task<bool> get_behind_name(InodeId file, u16 kind, Buffer body);
-  Task<void> get_free(ShardId shard, meta::AcquireFree wanted);
+  // A program that changes one older file after the other gets those that were made around the same time,
+  // too.
+  Task<bool> get_with_next(InodeId inode, Also also);
+  Task<void> get_free(ShardId shard, meta::AcquireFree wanted, Also also);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);
   Task<Result<bool>> load_locks(InodeId inode);
-  Task<Result<bool>> is_bare(InodeId file);
+  // Those of the files that have no extended attributes.
+  Task<Result<std::set<InodeId>>> bare_ones(ShardId shard, std::vector<InodeId> files);
   Task<Result<void>> load_entries(InodeId directory);
   Task<Result<void>> get_ids(ShardId shard);
 
@@ -122,7 +129,8 @@ class HeldInodes final : public RequestFilter {
               const Result<Buffer>& reply);
   bool follow_commit(const Buffer& reply);
   void forget_behind(u16 kind, const Result<Buffer>& reply);
-  void entry_changed(InodeId directory, const std::string& name, const meta::Dentry& now);
+  std::optional<meta::Dentry> known_entry(InodeId directory, const std::string& name) const;
+  bool follow_entry(const EntryChange& change);
   void follow_lock(const Buffer& body, InodeId inode);
   void note_accessed(const Buffer& body);
 
@@ -142,8 +150,9 @@ class HeldInodes final : public RequestFilter {
     u32 length = 0;
     runtime::Instant last{};
     void go_on(runtime::Instant now);
+    void keep(runtime::Instant now);
   };
-  Streak removals_, of_attributes_;
+  Streak removals_, of_attributes_, older_files_;
   std::map<ShardId, meta::Hlc> limits_seen_;  // ShardLeaders::limited_at()
   u32 unseen_ = 0;                            // changes under way of which nobody looked up the inodes
   std::map<InodeId, std::shared_ptr<Loading>> loading_;

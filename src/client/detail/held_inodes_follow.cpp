@@ -115,24 +115,21 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   if (changes_names(kind))
     for (const InodeId directory : claims->named) worth_.changed(directory);
   if (changes_names(kind)) forget_behind(kind, reply);
-  if (reply && kind == meta::MakeDirectory::kKind) {
-    const Result<meta::MakeDirectory> op = wire::decode<meta::MakeDirectory>(body);
-    const Result<meta::InodeReply> made = wire::decode<meta::InodeReply>(*reply);
-    if (op && made) {
-      worth_.made(made->inode.id);
-      return entry_changed(op->parent, op->name, {op->name, made->inode.id, FileType::directory});
+  // To forget a directory would cost a listing of all of it.
+  std::vector<InodeId> kept;
+  if (reply && changes_names(kind))
+    for (const EntryChange& change :
+         entries_changed_by(kind, body, *reply, std::bind_front(&HeldInodes::known_entry, this))) {
+      if (kind == meta::MakeDirectory::kKind) worth_.made(change.now.inode);
+      if (follow_entry(change)) kept.push_back(change.directory);
     }
-  }
-  if (reply && kind == meta::RemoveDirectory::kKind) {
-    const Result<meta::RemoveDirectory> op = wire::decode<meta::RemoveDirectory>(body);
-    const Result<meta::UnlinkReply> removed = wire::decode<meta::UnlinkReply>(*reply);
-    if (op && removed) {
-      forget(removed->inode);
-      return entry_changed(op->parent, op->name, {});
-    }
-  }
   for (const std::vector<InodeId>* inodes : {&claims->changes, &claims->named})
-    for (const InodeId inode : *inodes) forget(inode);
+    for (const InodeId inode : *inodes) {
+      if (std::ranges::find(kept, inode) != kept.end()) continue;
+      if (const Held* held = find(inode); held != nullptr && held->directory)
+        worth_.changed(inode, held->steps);
+      forget(inode);
+    }
 }
 
 // The answer has the whole inode, and a commit changes no locks. So a database goes on locking its file here.
@@ -165,13 +162,19 @@ void HeldInodes::forget_behind(u16 kind, const Result<Buffer>& reply) {
   }
 }
 
-// The directory's other entries are still known; its attributes are not.
-void HeldInodes::entry_changed(InodeId directory, const std::string& name, const meta::Dentry& now) {
-  const auto held = held_.find(directory);
-  if (held == held_.end()) return;
-  rows_.remove_entry(directory, name);
-  if (now.inode != InodeId{}) rows_.put_entry(directory, now);
-  held->second.current = false;
+std::optional<meta::Dentry> HeldInodes::known_entry(InodeId directory, const std::string& name) const {
+  if (find(directory) == nullptr) return std::nullopt;
+  return rows_.find_entry(directory, name).value_or(meta::Dentry{name});
+}
+
+// The directory's other entries are still known; its attributes are not. With other changes under way, nobody
+// knows which one is the last: then `find` gives nothing.
+bool HeldInodes::follow_entry(const EntryChange& change) {
+  if (find(change.directory) == nullptr) return false;
+  rows_.remove_entry(change.directory, change.now.name);
+  if (change.now.inode != InodeId{}) rows_.put_entry(change.directory, change.now);
+  held_.at(change.directory).current = false;
+  return true;
 }
 
 // Who waits for a lock hears from the shard that it is free. So locks of a file that somebody waits for stay

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/held_inodes.h"
+#include "client/detail/request_kinds.h"
 #include "meta/get_files.h"
 
 namespace claudefs::client {
@@ -15,6 +16,8 @@ constexpr runtime::Duration kAskForIdsAgain = 10s;
 constexpr std::size_t kFilesAhead = 256;
 constexpr runtime::Duration kStreakWithin = 100ms;
 constexpr u32 kStreakOfAttributes = 3;
+constexpr u32 kStreakOfOlderFiles = 3;
+constexpr std::size_t kOlderFilesAhead = 128;
 constexpr u32 kStreakOfRemovals = 3;  // from so many on, the program is taken to remove a tree
 
 }  // namespace
@@ -39,23 +42,27 @@ void HeldInodes::Streak::go_on(runtime::Instant now) {
   last = now;
 }
 
-// A program that removes a tree comes to its next directory. To commit the first removal there would also
-// make it wait for all the steps before.
-bool HeldInodes::goes_on_removing(u16 kind, InodeId directory) {
-  return kind == meta::Unlink::kKind && removals_.length >= kStreakOfRemovals &&
-         common_.env.now() - removals_.last < kStreakWithin && !worth_.knows(directory);
+void HeldInodes::Streak::keep(runtime::Instant now) {
+  if (now - last < kStreakWithin) last = now;
+}
+
+// To commit the first change there would also make the program wait for all the steps before. A first mkdir
+// is left to the servers, so that the trees of many clients lie in many shards.
+bool HeldInodes::comes_to_next_directory(u16 kind, InodeId directory) {
+  if (!changes_names(kind) || kind == meta::MakeDirectory::kKind || worth_.knows(directory)) return false;
+  const bool removes_tree = kind == meta::Unlink::kKind && removals_.length >= kStreakOfRemovals &&
+                            common_.env.now() - removals_.last < kStreakWithin;
+  return removes_tree || !steps_.empty();
 }
 
 bool HeldInodes::goes_on_with_attributes(u16 kind, const Buffer& body) {
-  if (kind != meta::SetAttributes::kKind) return false;
-  const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
-  if (!op || op->size) return false;  // a new size also needs the extents
+  if (!sets_only_attributes(kind, body)) return false;
   of_attributes_.go_on(common_.env.now());
   return of_attributes_.length >= kStreakOfAttributes;
 }
 
 Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
-  if (kind != meta::Unlink::kKind) co_return co_await get(file, Also::nothing);
+  if (kind != meta::Unlink::kKind) co_return co_await get_with_next(file, Also::nothing);
   const meta::Unlink unlink = *wire::decode<meta::Unlink>(body);  // its claims are known, so it is right
   removals_.go_on(common_.env.now());
   if (removals_.length != 0 && file.shard() == unlink.parent.shard()) {
@@ -65,14 +72,31 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
     wanted.files.push_back(file);
     // Others may use these files, and two removals say little about the next ones.
     wanted.recall = removals_.length >= kStreakOfRemovals;
-    co_await get_free(file.shard(), std::move(wanted));
+    co_await get_free(file.shard(), std::move(wanted), Also::nothing);
     if (find(file) != nullptr) co_return true;
   }
   co_return co_await get(file, Also::nothing);
 }
 
+// Only files that this client has looked at are asked for, and none is taken from another client.
+Task<bool> HeldInodes::get_with_next(InodeId inode, Also also) {
+  if (also == Also::locks || held_.contains(inode)) co_return co_await get(inode, also);
+  older_files_.go_on(common_.env.now());
+  if (older_files_.length < kStreakOfOlderFiles) co_return co_await get(inode, also);
+  const std::size_t most = std::min(kOlderFilesAhead, std::size_t{1} << std::min(older_files_.length, 16u));
+  meta::AcquireFree wanted;
+  wanted.files = leases_.files_read_near(inode, most);
+  std::erase_if(wanted.files, [this](InodeId file) { return worth_.is_left_to_others(file); });
+  if (wanted.files.empty()) co_return co_await get(inode, also);
+  wanted.files.push_back(inode);
+  co_await get_free(inode.shard(), std::move(wanted), also);
+  if (const Held* held = find(inode)) co_return also != Also::xattrs || held->bare;
+  older_files_.length = 0;  // others use these files
+  co_return co_await get(inode, also);
+}
+
 // Gets those that nobody else has.
-Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted) {
+Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also also) {
   const InodeId first = wanted.files.back();
   std::erase_if(wanted.files, [this](InodeId file) {
     return held_.contains(file) || loading_.contains(file) || elsewhere_.contains(file) ||
@@ -85,14 +109,20 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted) {
       co_await session_.send_to_servers(shard, meta::AcquireFree::kKind, {}, wire::encode(wanted)).result();
   const Result<meta::AcquireFreeReply> reply =
       body ? wire::decode<meta::AcquireFreeReply>(*body) : fail(body.error());
-  if (reply && !own->disturbed) {
-    CFS_PROBE(client_files_ahead, "a client that removes files gets the next ones ahead");
+  std::map<InodeId, u64> since;
+  if (reply)
+    for (const Inode& now : reply->inodes) since[now.id] = leases_.write_since(now.id);
+  Result<std::set<InodeId>> bare;
+  if (also == Also::xattrs && !since.empty()) bare = co_await bare_ones(shard, wanted.files).result();
+  if (reply && bare && !own->disturbed) {
+    CFS_PROBE(client_files_ahead, "a client that changes or removes files gets the next ones ahead");
     for (const Inode& now : reply->inodes) {
-      const u64 since = leases_.write_since(now.id);
-      if (since == 0 || now.flags != 0 || now.nlink == 0) continue;
+      const u64 lease = leases_.write_since(now.id);
+      if (lease == 0 || lease != since[now.id] || now.flags != 0 || now.nlink == 0) continue;
       session_.server_clock().saw(now.changed);
       rows_.put_inode(now);
-      held_[now.id] = {since, false, true, false, false};
+      held_[now.id] = {lease, false, true,
+                       false, false, now.type == FileType::regular && bare->contains(now.id)};
     }
   }
   for (const InodeId file : wanted.files) loading_.erase(file);
@@ -135,7 +165,9 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
     locks = true;
   }
   if (also == Also::xattrs && !bare) {
-    if (now.type != FileType::regular || !co_await is_bare(inode)) co_return false;
+    if (now.type != FileType::regular) co_return false;
+    const std::set<InodeId> found = co_await bare_ones(inode.shard(), std::vector(1, inode));
+    if (found.empty()) co_return false;
     if (loading->disturbed || leases_.write_since(inode) != since) co_return false;
     bare = true;
   }
@@ -146,16 +178,17 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   co_return true;
 }
 
-Task<Result<bool>> HeldInodes::is_bare(InodeId file) {
-  meta::GetFiles get;
-  get.inodes.push_back(file);
-  const Buffer body =
-      co_await session_.send_to_servers(file.shard(), meta::GetFiles::kKind, {}, wire::encode(get));
+Task<Result<std::set<InodeId>>> HeldInodes::bare_ones(ShardId shard, std::vector<InodeId> files) {
+  const meta::GetFiles get{std::move(files)};
+  const Buffer body = co_await session_.send_to_servers(shard, meta::GetFiles::kKind, {}, wire::encode(get));
   const meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
-  if (CFS_MUTANT(client_emptied_file_without_xattrs,
-                 "client: a file that is emptied seems to lose its extended attributes"))
-    co_return true;
-  co_return reply.files.size() == 1 && !reply.files.front().has_xattrs;
+  std::set<InodeId> out;
+  for (const meta::GetFilesReply::File& file : reply.files)
+    if (!file.has_xattrs ||
+        CFS_MUTANT(client_emptied_file_without_xattrs,
+                   "client: a file that is emptied seems to lose its extended attributes"))
+      out.insert(file.inode.id);
+  co_return out;
 }
 
 Task<Result<void>> HeldInodes::load_entries(InodeId directory) {

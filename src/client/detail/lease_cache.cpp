@@ -418,6 +418,23 @@ std::vector<InodeId> LeaseCache::all_granted() const {
   return out;
 }
 
+std::vector<InodeId> LeaseCache::files_read_near(InodeId inode, std::size_t most) const {
+  std::vector<InodeId> out;
+  const auto is_file = [](const Entry& entry) {
+    return entry.attributes && entry.attributes->type == meta::FileType::regular;
+  };
+  auto at = entries_.find(inode);
+  if (at == entries_.end() || !is_file(at->second)) return out;
+  for (std::size_t back = 0; back < most / 2 && at != entries_.begin(); ++back) --at;
+  for (std::size_t seen = 0; seen < 2 * most && out.size() < most && at != entries_.end(); ++seen, ++at) {
+    const auto& [id, entry] = *at;
+    if (is_file(entry) && entry.mode == LeaseMode::read && !entry.leaving && id != inode &&
+        id.shard() == inode.shard())
+      out.push_back(id);
+  }
+  return out;
+}
+
 void LeaseCache::drop_all() {
   ++counts_.sessions_lost;
   ++era_;

@@ -143,6 +143,9 @@ class LeaseCache {
   // Leases that were given back without a recall; the leaders are to be told.
   std::vector<meta::KeepAlive::Release> take_released(std::size_t most);
 
+  // Files of the same shard with ids near this one, on which this client has a read lease.
+  std::vector<InodeId> files_read_near(InodeId inode, std::size_t most) const;
+
   // --- A new leader, or another session.
   std::vector<cluster::LeaseGrant> granted_in(ShardId shard, Term term) const;
   std::vector<InodeId> all_granted() const;

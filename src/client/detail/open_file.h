@@ -78,6 +78,8 @@ struct OpenFile {
     bool running = false;
     bool scheduled = false;
     bool behind = false;  // all that was written is being committed in its place; a close need not wait
+    // While the content waits for that of other files: so many of `changes` go with its commit.
+    std::optional<std::size_t> riding;
     // The session that wrote `flushing`. When it has ended, those bytes are lost and not shown.
     SessionId session{};
     bool is_one_write = false;  // `flushing` is a write that waits for its commit; not shown before that

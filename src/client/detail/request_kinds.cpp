@@ -31,6 +31,16 @@ bool is_unlock(u16 kind, const Buffer& body) {
   return op && op->unlock;
 }
 
+bool sets_only_attributes(u16 kind, const Buffer& body) {
+  if (kind == meta::SetAttributes::kKind) {
+    const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
+    return op && !op->size;
+  }
+  if (kind != meta::CommitWrite::kKind) return false;
+  const Result<meta::TimedWrite> op = wire::decode<meta::TimedWrite>(body);
+  return op && op->keep_data_version && op->extents.empty() && op->punch.empty() && !op->then.empty();
+}
+
 bool empties_file(u16 kind, const Buffer& body) {
   if (kind != meta::SetAttributes::kKind) return false;
   const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);

@@ -10,6 +10,7 @@ bool is_of_locks(u16 kind);
 bool is_of_xattrs(u16 kind);
 bool changes_names(u16 kind);
 bool is_unlock(u16 kind, const Buffer& body);
+bool sets_only_attributes(u16 kind, const Buffer& body);  // and needs no extents for that
 bool empties_file(u16 kind, const Buffer& body);
 bool removes_list(u16 kind, const Buffer& body);  // an access control list
 bool leaves_whiteout(u16 kind, const Buffer& body);

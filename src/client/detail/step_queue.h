@@ -35,6 +35,7 @@ class StepQueue {
   // gives up a place that no commit has taken.
   void keep_place(InodeId file, u64 bytes);
   bool has_place(InodeId file) const { return places_.contains(file); }
+  bool has_last_place(InodeId file) const { return has_place(file) && places_.at(file) == counts_.made; }
   bool leave_place(InodeId file);  // true if it was still kept
   // Waits a moment before the content for a place is stored, unless somebody waits for it. Then files that
   // are closed one after the other share messages and flushes. hurry() ends that moment.

@@ -2,11 +2,14 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
+
 namespace claudefs::client {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr u64 kEntriesPerChange = 64;  // list a directory after one change for each so many entries
+// List a directory after one change for each so many entries. They take about half as long as a commit.
+constexpr u64 kEntriesPerChange = 256;
 constexpr u64 kEntriesMost = 131'072;  // of a directory that is listed; larger ones are split
 constexpr u32 kAtOnce = 1 << 20;       // changes: enough for any directory
 constexpr runtime::Duration kAfterLook = 100ms;
@@ -35,11 +38,18 @@ bool WorthHolding::is_left_to_others(InodeId inode) {
 bool WorthHolding::pays_to_list(InodeId directory, u64 entries) {
   Past& known = past(directory);
   known.entries = entries;
-  return entries <= std::min<u64>(kEntriesMost, (u64{known.changes} + 1) * kEntriesPerChange);
+  if (entries > std::min<u64>(kEntriesMost, (u64{known.changes} + 1) * kEntriesPerChange)) return false;
+  // These changes have paid for one listing. Else each change that makes this client forget the directory
+  // would cost another.
+  if (!CFS_MUTANT(client_lists_again_and_again,
+                  "client: a directory is listed anew after each change by the servers"))
+    known.changes = std::min(known.changes, 1u);
+  return true;
 }
 
-void WorthHolding::changed(InodeId inode) {
-  if (u32& changes = past(inode).changes; changes < kAtOnce) ++changes;
+void WorthHolding::changed(InodeId inode, u32 times) {
+  u32& changes = past(inode).changes;
+  changes = static_cast<u32>(std::min<u64>(u64{changes} + times, kAtOnce));
 }
 
 void WorthHolding::made(InodeId directory) { past(directory).changes = kAtOnce; }

@@ -15,11 +15,11 @@ class WorthHolding {
   // True if this client has changed the inode often enough, and nobody else wanted it lately.
   bool pays(InodeId inode);
   bool is_left_to_others(InodeId inode);  // because they wanted it lately
-  // For a directory with so many entries, all of which must be read first.
+  // For a directory with so many entries, all of which must be read first. True uses up its changes.
   bool pays_to_list(InodeId directory, u64 entries);
 
-  // This client has changed the inode, and the servers had to do it.
-  void changed(InodeId inode);
+  // This client has changed the inode.
+  void changed(InodeId inode, u32 times = 1);
   void made(InodeId directory);          // by this client, so it will change more there
   void leave_to_others(InodeId inode);   // for a while
   void wanted_to_look(InodeId inode);    // another client looks at what was held here

@@ -136,6 +136,15 @@ Task<Result<void>> WriteBack::flush_attributes(InodeId inode) {
   co_return co_await flush(file).result();
 }
 
+Task<bool> WriteBack::flush_owners(Errc refusal) {
+  if (refusal != Errc::not_permitted) co_return false;
+  std::vector<FilePtr> given;
+  for (const auto& [inode, file] : files_.all())
+    if (files_.visible(*file).uid != file->attributes.uid) given.push_back(file);
+  for (const FilePtr& file : given) (void)co_await flush(file).result();
+  co_return !given.empty();
+}
+
 Task<Result<void>> WriteBack::flush(FilePtr file, FlushMode mode) {
   auto lock = co_await turn_of(*file);
   co_return co_await flush_locked(file, mode).result();

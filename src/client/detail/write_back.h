@@ -49,6 +49,9 @@ class WriteBack {
   // Commits the changes of attributes that wait. Call it before any operation that the servers judge by the
   // attributes.
   Task<Result<void>> flush_attributes(InodeId inode);
+  // A sticky directory goes by the owner of a file. If `refusal` may be due to a change of owner that still
+  // waits here, this commits it and returns true: then ask again.
+  Task<bool> flush_owners(Errc refusal);
   void flush_soon(FilePtr file);
   Task<void> release_quota(FilePtr file) { return quota_.release(std::move(file)); }
 

@@ -3,78 +3,13 @@
 // holds what it uses.
 #include <algorithm>
 
-#include "client/tests/leases_fixture.h"
+#include "client/tests/held_fixture.h"
 #include "meta/acl.h"
 
 namespace claudefs::client::testing {
 namespace {
 
 using namespace std::chrono_literals;
-
-Options fast() {
-  Options out;
-  out.names = NameSync::fast;
-  return out;
-}
-
-struct HeldInodesTest : ::testing::Test {
-  HeldInodesTest() { cluster.raise_level(); }
-
-  InodeId make_directory(const std::string& name) {
-    const auto made = cluster.run(a, a.fs->make_directory(node(name)));
-    EXPECT_TRUE(made.has_value());
-    return made->id;
-  }
-  NewNode in(InodeId directory, const std::string& name) {
-    NewNode out = node(name);
-    out.parent = directory;
-    return out;
-  }
-  Result<Opened> create(SharedCluster::Client& at, InodeId directory, const std::string& name) {
-    return cluster.run(at, at.fs->create_file(in(directory, name), writing()));
-  }
-  // Makes a file with this content and closes it.
-  void write_file(SharedCluster::Client& at, InodeId directory, const std::string& name,
-                  const std::string& text) {
-    const auto made = create(at, directory, name);
-    ASSERT_TRUE(made.has_value()) << made.error().to_string();
-    EXPECT_TRUE(cluster.run(at, at.fs->write(made->handle, 0, Buffer::copy_of(text))).has_value());
-    EXPECT_TRUE(cluster.run(at, at.fs->release(made->handle)).has_value());
-  }
-  std::vector<std::string> names_in(SharedCluster::Client& at, InodeId directory) {
-    std::vector<std::string> out;
-    const HandleId handle = *cluster.run(at, at.fs->open_directory(directory));
-    const auto page = cluster.run(at, at.fs->read_directory(handle, 0, false));
-    EXPECT_TRUE(page.has_value());
-    if (page)
-      for (const DirectoryEntry& entry : page->entries) out.push_back(entry.name);
-    at.fs->release_directory(handle);
-    std::ranges::sort(out);
-    return out;
-  }
-  std::string content_of(SharedCluster::Client& at, InodeId directory, const std::string& name) {
-    const auto found = cluster.run(at, at.fs->lookup(directory, name));
-    if (!found) return "error " + found.error().to_string();
-    const auto opened = cluster.run(at, at.fs->open(found->id, reading()));
-    if (!opened) return "error " + opened.error().to_string();
-    const auto got = cluster.run(at, at.fs->read(opened->handle, 0, 1 << 20));
-    std::string out;
-    if (got)
-      for (const Buffer& piece : got->pieces) out += piece.text();
-    (void)cluster.run(at, at.fs->release(opened->handle));
-    return out;
-  }
-  bool fsync_directory(SharedCluster::Client& at, InodeId directory) {
-    const HandleId handle = *cluster.run(at, at.fs->open_directory(directory));
-    const bool done = cluster.run(at, at.fs->fsync_directory(handle)).has_value();
-    at.fs->release_directory(handle);
-    return done;
-  }
-
-  SharedCluster cluster{7};
-  SharedCluster::Client& a = cluster.add_client("a", fast());
-  SharedCluster::Client& b = cluster.add_client("b");
-};
 
 TEST_F(HeldInodesTest, who_fills_a_new_directory_sends_few_messages) {
   const InodeId directory = make_directory("d");
@@ -434,65 +369,6 @@ TEST_F(HeldInodesTest, who_empties_an_older_directory_gets_its_files_together) {
   (void)cluster.run(b, b.fs->release(handle));
 }
 
-struct OlderFilesTest : HeldInodesTest {
-  // Client b makes the files.
-  std::vector<InodeId> older_files(int count) {
-    std::vector<InodeId> files;
-    for (int i = 0; i < count; ++i) {
-      write_file(b, directory, fmt::format("f{}", i), "what was there before");
-      files.push_back(cluster.run(b, b.fs->lookup(directory, fmt::format("f{}", i)))->id);
-    }
-    cluster.world.run_for(10s);
-    return files;
-  }
-  void write_anew(InodeId file, const std::string& text) {
-    OpenFlags flags = writing();
-    flags.truncate = true;
-    const Opened opened = *cluster.run(a, a.fs->open(file, flags));
-    EXPECT_EQ(opened.inode.size, 0u);
-    EXPECT_EQ(opened.inode.allocated_bytes, 0u);
-    EXPECT_TRUE(cluster.run(a, a.fs->write(opened.handle, 4, Buffer::copy_of(text))).has_value());
-    EXPECT_TRUE(cluster.run(a, a.fs->release(opened.handle)).has_value());
-  }
-  const InodeId directory = make_directory("d");
-};
-
-TEST_F(OlderFilesTest, are_written_anew_without_a_commit_each) {
-  const std::vector<InodeId> files = older_files(30);
-  const std::size_t log = cluster.log.size();
-  for (const InodeId file : files) write_anew(file, "new");
-  const std::string expected("\0\0\0\0new", 7);
-  EXPECT_EQ(content_of(a, directory, "f29"), expected);
-  EXPECT_TRUE(fsync_directory(a, directory));
-  EXPECT_LT(cluster.log.size() - log, 15u);
-  for (int i = 0; i < 30; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), expected);
-}
-
-TEST_F(OlderFilesTest, keep_their_extended_attributes) {
-  const std::vector<InodeId> files = older_files(2);
-  const auto label = [&](SharedCluster::Client& at, InodeId file) {
-    auto set = at.fs->set_xattr(file, "user.x", Buffer::copy_of("x"), meta::XattrMode::set, {});
-    EXPECT_TRUE(cluster.run(at, std::move(set)).has_value());
-  };
-  label(b, files[0]);
-  write_anew(files[1], "new");
-  label(a, files[1]);
-  cluster.world.run_for(10s);
-  for (const InodeId file : files) {
-    write_anew(file, "newer");
-    EXPECT_EQ(cluster.run(a, a.fs->list_xattrs(file, {}))->size(), 1u);
-  }
-}
-
-TEST_F(OlderFilesTest, stay_as_they_are_for_who_may_not_write) {
-  const InodeId file = older_files(1).front();
-  OpenFlags flags = writing();
-  flags.truncate = true;
-  flags.caller.uid = flags.caller.gid = 1000;
-  EXPECT_EQ(cluster.run(a, a.fs->open(file, flags)).error().code, Errc::access_denied);
-  EXPECT_EQ(content_of(a, directory, "f0"), "what was there before");
-}
-
 // As cp -a does with each directory.
 TEST_F(HeldInodesTest, lists_that_say_only_the_mode_cost_no_commit) {
   using meta::Acl;
@@ -631,123 +507,6 @@ TEST_F(HeldInodesTest, a_client_that_dies_loses_the_end_only) {
   EXPECT_GE(left.size(), 10u);
   for (std::size_t i = 0; i < left.size(); ++i)
     EXPECT_TRUE(std::ranges::find(left, fmt::format("f{}", i)) != left.end()) << i;
-}
-
-// The content of these files does not fit into the metadata.
-struct ClosedFilesTest : HeldInodesTest {
-  ClosedFilesTest() { b.chunks->chunks_of = a.chunks.get(); }
-  runtime::Duration time_of(const std::function<void()>& work) {
-    const runtime::Instant began = cluster.world.now();
-    work();
-    return cluster.world.now() - began;
-  }
-  void rename(InodeId directory, const std::string& from, const std::string& to) {
-    RenameRequest request;
-    request.old_parent = request.new_parent = directory;
-    request.old_name = from;
-    request.new_name = to;
-    EXPECT_TRUE(cluster.run(a, a.fs->rename(request)).has_value());
-  }
-  const std::string large = std::string(100'000, 'x');
-  const InodeId directory = make_directory("d");
-};
-
-TEST_F(ClosedFilesTest, a_close_does_not_wait_until_content_is_stored) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 1s;
-  EXPECT_LT(time_of([&] {
-              for (int i = 0; i < 10; ++i) write_file(a, directory, fmt::format("f{}", i), large);
-            }),
-            500ms);
-  EXPECT_EQ(content_of(a, directory, "f0"), large);
-  EXPECT_LT(time_of([&] { EXPECT_TRUE(fsync_directory(a, directory)); }), 2s);
-  a.chunks->delay = {};
-  for (int i = 0; i < 10; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), large);
-}
-
-TEST_F(ClosedFilesTest, others_get_the_whole_file) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 1s;
-  write_file(a, directory, "f", large);
-  EXPECT_EQ(content_of(b, directory, "f"), large);
-}
-
-TEST_F(ClosedFilesTest, a_file_that_is_renamed_into_place_is_old_or_whole) {
-  write_file(a, directory, "settings", "old");
-  EXPECT_TRUE(fsync_directory(a, directory));
-  a.chunks->delay = 5s;
-  write_file(a, directory, "settings.new", large);
-  rename(directory, "settings.new", "settings");
-  EXPECT_EQ(content_of(a, directory, "settings"), large);
-  cluster.world.run_for(1s);
-  a.node.pause(1h);
-  EXPECT_EQ(content_of(b, directory, "settings"), "old");
-}
-
-TEST_F(ClosedFilesTest, a_file_may_go_before_its_content_is_stored) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 1s;
-  write_file(a, directory, "f", large);
-  EXPECT_TRUE(cluster.run(a, a.fs->unlink(directory, "f", {})).has_value());
-  write_file(a, directory, "g", large);
-  EXPECT_TRUE(fsync_directory(a, directory));
-  EXPECT_EQ(names_in(b, directory), (std::vector<std::string>{"first", "g"}));
-}
-
-// Compilers make such files.
-TEST_F(ClosedFilesTest, content_that_nobody_can_read_any_more_is_not_committed) {
-  Options without_trash = fast();
-  without_trash.keep_removed = false;
-  SharedCluster::Client& c = cluster.add_client("c", without_trash);
-  write_file(c, directory, "first", "c");
-  write_file(c, directory, "second", "c");
-  EXPECT_TRUE(fsync_directory(c, directory));
-  const std::size_t log = cluster.log.size();
-  c.chunks->delay = 10ms;
-  for (int i = 0; i < 20; ++i) {
-    write_file(c, directory, "temporary", large);
-    EXPECT_TRUE(cluster.run(c, c.fs->unlink(directory, "temporary", {})).has_value());
-  }
-  EXPECT_TRUE(fsync_directory(c, directory));
-  EXPECT_LT(cluster.log.size() - log, 10u);
-}
-
-// The shard gets the content before the change of mode, and this client knows the mode all the same.
-TEST_F(ClosedFilesTest, a_change_after_the_close_stays_when_others_look) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 1s;
-  write_file(a, directory, "program", large);
-  const InodeId program = cluster.run(a, a.fs->lookup(directory, "program"))->id;
-  AttributeChange change;
-  change.mode = 0755;
-  EXPECT_TRUE(cluster.run(a, a.fs->set_attributes(program, change)).has_value());
-  EXPECT_EQ(cluster.run(b, b.fs->lookup(directory, "program"))->mode & 07777, 0755u);
-  EXPECT_EQ(cluster.run(a, a.fs->get_attributes(program))->mode & 07777, 0755u);
-  EXPECT_EQ(cluster.run(b, b.fs->get_attributes(program))->size, large.size());
-}
-
-TEST_F(ClosedFilesTest, what_is_written_again_comes_later) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 1s;
-  write_file(a, directory, "f", large);
-  const InodeId inode = cluster.run(a, a.fs->lookup(directory, "f"))->id;
-  const HandleId again = cluster.run(a, a.fs->open(inode, writing()))->handle;
-  EXPECT_TRUE(cluster.run(a, a.fs->write(again, 0, Buffer::copy_of(std::string("new")))).has_value());
-  EXPECT_TRUE(cluster.run(a, a.fs->release(again)).has_value());
-  EXPECT_EQ(content_of(b, directory, "f"), "new" + large.substr(3));
-}
-
-TEST_F(ClosedFilesTest, an_fsync_tells_of_content_that_was_refused_after_the_close) {
-  write_file(a, directory, "first", "a");
-  a.chunks->delay = 100ms;
-  a.chunks->store_failure = Errc::no_space;
-  write_file(a, directory, "f", large);
-  cluster.world.run_for(1s);
-  a.chunks->store_failure.reset();
-  const InodeId inode = cluster.run(a, a.fs->lookup(directory, "f"))->id;
-  const HandleId handle = cluster.run(a, a.fs->open(inode, writing()))->handle;
-  EXPECT_EQ(cluster.run(a, a.fs->fsync(handle)).error().code, Errc::io_error);
-  EXPECT_TRUE(cluster.run(a, a.fs->fsync(handle)).has_value());
 }
 
 }  // namespace

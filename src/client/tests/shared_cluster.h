@@ -105,6 +105,7 @@ class SharedCluster {
   Term term{};
   std::vector<raft::Committed> log;
   u64 requests = 0;                        // sent by clients to shards
+  std::map<u16, u64> requests_of;          // the same by kind
   runtime::Duration next_answer_after{0};  // delay of the answer to the next request
   bool loses_keep_alives = false;
 
@@ -177,6 +178,7 @@ class SharedCluster {
     server.counted.add(
         cluster::ShardRequest::kMethod, [this, at = &server.node, serve](net::Request request) {
           ++requests;
+          ++requests_of[wire::decode<cluster::ShardRequest>(request.body)->kind];
           return answer_later(at, serve(std::move(request)), std::exchange(next_answer_after, {}));
         });
     const net::MethodTable::Handler hear = server.methods.find(meta::KeepAlive::kMethod)->handler;

@@ -20,7 +20,9 @@ Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
 
 Task<Result<void>> FileSystem::flush(HandleId handle) {
   const FilePtr file = co_await state_->files.file_of(handle);
-  if (state_->write_back.flush_behind(file)) co_return state_->files.take_failure(handle);
+  // A temporary file is most likely gone after this close, and its bytes with it.
+  if (file->is_lost_at_close() || state_->write_back.flush_behind(file))
+    co_return state_->files.take_failure(handle);
   co_return co_await write_back(*state_, handle, FlushMode::everything).result();
 }
 

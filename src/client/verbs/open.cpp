@@ -38,6 +38,7 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
     ++state.leases.counts().answered_here;
     co_return meta::InodeReply(*known);
   }
+  co_await state.write_back.flush_attributes(inode);
   const u64 started = state.leases.now();
   Result<meta::InodeReply> reply;
   if (write) {
@@ -58,7 +59,6 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
 
 Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
   State& state = *state_;
-  co_await state.write_back.flush_attributes(inode);
   if (flags.truncate) co_await truncate(*this, inode, flags);
   const meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");

@@ -44,6 +44,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
       reply = std::move(*done);
       break;
     }
+    if (attempt == 1 && co_await state_->write_back.flush_owners(done.error().code)) continue;
     const bool again = co_await state_->names.look_again(done.error(), attempt, old_place, new_place);
     if (!again) co_return fail(std::move(done.error()));
   }

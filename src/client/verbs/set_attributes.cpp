@@ -65,6 +65,15 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
   co_return state.files.visible(*file);
 }
 
+// rsync and unzip set the times of a file right after its close. They can go with the commit that is still to
+// come, unless they would overtake other changes by that.
+bool may_ride(const State& state, const OpenFile& file) {
+  return file.write_back.behind && file.write_back.riding &&
+         (state.held.has_last_place(file.id()) ||
+          CFS_MUTANT(client_attributes_overtake_steps,
+                     "client: the times of a closed file become durable before earlier changes"));
+}
+
 // True if the change may wait for the next commit, which comes at the latest when the writer closes the file.
 // This needs the write lease, whose recall commits the change first. It is not allowed if the shard must
 // check more than this client's kernel did, or if the change has side effects.
@@ -75,7 +84,7 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
     return false;
   // The quota of the new owner may have no room for the file.
   if ((change.uid || change.gid) && state.leaders.limited_at(file.id().shard()) != meta::Hlc{}) return false;
-  const bool written_here = file.writers != 0;
+  const bool written_here = file.writers != 0 || may_ride(state, file);
   const Inode now = state.files.visible(file);
   const bool root = change.caller.uid == 0 && !state.options.squash_root;
   const bool allowed = root || (change.caller.uid == now.uid && !change.uid && !change.gid);
@@ -88,8 +97,11 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
 Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& change) {
   meta::SetAttributes set = operation_of(file->id(), change);
   set.caller = state.session.known_as(std::move(set.caller));
-  file->write_back.behind = false;
   file->changes.list.push_back(std::move(set));
+  if (may_ride(state, *file))
+    file->write_back.riding = file->changes.list.size();
+  else
+    file->write_back.behind = false;
   file->changes.made_at = state.session.stamp();
   if (change.accessed) state.read_times.forget(file->id());
   state.write_back.flush_soon(file);

@@ -10,7 +10,10 @@ Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller c
   unlink.name = name;
   unlink.to_trash = state_->options.keep_removed;
   unlink.caller = state_->session.known_as(std::move(caller));
-  const auto done = co_await state_->names.change(std::move(unlink), &meta::Unlink::parent, name);
+  auto tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name).result();
+  if (!tried && co_await state_->write_back.flush_owners(tried.error().code))
+    tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name).result();
+  const auto done = co_await std::move(tried);
   const meta::UnlinkReply& reply = *done.reply;
   state_->names.forget(parent, name);
   state_->leases.touched(reply.inode, reply.nlink == 0 ? LeaseCache::Of::names : LeaseCache::Of::inode);
