@@ -10,8 +10,8 @@ namespace claudefs::client {
 namespace {
 
 constexpr std::size_t kPagesMost = 512;
-constexpr std::size_t kSortedPagesMost =
-    64;                              // one file ahead in each takes half of the cache of chunks at most
+// One file ahead in each of so many pages takes half of the cache of chunks at most.
+constexpr std::size_t kSortedPagesMost = 64;
 constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
 constexpr runtime::Duration kPatience = std::chrono::milliseconds(200);
 

@@ -91,8 +91,7 @@ class HeldInodes final : public RequestFilter {
   // Gets the file behind a name that the request changes. A program that goes through a directory, like rm
   // -r, gets the next files with it.
   Task<bool> get_behind_name(InodeId file, u16 kind, Buffer body);
-  // A program that changes one older file after the other gets those that were made around the same time,
-  // too.
+  // A program that changes one older file after the other gets their neighbours by id, too.
   Task<bool> get_with_next(InodeId inode, Also also);
   Task<void> get_free(ShardId shard, meta::AcquireFree wanted, Also also);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);

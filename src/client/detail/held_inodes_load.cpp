@@ -121,8 +121,8 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
       if (lease == 0 || lease != since[now.id] || now.flags != 0 || now.nlink == 0) continue;
       session_.server_clock().saw(now.changed);
       rows_.put_inode(now);
-      held_[now.id] = {lease, false, true,
-                       false, false, now.type == FileType::regular && bare->contains(now.id)};
+      const bool is_bare = now.type == FileType::regular && bare->contains(now.id);
+      held_[now.id] = {.since = lease, .current = true, .bare = is_bare};
     }
   }
   for (const InodeId file : wanted.files) loading_.erase(file);

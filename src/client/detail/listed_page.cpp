@@ -5,7 +5,7 @@
 
 namespace claudefs::client {
 namespace {
-constexpr std::size_t kNextRanks = 4;  // ranks; directories and links lie between the files
+constexpr std::size_t kNextRanks = 4;  // directories and links lie between the files
 constexpr std::size_t kAttributesAheadMost = 128;
 }  // namespace
 

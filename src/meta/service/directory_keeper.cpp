@@ -20,8 +20,8 @@ constexpr u64 kBytesMoved = 1_MiB;  // the size of one move, roughly: it is one 
 // Changes a second; a fragment with more is not merged, however small it is.
 constexpr u64 kBusyFragment = 50;
 constexpr std::size_t kMergesAtOnce = 4;
-// A client takes a directory after one change for each 64 entries (client/detail/worth_holding.cpp).
-// The leader waits for twice as many changes.
+// A client takes a directory after one change for each 256 entries (client/detail/worth_holding.cpp).
+// The leader waits for eight times as many changes.
 constexpr u64 kEntriesPerChange = 32;
 
 // The ids of all directories have one of these bits (docs/formats/metadata.md), and those of a few other
