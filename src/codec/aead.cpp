@@ -79,21 +79,6 @@ AeadTag aead_seal(const AeadContext& context, ByteSpan plain, MutableByteSpan ou
   return take_tag(cipher);
 }
 
-// One context serves all messages, because to make it takes longer than a tag of 4 KiB.
-std::vector<AeadTag> secret_tags(const SecretKey& key, std::span<const ByteSpan> messages) {
-  const AeadNonce zero{};
-  const Cipher cipher = begin({key, zero, {}}, Direction::seal, 0);
-  std::vector<AeadTag> tags;
-  tags.reserve(messages.size());
-  for (const ByteSpan message : messages) {
-    if (!tags.empty())
-      CFS_CHECK(EVP_EncryptInit_ex2(cipher.get(), nullptr, nullptr, raw(ByteSpan(zero)), nullptr) == 1);
-    associate(cipher, message);
-    tags.push_back(take_tag(cipher));
-  }
-  return tags;
-}
-
 bool aead_open(const AeadContext& context, ByteSpan in, const AeadTag& tag, MutableByteSpan plain) {
   const Cipher cipher = begin(context, Direction::open, in.size());
   update(cipher, in, plain);

@@ -7,8 +7,6 @@
 
 #include <array>
 #include <cstddef>
-#include <span>
-#include <vector>
 
 #include "base/buffer.h"
 #include "codec/secret_key.h"
@@ -34,12 +32,8 @@ AeadTag aead_seal(const AeadContext& context, ByteSpan plain, MutableByteSpan ci
                              MutableByteSpan plain);
 
 // Decrypts a part of a message that begins `offset` bytes after its start, and checks nothing: the caller
-// must know by other means that `cipher` is what aead_seal() made.
+// must check `plain` by other means.
 void aead_decrypt_part(const SecretKey& key, const AeadNonce& nonce, std::size_t offset, ByteSpan cipher,
                        MutableByteSpan plain);
-
-// Returns the GMAC of each message, all under the nonce zero. Whoever sees two of these tags can forge more.
-// So the tags must stay as secret as the key, and the key must serve nothing else.
-std::vector<AeadTag> secret_tags(const SecretKey& key, std::span<const ByteSpan> messages);
 
 }  // namespace claudefs::codec

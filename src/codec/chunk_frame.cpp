@@ -13,9 +13,7 @@ namespace claudefs::codec {
 
 namespace {
 
-std::unexpected<Error> damaged(const ChunkHash& hash, std::string_view why) {
-  return fail(Errc::corrupt, fmt::format("chunk {}: {}", hash.to_hex().substr(0, 16), why));
-}
+using detail::damaged;
 
 // Encrypts the content into its place in `stored`, where it may already be, and adds the nonce and the tag.
 void encrypt(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& header, ByteSpan content,
@@ -32,10 +30,8 @@ void encrypt(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& 
 Result<Buffer> decrypt(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& header,
                        const Buffer& stored) {
   const ByteSpan all = stored.span();
-  AeadNonce nonce;
-  AeadTag tag;
-  std::ranges::copy(all.subspan(detail::nonce_offset(header), detail::kNonce), nonce.begin());
-  std::ranges::copy(all.last(detail::kTag), tag.begin());
+  const AeadNonce nonce = detail::nonce_in(header, all);
+  const AeadTag tag = detail::tag_in(all);
   const detail::ChunkCipher cipher(domain, hash, header, all);
   Buffer body = Buffer::allocate(header.body_length);
   if (!aead_open({cipher.chunk_key, nonce, cipher.associated()},

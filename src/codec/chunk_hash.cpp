@@ -2,6 +2,7 @@
 #include "base/hex.h"
 
 #include "codec/detail/blake3.h"
+#include "codec/detail/chunk_layout.h"
 
 namespace claudefs::codec {
 
@@ -29,7 +30,7 @@ std::optional<ChunkHash> ChunkHash::from_hex(std::string_view hex) {
 }
 
 ChunkHash hash_chunk(const DomainKey& domain, ByteSpan content) {
-  const SecretKey key = detail::derive_key(domain, "claudefs chunk hash v1");
+  const SecretKey key = detail::derive_key(domain, detail::kHashPurpose);
   ChunkHash out;
   detail::keyed_hash(key, {content}, out.bytes);
   return out;

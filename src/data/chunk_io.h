@@ -61,7 +61,7 @@ class ChunkIo {
   virtual runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) = 0;
 
   // Returns `length` bytes of the plain chunk, as well verified. For reads that are no part of a sequence: if
-  // the chunk was read so before, it fetches little more than these bytes. Errors: as read().
+  // the chunk has a proof or was read so before, it fetches little more than these bytes. Errors: as read().
   virtual runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) = 0;
 
   // These will be read soon. What of it lies in the object store alone begins to come: that takes longer than

@@ -2,6 +2,7 @@
 // meta/operations.h; data/ops/ executes them. Records: docs/formats/data-index.md.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <vector>
 
@@ -23,6 +24,9 @@ struct Layout {
 // The layout for a number of nodes: 1+0, 1+1, 2+1 (3 to 5), 4+2 (6 and more).
 Layout policy_layout(std::size_t nodes);
 
+// The proof of a chunk (codec/chunk_proof.h) takes less than one byte for so many of the chunk.
+inline constexpr u32 kProofShare = 128;
+
 // away: sealed, and only in the object store. It has no holders then.
 enum class SegmentState : u8 { open = 0, sealed = 1, dead = 2, away = 3 };
 struct SegmentRecord {
@@ -38,7 +42,7 @@ struct SegmentRecord {
   bool ever_live = false;
   Hlc granted{};
   Hlc changed{};
-  i64 indexed_bytes = 0;         // of all chunks that the index has ever had here
+  i64 indexed_bytes = 0;         // of all chunks that the index has ever had here, and of all proofs
   bool reduced = false;          // the second tier has looked at its chunks and made them as short as it can
   std::vector<u32> generations;  // of each shard, once some were replaced; before that all have `generation`
   static auto fields(auto& self) {
@@ -50,6 +54,12 @@ struct SegmentRecord {
   bool is_final() const { return state == SegmentState::sealed || state == SegmentState::away; }
   // True if files refer to it, or may do so: the reference of a synced write can still be on its way here.
   bool may_be_needed() const { return live_bytes > 0 || indexed_bytes < i64{length}; }
+  // What compaction could free. A rest that is small enough to be the proofs of the live chunks does not
+  // count.
+  u64 dead_bytes() const {
+    const auto live = static_cast<u64>(std::clamp<i64>(live_bytes, 0, length));
+    return length - live <= live / kProofShare ? 0 : length - live;
+  }
   store::ShardKey key_of(std::size_t place) const {
     return {id, static_cast<u8>(place), place < generations.size() ? generations[place] : generation};
   }
@@ -111,7 +121,9 @@ struct SealSegments {
     }
   };
   std::vector<Sealed> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  // For each of `segments`, what the proofs of its chunks take. Empty: nothing. It counts from level 2 on.
+  std::vector<u32> proof_bytes;
+  static auto fields(auto& self) { return std::tie(self.segments, self.proof_bytes); }
 };
 // Command: new shards are durable that replace some shards of a sealed segment. Refused (conflict) if any
 // shard was replaced since `before`, (stale) if the segment is gone.

@@ -99,6 +99,7 @@ runtime::Task<void> Workload::one(Lane lane, u32 index) {
   if (plan_.volumes) {
     Random apart(plan_.seed, "volume", (u64{client->number} << 40) | (u64{lane.number} << 32) | index);
     if (apart.chance(50'000)) co_return co_await use_volume(client, &apart);
+    if (plan_.large_write_max != 0 && apart.chance(50'000)) co_return co_await sample_file(client, &apart);
   }
   Random apart(plan_.seed, "edition", (u64{client->number} << 40) | (u64{lane.number} << 32) | index);
   if (apart.chance(60'000)) co_return co_await write_edition(client, &apart);

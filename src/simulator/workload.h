@@ -99,6 +99,7 @@ class Workload {
   Task<void> write_file(Client* client, Random* random);
   Task<void> write_edition(Client* client, Random* random);
   Task<void> read_file(Client* client, Random* random);
+  Task<void> sample_file(Client* client, Random* random);
   Task<void> truncate_file(Client* client, Random* random);
   Task<void> use_open_file(Client* client, Random* random);
   Task<Result<InodeId>> find_file(Client* client, Random* random, bool make_it);

@@ -61,6 +61,32 @@ bool fields_hold(const ChunkHeader& header, std::uint8_t flags, std::size_t size
 
 namespace detail {
 
+ChunkHeader read_header(ByteSpan stored) {
+  ChunkHeader header{.encoding = static_cast<ChunkEncoding>(stored[6]),
+                     .encrypted = is_encrypted(stored),
+                     .plain_length = get32(stored.subspan(8)),
+                     .body_length = get32(stored.subspan(12)),
+                     .base = std::nullopt};
+  if (header.encoding == ChunkEncoding::delta) header.base.emplace();
+  return header;
+}
+
+AeadNonce nonce_in(const ChunkHeader& header, ByteSpan stored) {
+  AeadNonce nonce{};
+  if (header.encrypted) std::ranges::copy(stored.subspan(nonce_offset(header), kNonce), nonce.begin());
+  return nonce;
+}
+
+AeadTag tag_in(ByteSpan stored) {
+  AeadTag tag;
+  std::ranges::copy(stored.last(kTag), tag.begin());
+  return tag;
+}
+
+std::unexpected<Error> damaged(const ChunkHash& hash, std::string_view why) {
+  return fail(Errc::corrupt, fmt::format("chunk {}: {}", hash.to_hex().substr(0, 16), why));
+}
+
 void put_header(const ChunkHeader& header, MutableByteSpan stored) {
   std::ranges::copy(as_bytes(kMagic), stored.begin());
   stored[4] = stored[5] = std::byte{version_of(header.encoding)};
@@ -103,16 +129,13 @@ AeadNonce ChunkCipher::nonce_for(const ChunkHeader& header, ByteSpan content) co
 
 }  // namespace detail
 
-namespace {
-bool says_delta(ByteSpan stored) { return static_cast<ChunkEncoding>(stored[6]) == ChunkEncoding::delta; }
-}  // namespace
-
 bool is_encrypted(ByteSpan stored) {
   return stored.size() >= detail::kHeader && (static_cast<std::uint8_t>(stored[7]) & kEncrypted) != 0;
 }
 
 std::optional<ChunkHash> delta_base(ByteSpan stored) {
-  if (stored.size() < detail::kHeader || as_text(stored.first(4)) != kMagic || !says_delta(stored))
+  if (stored.size() < detail::kHeader || as_text(stored.first(4)) != kMagic ||
+      !detail::read_header(stored).base)
     return std::nullopt;
   const Result<ChunkHeader> header = check_chunk(stored);
   return header ? header->base : std::nullopt;
@@ -121,11 +144,7 @@ std::optional<ChunkHash> delta_base(ByteSpan stored) {
 Result<std::size_t> stored_length(ByteSpan begin) {
   if (begin.size() < detail::kHeader || as_text(begin.first(4)) != kMagic)
     return fail(Errc::corrupt, "not a stored chunk");
-  ChunkHeader header;
-  if (says_delta(begin)) header.base.emplace();
-  header.encrypted = (static_cast<std::uint8_t>(begin[7]) & kEncrypted) != 0;
-  header.body_length = get32(begin.subspan(12));
-  return detail::stored_size(header);
+  return detail::stored_size(detail::read_header(begin));
 }
 
 Result<ChunkHeader> check_chunk(ByteSpan stored) {
@@ -139,13 +158,8 @@ Result<ChunkHeader> check_chunk(ByteSpan stored) {
     return fail(Errc::wrong_version,
                 fmt::format("stored chunk needs a claudefs that reads version {}; upgrade this node", least));
 
-  ChunkHeader header{.encoding = static_cast<ChunkEncoding>(stored[6]),
-                     .encrypted = (static_cast<std::uint8_t>(stored[7]) & kEncrypted) != 0,
-                     .plain_length = get32(stored.subspan(8)),
-                     .body_length = get32(stored.subspan(12)),
-                     .base = std::nullopt};
-  if (says_delta(stored)) {
-    header.base.emplace();
+  ChunkHeader header = detail::read_header(stored);
+  if (header.base) {
     if (stored.size() < detail::body_offset(header))
       return fail(Errc::corrupt, "stored chunk: the header contradicts itself");
     std::ranges::copy(stored.subspan(detail::kHeader, detail::kHash), header.base->bytes.begin());

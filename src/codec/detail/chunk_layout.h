@@ -18,6 +18,7 @@ static_assert(kHeader + kNonce + kTag == kMaxChunkOverhead);
 
 inline constexpr std::size_t kHash = 32;
 
+inline constexpr char kHashPurpose[] = "claudefs chunk hash v1";
 inline constexpr char kEncryptionPurpose[] = "claudefs chunk encryption v1";
 
 inline std::size_t base_size(const ChunkHeader& header) { return header.base ? kHash : 0; }
@@ -28,6 +29,12 @@ inline std::size_t body_offset(const ChunkHeader& header) {
 inline std::size_t stored_size(const ChunkHeader& header) {
   return body_offset(header) + header.body_length + (header.encrypted ? kTag : 0);
 }
+
+// Reads bytes 0 to 15, and checks nothing. The hash of a base stays zero.
+ChunkHeader read_header(ByteSpan stored);
+AeadNonce nonce_in(const ChunkHeader& header, ByteSpan stored);  // zeros if the chunk is not encrypted
+AeadTag tag_in(ByteSpan stored);
+std::unexpected<Error> damaged(const ChunkHash& hash, std::string_view why);
 
 // Writes bytes 0 to 15 and the hash of the base.
 void put_header(const ChunkHeader& header, MutableByteSpan stored);

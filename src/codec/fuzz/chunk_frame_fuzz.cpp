@@ -22,7 +22,10 @@ void require(bool holds) {
 // Opens a part that the input chooses, and the same with one damaged bit.
 void open_part(const DomainKey& key, const ChunkHash& hash, const Buffer& stored, std::size_t where,
                ByteSpan plain) {
-  const std::optional<PieceTable> table = PieceTable::create(key, hash, stored, SecretKey());
+  const Result<ChunkHeader> header = check_chunk(stored);
+  const Buffer any = Buffer::zeros(header && plain.empty() ? header->plain_length : 0);
+  const std::optional<PieceTable> table =
+      PieceTable::create(key, hash, stored, plain.empty() ? any.span() : plain);
   if (!table) return;
   const auto offset = static_cast<std::uint32_t>(where % table->plain_length());
   const PieceTable::Range part{offset, std::min<std::uint32_t>(table->plain_length() - offset, 4096)};
@@ -34,7 +37,21 @@ void open_part(const DomainKey& key, const ChunkHash& hash, const Buffer& stored
     require(opened && std::ranges::equal(opened->span(), plain.subspan(offset, part.length)));
   if (some.empty()) return;
   some.data()[where / 8 % some.size()] ^= std::byte{1} << (where % 8);
-  require(!table->open(key, hash, part, some));
+  const Result<Buffer> damaged = table->open(key, hash, part, some);
+  require(!damaged || !opened || *damaged == *opened);
+}
+
+void open_forged_proof(const Buffer& proof) {
+  const std::size_t length = std::max<std::size_t>(proof.size(), kMaxChunkOverhead) - kMaxChunkOverhead;
+  const std::size_t plain_length = length / sizeof(BlockHash) * kBlockLength;
+  if (const auto chunk = provable_header(plain_length, plain_length + kMaxChunkOverhead))
+    require(!open_proof({}, {}, *chunk, proof));
+}
+
+void seal_open_proof(const DomainKey& key, const ChunkHash& hash, const Buffer& stored, ByteSpan plain) {
+  const Buffer proof = seal_proof(key, hash, stored, hash_blocks(key, plain));
+  require(find_proof(stored, proof) == proof.size() && find_proof(stored, plain) <= plain.size());
+  if (!proof.empty()) require(open_proof(key, hash, check_chunk(stored).value(), proof).has_value());
 }
 
 void open_forged(Buffer stored, bool mend) {
@@ -49,6 +66,7 @@ void open_forged(Buffer stored, bool mend) {
   const Result<ChunkHeader> header = check_chunk(stored);
   if (header) require(header->plain_length <= kMaxChunkLength && header->body_length <= stored.size());
   open_part(key, {}, stored, stored.size() / 2, {});
+  open_forged_proof(stored);
 }
 
 // Damages one bit of a real chunk, at a place that the input chooses.
@@ -71,6 +89,7 @@ void seal_damage_open(ByteSpan plain, std::uint8_t mode) {
   const Result<Buffer> back = open_chunk(key, hash, stored);
   require(back && std::ranges::equal(back->span(), plain));
   open_part(key, hash, stored, where, plain);
+  seal_open_proof(key, hash, stored, plain);
   stored.data()[where / 8 % stored.size()] ^= std::byte{1} << (where % 8);
   require(!open_chunk(key, hash, stored));
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <fstream>
 #include <random>
 #include <string>
 
@@ -26,6 +27,15 @@ inline Buffer text_like(Rng& rng, std::size_t size) {
   std::string out;
   while (out.size() < size) out += "word" + std::to_string(rng() % 500) + (rng() % 8 == 0 ? ".\n" : " ");
   out.resize(size);
+  return Buffer::adopt(std::move(out));
+}
+
+// The bytes of a file of tests/golden; empty if it is missing.
+inline Buffer golden(const std::string& name) {
+  std::ifstream file(std::string(CLAUDEFS_GOLDEN_DIR) + "/" + name);
+  std::string out;
+  for (char high = 0, low = 0; file >> high >> low;)
+    out += static_cast<char>(std::stoi(std::string{high, low}, nullptr, 16));
   return Buffer::adopt(std::move(out));
 }
 

@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include <fstream>
 #include <map>
 #include <set>
 
@@ -354,14 +353,7 @@ TEST(ChunkDelta, NoNonceServesTwoMessages) {
   EXPECT_EQ(nonces.size(), 6u);
 }
 
-Buffer golden(const std::string& name) {
-  std::ifstream file(std::string(CLAUDEFS_GOLDEN_DIR) + "/" + name);
-  EXPECT_TRUE(file) << name << " is missing";
-  std::string out;
-  for (char high = 0, low = 0; file >> high >> low;)
-    out += static_cast<char>(std::stoi(std::string{high, low}, nullptr, 16));
-  return Buffer::adopt(std::move(out));
-}
+using test::golden;
 
 TEST(ChunkFrame, WritesTheDocumentedFormat) {
   const std::string plain = "ClaudeFS golden chunk, version 1";

@@ -6,8 +6,6 @@
 
 #include <fmt/format.h>
 
-#include <fstream>
-
 #include "codec/chunk_frame.h"
 #include "codec/detail/lz4_pieces.h"
 #include "codec/detail/zstd_pieces.h"
@@ -34,7 +32,7 @@ struct Sealed {
     key.bytes[3] = std::byte{7};
     hash = hash_chunk(key, plain);
     stored = seal_chunk(how, key, hash, plain).value();
-    table = PieceTable::create(key, hash, stored, SecretKey());
+    table = PieceTable::create(key, hash, stored, plain);
   }
   Buffer stored_part(Part part) const {
     const Part range = table->stored_range(part);
@@ -132,24 +130,28 @@ TEST(ChunkPieces, ShortChunksAndOldFormsOpenOnlyWhole) {
   edited.data()[50'000] ^= std::byte{1};
   const ChunkHash hash = hash_chunk(base.key, edited);
   const Buffer delta = seal_delta(base.key, hash, edited, {base.hash, base.plain.span()}).value();
-  EXPECT_FALSE(PieceTable::create(base.key, hash, delta, SecretKey()));
-  EXPECT_FALSE(PieceTable::create(base.key, hash, {}, SecretKey()));
-  EXPECT_FALSE(PieceTable::create(base.key, hash, test::random_bytes(rng, 100), SecretKey()));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, delta, edited));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, {}, edited));
+  EXPECT_FALSE(PieceTable::create(base.key, hash, test::random_bytes(rng, 100), edited));
 }
 
 // Also kills codec_piece_unchecked.
 TEST(ChunkPieces, EveryDamagedByteIsFound) {
   Rng rng(4);
-  const Buffer text = test::text_like(rng, 90'000), noise = test::random_bytes(rng, 90'000);
+  const Buffer text = test::text_like(rng, kPieceLength + 4'000),
+               noise = test::random_bytes(rng, text.size());
   for (const ChunkCodecOptions& how : kForms) {
     for (const Buffer& plain : {text, noise}) {
       const Sealed chunk(how, plain);
-      const Part part{70'000, 100};
+      const Part part{kPieceLength, 4'000};  // the last piece
       const Buffer good = chunk.stored_part(part);
       Buffer stored = Buffer::copy_of(good.span());
       for (std::size_t at = 0; at < stored.size(); ++at) {
         stored.data()[at] ^= std::byte{1} << (at % 8);
-        ASSERT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, stored)), Errc::corrupt) << at;
+        // Compressed bytes can change and still mean the same content.
+        const Result<Buffer> got = chunk.table->open(chunk.key, chunk.hash, part, stored);
+        const bool is_harmless = got && stored.size() < part.length && *got == plain.slice(part.offset);
+        ASSERT_TRUE(is_harmless || error_in(got) == Errc::corrupt) << at;
         stored.data()[at] ^= std::byte{1} << (at % 8);
       }
       EXPECT_TRUE(chunk.table->open(chunk.key, chunk.hash, part, stored));
@@ -172,20 +174,9 @@ TEST(ChunkPieces, EachOfSeveralPiecesIsCheckedAtItsPlace) {
     damaged.data()[at] ^= std::byte{1};
     EXPECT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, damaged)), Errc::corrupt) << at;
   }
-  const Buffer swapped = Buffer::join({good.slice(4096, 4096), good.slice(0, 4096), good.slice(8192)});
+  const Buffer swapped = Buffer::join(
+      {good.slice(kBlockLength, kBlockLength), good.slice(0, kBlockLength), good.slice(2 * kBlockLength)});
   EXPECT_EQ(error_in(chunk.table->open(chunk.key, chunk.hash, part, swapped)), Errc::corrupt);
-}
-
-TEST(ChunkPieces, ChecksAreTheGmacOfEachPieceAlone) {
-  Rng rng(9);
-  const Buffer bytes = test::random_bytes(rng, 10'000);
-  const std::vector<ByteSpan> pieces{bytes.span().first(4097), {}, bytes.span().subspan(1), bytes.span()};
-  SecretKey key;
-  key.bytes[0] = std::byte{1};
-  std::vector<AeadTag> alone;
-  for (const ByteSpan piece : pieces) alone.push_back(aead_seal({key, AeadNonce{}, piece}, {}, {}));
-  EXPECT_EQ(secret_tags(key, pieces), alone);
-  EXPECT_NE(secret_tags(SecretKey(), pieces).front(), alone.front());
 }
 
 // Releases that know no pieces unpack the whole body at once.
@@ -265,14 +256,10 @@ TEST(ChunkPieces, ReadsTheDocumentedFormat) {
   for (std::size_t i = 0; i < key.bytes.size(); ++i) key.bytes[i] = static_cast<std::byte>(i);
   const ChunkHash hash = hash_chunk(key, as_bytes(plain));
   for (const char* name : {"chunk_v1_lz4_pieces.hex", "chunk_v2_zstd_pieces.hex"}) {
-    std::ifstream file(std::string(CLAUDEFS_GOLDEN_DIR) + "/" + name);
-    std::string bytes;
-    for (char high = 0, low = 0; file >> high >> low;)
-      bytes += static_cast<char>(std::stoi(std::string{high, low}, nullptr, 16));
-    const Buffer stored = Buffer::adopt(std::move(bytes));
+    const Buffer stored = test::golden(name);
     ASSERT_TRUE(check_chunk(stored)) << name;
     EXPECT_EQ(open_chunk(key, hash, stored).value().text(), plain);
-    const std::optional<PieceTable> table = PieceTable::create(key, hash, stored, SecretKey());
+    const std::optional<PieceTable> table = PieceTable::create(key, hash, stored, as_bytes(plain));
     ASSERT_TRUE(table);
     const Part part{70'000, 5'000};
     const Part range = table->stored_range(part);

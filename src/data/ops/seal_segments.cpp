@@ -1,5 +1,7 @@
+#include "base/mutant.h"
 #include "codec/erasure.h"
 #include "data/ops/ops.h"
+#include "meta/level.h"
 
 namespace claudefs::data {
 namespace {
@@ -18,8 +20,11 @@ bool was_sealed(const SegmentRecord& record, const SealSegments::Sealed& sealed)
          record.layout == sealed.layout && record.nodes == sealed.nodes && record.length == sealed.length;
 }
 
-Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& sealed) {
+Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& sealed, u32 proof_bytes) {
   TRY(check_form(sealed));
+  if (proof_bytes > sealed.length / kProofShare)
+    return fail(Errc::invalid_argument, fmt::format("segment {}: {} of its {} bytes cannot be proofs",
+                                                    sealed.id, proof_bytes, sealed.length));
   std::optional<SegmentRecord> record = context.load<SegmentRecord>(segment_key(sealed.id));
   if (!record) return fail(Errc::stale, fmt::format("segment {} is not in the table", sealed.id));
   if (was_sealed(*record, sealed)) return {};
@@ -30,6 +35,10 @@ Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& seale
   if (record->is_final() && record->length != sealed.length)
     return fail(Errc::invalid_argument,
                 fmt::format("segment {} has {} bytes, not {}", sealed.id, record->length, sealed.length));
+  // No reference to a proof will come, so the segment does not wait for one before it may go.
+  if (!record->is_final() &&
+      !CFS_MUTANT(data_proofs_hold_segment, "data: a dead segment waits for references to its proofs"))
+    record->indexed_bytes += proof_bytes;
   record->state = SegmentState::sealed;
   record->layout = sealed.layout;
   record->generation = sealed.generation;
@@ -46,7 +55,10 @@ Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& seale
 }  // namespace
 
 Result<meta::Nothing> apply_seal_segments(meta::ApplyContext& context, const SealSegments& op) {
-  for (const SealSegments::Sealed& sealed : op.segments) TRY(seal(context, sealed));
+  // Below level 2 there may be replicas that do not know the field, and all must come to the same result.
+  const std::size_t counted = meta::level_of(context) >= 2 ? op.proof_bytes.size() : 0;
+  for (std::size_t i = 0; i < op.segments.size(); ++i)
+    TRY(seal(context, op.segments[i], i < counted ? op.proof_bytes[i] : 0));
   return meta::Nothing{};
 }
 

@@ -180,11 +180,13 @@ class FakeClient final : public net::Client {
     const auto* known = node.methods.find(method);
     if (known == nullptr) co_return fail(Errc::unsupported, "this node does not know the method");
     Result<net::Reply> reply = co_await known->handler(std::move(request)).result();
+    if (reply) received += reply->payload.size();
     co_await env_.executor().sleep(100us);
     co_return reply;
   }
   runtime::Task<void> stop() override { co_return; }
   u64 calls = 0;
+  u64 received = 0;  // bytes of payloads
 
  private:
   runtime::Env& env_;
@@ -202,6 +204,7 @@ class FakeRouter final : public cluster::Router {
   }
   void rebuild() {
     map_.nodes.clear();
+    map_.formats.assign(nodes_.size(), {level, level, level});
     for (const auto& [id, node] : nodes_) {
       cluster::NodeStats stats;
       stats.incarnation = node->incarnation;
@@ -215,6 +218,7 @@ class FakeRouter final : public cluster::Router {
     }
   }
   std::map<u16, meta::ShardService::Procedure> procedures;  // procedures of the shards' leader
+  u32 level = 1;                                            // as the map tells it
   bool tells_room = false;                                  // how full the nodes are
   const cluster::ClusterMap& map() const override { return map_; }
   u16 shard_count() const override { return shards_.count(); }

@@ -9,7 +9,7 @@
 
 #include "data/detail/index/placement.h"
 #include "data/detail/repair/holdings.h"
-#include "data/tests/mini_shards.h"
+#include "data/tests/service_rig.h"
 
 namespace claudefs::data {
 namespace index_test {
@@ -186,6 +186,20 @@ TEST(SegmentTable, GenerationsOnlyGrowAndARepeatIsFine) {
   auto shorter = rig.sealed(id, 5);
   shorter.segments[0].length = 4999;
   EXPECT_EQ(rig.seal(shorter), Errc::invalid_argument);
+}
+
+TEST(SegmentTable, ProofsCountOnceAndOnlyFromLevelTwoOn) {
+  SegmentRig rig;
+  const auto seal = [&rig](SegmentId id, u32 generation, u32 proof_bytes) {
+    SealSegments op = rig.sealed(id, generation);
+    op.proof_bytes = {proof_bytes};
+    return rig.seal(op) == Errc::ok ? rig.shards.segment(id).indexed_bytes : -1;
+  };
+  EXPECT_EQ(seal(rig.segments[0], 1, 30), 0);
+  const SegmentId id = rig.segments[1];
+  raise_level(rig.shards.shard(shard_of(id)));
+  EXPECT_EQ(seal(id, 1, 4000), -1);
+  for (const u32 generation : {1, 1, 2}) EXPECT_EQ(seal(id, generation, 30), 30);
 }
 
 TEST(SegmentTable, SomeShardsAreReplacedUnlessTheSegmentWasChangedMeanwhile) {

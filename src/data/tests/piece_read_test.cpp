@@ -1,5 +1,7 @@
-// Goal: a part of a chunk is right or an error, whatever befell the copies, and costs little once the chunk
-// is known. Method: read parts again and again while nodes go, copies lie and segments disappear.
+// Goal: a part of a chunk is right or an error, whatever befell the copies, and costs little if the chunk
+// has a proof or is known. Method: read parts again and again while nodes go, copies lie and segments
+// disappear.
+#include "codec/chunk_proof.h"
 #include "data/tests/service_rig.h"
 
 namespace claudefs::data {
@@ -20,7 +22,9 @@ Buffer text(std::size_t size, u64 seed) {
 struct PieceRig : ServiceRig {
   std::vector<Buffer> plain;
   StoredChunks stored;
-  PieceRig(u16 nodes, std::size_t chunks, bool compressible = false) : ServiceRig(nodes) {
+  PieceRig(u16 nodes, std::size_t chunks, bool compressible = false, u32 level = 2) : ServiceRig(nodes) {
+    router.level = level;
+    router.rebuild();
     for (std::size_t i = 0; i < chunks; ++i)
       plain.push_back(compressible ? text(kChunk, i) : noises(1, kChunk, i).front());
     stored = store(plain);
@@ -44,11 +48,11 @@ struct PieceRig : ServiceRig {
   }
 };
 
-TEST(PieceRead, OnlyTheFirstReadOfAChunkTakesItWhole) {
+TEST(PieceRead, WithoutAProofOnlyTheFirstReadOfAChunkTakesItWhole) {
   for (const bool compressible : {false, true}) {
     SCOPED_TRACE(compressible);
     // More chunks than may be read in close sequence. Some of them cross from one shard to the next.
-    PieceRig rig(3, 70, compressible);
+    PieceRig rig(3, 70, compressible, compressible ? 2 : 1);
     rig.expect_parts();
     EXPECT_EQ(rig.io->stats().chunks_read, 70u);
     const u64 parts = rig.io->stats().parts_read;
@@ -58,8 +62,62 @@ TEST(PieceRead, OnlyTheFirstReadOfAChunkTakesItWhole) {
   }
 }
 
+TEST(PieceRead, WithAProofEvenTheFirstReadIsSmall) {
+  for (const bool encrypt : {true, false}) {
+    PieceRig rig(3, 40);
+    rig.io->set_codec({{}, encrypt});
+    rig.stored = rig.store(rig.plain);
+    rig.io = rig.chunk_io();
+    for (std::size_t chunk = 0; chunk < 40; ++chunk) rig.expect_part(chunk, 50'000, 4096);
+    EXPECT_EQ(rig.client.received, 40 * (codec::kBlockLength + codec::proof_length(kChunk)));
+    rig.expect_parts();
+    EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  }
+}
+
+TEST(PieceRead, ProofsAreNotReclaimable) {
+  ServiceRig rig(3);
+  rig.store(noises(100, codec::kProvedLeast + 1, 1));  // such chunks have the largest share of proofs
+  rig.world.run_for(30s);
+  EXPECT_GT(rig.status().full, rig.status().live_bytes);
+  EXPECT_EQ(rig.status().reclaimable_bytes, 0u);
+}
+
+TEST(PieceRead, ProofsMoveWithTheirChunks) {
+  PieceRig rig(3, 60);
+  StoredChunks gone, kept;
+  for (std::size_t i = 0; i < 60; ++i) (i % 4 < 2 ? kept : gone).chunks.push_back(rig.stored.chunks[i]);
+  rig.refer(gone, -1);
+  rig.world.run_for(40s);
+  ASSERT_EQ(rig.shards.segment(kept.chunks[0].ref.hint.segment).state, SegmentState::dead);
+  rig.io = rig.chunk_io();
+  for (std::size_t i = 0; i < 60; ++i)
+    if (i % 4 < 2) rig.expect_part(i, 70'000, 4096);
+  EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  rig.refer(kept, -1);
+  rig.world.run_for(20s);
+  EXPECT_EQ(rig.shards_held(), 0u) << "the proofs do not hold the new segments back";
+}
+
+TEST(PieceRead, AWrongProofOrBlockLeadsToTheWholeChunk) {
+  for (const u32 damaged_at : {50'100u, kChunk + 100}) {
+    PieceRig rig(3, 10);
+    rig.bytes_of(rig.segment_of(rig.stored), 0)[damaged_at] ^= 1;
+    rig.expect_part(0, 50'000, 4096);
+    EXPECT_EQ(rig.io->stats().chunks_read, 1u);
+  }
+}
+
+TEST(PieceRead, ChunksThatFitIntoTheCacheEndUpThere) {
+  PieceRig rig(3, 100);
+  rig.io = rig.chunk_io(16 << 20);
+  rig.expect_parts();
+  EXPECT_EQ(rig.io->stats().parts_read, 4u * 100);
+  EXPECT_EQ(rig.io->stats().chunks_read, 100u);
+}
+
 TEST(PieceRead, PartsThatAreReadTogetherShareOneFetch) {
-  PieceRig rig(3, 4);
+  PieceRig rig(3, 4, true);
   std::vector<runtime::Task<Result<Buffer>>> reads;
   for (u32 i = 0; i < 20; ++i) reads.push_back(rig.io->read_part(rig.stored.chunks[1].ref, i * 5000, 4096));
   const auto all = sim::run(rig.world, rig.env, runtime::join_all(rig.env.executor(), std::move(reads)));
@@ -68,7 +126,7 @@ TEST(PieceRead, PartsThatAreReadTogetherShareOneFetch) {
 }
 
 TEST(PieceRead, WhoReadsAChunkBackwardsGetsItWhole) {
-  PieceRig rig(3, 20);
+  PieceRig rig(3, 20, false, 1);
   rig.io = rig.chunk_io(1 << 20);
   for (int round = 0; round < 2; ++round) {
     for (u32 at = kChunk / 4096; at-- > 0;) rig.expect_part(0, at * 4096, 4096);

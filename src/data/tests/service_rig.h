@@ -7,6 +7,7 @@
 
 #include "data/node_service.h"
 #include "data/tests/fake_cluster.h"
+#include "meta/level.h"
 #include "meta/session_volume.h"
 #include "meta/volumes.h"
 
@@ -127,6 +128,11 @@ inline const meta::OperationTable& all_commands() {
   return table;
 }
 
+inline void raise_level(MiniShard& shard) {
+  const auto* tell = all_commands().find_command(meta::TellLevel::kKind);
+  CFS_CHECK((*tell)(shard, wire::encode(meta::TellLevel{2})).has_value());
+}
+
 struct ServiceRig : FakeCluster {
   FakeClient between_servers;
   std::vector<std::unique_ptr<NodeService>> services_of_nodes;
@@ -138,6 +144,9 @@ struct ServiceRig : FakeCluster {
                       TierPace tier = {})
       : FakeCluster(count, seed, false), between_servers(env, nodes, NodeId{1}), io(chunk_io()) {
     no_files();
+    for (u16 i = 0; i < shards.count(); ++i) raise_level(shards.shard(ShardId{i}));
+    router.level = 2;
+    router.rebuild();
     for (auto& [id, node] : nodes) {
       shard_services.push_back(std::make_unique<FakeShardService>(*this, id == NodeId{1}));
       services_of_nodes.push_back(NodeService::create({.env = env,

@@ -8,7 +8,6 @@
 #include "data/detail/tier/flash_rules.h"
 #include "data/residence.h"
 #include "data/tests/service_rig.h"
-#include "meta/level.h"
 #include "meta/pin.h"
 #include "meta/tier_policy.h"
 
@@ -92,8 +91,6 @@ struct Rig : ServiceRig {
       : ServiceRig(3, 1, kScrubEvery, kReduceAfter, [this] { return store_; }, pace) {
     store_ = std::make_shared<MemoryObjects>(env);
     shards.more = &all_commands();
-    for (u16 i = 0; i < shards.count(); ++i)
-      CFS_CHECK(shards.call(ShardId{i}, meta::TellLevel{2}, hlc_of(env.wall_now())).has_value());
   }
   void make_room_short() {
     router.tells_room = true;

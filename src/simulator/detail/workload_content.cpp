@@ -210,6 +210,21 @@ runtime::Task<void> Workload::read_file(Client* client, Random* random) {
   co_await release(client, *file);
 }
 
+// Writes enough for a segment, and reads a little here and there. While use_volume() has switched compression
+// off, such chunks get proofs.
+runtime::Task<void> Workload::sample_file(Client* client, Random* random) {
+  constexpr u64 kLength = 384_KiB;
+  const Result<InodeId> inode = co_await find_file(client, random, true).result();
+  if (!inode) co_return;
+  const Result<OpenFile> file = co_await open(client, *inode, true).result();
+  if (!file) co_return;
+  co_await write(client, *file, ++last_write_, 0, kLength);
+  (void)co_await sync(client, *file, false).result();
+  for (int i = 0; i < 4; ++i)
+    (void)co_await read(client, *file, round_down(random->between(0, kLength)), 4_KiB).result();
+  co_await release(client, *file);
+}
+
 void Workload::look_around(Client& client, Random random) {
   constexpr int kFiles = 8;
   const std::vector<InodeId> files = content_.known_files();

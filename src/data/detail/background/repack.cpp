@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "codec/chunk_frame.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/flash_rules.h"
@@ -73,7 +74,15 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
       pieces.push_back(chunks[at]);
     }
     const WrittenSegment written = co_await writer.write(pieces, kept.wanted);
+    u32 offset = 0, proof_bytes = 0;
+    for (const Buffer& piece : pieces) {
+      const auto length = static_cast<u32>(codec::stored_length(piece).value_or(piece.size()));
+      out.places.push_back({written.sealed.id, offset, length});
+      offset += static_cast<u32>(piece.size());
+      proof_bytes += static_cast<u32>(piece.size()) - length;
+    }
     SealSegments seal;
+    seal.proof_bytes.push_back(proof_bytes);
     seal.segments.push_back(written.sealed);
     seal.segments.back().reduced = reduced;
     co_await background_.router.call(shard_of(written.sealed.id), std::move(seal));
@@ -82,11 +91,6 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
       co_await keep_segments(background_.env, background_.router, {written.sealed.id},
                              later(background_.wall(), kPinnedMeanwhile));
     out.valid_until = std::min(out.valid_until, later(written.granted, kGrantUse));
-    u32 offset = 0;
-    for (const Buffer& piece : pieces) {
-      out.places.push_back({written.sealed.id, offset, static_cast<u32>(piece.size())});
-      offset += out.places.back().length;
-    }
   }
   co_return out;
 }

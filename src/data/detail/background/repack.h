@@ -38,6 +38,7 @@ class ChunkPacker {
         pool_(background.env, background.router, SessionId{}),
         writer_(background.env, background.nodes, pool_) {}
   // When this ends, the new segments are durable, and in the table as sealed. `reduced`: see SegmentRecord.
+  // Each of `chunks` is a stored chunk, perhaps with its proof behind it.
   runtime::Task<Result<PackedChunks>> write(std::vector<Buffer> chunks, KeptAs kept, bool reduced);
 
  private:

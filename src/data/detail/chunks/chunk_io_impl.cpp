@@ -1,5 +1,7 @@
 #include "data/detail/chunks/chunk_io_impl.h"
 
+#include "codec/chunker.h"
+
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -28,6 +30,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       cache_(options.cache_bytes),
       disk_(options.disk),
       pieces_(options.pieces_bytes),
+      close_within_(options.cache_bytes / codec::ChunkLimits().target),
       directory_(parts.env, nodes_, parts.router, scope_),
       journal_(parts.env, nodes_, pool_, directory_, scope_),
       fetching_(scope_),

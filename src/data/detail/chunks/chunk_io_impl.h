@@ -65,10 +65,11 @@ class ChunkIoImpl final : public ChunkIo {
   };
   using PiecesPtr = std::shared_ptr<Pieces>;
   bool worth_all(Pieces& pieces) const;
-  const codec::SecretKey& piece_secret();
   void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at);
   runtime::Task<Result<Buffer>> read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
                                             codec::PieceTable::Range part);
+  runtime::Task<Result<Location>> locate(meta::ChunkRef ref);
+  runtime::Task<Result<Buffer>> read_with_proof(meta::ChunkRef ref, codec::PieceTable::Range part);
 
   void report(const ReportBadCopy& bad);
   static runtime::Task<void> send_report(cluster::Router* router, ReportBadCopy bad);
@@ -91,7 +92,7 @@ class ChunkIoImpl final : public ChunkIo {
   Lru<codec::ChunkHash, Buffer> cache_;
   DiskCache* const disk_;  // nullptr if there is none
   Lru<codec::ChunkHash, PiecesPtr> pieces_;
-  std::optional<codec::SecretKey> piece_secret_;  // drawn when the first table is made
+  const u64 close_within_;  // two reads of parts are close with at most so many others between them
   u64 parts_asked_ = 0;
   SegmentDirectory directory_;
   JournalWriter journal_;

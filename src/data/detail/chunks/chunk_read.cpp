@@ -190,18 +190,17 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
     codec::ChunkHash hash;
     Buffer stored, base;
     Result<Buffer> plain;
-    std::optional<codec::SecretKey> piece_secret;  // if a table is wanted
+    bool wants_pieces;
     std::optional<codec::PieceTable> pieces;
   };
   const codec::DomainKey& key = codec::is_encrypted(stored.span()) ? domain_key_ : unencrypted_key_;
-  auto work =
-      std::make_shared<Work>(Work{key, ref.hash, std::move(stored), std::move(base), Buffer(), {}, {}});
-  if (pieces_at) work->piece_secret = piece_secret();
+  auto work = std::make_shared<Work>(
+      Work{key, ref.hash, std::move(stored), std::move(base), Buffer(), pieces_at.has_value(), {}});
   co_await runtime::compute(
       env_, 1, std::max<u64>(work->stored.size(), ref.chunk_length), [work](std::size_t) {
         work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span());
-        if (work->plain && work->piece_secret)
-          work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->piece_secret);
+        if (work->plain && work->wants_pieces)
+          work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->plain);
       });
   if (work->pieces) keep_pieces(ref.hash, std::move(*work->pieces), *pieces_at);
   if (work->plain) {

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
+#include "cluster/formats.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 #include "data/detail/index/promises.h"
 #include "runtime/compute.h"
@@ -28,7 +29,9 @@ struct ChunkIoImpl::Batch {
     std::size_t first = 0;  // the first chunk of the batch with the same content; often the chunk itself
     bool known = false;     // in the index, and pinned
     Location location;
-    Buffer stored;  // only for new chunks
+    std::vector<codec::BlockHash> blocks;  // only if it may get a proof
+    Buffer stored, proof;                  // only for new chunks
+    u64 segment_bytes() const { return stored.size() + proof.size(); }
   };
   codec::DomainKey key;
   codec::ChunkCodecOptions options;
@@ -65,8 +68,14 @@ Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
 }
 
 Task<void> ChunkIoImpl::hash_all(BatchPtr batch) {
-  co_await runtime::compute(env_, batch->chunks.size(), batch->plain_bytes, [batch](std::size_t i) {
-    batch->chunks[i].hash = codec::hash_chunk(batch->key, batch->chunks[i].plain.span());
+  // Journals take no proofs, and below level 2 the segment table does not count them.
+  const bool proves = batch->plain_bytes >= kDirectBytes && cluster::formats_of(router_.map()).level >= 2;
+  co_await runtime::compute(env_, batch->chunks.size(), batch->plain_bytes, [batch, proves](std::size_t i) {
+    Batch::Chunk& chunk = batch->chunks[i];
+    if (proves && chunk.plain.size() >= codec::kProvedLeast)
+      chunk.blocks = codec::hash_blocks(batch->key, chunk.plain);
+    chunk.hash = chunk.blocks.empty() ? codec::hash_chunk(batch->key, chunk.plain)
+                                      : codec::hash_of_blocks(batch->key, chunk.blocks);
   });
   std::map<codec::ChunkHash, std::size_t> seen;
   for (std::size_t i = 0; i < batch->chunks.size(); ++i)
@@ -112,8 +121,11 @@ Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {
   for (const std::size_t i : batch->fresh) bytes += batch->chunks[i].plain.size();
   auto results = std::make_shared<std::vector<Result<Buffer>>>(batch->fresh.size());
   co_await runtime::compute(env_, batch->fresh.size(), bytes, [batch, results](std::size_t n) {
-    const Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
-    (*results)[n] = codec::seal_chunk(batch->options, batch->key, chunk.hash, chunk.plain.span());
+    Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
+    Result<Buffer>& stored = (*results)[n];
+    stored = codec::seal_chunk(batch->options, batch->key, chunk.hash, chunk.plain.span());
+    if (stored && !chunk.blocks.empty())
+      chunk.proof = codec::seal_proof(batch->key, chunk.hash, *stored, chunk.blocks);
   });
   for (std::size_t n = 0; n < results->size(); ++n) {
     Buffer stored = co_await std::move((*results)[n]);
@@ -151,13 +163,15 @@ Task<Result<void>> ChunkIoImpl::write_to_journals(BatchPtr batch) {
 
 Task<Result<void>> ChunkIoImpl::write_segments(BatchPtr batch) {
   // Write as many segments as needed, as evenly filled as the chunks allow.
-  const u64 segments = (batch->stored_bytes + kSegmentMax - 1) / kSegmentMax;
-  const u64 even = (batch->stored_bytes + segments - 1) / segments;
+  u64 total = 0;
+  for (const std::size_t i : batch->fresh) total += batch->chunks[i].segment_bytes();
+  const u64 segments = (total + kSegmentMax - 1) / kSegmentMax;
+  const u64 even = (total + segments - 1) / segments;
   std::vector<Task<Result<WrittenSegment>>> writes;
   std::vector<std::size_t> chunks;
   u64 bytes = 0;
   for (const std::size_t i : batch->fresh) {
-    const u64 length = batch->chunks[i].stored.size();
+    const u64 length = batch->chunks[i].segment_bytes();
     if (bytes >= even || bytes + length > kSegmentMax) {
       writes.push_back(write_segment(batch, std::exchange(chunks, {})));
       bytes = 0;
@@ -176,13 +190,17 @@ Task<Result<void>> ChunkIoImpl::write_segments(BatchPtr batch) {
 Task<Result<WrittenSegment>> ChunkIoImpl::write_segment(BatchPtr batch, std::vector<std::size_t> chunks) {
   const auto permit = co_await writing_.acquire();
   std::vector<Buffer> pieces;
-  for (const std::size_t i : chunks) pieces.push_back(batch->chunks[i].stored);
+  for (const std::size_t i : chunks) {
+    pieces.push_back(batch->chunks[i].stored);
+    if (!batch->chunks[i].proof.empty()) pieces.push_back(batch->chunks[i].proof);
+  }
   WrittenSegment written = co_await direct_.write(std::move(pieces));
   u32 at = 0;
   for (const std::size_t i : chunks) {
-    const u32 length = static_cast<u32>(batch->chunks[i].stored.size());
-    batch->chunks[i].location = {written.sealed.id, at, length};
-    at += length;
+    Batch::Chunk& chunk = batch->chunks[i];
+    chunk.location = {written.sealed.id, at, static_cast<u32>(chunk.stored.size())};
+    at += static_cast<u32>(chunk.segment_bytes());
+    written.proof_bytes += static_cast<u32>(chunk.proof.size());
   }
   batch->valid_until = std::min(batch->valid_until, later(written.granted, kGrantUse));
   co_return written;
@@ -190,8 +208,11 @@ Task<Result<WrittenSegment>> ChunkIoImpl::write_segment(BatchPtr batch, std::vec
 
 Task<Result<void>> ChunkIoImpl::seal_segments(std::vector<WrittenSegment> written) {
   std::map<ShardId, SealSegments> by_shard;
-  for (const WrittenSegment& segment : written)
-    by_shard[shard_of(segment.sealed.id)].segments.push_back(segment.sealed);
+  for (const WrittenSegment& segment : written) {
+    SealSegments& op = by_shard[shard_of(segment.sealed.id)];
+    op.segments.push_back(segment.sealed);
+    op.proof_bytes.push_back(segment.proof_bytes);
+  }
   co_await cluster::ask_shards(env_, router_, std::move(by_shard));
   for (WrittenSegment& segment : written) {
     SegmentRecord record;

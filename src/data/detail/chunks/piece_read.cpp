@@ -1,4 +1,4 @@
-// ChunkIo::read_part: small reads of chunks that were read whole before.
+// ChunkIo::read_part: small reads that do not take the whole chunk.
 #include "base/probe.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 
@@ -6,8 +6,7 @@ namespace claudefs::data {
 
 using runtime::Task;
 
-constexpr u32 kSmallPart = 4;      // a part is small up to one part in so many of the chunk
-constexpr u64 kCloseReads = 64;    // two reads of parts are close with at most so many others between them
+constexpr u32 kSmallPart = 2;      // a part is small up to one part in so many of the chunk
 constexpr u32 kWorthAllReads = 4;  // whoever reads a chunk so often in close sequence wants the rest too
 
 static Result<Buffer> part_of(const Buffer& chunk, u32 offset, u32 length) {
@@ -18,14 +17,19 @@ static Result<Buffer> part_of(const Buffer& chunk, u32 offset, u32 length) {
 
 Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 length) {
   if (length == 0) co_return Buffer();
+  ++parts_asked_;
   if (const Buffer* cached = cache_.find(ref.hash)) {
     ++stats_.cache_hits;
     co_return part_of(*cached, offset, length);
   }
   co_await begin_call();
-  ++parts_asked_;
-  const bool small = length <= ref.chunk_length / kSmallPart;
-  if (const PiecesPtr* known = pieces_.find(ref.hash); known != nullptr && small && !worth_all(**known)) {
+  const bool small = length <= ref.chunk_length / kSmallPart && offset <= ref.chunk_length - length;
+  const PiecesPtr* known = pieces_.find(ref.hash);
+  // A disk cache takes only whole chunks, so with one the first read fills it.
+  if (known == nullptr && small && disk_ == nullptr) {
+    Result<Buffer> part = co_await read_with_proof(ref, {offset, length}).result();
+    if (part) co_return part;
+  } else if (known != nullptr && small && !worth_all(**known)) {
     Result<Buffer> part = co_await read_pieces(*known, ref.hash, {offset, length}).result();
     if (part) co_return part;
     // The chunk has moved, or a copy is bad. Reading it whole finds out.
@@ -37,16 +41,12 @@ Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 
   co_return part_of(chunk, offset, length);
 }
 
+// Reads are close if the cache would have kept the chunk from one to the next.
 bool ChunkIoImpl::worth_all(Pieces& pieces) const {
-  const bool close = parts_asked_ - pieces.last_read <= kCloseReads;
+  const bool close = parts_asked_ - pieces.last_read <= close_within_;
   pieces.close_reads = close ? pieces.close_reads + 1 : 0;
   pieces.last_read = parts_asked_;
   return pieces.close_reads >= kWorthAllReads;
-}
-
-const codec::SecretKey& ChunkIoImpl::piece_secret() {
-  if (!piece_secret_) env_.random().fill_secret(piece_secret_.emplace().bytes);
-  return *piece_secret_;
 }
 
 void ChunkIoImpl::keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at) {
@@ -73,6 +73,46 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
   // A piece is opened sooner than another thread wakes up.
   Result<Buffer> plain = pieces->table.open(key, hash, part, stored);
   if (plain) ++stats_.parts_read;
+  co_return plain;
+}
+
+// Extents keep their hints when compaction moves a chunk.
+Task<Result<Location>> ChunkIoImpl::locate(meta::ChunkRef ref) {
+  if (const Location* moved = moved_.find(ref.hash)) ref.hint = *moved;
+  const SegmentPtr record = co_await directory_.find(ref.hint.segment);
+  if (record->state != SegmentState::dead) co_return ref.hint;
+  const ChunkPlace place = co_await find_in_index(ref.hash);
+  if (!place.found) co_return fail(Errc::not_found);
+  moved_.put(ref.hash, place.location, 1);
+  co_return place.location;
+}
+
+// No record says whether a chunk has a proof, so this tries. After any error the caller reads the whole
+// chunk.
+Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::PieceTable::Range part) {
+  if (!codec::provable_header(ref.chunk_length, ref.hint.length)) co_return fail(Errc::not_found);
+  const Location at = co_await locate(ref);
+  const SegmentPtr record = co_await directory_.find(at.segment);
+  const std::optional<codec::ChunkHeader> header = codec::provable_header(ref.chunk_length, at.length);
+  const SegmentRange behind{at.offset + at.length, static_cast<u32>(codec::proof_length(ref.chunk_length))};
+  const bool has_room =
+      record->live_bytes < i64{record->length} && behind.offset + behind.length <= record->length;
+  if (!header || !has_room || record->state != SegmentState::sealed) co_return fail(Errc::not_found);
+
+  const codec::PieceTable::Range range = codec::PieceTable::raw_range(*header, part);
+  std::vector<Task<Result<Buffer>>> reads;
+  reads.push_back(reader_.read(record, behind));
+  reads.push_back(reader_.read(record, {at.offset + range.offset, range.length}));
+  std::vector<Result<Buffer>> got = co_await runtime::join_all(env_.executor(), std::move(reads));
+  const Buffer proof = co_await std::move(got[0]);
+  const Buffer stored = co_await std::move(got[1]);
+
+  const codec::DomainKey& key = header->encrypted ? domain_key_ : unencrypted_key_;
+  codec::PieceTable table(*header, co_await codec::open_proof(key, ref.hash, *header, proof));
+  const Buffer plain = co_await table.open(key, ref.hash, part, stored);
+  CFS_PROBE(data_read_with_proof, "the first read of a chunk takes only a part and the proof");
+  ++stats_.parts_read;
+  keep_pieces(ref.hash, std::move(table), at);
   co_return plain;
 }
 

@@ -48,7 +48,7 @@ void Survey::add(const SegmentRecord& record, Redundancy wanted) {
     form.holders = record.nodes;
     more.bytes = record.length;
     more.raw = codec::StripeLayout::shard_length(k, record.length) * (k + record.layout.parity_shards);
-    more.dead_bytes = record.length - std::min<u64>(live, record.length);
+    more.dead_bytes = record.dead_bytes();
   } else if (record.state == SegmentState::away) {
     more.bytes = record.length;
   } else {

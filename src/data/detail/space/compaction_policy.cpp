@@ -13,17 +13,13 @@ constexpr double kDeadLeast = 1.0 / 16;
 constexpr u64 kAgeMost = 60'000;
 constexpr u64 kAgeLeast = 2'000;
 
-u64 dead_of(const SegmentRecord& record) {
-  const u64 live = static_cast<u64>(std::max<i64>(0, record.live_bytes));
-  return record.length - std::min<u64>(live, record.length);
-}
 double dead_share(const SegmentRecord& record) {
-  return static_cast<double>(dead_of(record)) / static_cast<double>(record.length);
+  return static_cast<double>(record.dead_bytes()) / static_cast<double>(record.length);
 }
 double score(const SegmentRecord& record, Hlc now) {
   const u64 since = now > record.changed ? (now.value - record.changed.value) >> meta::kHlcCounterBits : 0;
   const u64 age = std::clamp(since, kAgeLeast, kAgeMost);
-  return static_cast<double>(dead_of(record)) * static_cast<double>(age) /
+  return static_cast<double>(record.dead_bytes()) * static_cast<double>(age) /
          static_cast<double>(u64{record.length} + static_cast<u64>(record.live_bytes));
 }
 
@@ -35,7 +31,7 @@ std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> reco
   for (const SegmentRecord& record : records) {
     if (!record.is_final() || record.live_bytes <= 0) continue;
     live += static_cast<u64>(record.live_bytes);
-    dead += dead_of(record);
+    dead += record.dead_bytes();
   }
   std::erase_if(records, [&](const SegmentRecord& record) {
     return record.live_bytes <= 0 || !settled(record, now) || dead_share(record) < kDeadLeast;
@@ -47,7 +43,7 @@ std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> reco
   std::vector<SegmentRecord> out;
   for (SegmentRecord& record : records) {
     if (dead <= allowed && dead_share(record) < policy.always_from) continue;
-    dead -= std::min(dead, dead_of(record));
+    dead -= std::min(dead, record.dead_bytes());
     out.push_back(std::move(record));
   }
   return out;

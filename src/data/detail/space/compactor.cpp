@@ -6,7 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
-#include "codec/chunk_frame.h"
+#include "codec/chunk_proof.h"
 #include "data/detail/tier/cold_store.h"
 
 namespace claudefs::data {
@@ -23,7 +23,7 @@ struct Compactor::Moving {
   struct Chunk {
     codec::ChunkHash hash;
     Location from, to;
-    Buffer stored;
+    Buffer stored;  // with its proof, if it has one
   };
   std::map<SegmentId, std::vector<Chunk>> chunks;  // in the order of their places
   bool reduced = false;                            // the second tier has looked at all of them
@@ -134,15 +134,20 @@ struct StoredRun {
   std::size_t first = 0, end = 0;  // chunks that lie one behind the other
   SegmentRange range;
 };
+// A run includes the bytes behind each chunk that may be its proof.
 template <class Chunks>
-std::vector<StoredRun> runs_of(const Chunks& chunks) {
+std::vector<StoredRun> runs_of(const Chunks& chunks, u32 segment_length) {
   std::vector<StoredRun> out;
   for (std::size_t i = 0; i < chunks.size(); ++i) {
     const Location& at = chunks[i].from;
-    if (out.empty() || out.back().range.offset + out.back().range.length != at.offset)
+    if (out.empty() || out.back().range.offset + out.back().range.length < at.offset)
       out.push_back({i, i, {at.offset, 0}});
     out.back().end = i + 1;
-    out.back().range.length += at.length;
+    const u32 end = at.offset + at.length;
+    const auto proof = static_cast<u32>(at.length < codec::kProvedLeast ? 0 : codec::proof_length(at.length));
+    SegmentRange& range = out.back().range;
+    range.length =
+        std::max({range.offset + range.length, end, std::min(end + proof, segment_length)}) - range.offset;
   }
   return out;
 }
@@ -154,6 +159,12 @@ bool all_check(const Chunks& chunks, const StoredRun& run, const Buffer& bytes) 
   }
   return true;
 }
+// `bytes` begin with a stored chunk of this length.
+Buffer chunk_and_proof(const Buffer& bytes, u32 length) {
+  if (CFS_MUTANT(data_compaction_drops_proofs, "data: a chunk moves without its proof"))
+    return bytes.slice(0, length);
+  return bytes.slice(0, length + codec::find_proof(bytes.span().first(length), bytes.span().subspan(length)));
+}
 }  // namespace
 
 // Verifies the chunks while reading them, so that damage is never copied. `moving` belongs to the awaiting
@@ -163,7 +174,7 @@ Task<Result<void>> Compactor::read_chunks(Moving& moving, SegmentPtr record) {
   std::vector<ShardMask> tries =
       suspects_of(static_cast<unsigned>(record->nodes.size()), record->layout.parity_shards);
   tries.insert(tries.begin(), 0);
-  for (const StoredRun& run : runs_of(chunks)) {
+  for (const StoredRun& run : runs_of(chunks, record->length)) {
     Result<Buffer> bytes = fail(Errc::corrupt, "a live chunk does not check in any copy");
     for (const ShardMask without : tries) {
       Result<Buffer> got = co_await background_.reader.read(record, run.range, without).result();
@@ -174,7 +185,8 @@ Task<Result<void>> Compactor::read_chunks(Moving& moving, SegmentPtr record) {
     }
     if (!bytes) co_return fail(std::move(bytes.error()));
     for (std::size_t i = run.first; i < run.end; ++i)
-      chunks[i].stored = bytes->slice(chunks[i].from.offset - run.range.offset, chunks[i].from.length);
+      chunks[i].stored =
+          chunk_and_proof(bytes->slice(chunks[i].from.offset - run.range.offset), chunks[i].from.length);
   }
   co_return Result<void>();
 }

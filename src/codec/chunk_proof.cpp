@@ -1,0 +1,81 @@
+#include "codec/chunk_proof.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+#include "codec/detail/chunk_layout.h"
+
+namespace claudefs::codec {
+namespace {
+
+// The hashes are encrypted, because they would show which chunks have equal blocks.
+SecretKey key_of_proof(const DomainKey& domain, const ChunkHash& hash) {
+  return detail::key_of_chunk(domain, hash, "claudefs chunk proof v1");
+}
+
+bool is_provable(const ChunkHeader& chunk) {
+  return chunk.encoding == ChunkEncoding::raw && chunk.plain_length >= kProvedLeast;
+}
+
+ChunkHeader raw_header(std::size_t length, bool encrypted) {
+  const auto both = static_cast<std::uint32_t>(length);
+  return {.encrypted = encrypted, .plain_length = both, .body_length = both};
+}
+
+ChunkHeader header_of_proof(const ChunkHeader& chunk) {
+  return raw_header(proof_length(chunk.plain_length) - kMaxChunkOverhead, true);
+}
+
+}  // namespace
+
+std::optional<ChunkHeader> provable_header(std::size_t plain_length, std::size_t stored_length) {
+  if (plain_length > kMaxChunkLength) return std::nullopt;
+  const ChunkHeader header = raw_header(plain_length, stored_length == plain_length + kMaxChunkOverhead);
+  if (!is_provable(header) || detail::stored_size(header) != stored_length) return std::nullopt;
+  return header;
+}
+
+Buffer seal_proof(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+                  std::span<const BlockHash> blocks) {
+  const ChunkHeader chunk = detail::read_header(stored);
+  if (!is_provable(chunk)) return {};
+  const ChunkHeader header = header_of_proof(chunk);
+  Buffer proof = Buffer::allocate(detail::stored_size(header));
+  const MutableByteSpan out = proof.mutable_span();
+  detail::put_header(header, out);
+  // Any nonce is safe: the key comes from the chunk's hash, and only one list of blocks gives that hash.
+  const AeadNonce nonce = detail::nonce_in(chunk, stored);
+  const AeadTag tag = aead_seal({key_of_proof(domain, hash), nonce, {}}, std::as_bytes(blocks),
+                                out.subspan(detail::body_offset(header), header.body_length));
+  std::ranges::copy(nonce, out.subspan(detail::nonce_offset(header)).begin());
+  std::ranges::copy(tag, out.last(detail::kTag).begin());
+  detail::put_checksum(out);
+  return proof;
+}
+
+Result<ChunkProof> open_proof(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& chunk,
+                              ByteSpan proof) {
+  TRY_ASSIGN(const ChunkHeader header, check_chunk(proof));
+  if (header != header_of_proof(chunk)) return detail::damaged(hash, "no proof lies behind it");
+  ChunkProof out{detail::nonce_in(header, proof), std::vector<BlockHash>(blocks_in(chunk.plain_length))};
+  if (!aead_open({key_of_proof(domain, hash), out.nonce, {}},
+                 proof.subspan(detail::body_offset(header), header.body_length), detail::tag_in(proof),
+                 std::as_writable_bytes(std::span(out.blocks))))
+    return detail::damaged(hash, "its proof does not decrypt");
+  // The tag is not enough: each writer of the domain has the key.
+  if (hash_of_blocks(domain, out.blocks) != hash &&
+      !CFS_MUTANT(codec_proof_believed, "codec: a proof counts though it does not give the chunk's hash"))
+    return detail::damaged(hash, "its proof is that of other content");
+  return out;
+}
+
+std::size_t find_proof(ByteSpan stored, ByteSpan behind) {
+  const ChunkHeader chunk = detail::read_header(stored);
+  const std::size_t length = proof_length(chunk.plain_length);
+  if (!is_provable(chunk) || behind.size() < length) return 0;
+  const Result<ChunkHeader> header = check_chunk(behind.first(length));
+  if (!header || *header != header_of_proof(chunk)) return 0;
+  return detail::nonce_in(*header, behind) == detail::nonce_in(chunk, stored) ? length : 0;
+}
+
+}  // namespace claudefs::codec
