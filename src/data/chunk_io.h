@@ -68,6 +68,9 @@ class ChunkIo {
   // from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
 
+  // How much of what was read it keeps in memory.
+  virtual u64 cache_bytes() const { return Options().cache_bytes; }
+
   // For the store() calls that begin from now on.
   virtual void set_codec(codec::ChunkCodecOptions how) = 0;
   virtual const ChunkIoStats& stats() const = 0;

@@ -8,6 +8,7 @@
 #include "client/detail/allowances.h"
 #include "client/detail/dirty_set.h"
 #include "client/detail/extent_cache.h"
+#include "client/detail/read_sequences.h"
 #include "client/types.h"
 #include "runtime/sync.h"
 
@@ -97,14 +98,8 @@ struct OpenFile {
     runtime::Mutex lock;
   } quota;
 
-  struct ReadAhead {
-    u64 begun = 0;       // where the reads in order began
-    u64 next = 0;        // where a read in order goes on
-    u64 until = 0;       // fetched so far
-    u64 bytes = 0;       // how far to read beyond `next`
-    u64 expected = 0;    // the chunk store knows that everything up to here will be read
-    bool loads = false;  // extents are being loaded for that
-  } read_ahead;
+  ReadSequences reads;
+  bool loads_ahead = false;  // extents are being loaded for reads that will come
 
   struct Locks {
     explicit Locks(runtime::Executor& executor) : released(executor) {}

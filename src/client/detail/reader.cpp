@@ -10,10 +10,9 @@ constexpr u64 kAllExtentsFit = kExtentsCachedMax * 128_KiB;  // with chunks of t
 constexpr u64 kAroundRandomRead = 1_MiB;
 constexpr int kAttempts = 64;
 constexpr u64 kLookBack = 4_MiB;
-constexpr u64 kReadAheadFirst = 1_MiB;
-constexpr u64 kLargeRead = 64_KiB;
-constexpr u64 kReordered = 2_MiB;
-constexpr u64 kToldAhead = 64_MiB;
+// The cache also keeps what was just read, and that is as much as what is ahead.
+constexpr u64 kCachePartAhead = 3;
+constexpr u64 kToldAhead = 64_MiB;  // for all streams together
 constexpr u64 kToldAtOnce = 16_MiB;
 }  // namespace
 
@@ -78,65 +77,50 @@ Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
   (void)co_await io->read(ref).result();
 }
 
-// The kernel sends several large reads at once, and they may arrive in another order.
-static bool is_next(const OpenFile& file, u64 offset, u64 end) {
-  if (offset == file.read_ahead.next) return true;
-  const u64 away =
-      offset > file.read_ahead.next ? offset - file.read_ahead.next : file.read_ahead.next - offset;
-  return end - offset >= kLargeRead && away <= kReordered;
-}
-
 // In a file with more extents than the cache holds, those around a random read are dropped before another
 // read comes near them.
 Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {
-  if (file->attributes.allocated_bytes > kAllExtentsFit && !is_next(*file, offset, end))
+  if (file->attributes.allocated_bytes > kAllExtentsFit && !file->reads.continues_stream(offset, end))
     return load_extents(std::move(file), offset, end, kAroundRandomRead);
   return load_extents(std::move(file), offset, end);
 }
 
 // The distance is twice what was read in order so far: who stops early has not caused much.
-void Reader::tell_what_follows(const FilePtr& file) {
-  const u64 read = file->read_ahead.next - file->read_ahead.begun;
+void Reader::tell_what_follows(const FilePtr& file, ReadSequence& sequence) {
+  const u64 read = sequence.next - sequence.begun;
   if (read < common_.options.long_read_bytes) return;
-  const u64 from = std::max(file->read_ahead.expected, file->read_ahead.until);
-  const u64 ahead = std::min(2 * read, kToldAhead);
-  const u64 wanted = file->read_ahead.next + ahead;
+  const u64 from = std::max(sequence.expected, sequence.until);
+  const u64 ahead = std::min(2 * read, std::max(2 * sequence.ahead, sequence.share_of(kToldAhead)));
+  const u64 wanted = sequence.next + ahead;
   const std::optional<u64> unknown = file->extents.first_unknown(from, wanted);
   const u64 until = unknown.value_or(wanted);
-  if (unknown && !std::exchange(file->read_ahead.loads, true))
+  if (unknown && !std::exchange(file->loads_ahead, true))
     common_.scope.spawn(load_ahead(file, *unknown, wanted));
   if (until < from + std::min(ahead / 2, kToldAtOnce)) return;
   std::vector<meta::ChunkRef> chunks;
   for (const meta::Extent& extent : file->extents.in(from, until))
     if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) chunks.push_back(*ref);
-  file->read_ahead.expected = until;
+  sequence.expected = until;
   if (!chunks.empty()) session_.chunk_io()->expect(std::move(chunks));
 }
 
 Task<void> Reader::load_ahead(FilePtr file, u64 offset, u64 end) {
   (void)co_await load_extents(file, offset, end).result();
-  file->read_ahead.loads = false;
+  file->loads_ahead = false;
 }
 
-// The distance doubles with each read in sequence, so a program that reads only the heads of many files does
-// not fetch the rest.
 bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
-  if (!is_next(*file, offset, end)) {
-    file->read_ahead.next = file->read_ahead.until = file->read_ahead.expected = end;
-    file->read_ahead.begun = offset;
-    file->read_ahead.bytes = 0;
-    return false;
-  }
-  file->read_ahead.next = std::max(file->read_ahead.next, end);
-  file->read_ahead.until = std::max(file->read_ahead.until, file->read_ahead.next);
-  file->read_ahead.bytes =
-      std::clamp(2 * file->read_ahead.bytes, kReadAheadFirst, common_.options.read_ahead_bytes);
-  tell_what_follows(file);
-  const u64 until = file->read_ahead.next + file->read_ahead.bytes;
-  if (file->read_ahead.until >= until) return true;
-  for (const meta::Extent& extent : file->extents.in(file->read_ahead.until, until)) {
-    if (extent.offset < file->read_ahead.until) continue;
-    file->read_ahead.until = extent.offset + extent.length;
+  all_read_ += end - offset;
+  ReadSequence& sequence = file->reads.note(
+      {offset, end, file->attributes.size, all_read_},
+      {common_.options.read_ahead_bytes, session_.chunk_io()->cache_bytes() / kCachePartAhead});
+  if (sequence.ahead == 0) return false;
+  tell_what_follows(file, sequence);
+  const u64 until = sequence.next + sequence.ahead;
+  if (sequence.until >= until) return true;
+  for (const meta::Extent& extent : file->extents.in(sequence.until, until)) {
+    if (extent.offset < sequence.until) continue;
+    sequence.until = extent.offset + extent.length;
     fetch_ahead(extent);
   }
   return true;

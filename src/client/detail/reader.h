@@ -19,12 +19,12 @@ class Reader {
   // Returns `length` bytes of a chunk. `in_order`: a part of a sequence, which will want the rest of the
   // chunk too.
   Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);
-  // Notes a read. If it continues others in order, fetches what follows, and returns true.
+  // Notes a read. If it is part of a stream, fetches what follows, and returns true.
   bool read_ahead(const FilePtr& file, u64 offset, u64 end);
   void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
 
  private:
-  void tell_what_follows(const FilePtr& file);
+  void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
   Task<void> load_ahead(FilePtr file, u64 offset, u64 end);
   Task<void> fetch_chunk(meta::ChunkRef ref);
 
@@ -33,6 +33,7 @@ class Reader {
   OpenFiles& files_;
   LeaseCache& leases_;
   WriteLeases& write_leases_;
+  u64 all_read_ = 0;  // bytes
 };
 
 }  // namespace claudefs::client

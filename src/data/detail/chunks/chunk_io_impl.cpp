@@ -1,7 +1,5 @@
 #include "data/detail/chunks/chunk_io_impl.h"
 
-#include "codec/chunker.h"
-
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -27,10 +25,10 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       reader_(parts.env, nodes_),
       pool_(parts.env, parts.router, parts.session),
       direct_(parts.env, nodes_, pool_),
+      cache_bytes_(options.cache_bytes),
       cache_(options.cache_bytes),
       disk_(options.disk),
       pieces_(options.pieces_bytes),
-      close_within_(options.cache_bytes / codec::ChunkLimits().target),
       directory_(parts.env, nodes_, parts.router, scope_),
       journal_(parts.env, nodes_, pool_, directory_, scope_),
       fetching_(scope_),

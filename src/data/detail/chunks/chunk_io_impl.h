@@ -19,6 +19,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
+  u64 cache_bytes() const override { return cache_bytes_; }
   void set_codec(codec::ChunkCodecOptions how) override { codec_ = how; }
   const ChunkIoStats& stats() const override {
     stats_.degraded_reads = reader_.degraded_reads();
@@ -89,10 +90,10 @@ class ChunkIoImpl final : public ChunkIo {
   SegmentReader reader_;
   SegmentPool pool_;
   DirectWriter direct_;
+  const u64 cache_bytes_;
   Lru<codec::ChunkHash, Buffer> cache_;
   DiskCache* const disk_;  // nullptr if there is none
   Lru<codec::ChunkHash, PiecesPtr> pieces_;
-  const u64 close_within_;  // two reads of parts are close with at most so many others between them
   u64 parts_asked_ = 0;
   SegmentDirectory directory_;
   JournalWriter journal_;

@@ -1,5 +1,6 @@
 // ChunkIo::read_part: small reads that do not take the whole chunk.
 #include "base/probe.h"
+#include "codec/chunker.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 
 namespace claudefs::data {
@@ -43,7 +44,7 @@ Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 
 
 // Reads are close if the cache would have kept the chunk from one to the next.
 bool ChunkIoImpl::worth_all(Pieces& pieces) const {
-  const bool close = parts_asked_ - pieces.last_read <= close_within_;
+  const bool close = parts_asked_ - pieces.last_read <= cache_bytes_ / codec::ChunkLimits().target;
   pieces.close_reads = close ? pieces.close_reads + 1 : 0;
   pieces.last_read = parts_asked_;
   return pieces.close_reads >= kWorthAllReads;
