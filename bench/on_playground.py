@@ -1,5 +1,6 @@
 """What the benches share that time work on a playground's mounts and on the disk below: their options, and a clean end."""
 import argparse
+import json
 import os
 import shutil
 import signal
@@ -38,7 +39,7 @@ def median(work: Work, where: str, amount: int) -> float:
     return statistics.median(runs)
 
 
-def parser(text: str, works: Mapping[str, Work]) -> argparse.ArgumentParser:
+def parser(text: str, works: Mapping[str, Callable[..., object]]) -> argparse.ArgumentParser:
     """`text` is a bench's own page, with {work} where the kinds of work belong."""
     kinds = "\n".join(f"  {name:<9}{function.__doc__}" for name, function in works.items())
     out = argparse.ArgumentParser(description=text.format(work=kinds), formatter_class=argparse.RawDescriptionHelpFormatter,
@@ -49,7 +50,7 @@ def parser(text: str, works: Mapping[str, Work]) -> argparse.ArgumentParser:
     return out
 
 
-def parse(options: argparse.ArgumentParser, works: Mapping[str, Work], amount: str, least: int) -> argparse.Namespace:
+def parse(options: argparse.ArgumentParser, works: Mapping[str, Callable[..., object]], amount: str, least: int) -> argparse.Namespace:
     """`amount` names the option that says how many files."""
     out = options.parse_args()
     out.only = out.only.split(",")
@@ -64,6 +65,15 @@ def parse(options: argparse.ArgumentParser, works: Mapping[str, Work], amount: s
              "another with --executable")
     os.environ["CLAUDEFS_BIN"] = os.path.abspath(out.executable)
     return out
+
+
+def print_figures(told: Figures, as_json: bool, corner: str, decimals: int) -> None:
+    if as_json:
+        print(json.dumps(told, indent=2))
+        return
+    print(corner.ljust(16) + "".join(name.rjust(12) for name in next(iter(told.values()))))
+    for row, figures in told.items():
+        print(row.ljust(16) + "".join(f"{figure:12,.{decimals}f}" for figure in figures.values()))
 
 
 def in_scratch(measure: Callable[[str], Figures]) -> Figures:
