@@ -86,6 +86,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_proofs_hold_segment", "test_data", "Compaction.WhatDiesWholeIsGoneWithinSeconds", true},
     {"data_compaction_drops_proofs", "test_data", "PieceRead.ProofsMoveWithTheirChunks", true},
     {"client_record_is_stream", "test_client", "ReadSequencesTest.ARecord*", true},
+    {"client_commit_drops_extents", "test_client", "ExtentCache.TheCommitsOfADatabase*", true},
     {"data_repair_waits_for_references", "test_data", "Degraded.WhatWasJustWritten*", true},
     {"data_restarted_journal_trusted", "test_data", "Degraded.WhatIsOnlyInJournals*", true},
     {"data_metadata_counts_as_back", "test_data", "Degraded.ANodeIsNotBackBefore*", true},

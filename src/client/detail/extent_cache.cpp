@@ -8,19 +8,33 @@ namespace claudefs::client {
 
 // Most files that are written are not read back at once, so only so much is kept for that.
 constexpr u64 kOwnExtentsMost = 256_KiB;
+// A file that is also read keeps so many times what it has learnt, because it would have to ask for that
+// again.
+constexpr u64 kTimesLearnt = 4;
+constexpr u64 kExtentMemory = 160;
+constexpr u64 kAskedLeast = 128_KiB, kAskedMost = 64_MiB, kAskedPart = 32;
+constexpr u64 kAllExtentsFit =
+    ExtentCache::kMemoryMost / kExtentMemory * 128_KiB;  // with chunks of the usual size
 
 static u64 memory_of(const meta::Extent& extent) {
-  constexpr u64 kNode = 160;
   const auto* data = std::get_if<meta::InlineData>(&extent.content);
-  return kNode + (data == nullptr ? 0 : data->bytes.size());
+  return kExtentMemory + (data == nullptr ? 0 : data->bytes.size());
 }
 
 void ExtentCache::reset(u64 version) {
   version_ = version;
   extents_.clear();
   known_.clear();
-  memory_ = 0;
+  memory_ = learnt_memory_ = learnt_length_ = 0;
 }
+
+void ExtentCache::make_room() {
+  if (memory_ <= kMemoryMost) return;
+  has_overflowed_ = true;
+  reset(version_);
+}
+
+u64 ExtentCache::content_bytes() const { return memory_ - size() * kExtentMemory; }
 
 bool ExtentCache::contradicts(const meta::Extent& extent) const {
   auto at = extents_.upper_bound(extent.offset);
@@ -35,14 +49,20 @@ void ExtentCache::learn(u64 offset, u64 end, std::vector<meta::Extent> extents) 
   // not fit together.
   if (std::ranges::any_of(extents, [this](const meta::Extent& extent) { return contradicts(extent); }))
     reset(version_);
+  const u64 before = memory_;
   for (meta::Extent& extent : extents)
     if (!extents_.contains(extent.offset)) put(std::move(extent));
+  learnt_memory_ += memory_ - before;
+  learnt_length_ += std::min(end - offset, kAskedMost);
   note_known(offset, end);
 }
 
 void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extents) {
   if (version <= version_) return;
-  if (version != version_ + 1 || memory_ > kOwnExtentsMost) reset(version);
+  if (CFS_MUTANT(client_commit_drops_extents, "client: each commit drops the known extents of a large file"))
+    learnt_memory_ = 0;
+  const u64 most = std::min(kOwnExtentsMost + kTimesLearnt * learnt_memory_, kMemoryMost);
+  if (version != version_ + 1 || memory_ > most) reset(version);
   version_ = version;
   for (const meta::Extent& extent : extents) {
     const u64 end = extent.offset + extent.length;
@@ -93,10 +113,19 @@ ExtentCache::Range ExtentCache::to_ask_for(Range needed, u64 length, u64 back) c
   const u64 far = std::max(needed.end, needed.offset + length);
   auto next = known_.upper_bound(needed.end);
   if (next != known_.begin() && std::prev(next)->second > needed.end) --next;
+  // Reads in no order leave short known ranges everywhere. To stop at each would cost more than to get it
+  // again.
+  const u64 short_range = std::min(length, kAskedMost) / kAskedPart;
+  while (next != known_.end() && next->first <= far && next->second - next->first < short_range) ++next;
   if (next == known_.end() || next->first > far) return {needed.offset, far};
   const auto after = known_.upper_bound(needed.offset);
   const u64 known_until = after == known_.begin() ? 0 : std::prev(after)->second;
   return {needed.offset - std::min(back, needed.offset - known_until), std::max(needed.end, next->first)};
+}
+
+u64 ExtentCache::worth_asking_for(u64 allocated_bytes) const {
+  if (has_overflowed_ || allocated_bytes > kAllExtentsFit) return kAskedLeast;
+  return std::clamp(learnt_length_ / kAskedPart, kAskedLeast, kAskedMost);
 }
 
 const meta::Extent* ExtentCache::first_from(u64 offset) const {

@@ -17,19 +17,16 @@ constexpr u64 kLargeRead = 64_KiB;
 constexpr u64 kLately = 32_MiB;  // of all reads
 constexpr u64 kReordered = 2_MiB;
 
-bool is_stream(const ReadSequence& sequence) {
-  return sequence.next - sequence.begun >= kRecordMost || sequence.ahead != 0;
-}
-
 // A sequence in the middle of a file may end anywhere, so it gets no more than it has used before.
 u64 wanted_ahead(const ReadSequence& sequence, const ReadSequences::Read& read) {
   const u64 before = sequence.next - sequence.begun;
+  const bool is_stream = before >= kRecordMost || sequence.ahead != 0;
   if (before != 0 &&
       CFS_MUTANT(client_record_is_stream, "client: two small reads in order count as a stream"))
     return kReadAheadFirst;
-  if (sequence.begun != 0) return is_stream(sequence) ? before : 0;
+  if (sequence.begun != 0) return is_stream ? before : 0;
   const bool wants_all = read.end - read.offset >= kLargeRead || read.file_size <= kReadAheadFirst;
-  return is_stream(sequence) || wants_all ? std::max(kReadAheadFirst, 4 * before) : 0;
+  return is_stream || wants_all ? std::max(kReadAheadFirst, 4 * before) : 0;
 }
 
 void count_lately(ReadSequence& sequence, const ReadSequences::Read& read) {
@@ -39,6 +36,8 @@ void count_lately(ReadSequence& sequence, const ReadSequences::Read& read) {
 }
 
 }  // namespace
+
+bool ReadSequence::goes_backwards() const { return backwards >= kRecordMost; }
 
 // The kernel sends several large reads at once, and they may arrive in another order.
 std::optional<std::size_t> ReadSequences::find(u64 offset, u64 end) const {
@@ -54,17 +53,24 @@ std::optional<std::size_t> ReadSequences::find(u64 offset, u64 end) const {
   return near;
 }
 
-bool ReadSequences::continues_stream(u64 offset, u64 end) const {
-  const std::optional<std::size_t> found = find(offset, end);
-  return found && is_stream(sequences_[*found]);
+ReadSequence ReadSequences::begin_with(const Read& read) const {
+  const u64 length = read.end - read.offset;
+  ReadSequence out{.begun = read.offset, .next = read.offset, .all_read = read.all_read - length};
+  if (!sequences_.empty() && sequences_.front().begun == read.end)
+    out.backwards = sequences_.front().backwards + length;
+  return out;
+}
+
+bool ReadSequences::is_of_stream(const Read& read) const {
+  const std::optional<std::size_t> found = find(read.offset, read.end);
+  return wanted_ahead(found ? sequences_[*found] : begin_with(read), read) != 0;
 }
 
 ReadSequence& ReadSequences::note(const Read& read, const Limits& limits) {
   const std::optional<std::size_t> found = find(read.offset, read.end);
   if (!found) {
     if (sequences_.size() == kSequencesMost) sequences_.pop_back();
-    sequences_.push_back(
-        {.begun = read.offset, .next = read.offset, .all_read = read.all_read - (read.end - read.offset)});
+    sequences_.push_back(begin_with(read));
   }
   const auto at = sequences_.begin() + static_cast<std::ptrdiff_t>(found.value_or(sequences_.size() - 1));
   std::rotate(sequences_.begin(), at, std::next(at));

@@ -5,9 +5,6 @@
 
 namespace claudefs::client {
 namespace {
-constexpr std::size_t kExtentsCachedMax = 65536;             // of one file
-constexpr u64 kAllExtentsFit = kExtentsCachedMax * 128_KiB;  // with chunks of the usual size
-constexpr u64 kAroundRandomRead = 1_MiB;
 constexpr int kAttempts = 64;
 constexpr u64 kLookBack = 4_MiB;
 // The cache also keeps what was just read, and that is as much as what is ahead.
@@ -34,6 +31,7 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     const std::optional<u64> unknown = file->extents.first_unknown(offset, end);
     if (!unknown) co_return Result<void>();
+    if (attempt == 0) file->extents.make_room();
     // Look back only once: the answer may be full before it comes to `unknown`.
     const ExtentCache::Range asked =
         file->extents.to_ask_for({*unknown, end}, ask_for, attempt == 0 ? kLookBack : 0);
@@ -48,7 +46,6 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
       CFS_PROBE(client_extents_overtaken, "a commit overtakes the answer to a question for extents");
       continue;
     }
-    if (file->extents.size() > kExtentsCachedMax) file->extents.reset(file->extents.version());
     u64 known_until = asked.end;
     if (reply.truncated && !reply.extents.empty())
       known_until = reply.extents.back().offset + reply.extents.back().length;
@@ -77,12 +74,22 @@ Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
   (void)co_await io->read(ref).result();
 }
 
-// In a file with more extents than the cache holds, those around a random read are dropped before another
-// read comes near them.
 Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {
-  if (file->attributes.allocated_bytes > kAllExtentsFit && !file->reads.continues_stream(offset, end))
-    return load_extents(std::move(file), offset, end, kAroundRandomRead);
-  return load_extents(std::move(file), offset, end);
+  if (file->reads.is_of_stream({offset, end, file->attributes.size}))
+    return load_extents(std::move(file), offset, end);
+  const u64 ask_for = file->extents.worth_asking_for(file->attributes.allocated_bytes);
+  return load_extents(std::move(file), offset, end, ask_for);
+}
+
+// Returns how far the extents in [offset, end) are known, and begins to load more.
+u64 Reader::known_ahead(const FilePtr& file, u64 offset, u64 end) {
+  const std::optional<u64> unknown =
+      file->extents.first_unknown(offset, std::min(end, file->attributes.size));
+  // Inline content comes with its extents, and would fill the cache before it is read.
+  const bool has_room = file->extents.content_bytes() < ExtentCache::kMemoryMost / 4;
+  if (unknown && has_room && common_.scope.accepting() && !std::exchange(file->loads_ahead, true))
+    common_.scope.spawn(load_ahead(file, *unknown));
+  return unknown.value_or(end);
 }
 
 // The distance is twice what was read in order so far: who stops early has not caused much.
@@ -91,11 +98,7 @@ void Reader::tell_what_follows(const FilePtr& file, ReadSequence& sequence) {
   if (read < common_.options.long_read_bytes) return;
   const u64 from = std::max(sequence.expected, sequence.until);
   const u64 ahead = std::min(2 * read, std::max(2 * sequence.ahead, sequence.share_of(kToldAhead)));
-  const u64 wanted = sequence.next + ahead;
-  const std::optional<u64> unknown = file->extents.first_unknown(from, wanted);
-  const u64 until = unknown.value_or(wanted);
-  if (unknown && !std::exchange(file->loads_ahead, true))
-    common_.scope.spawn(load_ahead(file, *unknown, wanted));
+  const u64 until = known_ahead(file, from, sequence.next + ahead);
   if (until < from + std::min(ahead / 2, kToldAtOnce)) return;
   std::vector<meta::ChunkRef> chunks;
   for (const meta::Extent& extent : file->extents.in(from, until))
@@ -104,8 +107,8 @@ void Reader::tell_what_follows(const FilePtr& file, ReadSequence& sequence) {
   if (!chunks.empty()) session_.chunk_io()->expect(std::move(chunks));
 }
 
-Task<void> Reader::load_ahead(FilePtr file, u64 offset, u64 end) {
-  (void)co_await load_extents(file, offset, end).result();
+Task<void> Reader::load_ahead(FilePtr file, u64 offset) {
+  (void)co_await load_extents(file, offset, offset + 1).result();
   file->loads_ahead = false;
 }
 
@@ -114,9 +117,9 @@ bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
   ReadSequence& sequence = file->reads.note(
       {offset, end, file->attributes.size, all_read_},
       {common_.options.read_ahead_bytes, session_.chunk_io()->cache_bytes() / kCachePartAhead});
-  if (sequence.ahead == 0) return false;
+  if (sequence.ahead == 0) return sequence.goes_backwards();
   tell_what_follows(file, sequence);
-  const u64 until = sequence.next + sequence.ahead;
+  const u64 until = known_ahead(file, sequence.until, sequence.next + sequence.ahead);
   if (sequence.until >= until) return true;
   for (const meta::Extent& extent : file->extents.in(sequence.until, until)) {
     if (extent.offset < sequence.until) continue;

@@ -24,8 +24,9 @@ class Reader {
   void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
 
  private:
+  u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
   void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
-  Task<void> load_ahead(FilePtr file, u64 offset, u64 end);
+  Task<void> load_ahead(FilePtr file, u64 offset);
   Task<void> fetch_chunk(meta::ChunkRef ref);
 
   Common common_;

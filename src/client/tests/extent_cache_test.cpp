@@ -81,9 +81,43 @@ TEST(ExtentCache, AsksAheadForNothingThatItKnows) {
   EXPECT_EQ(cache.to_ask_for({990, 995}, 100, 0), (Range{990, 1000}));
   EXPECT_EQ(cache.to_ask_for({210, 220}, 5000, 50), (Range{200, 1000}));
   EXPECT_EQ(cache.to_ask_for({20, 30}, 100, 50), (Range{0, 100}));
+  EXPECT_EQ(cache.to_ask_for({20, 30}, 5000, 0), (Range{20, 1000})) << "a short range does not stop it";
   // One question is enough for all that is needed, however many known ranges lie in it.
   EXPECT_EQ(cache.to_ask_for({0, 1500}, 5000, 50), (Range{0, 1500}));
   EXPECT_EQ(cache.to_ask_for({0, 3000}, 100, 50), (Range{0, 3000}));
+}
+
+TEST(ExtentCache, TheCommitsOfADatabaseLeaveWhatItHasLearnt) {
+  ExtentCache cache;
+  for (u64 at = 0; at < 1_GiB; at += 128_KiB) cache.learn(at, at + 128_KiB, {chunk(at, 128_KiB)});
+  for (u64 i = 1; i <= 10'000; ++i) {
+    cache.overwrite(i, {{i * 100_KiB, 8_KiB, meta::InlineData{Buffer::zeros(8_KiB)}}});
+    if (i <= 400) ASSERT_EQ(cache.first_unknown(0, 1_GiB), std::nullopt) << i;
+    ASSERT_LT(cache.memory(), 6_MiB);
+  }
+}
+
+TEST(ExtentCache, QuestionsGrowUntilTheFileChanges) {
+  ExtentCache cache;
+  int questions = 0;
+  for (u64 at = 0; at < 4_GiB; ++questions) {
+    const u64 from = std::exchange(at, at + cache.worth_asking_for(4_GiB));
+    cache.learn(from, at, {});
+  }
+  EXPECT_LT(questions, 300);
+  EXPECT_EQ(cache.worth_asking_for(100_GiB), 128_KiB);
+  cache.reset(1);
+  EXPECT_EQ(cache.worth_asking_for(4_GiB), 128_KiB);
+}
+
+TEST(ExtentCache, ContentInExtentsCountsTowardsTheLimit) {
+  ExtentCache cache;
+  for (u64 at = 0; at < 40_MiB; at += 4_KiB) {
+    cache.make_room();
+    cache.learn(at, at + 4_KiB, {{at, 4_KiB, meta::InlineData{Buffer::zeros(4_KiB)}}});
+    ASSERT_LE(cache.memory(), ExtentCache::kMemoryMost + 5_KiB);
+  }
+  EXPECT_EQ(cache.worth_asking_for(40_MiB), 128_KiB) << "more would be dropped before it is used";
 }
 
 TEST(ExtentCache, WhatIsOnlyWrittenTakesLittleMemory) {

@@ -76,21 +76,44 @@ TEST_F(FileSystemTest, ARandomReadOfAHugeFileAsksOnlyForTheExtentsNearIt) {
   const auto fs = mount();
   const InodeId file = run(fs->make_node(named("huge"))).value().id;
   const meta::ChunkRef chunk = run(cluster_.chunks->store({Buffer::zeros(1_MiB)})).value().chunks.front().ref;
-  const auto questions_for = [&](u64 size, u64 step, u64 length) {
+  const auto questions_for = [&](u64 size, u64 step, u64 length, u64 reads) {
     meta::CommitWrite grow;
     grow.inode = file;
     for (u64 at = size_of(*fs, file); at < size; at += 1_MiB) grow.extents.push_back({at, 1_MiB, chunk});
     EXPECT_TRUE(run(cluster_.router.call(ShardId{0}, grow)));
     const HandleId handle = run(fs->open(file, {})).value().handle;
     const int before = cluster_.router.calls[meta::GetExtents::kKind];
-    for (u64 i = 0; i < 6; ++i)
+    for (u64 i = 0; i < reads; ++i)
       EXPECT_EQ(run(fs->read(handle, 100_MiB + i * step, length)).value().size(), length);
     EXPECT_TRUE(run(fs->release(handle)));
     return cluster_.router.calls[meta::GetExtents::kKind] - before;
   };
-  EXPECT_EQ(questions_for(1_GiB, 8_MiB, 4096), 1) << "all its extents fit into the cache";
-  EXPECT_EQ(questions_for(8_GiB + 1_MiB, 8_MiB, 4096), 6);
-  EXPECT_EQ(questions_for(8_GiB + 2_MiB, 1_MiB, 1_MiB), 2) << "the second read shows that they are in order";
+  EXPECT_LT(questions_for(1_GiB, 1_MiB, 4096, 900), 250) << "all its extents fit into the cache";
+  EXPECT_EQ(questions_for(12_GiB + 1_MiB, 1_MiB, 4096, 900), 900);
+  EXPECT_EQ(questions_for(12_GiB + 2_MiB, 1_MiB, 1_MiB, 6), 2)
+      << "the second read shows that they are in order";
+}
+
+TEST_F(FileSystemTest, MoreInlineContentThanTheCacheHoldsIsReadAtOnceOrAsAStream) {
+  constexpr u64 kSize = 24_MiB;
+  const auto fs = mount();
+  const auto questions_for = [&](const std::string& name, u64 length) {
+    const InodeId file = run(fs->make_node(named(name))).value().id;
+    for (u64 at = 0; at < kSize;) {
+      meta::CommitWrite grow;
+      grow.inode = file;
+      for (int i = 0; i < 64; ++i, at += 4_KiB)
+        grow.extents.push_back({at, 4_KiB, meta::InlineData{Buffer::zeros(4_KiB)}});
+      EXPECT_TRUE(run(cluster_.router.call(ShardId{0}, grow)));
+    }
+    const HandleId handle = run(fs->open(file, {})).value().handle;
+    const int before = cluster_.router.calls[meta::GetExtents::kKind];
+    for (u64 at = 0; at < kSize; at += length)
+      EXPECT_EQ(run(fs->read(handle, at, length)).value().size(), length);
+    return cluster_.router.calls[meta::GetExtents::kKind] - before;
+  };
+  const int least = questions_for("at once", kSize);
+  EXPECT_LE(questions_for("stream", 128_KiB), least * 3 / 2);
 }
 
 // Without this, a read that renews the access time would make the kernel drop its pages, which these tests do

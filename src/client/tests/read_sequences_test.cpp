@@ -43,6 +43,13 @@ TEST_F(ReadSequencesTest, AStreamInTheMiddleGetsWhatItHasUsed) {
     ASSERT_EQ(read(1_GiB + used, 4_KiB), used < 256_KiB ? 0 : std::min(used, kLimits.each)) << used;
 }
 
+TEST_F(ReadSequencesTest, AProgramThatReadsBackwardsIsNoticed) {
+  for (u64 done = 0; done < 1_MiB; done += 8_KiB) {
+    const ReadSequences::Read next{1_GiB - done - 8_KiB, 1_GiB - done, file_size, done + 8_KiB};
+    ASSERT_EQ(file.note(next, kLimits).goes_backwards(), done >= 256_KiB) << done;
+  }
+}
+
 TEST_F(ReadSequencesTest, LargeReadsMayOvertakeEachOther) {
   u64 ahead = 0;
   for (u64 i = 0; i < 40; ++i) ahead = read((i ^ 1) * 1_MiB, 1_MiB);
