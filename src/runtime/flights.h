@@ -28,7 +28,6 @@ class Flights {
     co_await flight->done.wait();
     co_return *flight->result;
   }
-  std::size_t under_way() const { return flights_.size(); }
 
  private:
   struct Flight {

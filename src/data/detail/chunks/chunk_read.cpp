@@ -13,7 +13,6 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr runtime::Duration kReadTimeLimit = 30s;
-constexpr u64 kOpenedInPlace = 256_KiB;
 constexpr u32 kFinalRounds = 3;  // for errors that do not pass with time
 
 Task<Result<Buffer>> ChunkIoImpl::read(meta::ChunkRef ref) {
@@ -197,17 +196,12 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
   const codec::DomainKey& key = codec::is_encrypted(stored.span()) ? domain_key_ : unencrypted_key_;
   auto work = std::make_shared<Work>(
       Work{key, ref.hash, std::move(stored), std::move(base), Buffer(), pieces_at.has_value(), {}});
-  const auto open_it = [work](std::size_t) {
-    work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span());
-    if (work->plain && work->wants_pieces)
-      work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->plain);
-  };
-  const u64 bytes = std::max<u64>(work->stored.size(), ref.chunk_length);
-  // A chunk that comes alone is opened sooner than another thread wakes up.
-  if (fetching_.under_way() == 1 && bytes <= kOpenedInPlace)
-    open_it(0);
-  else
-    co_await runtime::compute(env_, 1, bytes, open_it);
+  co_await runtime::compute(
+      env_, 1, std::max<u64>(work->stored.size(), ref.chunk_length), [work](std::size_t) {
+        work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span());
+        if (work->plain && work->wants_pieces)
+          work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->plain);
+      });
   if (work->pieces) keep_pieces(ref.hash, std::move(*work->pieces), *pieces_at);
   if (work->plain) {
     ++stats_.chunks_read;
