@@ -58,8 +58,17 @@ def pair(pg, node):
     check(done.code == 0, "--pair-devices: %s" % done.err)
 
 
-def figures_agree(pg):
+def devices_add_up(pg):
     status = pg.status()
+    for node in status["nodes"]:
+        used = [device["used"] for device in node["devices"]]
+        check(abs(sum(used) - node["raw_used"]) < 1 << 20, "%s do not add up to %s" % (used, node["raw_used"]))
+    return status
+
+
+def figures_agree(pg):
+    # A node's own figure is of its last heartbeat, which may be older than all files.
+    status = wait_for(lambda: devices_add_up(pg), 30, "a heartbeat with the figures of the devices")
     for node in status["nodes"]:
         names = [device["name"] for device in node["devices"]]
         check(names == ["data", "fast"], "status names the devices %s" % names)
@@ -67,9 +76,6 @@ def figures_agree(pg):
         check(data["directory"] == pg.data(node["id"]) and fast["directory"] == pg.fast(node["id"]), "directories %s" % node["devices"])
         check(0 < fast["used"] <= fast["total"] == 256 << 20, "the fast device: %s" % fast)
         check(0 < data["used"] < data["total"] == 1 << 30, "the data device: %s" % data)
-        # The node's own figure is of its last heartbeat.
-        check(abs(data["used"] + fast["used"] - node["raw_used"]) < 8 << 20, "%s and %s are not %s" % (
-            data["used"], fast["used"], node["raw_used"]))
         check(data["fault"] == fast["fault"] == "", "devices %s" % node["devices"])
     text = pg.verb("status").out
     check(all(pg.fast(n) in text for n in (1, 2, 3)), "status does not show the devices:\n%s" % text)

@@ -70,11 +70,12 @@ def run(context):
     kept = fill(base, 180)
     took = time.monotonic() - started
     check(len(kept) * PIECE > 100 << 20, "full after %s already" % mib(len(kept) * PIECE))
+    # Alerts and figures are of the last heartbeats, which may be older than the last pieces.
+    wait_for(lambda: pg.status()["alerts"], 15, "an alert of the full cluster")
     status = pg.status()
     note("full after %s in %.0f s: raw_used %s of %s; state %s; alerts %s" % (
         mib(len(kept) * PIECE), took, mib(status["space"]["raw_used"]), mib(status["space"]["raw_total"]), status["cluster"]["state"],
         status["alerts"]))
-    check(status["alerts"], "a full cluster raises no alert")
     check_pieces(base, kept[:5])
     check(os.listdir(base), "a full cluster cannot list")
     pg.remount()  # nothing cached: what was acknowledged is in the cluster
