@@ -15,6 +15,7 @@ namespace claudefs::meta {
 inline constexpr std::string_view kAccessAcl = "system.posix_acl_access";
 inline constexpr std::string_view kDefaultAcl = "system.posix_acl_default";
 inline constexpr std::string_view kCapability = "security.capability";
+inline bool is_acl_name(std::string_view name) { return name == kAccessAcl || name == kDefaultAcl; }
 
 class Acl {
  public:

@@ -10,13 +10,25 @@
 namespace claudefs::meta {
 
 inline constexpr std::size_t kGetFilesMost = 1024;
+inline constexpr std::size_t kShortListBytes = 4 + 64 * 8;  // an access control list of 64 entries
+
+// The access control lists of an inode, as their extended attributes have them. Empty: there is no such list.
+struct AccessLists {
+  std::string access_acl;
+  std::string default_acl;
+  bool operator==(const AccessLists&) const = default;
+  static auto fields(auto& self) { return std::tie(self.access_acl, self.default_acl); }
+};
 
 struct GetFilesReply {
   struct File {
     Inode inode;
-    bool has_xattrs = false;
+    bool has_other_xattrs = false;               // than access control lists
     std::optional<std::vector<Extent>> extents;  // all of them, or none
-    static auto fields(auto& self) { return std::tie(self.inode, self.has_xattrs, self.extents); }
+    std::optional<AccessLists> lists;            // unless one is longer than kShortListBytes
+    static auto fields(auto& self) {
+      return std::tie(self.inode, self.has_other_xattrs, self.extents, self.lists);
+    }
   };
   std::vector<File> files;
   static auto fields(auto& self) { return std::tie(self.files); }

@@ -10,6 +10,7 @@
 #include "base/ordered_key.h"
 #include "meta/allowance.h"
 #include "meta/claims.h"
+#include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/steps.h"
 
@@ -23,6 +24,7 @@ class HeldRows {
   void put_inode(const Inode& inode);
   void put_entry(InodeId directory, const Dentry& entry, u64 cookie);
   void put_entry(InodeId directory, const Dentry& entry);
+  void put_lists(InodeId inode, const AccessLists& lists);
   void put_locks(InodeId inode, std::vector<FileLock> locks);
   void remove_entry(InodeId directory, std::string_view name);
   std::optional<Dentry> find_entry(InodeId directory, std::string_view name) const;
@@ -30,7 +32,7 @@ class HeldRows {
   std::vector<InodeId> unknown_files_after(InodeId directory, std::string_view name, std::size_t most) const;
   std::optional<Inode> find_inode(InodeId inode) const;
   void forget(InodeId inode);  // with its entries, extents and extended attributes
-  void forget_content(InodeId file);
+  void forget_extents(InodeId file);
   void clear();
 
   // Runs a step, and keeps what it changes. After an error nothing has changed. cross_device: it also changes

@@ -212,12 +212,24 @@ class Run {
 
 }  // namespace
 
+// The oracles cannot tell this from a session that a fault has ended.
+static u64 refused_batches() {
+#ifdef CLAUDEFS_MUTANTS
+  for (const Probe* probe : Probe::all())
+    if (probe->name() == "client_steps_refused") return probe->hits();
+#endif
+  return 0;
+}
+
 Report run(const Plan& plan, const Trace& trace) {
   Report report;
   report.seed = plan.seed;
   const SeededOpenssl openssl(plan.seed);
   Run one(plan, report, trace);
+  const u64 refused = refused_batches();
   one.execute();
+  if (refused_batches() != refused)
+    report.violations.push_back("a shard refused changes that a client had answered");
   sim::World& world = one.cluster().world();
   report.trace_hash = world.trace_hash() ^ SeededOpenssl::fingerprint();
   report.events = world.events();

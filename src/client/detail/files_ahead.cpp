@@ -81,6 +81,7 @@ bool FilesAhead::fetch_known(InodeId file) {
 }
 
 Task<void> FilesAhead::asks_for_xattrs(InodeId inode) {
+  if (leases_.lists(inode) != nullptr) co_return;
   // With the write lease the answer may be known here.
   ListedPage* const page = leases_.held(inode) == LeaseMode::write ? nullptr : find_page(inode);
   if (page != nullptr) co_await get_attributes(page->note_xattr_question(inode));
@@ -142,7 +143,7 @@ Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64
   for (meta::GetFilesReply::File& file : reply->files) {
     CFS_PROBE(client_file_ahead, "a client gets a file before a program asks for it");
     (void)files_.learn(started, file.inode);
-    if (!file.has_xattrs) leases_.learn_no_xattrs(started, file.inode.id);
+    leases_.learn_xattrs(started, file);
     if (!file.extents) continue;
     for (const meta::Extent& extent : *file.extents) reader_.fetch_ahead(extent);
     files_.keep_extents(file.inode, std::move(*file.extents));

@@ -22,8 +22,8 @@ class FilesAhead {
   void listed(HandleId listing, const std::vector<DirectoryEntry>& entries);
   // A program begins to read the file. If it has read others beside it, the next ones are fetched.
   void begins_to_read(const OpenFile& file);
-  // A program asks for extended attributes. From the second file of a page on, the lease cache learns which
-  // of its files have none.
+  // A program asks for extended attributes. From the second file of a page on, the lease cache learns the
+  // access control lists of its files, and which of them have no other attributes.
   Task<void> asks_for_xattrs(InodeId inode);
   // A program wants attributes that are not known. If it goes through a page whose files another client has
   // written, this asks for them together with those of the next files, and returns true.

@@ -89,27 +89,20 @@ const HeldInodes::Held* HeldInodes::find(InodeId inode) const {
   return leases_.write_since(inode) == at->second.since ? &at->second : nullptr;
 }
 
-bool HeldInodes::suffices(const Held& held, u16 kind, const Buffer& body) const {
-  if (is_of_locks(kind)) return held.locks;
-  if (removes_list(kind, body)) return held.current;  // that does not depend on the list
-  if (is_of_xattrs(kind)) return held.whole && !held.directory;
-  if (kind == meta::Lookup::kKind) return held.whole;
-  if (kind == meta::GetExtents::kKind) return held.whole;
-  if (kind == meta::GetAttributes::kKind || kind == meta::AcquireLease::kKind) return held.current;
-  if (kind == meta::CommitWrite::kKind)
-    return held.current && (held.whole || sets_only_attributes(kind, body));
-  if (kind == meta::SetAttributes::kKind) {
-    const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
-    return held.current && op && (!op->size || held.whole || (*op->size == 0 && held.bare));
-  }
-  return held.current && (held.whole || !held.directory);
+bool HeldInodes::suffices(InodeId inode, u16 kind, const Buffer& body) const {
+  const Held* held = find(inode);
+  if (held == nullptr) return false;
+  if (is_of_locks(kind)) return held->locks;
+  if (kind == meta::Lookup::kKind || kind == meta::GetExtents::kKind) return held->whole;
+  if (!held->current) return false;
+  if (is_of_xattrs(kind)) return held->xattrs || !needs_other_xattrs(kind, body);
+  if (held->whole || (kind != meta::CommitWrite::kKind && kind != meta::SetAttributes::kKind)) return true;
+  const std::optional<Inode> now = rows_.find_inode(inode);
+  return now && !needs_extents(kind, body, now->size);
 }
 
 InodeId HeldInodes::missing(const meta::Claims& claims, u16 kind, const Buffer& body) const {
-  const auto lacks = [&](InodeId inode) {
-    const Held* held = find(inode);
-    return held == nullptr || !suffices(*held, kind, body);
-  };
+  const auto lacks = [&](InodeId inode) { return !suffices(inode, kind, body); };
   if (kind == meta::Lookup::kKind) return lacks(claims.named.front()) ? claims.named.front() : InodeId{};
   for (const std::vector<InodeId>* inodes : {&claims.changes, &claims.reads})
     for (const InodeId inode : *inodes)
@@ -140,16 +133,17 @@ void HeldInodes::make_room() {
 void HeldInodes::settled(InodeId inode) {
   if (unlinked_.erase(inode) != 0) return leases_.forget(inode);
   const auto held = held_.find(inode);
-  if (held == held_.end() || held->second.directory || !held->second.whole) return;
-  if (const std::optional<Inode> now = rows_.find_inode(inode); now && now->allocated_bytes == 0) return;
-  held->second.whole = false;
-  rows_.forget_content(inode);
+  if (held == held_.end() || held->second.directory) return;
+  const std::optional<Inode> now = rows_.find_inode(inode);
+  held->second.whole = now && now->allocated_bytes == 0;
+  rows_.forget_extents(inode);
 }
 
-bool HeldInodes::keep_place(InodeId file, u64 bytes) {
+bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const Held* held = find(file);
-  if (held == nullptr || !held->whole || !held->current || held->directory || !is_on(file.shard()))
-    return false;
+  if (held == nullptr || !held->current || held->directory || !is_on(file.shard())) return false;
+  if (!held->whole)
+    if (const std::optional<Inode> now = rows_.find_inode(file); !now || from < now->size) return false;
   if (bytes > kKeptMost || steps_.is_full() || steps_.has_place(file)) return false;
   steps_.keep_place(file, bytes);
   return true;
@@ -226,7 +220,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       const bool pays =
           (known != nullptr && !known->current) || (attempt == 0 && empties) ||
           (may_get && (is_behind_name || worth_.pays(wanted) || comes_to_next_directory(kind, wanted))) ||
-          (attempt == 0 && goes_on_with_attributes(kind, body));
+          (attempt == 0 && goes_on_with_small_changes(wanted, kind, body));
       if (in_place || !pays) break;
       const Also also = is_of_locks(kind) ? Also::locks : empties ? Also::xattrs : Also::nothing;
       more = is_behind_name ? co_await get_behind_name(wanted, kind, body)
@@ -332,6 +326,10 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
                                                  const meta::Claims& claims, const StoreAgain& store_again,
                                                  Lacking& lacking) {
   if (store_again.bytes > kKeptMost) return std::nullopt;
+  // A copy refers to chunks whose bytes are not here. After a long outage the shard would refuse it for ever.
+  if (!store_again.run && has_deadline(kind, body) &&
+      !CFS_MUTANT(client_copy_as_step, "client: a copy is answered before the shard has its references"))
+    return std::nullopt;
   if (leaves_whiteout(kind, body))
     return std::nullopt;  // an inode of which nothing here knows that it is new
   if (kind == meta::SetLock::kKind) {
@@ -355,7 +353,6 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())
       return reply;
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
-  if (is_of_xattrs(kind)) held_.at(inodes.front()).bare = false;
   if (empties_file(kind, body)) held_.at(inodes.front()).whole = true;
   if (makes) {
     ++granted.next.value;
@@ -363,7 +360,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     ++granted.used;
     spread_credit_ = std::min(spread_credit_ + 1, kSpreadsAtOnce * kInodesForSpread);
     leases_.made_here(step.made);
-    held_[step.made] = {leases_.write_since(step.made), directory, true, true, true, !directory};
+    held_[step.made] = {leases_.write_since(step.made), directory, true, true, true, true};
     inodes.push_back(step.made);
   }
   for (const InodeId inode : inodes) {
@@ -372,7 +369,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   }
   // Files that were got ahead cause no more questions, but the program goes on.
   if (!makes) {
-    of_attributes_.keep(common_.env.now());
+    small_changes_.keep(common_.env.now());
     older_files_.keep(common_.env.now());
   }
   steps_.add(shard, std::move(step), std::move(inodes), store_again);
@@ -380,7 +377,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     forget(gone);
     unlinked_.insert(gone);
   }
-  if (makes) make_room();
+  if (makes || is_of_xattrs(kind)) make_room();
   return reply;
 }
 

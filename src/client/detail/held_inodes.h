@@ -25,7 +25,8 @@ class HeldInodes final : public RequestFilter {
 
   // Keeps a place for the commit of a closed file whose content is still being stored: what is done from now
   // on becomes durable after it. False: the caller must wait for the commit. leave_place() ends it.
-  bool keep_place(InodeId file, u64 bytes);
+  // The content has so many `bytes`, and none before the offset `from`.
+  bool keep_place(InodeId file, u64 from, u64 bytes);
   bool leave_place(InodeId file) { return steps_.leave_place(file); }
   bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
@@ -49,13 +50,13 @@ class HeldInodes final : public RequestFilter {
   std::vector<InodeId> drop_all();
 
  private:
-  struct Held {
+  struct Held {     // its access control lists are always known
     u64 since = 0;  // of the write lease under which all of this is known
     bool directory = false;
     bool current = false;  // its attributes are as the servers have them, but for steps that are under way
-    bool whole = false;    // extents and extended attributes are known too; of a directory, all entries
+    bool whole = false;    // all extents are known too; of a directory, all entries
     bool locks = false;    // so are the locks on the file
-    bool bare = false;     // the file has no extended attributes: once it is emptied, it is whole
+    bool xattrs = false;   // and all extended attributes
     u32 steps = 0;         // that have changed it since it was loaded
   };
   enum class Also : u8 { nothing, locks, xattrs };  // what is loaded beside the attributes of a file
@@ -74,8 +75,9 @@ class HeldInodes final : public RequestFilter {
   class ChangeElsewhere;
   class ChangeUnseen;
 
-  // True if the program changes the attributes of one file after the other. Then it is cheaper to get each.
-  bool goes_on_with_attributes(u16 kind, const Buffer& body);
+  // True if the program changes the attributes of one file after the other, or appends again and again. Then
+  // it is cheaper to get each file.
+  bool goes_on_with_small_changes(InodeId file, u16 kind, const Buffer& body);
   // True if the program changes a tree, and comes to a directory that nobody else is known to use.
   bool comes_to_next_directory(u16 kind, InodeId directory);
   bool is_on(ShardId shard) const;
@@ -83,7 +85,7 @@ class HeldInodes final : public RequestFilter {
   // With names=sync, when no step is left: forgets what is held. Then requests go to the servers as they are.
   bool turn_off();
   const Held* find(InodeId inode) const;
-  bool suffices(const Held& held, u16 kind, const Buffer& body) const;
+  bool suffices(InodeId inode, u16 kind, const Buffer& body) const;
   // The first inode that the request needs and that is not held; 0: none.
   InodeId missing(const meta::Claims& claims, u16 kind, const Buffer& body) const;
   // held_inodes_load.cpp
@@ -96,8 +98,13 @@ class HeldInodes final : public RequestFilter {
   Task<void> get_free(ShardId shard, meta::AcquireFree wanted, Also also);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);
   Task<Result<bool>> load_locks(InodeId inode);
-  // Those of the files that have no extended attributes.
-  Task<Result<std::set<InodeId>>> bare_ones(ShardId shard, std::vector<InodeId> files);
+  struct Xattrs {
+    meta::AccessLists lists;
+    bool are_all = false;
+  };
+  // Leaves out the inodes that cannot be held. Asks only if some have access control lists, or for
+  // Also::xattrs.
+  Task<Result<std::map<InodeId, Xattrs>>> load_xattrs(std::vector<Inode> inodes, Also also);
   Task<Result<void>> load_entries(InodeId directory);
   Task<Result<void>> get_ids(ShardId shard);
 
@@ -151,7 +158,7 @@ class HeldInodes final : public RequestFilter {
     void go_on(runtime::Instant now);
     void keep(runtime::Instant now);
   };
-  Streak removals_, of_attributes_, older_files_;
+  Streak removals_, small_changes_, older_files_;
   std::map<ShardId, meta::Hlc> limits_seen_;  // ShardLeaders::limited_at()
   u32 unseen_ = 0;                            // changes under way of which nobody looked up the inodes
   std::map<InodeId, std::shared_ptr<Loading>> loading_;

@@ -135,12 +135,16 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
 // The answer has the whole inode, and a commit changes no locks. So a database goes on locking its file here.
 bool HeldInodes::follow_commit(const Buffer& reply) {
   const Result<meta::InodeReply> now = wire::decode<meta::InodeReply>(reply);
-  if (!now || now->inode.flags != 0 || now->inode.nlink == 0) return false;
+  if (!now || now->inode.nlink == 0) return false;
   const InodeId file = now->inode.id;
   // With other changes under way, nobody knows which one is the last.
   if (find(file) == nullptr || steps_.touches(file) || loading_.contains(file)) return false;
+  // A new mode changes the access list, and a new owner takes the capability away.
+  const std::optional<Inode> before = rows_.find_inode(file);
+  if (!before || before->flags != now->inode.flags) return false;
+  if ((before->flags & meta::kHasAccessAcl) != 0 && before->mode != now->inode.mode) return false;
   held_.at(file).whole = false;
-  rows_.forget_content(file);
+  rows_.forget_extents(file);
   rows_.put_inode(now->inode);
   return true;
 }

@@ -15,10 +15,15 @@ constexpr u32 kIdsTogether = 1024;
 constexpr runtime::Duration kAskForIdsAgain = 10s;
 constexpr std::size_t kFilesAhead = 256;
 constexpr runtime::Duration kStreakWithin = 100ms;
-constexpr u32 kStreakOfAttributes = 3;
+constexpr u32 kStreakOfSmallChanges = 3;
 constexpr u32 kStreakOfOlderFiles = 3;
 constexpr std::size_t kOlderFilesAhead = 128;
 constexpr u32 kStreakOfRemovals = 3;  // from so many on, the program is taken to remove a tree
+constexpr u32 kHasLists = meta::kHasAccessAcl | meta::kHasDefaultAcl;
+
+bool can_be_held(const Inode& inode) {
+  return inode.nlink != 0 && (inode.flags & ~(kHasLists | meta::kIsPinned)) == 0;
+}
 
 }  // namespace
 
@@ -32,6 +37,7 @@ Task<bool> HeldInodes::get(InodeId inode, Also also) {
   const auto own = std::make_shared<Loading>(common_.env.executor());
   loading_[inode] = own;
   const Result<bool> got = co_await load(inode, own.get(), also).result();
+  if (!held_.contains(inode)) rows_.forget(inode);  // a load that fails may leave some rows
   loading_.erase(inode);
   own->done.set();
   co_return got && *got;
@@ -55,10 +61,13 @@ bool HeldInodes::comes_to_next_directory(u16 kind, InodeId directory) {
   return removes_tree || !steps_.empty();
 }
 
-bool HeldInodes::goes_on_with_attributes(u16 kind, const Buffer& body) {
-  if (!sets_only_attributes(kind, body)) return false;
-  of_attributes_.go_on(common_.env.now());
-  return of_attributes_.length >= kStreakOfAttributes;
+bool HeldInodes::goes_on_with_small_changes(InodeId file, u16 kind, const Buffer& body) {
+  // Clients that write to one file together do so without its lease.
+  const bool writes_alone = leases_.write_since(file) != 0 && !leases_.is_leaving(file);
+  if (!sets_only_attributes(kind, body) && !(writes_alone && find(file) == nullptr && appends(kind, body)))
+    return false;
+  small_changes_.go_on(common_.env.now());
+  return small_changes_.length >= kStreakOfSmallChanges;
 }
 
 Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
@@ -90,7 +99,7 @@ Task<bool> HeldInodes::get_with_next(InodeId inode, Also also) {
   if (wanted.files.empty()) co_return co_await get(inode, also);
   wanted.files.push_back(inode);
   co_await get_free(inode.shard(), std::move(wanted), also);
-  if (const Held* held = find(inode)) co_return also != Also::xattrs || held->bare;
+  if (find(inode) != nullptr) co_return true;
   older_files_.length = 0;  // others use these files
   co_return co_await get(inode, also);
 }
@@ -112,17 +121,18 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
   std::map<InodeId, u64> since;
   if (reply)
     for (const Inode& now : reply->inodes) since[now.id] = leases_.write_since(now.id);
-  Result<std::set<InodeId>> bare;
-  if (also == Also::xattrs && !since.empty()) bare = co_await bare_ones(shard, wanted.files).result();
-  if (reply && bare && !own->disturbed) {
+  Result<std::map<InodeId, Xattrs>> xattrs;
+  if (reply) xattrs = co_await load_xattrs(reply->inodes, also).result();
+  if (reply && xattrs && !own->disturbed) {
     CFS_PROBE(client_files_ahead, "a client that changes or removes files gets the next ones ahead");
     for (const Inode& now : reply->inodes) {
       const u64 lease = leases_.write_since(now.id);
-      if (lease == 0 || lease != since[now.id] || now.flags != 0 || now.nlink == 0) continue;
+      const auto its = xattrs->find(now.id);
+      if (lease == 0 || lease != since[now.id] || its == xattrs->end()) continue;
       session_.server_clock().saw(now.changed);
       rows_.put_inode(now);
-      const bool is_bare = now.type == FileType::regular && bare->contains(now.id);
-      held_[now.id] = {.since = lease, .current = true, .bare = is_bare};
+      rows_.put_lists(now.id, its->second.lists);
+      held_[now.id] = {.since = lease, .current = true, .xattrs = its->second.are_all};
     }
   }
   for (const InodeId file : wanted.files) loading_.erase(file);
@@ -142,52 +152,61 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   session_.server_clock().saw(now.changed);
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
-  if (since == 0 || loading->disturbed || now.flags != 0 || now.nlink == 0) co_return false;
-  const auto before = held_.find(inode);
-  const bool went_on = before != held_.end() && before->second.since == since;
-  const bool was_whole = went_on && before->second.whole;
-  bool locks = went_on && before->second.locks;
-  bool bare = went_on && before->second.bare;
-  const bool directory = now.type == FileType::directory;
-  if (directory && !was_whole) {
-    if (!worth_.pays_to_list(inode, now.size)) co_return false;
-    held_.erase(inode);
+  const auto is_unchanged = [&] { return !loading->disturbed && leases_.write_since(inode) == since; };
+  if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
+  Held held{.since = since, .directory = now.type == FileType::directory};
+  if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {
+    held = before->second;
+  } else {
+    if (held.directory && !worth_.pays_to_list(inode, now.size)) co_return false;
+    const std::map<InodeId, Xattrs> xattrs = co_await load_xattrs(std::vector(1, now), also);
+    if (xattrs.empty()) worth_.leave_to_others(inode);  // its lists are too long
+    if (xattrs.empty() || !is_unchanged()) co_return false;
+    held_.erase(inode);  // what was known under an earlier lease
     rows_.forget(inode);
-    const Result<void> listed = now.size == 0 ? Result<void>() : co_await load_entries(inode).result();
-    if (!listed || loading->disturbed || leases_.write_since(inode) != since) {
-      rows_.forget(inode);
-      co_return false;
-    }
+    rows_.put_lists(inode, xattrs.at(inode).lists);
+    held.xattrs = xattrs.at(inode).are_all;
+    held.whole = held.directory;
+    if (held.directory && now.size != 0) co_await load_entries(inode);
   }
-  if (also == Also::locks && !locks) {
-    if (!co_await load_locks(inode)) co_return false;
-    if (loading->disturbed || leases_.write_since(inode) != since) co_return false;
-    locks = true;
+  if (also == Also::locks && !held.locks) {
+    held.locks = co_await load_locks(inode);
+    if (!held.locks) co_return false;
   }
-  if (also == Also::xattrs && !bare) {
-    if (now.type != FileType::regular) co_return false;
-    const std::set<InodeId> found = co_await bare_ones(inode.shard(), std::vector(1, inode));
-    if (found.empty()) co_return false;
-    if (loading->disturbed || leases_.write_since(inode) != since) co_return false;
-    bare = true;
-  }
+  if (!is_unchanged()) co_return false;
   CFS_PROBE(client_inode_held, "a client holds a directory or file alone, and answers for it");
   rows_.put_inode(now);
-  held_[inode] = {since, directory, true, was_whole || directory, locks, bare};
+  held.current = true;
+  held.steps = 0;
+  held_[inode] = held;
   make_room();
   co_return true;
 }
 
-Task<Result<std::set<InodeId>>> HeldInodes::bare_ones(ShardId shard, std::vector<InodeId> files) {
-  const meta::GetFiles get{std::move(files)};
+Task<Result<std::map<InodeId, HeldInodes::Xattrs>>> HeldInodes::load_xattrs(std::vector<Inode> inodes,
+                                                                            Also also) {
+  std::map<InodeId, Xattrs> out;
+  meta::GetFiles get;
+  for (const Inode& inode : inodes) {
+    if (!can_be_held(inode)) continue;
+    if (also == Also::xattrs || (inode.flags & kHasLists) != 0)
+      get.inodes.push_back(inode.id);
+    else
+      out[inode.id] = {};
+  }
+  if (get.inodes.empty()) co_return out;
+  const ShardId shard = get.inodes.front().shard();
   const Buffer body = co_await session_.send_to_servers(shard, meta::GetFiles::kKind, {}, wire::encode(get));
-  const meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
-  std::set<InodeId> out;
-  for (const meta::GetFilesReply::File& file : reply.files)
-    if (!file.has_xattrs ||
-        CFS_MUTANT(client_emptied_file_without_xattrs,
-                   "client: a file that is emptied seems to lose its extended attributes"))
-      out.insert(file.inode.id);
+  meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
+  for (meta::GetFilesReply::File& file : reply.files) {
+    if (!file.lists) continue;
+    if ((file.inode.flags & kHasLists) != 0)
+      CFS_PROBE(client_lists_held, "a client gets an inode with its access lists");
+    const bool are_all = !file.has_other_xattrs ||
+                         CFS_MUTANT(client_emptied_file_without_xattrs,
+                                    "client: a file that is emptied seems to lose its extended attributes");
+    out[file.inode.id] = {std::move(*file.lists), are_all};
+  }
   co_return out;
 }
 

@@ -65,7 +65,8 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       entry.attributes.reset();
       entry.fragments.reset();
       entry.names.forget_all();
-      entry.no_capability = entry.no_xattrs = false;
+      entry.lists.reset();
+      entry.no_capability = false;
       entry.no_set_id = false;
     }
     entry.mode = lease.mode;
@@ -210,9 +211,13 @@ bool LeaseCache::knows_no_capability(InodeId inode) const {
   return entry != nullptr && entry->no_capability;
 }
 
-bool LeaseCache::knows_no_xattrs(InodeId inode) const {
+const meta::AccessLists* LeaseCache::lists(InodeId inode) const {
   const Entry* entry = find_valid(inode);
-  return entry != nullptr && entry->no_xattrs && entry->own_changes == 0;
+  return entry == nullptr || entry->own_changes != 0 ? nullptr : entry->lists.get();
+}
+
+bool LeaseCache::knows_no_other_xattrs(InodeId inode) const {
+  return lists(inode) != nullptr && find(inode)->no_other_xattrs;
 }
 
 bool LeaseCache::knows_no_set_id(InodeId inode) const {
@@ -256,9 +261,13 @@ void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::Fra
   if (entry != nullptr && may_learn(*entry, started)) entry->fragments = map;
 }
 
-void LeaseCache::learn_no_xattrs(u64 started, InodeId inode) {
-  Entry* entry = find(inode);
-  if (entry != nullptr && may_learn(*entry, started)) entry->no_xattrs = true;
+void LeaseCache::learn_xattrs(u64 started, const meta::GetFilesReply::File& file) {
+  Entry* entry = find(file.inode.id);
+  if (entry == nullptr || !file.lists || !may_learn(*entry, started)) return;
+  if (last_lists_ == nullptr || *last_lists_ != *file.lists)
+    last_lists_ = std::make_shared<const meta::AccessLists>(*file.lists);
+  entry->lists = last_lists_;
+  entry->no_other_xattrs = !file.has_other_xattrs;
 }
 
 LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)
@@ -295,7 +304,7 @@ void LeaseCache::touched(InodeId inode, Of of) {
     entry->no_capability = false;
     if (!CFS_MUTANT(client_misses_own_xattr,
                     "client: a file has no extended attributes though it has set one"))
-      entry->no_xattrs = false;
+      entry->lists.reset();
     if (of == Of::inode) kernel_.forget_attributes(inode);
   }
 }

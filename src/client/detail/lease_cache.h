@@ -12,6 +12,7 @@
 #include "client/detail/kernel_trust.h"
 #include "client/detail/known_names.h"
 #include "client/detail/shard_leaders.h"
+#include "meta/get_files.h"
 
 namespace claudefs::client {
 
@@ -48,7 +49,8 @@ class LeaseCache {
   // The inode that the name leads to, 0 if there is no such name. None if that is not known.
   std::optional<InodeId> name(InodeId parent, const std::string& name) const;
   bool knows_no_capability(InodeId inode) const;
-  bool knows_no_xattrs(InodeId inode) const;
+  const meta::AccessLists* lists(InodeId inode) const;
+  bool knows_no_other_xattrs(InodeId inode) const;  // than lists()
   // True if the inode is known to have neither set-id bit. Writes of this client never set one, and it calls
   // mode_changes() before it changes a mode.
   bool knows_no_set_id(InodeId inode) const;
@@ -70,7 +72,7 @@ class LeaseCache {
   void learn_attributes(u64 started, const meta::Inode& inode);
   void learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode);
   void learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole);
-  void learn_no_xattrs(u64 started, InodeId inode);
+  void learn_xattrs(u64 started, const meta::GetFilesReply::File& file);
   void learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map);
 
   // --- Changes by this client.
@@ -174,8 +176,9 @@ class LeaseCache {
     std::optional<meta::Inode> attributes;
     std::optional<meta::FragmentMap> fragments;  // of a split directory
     KnownNames names;
+    std::shared_ptr<const meta::AccessLists> lists;
+    bool no_other_xattrs = false;  // counts only while `lists` are known
     bool no_capability = false;
-    bool no_xattrs = false;
     bool no_set_id = false;
     void learn(const meta::Inode& inode) {
       attributes = inode;
@@ -210,7 +213,8 @@ class LeaseCache {
   KernelTrust& kernel_;
   IsOpen is_open_;
   IdMap<InodeId, Entry> entries_;
-  InodeId trimmed_{};                     // the last one that trim() looked at
+  std::shared_ptr<const meta::AccessLists> last_lists_;  // most files of a directory share theirs
+  InodeId trimmed_{};                                    // the last one that trim() looked at
   std::map<InodeId, Recalled> recalled_;  // kept while requests that began before the recall are under way
   std::size_t recalled_most_ = 1000;      // at this size, drop those that no request needs any more
   std::map<InodeId, u32> changing_;       // number of own changes under way, of inodes without an entry

@@ -1,9 +1,23 @@
 #include "client/detail/request_kinds.h"
 
+#include <algorithm>
+
+#include "base/mutant.h"
 #include "meta/acl.h"
 #include "meta/lease_operations.h"
 
 namespace claudefs::client {
+namespace {
+
+// Nothing: the request is of another kind.
+template <class Op>
+std::optional<Op> request_as(u16 kind, const Buffer& body) {
+  if (kind != Op::kKind) return std::nullopt;
+  Result<Op> op = wire::decode<Op>(body);
+  return op ? std::optional(std::move(*op)) : std::nullopt;
+}
+
+}  // namespace
 
 bool is_query(u16 kind) {
   return kind == meta::Lookup::kKind || kind == meta::GetAttributes::kKind ||
@@ -26,36 +40,56 @@ bool changes_names(u16 kind) {
 }
 
 bool is_unlock(u16 kind, const Buffer& body) {
-  if (kind != meta::SetLock::kKind) return false;
-  const Result<meta::SetLock> op = wire::decode<meta::SetLock>(body);
+  const auto op = request_as<meta::SetLock>(kind, body);
   return op && op->unlock;
 }
 
 bool sets_only_attributes(u16 kind, const Buffer& body) {
-  if (kind == meta::SetAttributes::kKind) {
-    const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
-    return op && !op->size;
-  }
-  if (kind != meta::CommitWrite::kKind) return false;
-  const Result<meta::TimedWrite> op = wire::decode<meta::TimedWrite>(body);
+  if (const auto op = request_as<meta::SetAttributes>(kind, body)) return !op->size;
+  if (kind == meta::SetXattr::kKind || kind == meta::RemoveXattr::kKind)
+    return !needs_other_xattrs(kind, body);
+  const auto op = request_as<meta::TimedWrite>(kind, body);
   return op && op->keep_data_version && op->extents.empty() && op->punch.empty() && !op->then.empty();
 }
 
 bool empties_file(u16 kind, const Buffer& body) {
-  if (kind != meta::SetAttributes::kKind) return false;
-  const Result<meta::SetAttributes> op = wire::decode<meta::SetAttributes>(body);
+  const auto op = request_as<meta::SetAttributes>(kind, body);
   return op && op->size == u64{0};
 }
 
-bool removes_list(u16 kind, const Buffer& body) {
-  if (kind != meta::RemoveXattr::kKind) return false;
-  const Result<meta::RemoveXattr> op = wire::decode<meta::RemoveXattr>(body);
-  return op && (op->name == meta::kAccessAcl || op->name == meta::kDefaultAcl);
+bool needs_extents(u16 kind, const Buffer& body, u64 size) {
+  if (const auto op = request_as<meta::SetAttributes>(kind, body))
+    return op->size && *op->size != 0 && *op->size < size;
+  const auto op = request_as<meta::TimedWrite>(kind, body);
+  if (!op || !op->punch.empty()) return true;
+  if (CFS_MUTANT(client_overwrites_unknown_extents, "client: bytes over older ones count as added ones"))
+    return false;
+  const u64 added_from = std::min(size, op->appended_from.value_or(size));
+  return std::ranges::any_of(op->extents,
+                             [&](const meta::Extent& extent) { return extent.offset < added_from; });
+}
+
+bool appends(u16 kind, const Buffer& body) {
+  const auto op = request_as<meta::TimedWrite>(kind, body);
+  return op && op->appended_from;
+}
+
+bool has_deadline(u16 kind, const Buffer& body) {
+  const auto op = request_as<meta::TimedWrite>(kind, body);
+  return op && op->valid_until != meta::Hlc{};
+}
+
+// An inode that has a capability is held only with all its extended attributes.
+bool needs_other_xattrs(u16 kind, const Buffer& body) {
+  if (const auto op = request_as<meta::GetXattr>(kind, body))
+    return !meta::is_acl_name(op->name) && op->name != meta::kCapability;
+  if (const auto op = request_as<meta::SetXattr>(kind, body)) return !meta::is_acl_name(op->name);
+  const auto op = request_as<meta::RemoveXattr>(kind, body);
+  return !op || !meta::is_acl_name(op->name);
 }
 
 bool leaves_whiteout(u16 kind, const Buffer& body) {
-  if (kind != meta::Rename::kKind) return false;
-  const Result<meta::Rename> op = wire::decode<meta::Rename>(body);
+  const auto op = request_as<meta::Rename>(kind, body);
   return op && op->whiteout;
 }
 

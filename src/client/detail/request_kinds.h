@@ -10,9 +10,14 @@ bool is_of_locks(u16 kind);
 bool is_of_xattrs(u16 kind);
 bool changes_names(u16 kind);
 bool is_unlock(u16 kind, const Buffer& body);
-bool sets_only_attributes(u16 kind, const Buffer& body);  // and needs no extents for that
+bool sets_only_attributes(u16 kind, const Buffer& body);  // or an access control list
 bool empties_file(u16 kind, const Buffer& body);
-bool removes_list(u16 kind, const Buffer& body);  // an access control list
+// True if such a commit or change of attributes depends on the extents of a file of this size.
+bool needs_extents(u16 kind, const Buffer& body, u64 size);
+bool appends(u16 kind, const Buffer& body);
+bool has_deadline(u16 kind, const Buffer& body);  // a commit whose chunks stay only for some minutes
+// True if the inode and its access control lists are not enough for this request about extended attributes.
+bool needs_other_xattrs(u16 kind, const Buffer& body);
 bool leaves_whiteout(u16 kind, const Buffer& body);
 // The inode that such a change has removed, if nobody has it open; else 0.
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply);

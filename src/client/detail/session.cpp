@@ -109,9 +109,11 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
     if (id_ == used && !is_retryable(reply.error().code)) {
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
-      if (reply.error().code != Errc::fenced && !volume_deleted_)
+      if (reply.error().code != Errc::fenced && !volume_deleted_) {
+        CFS_PROBE(client_steps_refused, "a bug: a shard refuses what a client has answered");
         log::error("client", "a shard refuses changes that programs were told are done",
                    {log::kv("shard", shard), log::kv("error", reply.error().to_string())});
+      }
       (void)co_await renew(used).result();
     }
     if (common_.stopping.is_set()) break;

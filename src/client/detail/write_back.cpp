@@ -10,7 +10,7 @@ namespace {
 
 // Bytes written since the last write-back; more than the largest chunk.
 constexpr u64 kFastStream = 512 << 10;
-constexpr std::size_t kRunsBehind = 32;  // they fit into one commit
+constexpr std::size_t kRunsBehind = 31;  // they fit into one commit, also if appended bytes cut one in two
 constexpr runtime::Duration kWaitAfterFailure{10'000'000'000};
 
 // A fast stream keeps its tail, so that its chunks are cut by content and not by a timer. A tail alone is
@@ -83,13 +83,12 @@ Task<void> WriteBack::run_now(FilePtr file) {
 bool WriteBack::flush_behind(const FilePtr& file) {
   if (file->write_back.behind) return true;
   const DirtySet& dirty = file->dirty;
-  if (dirty.bytes() <= meta::kInlineMax || dirty.appended_from() || dirty.runs().size() > kRunsBehind)
-    return false;
+  if (dirty.bytes() <= meta::kInlineMax || dirty.runs().size() > kRunsBehind) return false;
   const bool may_fail = common_.env.now() < behind_again_ || !is_roomy(session_.router().map());
   if (may_fail || !quota_.is_set_aside(*file) || file->write_back.running || !common_.scope.accepting())
     return false;
   std::optional<runtime::Mutex::Guard> lock = file->write_back.lock.try_lock();
-  if (!lock || !held_.keep_place(file->id(), dirty.bytes())) return false;
+  if (!lock || !held_.keep_place(file->id(), dirty.runs().front().offset, dirty.bytes())) return false;
   CFS_PROBE(client_close_ahead, "a close does not wait until the content is stored");
   file->write_back.running = file->write_back.behind = true;
   common_.scope.spawn(run_behind(file, std::move(*lock)));

@@ -216,5 +216,16 @@ TEST_F(ClosedFilesTest, a_file_without_a_name_is_stored_only_if_it_gets_one) {
   EXPECT_EQ(content_of(b, directory, "f"), large);
 }
 
+// The client could not store these chunks again when their pins end.
+TEST_F(ClosedFilesTest, a_copy_by_references_is_durable_when_it_returns) {
+  write_file(a, directory, "source", large);
+  const InodeId source = cluster.run(a, a.fs->lookup(directory, "source"))->id;
+  const HandleId from = cluster.run(a, a.fs->open(source, reading()))->handle;
+  const CopyRequest copy{from, 0, create(a, directory, "copy")->handle, 0, 1_MiB};
+  EXPECT_EQ(*cluster.run(a, a.fs->copy_range(copy)), large.size());
+  EXPECT_EQ(a.fs->changes().durable, a.fs->changes().made);
+  EXPECT_EQ(content_of(b, directory, "copy"), large);
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -194,7 +194,7 @@ class FakeChunks final : public data::ChunkIo {
   Task<Result<Buffer>> read(meta::ChunkRef ref) override {
     if (delay.count() != 0) co_await env_.executor().sleep(delay);
     ++stats_.chunks_read;
-    const auto& stored = chunks_of->chunks;
+    const auto& stored = chunks.contains(ref.hash) ? chunks : chunks_of->chunks;
     auto at = stored.find(ref.hash);
     if (at == stored.end()) co_return fail(Errc::not_found, "no such chunk");
     co_return at->second;

@@ -213,5 +213,24 @@ TEST_F(FilesAheadTest, a_first_extended_attribute_is_seen_at_once_whoever_sets_i
   }
 }
 
+TEST_F(FilesAheadTest, access_lists_come_together_and_follow_each_new_mode) {
+  const std::string access(meta::kAccessAcl), handed_on(meta::kDefaultAcl);
+  ASSERT_TRUE(
+      cluster.run(b, b.fs->set_xattr(meta::kRootInode, handed_on, list_for(1, 7), meta::XattrMode::set)));
+  const std::vector<DirectoryEntry> files = listed("d", 100, 1);
+  const auto mode_by_list = [&](InodeId file) {
+    return meta::Acl::parse(cluster.run(a, a.fs->get_xattr(file, access))->text())->apply_to(0);
+  };
+  const u64 before = cluster.requests;
+  for (const DirectoryEntry& file : files) {
+    EXPECT_EQ(mode_by_list(file.inode), 0644);
+    EXPECT_EQ(xattrs_of(file.inode), std::vector(1, access));
+  }
+  EXPECT_LT(cluster.requests - before, 10u);
+  EXPECT_TRUE(cluster.run(a, a.fs->set_attributes(files[5].inode, {.mode = 0600})));
+  EXPECT_TRUE(cluster.run(b, b.fs->set_attributes(files[6].inode, {.mode = 0600})));
+  for (const std::size_t i : {5u, 6u}) EXPECT_EQ(mode_by_list(files[i].inode), 0600) << i;
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

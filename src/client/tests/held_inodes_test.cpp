@@ -114,6 +114,15 @@ TEST_F(HeldInodesTest, answers_are_those_of_the_servers) {
   EXPECT_EQ(there[1].mode, 0600);
 }
 
+TEST_F(HeldInodesTest, a_wrong_pin_is_refused_and_nothing_is_lost) {
+  const InodeId directory = make_directory("d");
+  const InodeId file = create(a, directory, "f")->inode.id;
+  const auto set = cluster.run(
+      a, a.fs->set_xattr(file, "user.claudefs.pin", Buffer::copy_of("yes"), meta::XattrMode::set));
+  EXPECT_EQ(set ? Errc::ok : set.error().code, Errc::invalid_argument);
+  EXPECT_EQ(names_in(b, directory).size(), 1u);
+}
+
 TEST_F(HeldInodesTest, a_directory_made_inside_keeps_the_rest_held) {
   const InodeId directory = make_directory("d");
   write_file(a, directory, "before", "1");

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "client/tests/shared_cluster.h"
+#include "meta/acl.h"
 
 namespace claudefs::client::testing {
 
@@ -24,6 +25,17 @@ inline OpenFlags writing() {
   OpenFlags out;
   out.write = true;
   return out;
+}
+
+// An access control list that gives these rights to the users from 1 to `users`.
+inline Buffer list_for(u32 users, u16 rights) {
+  using meta::Acl;
+  std::vector<Acl::Entry> entries{{Acl::kOwner, 7}};
+  for (u32 user = 1; user <= users; ++user) entries.push_back({Acl::kUser, rights, user});
+  entries.push_back({Acl::kOwnerGroup, 5});
+  if (users != 0) entries.push_back({Acl::kMask, 7});
+  entries.push_back({Acl::kOther, 5});
+  return Buffer::adopt(Acl::of(std::move(entries))->format());
 }
 
 class LeasesTest : public ::testing::Test {

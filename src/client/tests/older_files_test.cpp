@@ -140,6 +140,77 @@ TEST_F(OlderFilesTest, get_neighbours_without_a_commit_in_each_directory) {
   for (const InodeId each : directories) EXPECT_EQ(content_of(b, each, "new"), "a");
 }
 
+TEST_F(OlderFilesTest, with_access_lists_are_changed_and_get_neighbours_in_few_messages) {
+  const std::string access(meta::kAccessAcl), handed_on(meta::kDefaultAcl);
+  ASSERT_TRUE(cluster.run(b, b.fs->set_xattr(directory, handed_on, list_for(1, 7), meta::XattrMode::set)));
+  const std::vector<InodeId> files = files_seen(200);
+  const u64 before = cluster.requests;
+  for (const InodeId file : files)
+    EXPECT_TRUE(cluster.run(a, a.fs->set_xattr(file, access, list_for(2, 5), meta::XattrMode::set)));
+  for (int i = 0; i < 200; ++i) write_file(a, directory, fmt::format("g{}", i), "new");
+  EXPECT_LT(cluster.requests - before, 50u);
+  EXPECT_EQ(cluster.run(b, b.fs->get_xattr(files.back(), access))->text(), list_for(2, 5).text());
+  EXPECT_EQ(cluster.run(b, b.fs->lookup(directory, "g199"))->flags, meta::kHasAccessAcl);
+}
+
+Task<Result<void>> append(FileSystem* fs, InodeId file, std::string text) {
+  const Opened opened = co_await fs->open(file, writing());
+  co_await fs->write(opened.handle, 0, Buffer::copy_of(text), true);
+  co_return co_await fs->release(opened.handle).result();
+}
+
+TEST_F(OlderFilesTest, grow_without_a_commit_each) {
+  b.chunks->chunks_of = a.chunks.get();
+  const std::vector<InodeId> files = files_seen(50);
+  const std::size_t log = cluster.log.size();
+  std::string expected = "what was there before";
+  for (const std::size_t size : {10, 20'000, 30}) {
+    expected += std::string(size, 'x');
+    for (const InodeId file : files)
+      EXPECT_TRUE(cluster.run(a, append(a.fs.get(), file, std::string(size, 'x'))));
+    cluster.world.run_for(1s);
+  }
+  EXPECT_LT(cluster.log.size() - log, 20u);
+  for (SharedCluster::Client* at : {&a, &b}) EXPECT_EQ(content_of(*at, directory, "f49"), expected);
+}
+
+Task<void> append_often(SharedCluster::Client* at, InodeId file, char letter, runtime::Duration pause) {
+  for (int i = 0; i < 20; ++i) {
+    co_await at->node.executor().sleep(pause);
+    const Result<void> done =
+        co_await append(at->fs.get(), file, std::string(i % 2 == 0 ? 1 : 9999, letter)).result();
+    EXPECT_TRUE(done);
+  }
+}
+
+// The pauses make the recall meet each moment at which the other client gets the file.
+TEST_F(OlderFilesTest, keep_all_that_two_clients_append_at_once) {
+  SharedCluster::Client& c = cluster.add_client("c", fast());
+  a.chunks->chunks_of = c.chunks.get();
+  const std::vector<InodeId> files = files_seen(60);
+  for (int i = 0; i < 60; ++i) {
+    runtime::Scope here(a.node.executor()), there(c.node.executor());
+    here.spawn(append_often(&a, files[i], 'A', 1us));
+    there.spawn(append_often(&c, files[i], 'C', i * 150us));
+    cluster.world.run_for(3s);
+    const std::string content = content_of(a, directory, fmt::format("f{}", i));
+    for (const char letter : {'A', 'C'}) ASSERT_EQ(std::ranges::count(content, letter), 100'000) << i;
+  }
+}
+
+TEST_F(OlderFilesTest, space_for_each_write_of_a_stream_costs_no_commit) {
+  const HandleId file = create(a, directory, "f")->handle;
+  const std::size_t log = cluster.log.size();
+  for (u64 at = 0; at < 1_MiB; at += 16_KiB) {
+    EXPECT_TRUE(cluster.run(a, a.fs->allocate(file, {.offset = at, .length = 16_KiB})));
+    EXPECT_TRUE(cluster.run(a, a.fs->write(file, at, Buffer::copy_of(std::string(16_KiB, 'x')))));
+    if (at == 0) EXPECT_TRUE(cluster.run(a, a.fs->fsync(file)));
+  }
+  EXPECT_TRUE(cluster.run(a, a.fs->fsync(file)));
+  EXPECT_LT(cluster.log.size() - log, 8u);
+  EXPECT_EQ(content_of(a, directory, "f"), std::string(1_MiB, 'x'));
+}
+
 // Client a holds a large directory. It cannot hold a file with a capability, so servers change that one's
 // names.
 struct ChangedByServersTest : HeldInodesTest {

@@ -159,12 +159,18 @@ class SharedCluster {
     }
     return reply;
   }
+  static Result<Buffer> pin_all(meta::ApplyContext&, const Buffer& body) {
+    const std::size_t count = wire::decode<data::PinChunks>(body)->hashes.size();
+    return wire::encode(
+        data::ChunkPlaces{std::vector<data::ChunkPlace>(count, {true}), meta::Hlc{UINT64_MAX - 1}});
+  }
   void start_server(std::size_t number) {
     Server& server = *servers[number];
     meta::register_namespace(server.table);
     server.table.add_command(
         meta::ChunkDeltas::kKind,
         [](meta::ApplyContext&, const Buffer&) -> Result<Buffer> { return wire::encode(meta::Nothing{}); });
+    server.table.add_command(data::PinChunks::kKind, pin_all);
     net::Identity self = identity;
     self.node = NodeId{static_cast<u16>(number + 1)};
     server.rpc = net::Client::create(server.node, self);

@@ -11,13 +11,15 @@ namespace {
 // A smaller request is not worth a question to the cluster: its writes will meet the limits.
 constexpr u64 kAskForRoomFrom = 64_MiB;
 
-// Changes the file in one commit, after all bytes that were written before: frees `punch`, then extends the
-// size to `size_at_least`. Bytes that are written meanwhile are committed after it.
+// Changes the file in one commit: frees `punch`, then extends the size to `size_at_least`. Bytes that are
+// written meanwhile are committed after it.
 Task<Result<void>> change_range(State& state, FilePtr file, std::optional<meta::CommitWrite::Range> punch,
                                 std::optional<u64> size_at_least) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
   auto lock = co_await state.write_back.turn_of(*file);
-  co_await state.write_back.flush_locked(file);
+  // Appended bytes belong before the new end. Other bytes may stay here, so that a stream remains one.
+  if (punch || file->dirty.appended_from() || !file->changes.empty())
+    co_await state.write_back.flush_locked(file);
   meta::TimedWrite commit;
   commit.inode = file->id();
   if (punch) commit.punch.push_back(*punch);
@@ -33,6 +35,8 @@ Task<Result<void>> change_range(State& state, FilePtr file, std::optional<meta::
       CFS_MUTANT(client_hole_swallows_writes,
                  "client: what is written while a hole is made goes with it, and so does the size it gave"))
     file->dirty.erase(punch->offset, punch->length);
+  // A later write-back must not set the time back.
+  file->written_at = std::max(file->written_at, reply.inode.modified);
   state.files.note_own_change(reply.inode, before);
   co_return Result<void>();
 }

@@ -89,8 +89,8 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
   const bool root = change.caller.uid == 0 && !state.options.squash_root;
   const bool allowed = root || (change.caller.uid == now.uid && !change.uid && !change.gid);
   constexpr u16 kSetId = 06000;
-  const bool plain =
-      (now.mode & kSetId) == 0 && (!change.mode || (*change.mode & kSetId) == 0) && now.flags == 0;
+  const bool plain = (now.mode & kSetId) == 0 && (!change.mode || (*change.mode & kSetId) == 0) &&
+                     (now.flags & meta::kHasCapability) == 0;
   return written_here && allowed && plain && !change.size && !file.unlinked;
 }
 

@@ -4,11 +4,13 @@
 namespace claudefs::client {
 
 namespace {
-constexpr std::string_view kCapability = "security.capability";
+using meta::kCapability;
 
-Task<bool> has_no_xattrs(State& state, InodeId inode) {
-  if (!state.leases.knows_no_xattrs(inode)) co_await state.ahead.asks_for_xattrs(inode);
-  co_return state.leases.knows_no_xattrs(inode);
+std::vector<std::string> names_of(const meta::AccessLists& lists) {
+  std::vector<std::string> names;
+  if (!lists.access_acl.empty()) names.emplace_back(meta::kAccessAcl);
+  if (!lists.default_acl.empty()) names.emplace_back(meta::kDefaultAcl);
+  return names;
 }
 
 // An access list that says no more than the mode does is a change of mode. cp -a sets one on every file and
@@ -31,9 +33,16 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
   if (file != nullptr && file->only_ours && state_->env.now() < file->no_capability_until)
     co_return fail(Errc::no_data);
   if (name == kCapability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
-  // Everybody may read these, and ls asks for one of them with each file. For others the shard judges.
-  if (name.starts_with("security.") && co_await has_no_xattrs(*state_, inode)) co_return fail(Errc::no_data);
-  co_await state_->write_back.flush_attributes(inode);
+  // Everybody may read these, and ls asks for them with each file. For others the shard judges.
+  const bool is_list = meta::is_acl_name(name), is_label = name.starts_with("security.");
+  if (is_list || is_label) co_await state_->ahead.asks_for_xattrs(inode);
+  if (is_label && state_->leases.knows_no_other_xattrs(inode)) co_return fail(Errc::no_data);
+  co_await state_->write_back.flush_attributes(inode);  // a new mode changes the access list
+  if (const meta::AccessLists* lists = is_list ? state_->leases.lists(inode) : nullptr) {
+    const std::string& list = name == meta::kAccessAcl ? lists->access_acl : lists->default_acl;
+    if (list.empty()) co_return fail(Errc::no_data);
+    co_return Buffer::copy_of(list);
+  }
   meta::GetXattr get;
   get.inode = inode;
   get.name = std::move(name);
@@ -43,7 +52,8 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
 }
 
 Task<Result<std::vector<std::string>>> FileSystem::list_xattrs(InodeId inode, Caller caller) {
-  if (co_await has_no_xattrs(*state_, inode)) co_return std::vector<std::string>();
+  co_await state_->ahead.asks_for_xattrs(inode);
+  if (state_->leases.knows_no_other_xattrs(inode)) co_return names_of(*state_->leases.lists(inode));
   meta::ListXattrs list;
   list.inode = inode;
   list.caller = state_->session.known_as(std::move(caller));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/mutant.h"
+#include "meta/acl.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
@@ -31,6 +33,15 @@ bool is_kept(std::string_view key) {
   }
 }
 
+// Operations differ by the cluster's level, and shards take steps only from level 2 on.
+std::optional<std::string> row_of_other_table(std::string_view key) {
+  static const std::string level = level_key();
+  if (key != level ||
+      CFS_MUTANT(meta_steps_at_first_level, "meta: a client judges by the first release's rules"))
+    return std::nullopt;
+  return wire::encode_text(NumberRecord{2});
+}
+
 }  // namespace
 
 // The rows as a shard's state.
@@ -38,7 +49,7 @@ class HeldRows::Reader final : public ReadContext {
  public:
   Reader(const HeldRows& rows, ShardId shard) : rows_(rows), shard_(shard) {}
   std::optional<std::string> get(std::string_view key) const override {
-    if (!is_kept(key)) return std::nullopt;
+    if (!is_kept(key)) return row_of_other_table(key);
     const auto at = rows_.rows_.find(SearchedKey(key));
     return at == rows_.rows_.end() ? std::nullopt : std::optional(at->second);
   }
@@ -53,7 +64,8 @@ class HeldRows::Reader final : public ReadContext {
     }
   }
   ShardId shard() const override { return shard_; }
-  u16 shard_count() const override { return rows_.shard_count_; }
+  // With one shard, a rename would look for a loop by itself, among ancestors that are not held.
+  u16 shard_count() const override { return std::max<u16>(rows_.shard_count_, 2); }
 
  private:
   const HeldRows& rows_;
@@ -197,6 +209,13 @@ std::optional<Inode> HeldRows::find_inode(InodeId inode) const {
   return Reader(*this, inode.shard()).load<Inode>(inode_key(inode));
 }
 
+void HeldRows::put_lists(InodeId inode, const AccessLists& lists) {
+  if (CFS_MUTANT(meta_held_without_lists, "meta: a client judges without the access lists of what it holds"))
+    return;
+  if (!lists.access_acl.empty()) set(xattr_key(inode, kAccessAcl), lists.access_acl);
+  if (!lists.default_acl.empty()) set(xattr_key(inode, kDefaultAcl), lists.default_acl);
+}
+
 void HeldRows::put_locks(InodeId inode, std::vector<FileLock> locks) {
   const std::string record(wire::encode(FileLocksRecord{std::move(locks)}).text());
   set(file_locks_key(inode), record);
@@ -207,13 +226,11 @@ void HeldRows::forget(InodeId inode) {
   set(inode_key(inode), std::nullopt);
   set(orphan_key(inode), std::nullopt);
   remove_all(dentries_key(inode));
-  forget_content(inode);
+  remove_all(xattrs_key(inode));
+  forget_extents(inode);
 }
 
-void HeldRows::forget_content(InodeId file) {
-  remove_all(xattrs_key(file));
-  remove_all(Key(Table::extent).be64(file.value).take());
-}
+void HeldRows::forget_extents(InodeId file) { remove_all(Key(Table::extent).be64(file.value).take()); }
 
 void HeldRows::clear() {
   rows_.clear();

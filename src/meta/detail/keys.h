@@ -93,6 +93,7 @@ inline std::string nodes_key() { return Key(Table::machine).text("n").take(); }
 inline std::string recount_key() { return Key(Table::machine).text("q").take(); }
 inline std::string charging_key() { return Key(Table::machine).text("c").take(); }
 inline std::string limited_key() { return Key(Table::machine).text("Q").take(); }
+inline std::string level_key() { return Key(Table::machine).text("v").take(); }
 inline std::string counter_key(std::string_view name) { return Key(Table::counter).text(name).take(); }
 inline std::string session_key(SessionId session) { return Key(Table::session).be64(session.value).take(); }
 inline std::string outcomes_key(SessionId session) { return Key(Table::outcome).be64(session.value).take(); }

@@ -1,6 +1,8 @@
 #include "meta/get_files.h"
 
 #include "base/mutant.h"
+#include "meta/acl.h"
+#include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
@@ -13,14 +15,21 @@ namespace {
 constexpr u32 kExtentsOfOne = 64;
 constexpr std::size_t kExtentBytesMost = 1 << 20;  // of extents in an answer; the last file may go beyond
 
-bool has_xattrs(const ReadContext& context, const Inode& inode) {
+bool has_other_xattrs(const ReadContext& context, const Inode& inode) {
   bool any = is_pinned(inode);
   const std::string prefix = xattrs_key(inode.id);
-  context.scan(prefix, prefix, [&](std::string_view, std::string_view) {
-    any = true;
-    return false;
+  context.scan(prefix, prefix, [&](std::string_view key, std::string_view) {
+    any |= !is_acl_name(key.substr(prefix.size()));
+    return !any;
   });
   return any;
+}
+
+std::optional<AccessLists> short_lists(const ReadContext& context, const Inode& inode) {
+  Newborn all = with_lists(context, inode);
+  if (all.access_acl.size() > kShortListBytes || all.default_acl.size() > kShortListBytes)
+    return std::nullopt;
+  return AccessLists{std::move(all.access_acl), std::move(all.default_acl)};
 }
 
 std::optional<std::vector<Extent>> all_extents(const ReadContext& context, const Inode& inode) {
@@ -50,7 +59,8 @@ Result<GetFilesReply> read_files(const ReadContext& context, const GetFiles& op)
     Result<Inode> inode = load_inode(context, id);
     if (!inode) continue;
     GetFilesReply::File file;
-    file.has_xattrs = has_xattrs(context, *inode);
+    file.has_other_xattrs = has_other_xattrs(context, *inode);
+    file.lists = short_lists(context, *inode);
     const bool is_small = inode->size != 0 && inode->size <= op.extents_up_to;
     if (inode->type == FileType::regular && is_small && bytes < kExtentBytesMost)
       file.extents = all_extents(context, *inode);

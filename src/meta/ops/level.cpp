@@ -10,10 +10,9 @@ namespace claudefs::meta {
 namespace {
 
 constexpr i64 kNewFor = 3600;  // seconds
-const std::string kLevelRow = Key(Table::machine).text("v").take();
 
 void raise_level(ApplyContext& context, u32 level) {
-  if (level > level_of(context)) context.store(kLevelRow, NumberRecord{level});
+  if (level > level_of(context)) context.store(level_key(), NumberRecord{level});
 }
 
 // Only while the level rises: releases that know only level 1 cannot read this policy.
@@ -48,7 +47,7 @@ Result<Nothing> apply_tell_level(ApplyContext& context, const TellLevel& op) {
 }  // namespace
 
 u32 level_of(const ReadContext& context) {
-  return static_cast<u32>(context.load<NumberRecord>(kLevelRow).value_or(NumberRecord{1}).value);
+  return static_cast<u32>(context.load<NumberRecord>(level_key()).value_or(NumberRecord{1}).value);
 }
 
 void register_level(OperationTable& table) {

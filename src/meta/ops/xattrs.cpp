@@ -61,14 +61,13 @@ Result<bool> take_acl(Inode& inode, const SetXattr& op) {
   return !acl.is_minimal();
 }
 
-bool is_list(std::string_view name) { return name == kAccessAcl || name == kDefaultAcl; }
 // Replicas of an older release store a pin like any other attribute.
 bool is_pin(const ReadContext& context, std::string_view name) {
   return name == kPinXattr && level_of(context) >= 2;
 }
 // These also hold for what is made in a directory, so its fragments must have them.
 bool is_handed_on(const ReadContext& context, std::string_view name) {
-  return is_list(name) || is_pin(context, name);
+  return is_acl_name(name) || is_pin(context, name);
 }
 
 Result<void> pin(Inode& inode, const SetXattr& op) {
@@ -133,7 +132,7 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
   TRY(check_xattr_change(context, inode, op.caller, op.name));
   if (is_handed_on(context, op.name) && is_split(inode))
     return fail(Errc::cross_device, "its fragments follow");
-  if (is_list(op.name)) return set_acl(context, std::move(inode), op);
+  if (is_acl_name(op.name)) return set_acl(context, std::move(inode), op);
   if (is_pin(context, op.name)) {
     TRY(pin(inode, op));
     store_inode(context, inode);
@@ -167,7 +166,7 @@ Result<Nothing> apply_remove_xattr(ApplyContext& context, const RemoveXattr& op)
   }
   std::string key = xattr_key(op.inode, op.name);
   // Removing an access control list always succeeds, even if there is none.
-  if (!is_list(op.name) && !context.get(key)) return fail(Errc::no_data);
+  if (!is_acl_name(op.name) && !context.get(key)) return fail(Errc::no_data);
   context.remove(std::move(key));
   inode.flags &= ~flag_of(op.name);
   store_inode(context, inode);

@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "meta/acl.h"
 #include "meta/pin.h"
 #include "meta/redundancy.h"
 #include "meta/tier_policy.h"
@@ -64,6 +65,13 @@ client::NewNode node_in(InodeId parent, std::string name) {
   out.name = std::move(name);
   out.mode = 0755;
   return out;
+}
+
+Buffer list_with_a_user() {
+  using meta::Acl;
+  const Result<Acl> list = Acl::of(
+      {{Acl::kOwner, 7}, {Acl::kUser, 7, 1000}, {Acl::kOwnerGroup, 5}, {Acl::kMask, 7}, {Acl::kOther, 0}});
+  return Buffer::adopt(list->format());
 }
 
 }  // namespace
@@ -140,12 +148,20 @@ runtime::Task<Result<void>> Workload::fill_volume(Client* client, client::FileSy
         ->set_xattr(directory.id, std::string(meta::kPinXattr), Buffer::copy_of(meta::kPinValue),
                     meta::XattrMode::set)
         .result();
+  const bool has_list = last_write_ % 3 == 0;
+  if (has_list)
+    co_await files->set_xattr(directory.id, std::string(meta::kDefaultAcl), list_with_a_user(),
+                              meta::XattrMode::set);
+  const u64 sessions_lost = files->lease_stats().sessions_lost;
   for (u64 i = random->between(1, kFilesMost); i != 0; --i) {
     client::OpenFlags flags;
     flags.write = true;
     const std::string name = fmt::format("f{}{}", i, suffix);
-    const client::Opened file =
-        co_await files->create_file(node_in(random->coin() ? root : directory.id, name), flags);
+    const InodeId parent = random->coin() ? root : directory.id;
+    const client::Opened file = co_await files->create_file(node_in(parent, name), flags);
+    const bool inherits = has_list && parent != root && files->lease_stats().sessions_lost == sessions_lost;
+    if (inherits && (file.inode.flags & meta::kHasAccessAcl) == 0)
+      violation(fmt::format("file {:#x} lacks the access list of its directory", file.inode.id));
     const u64 length = u64{1} << random->between(0, 17);
     const std::string content(length, static_cast<char>('a' + i));
     Result<void> written = co_await files->write(file.handle, 0, Buffer::copy_of(content)).result();

@@ -1,26 +1,23 @@
 #include <sys/xattr.h>
 
 #include "access/fuse/verbs/verbs.h"
+#include "meta/acl.h"
 
 namespace claudefs::access::fuse::verbs {
 namespace {
 
 constexpr u64 kValueMax = 64 << 10;  // XATTR_SIZE_MAX of Linux
 
-constexpr std::string_view kAccessAcl = "system.posix_acl_access";
-constexpr std::string_view kDefaultAcl = "system.posix_acl_default";
-
-bool is_acl(std::string_view name) { return name == kAccessAcl || name == kDefaultAcl; }
 // The only names in system.* are the access control lists.
-bool is_supported(std::string_view name) { return !name.starts_with("system.") || is_acl(name); }
+bool is_supported(std::string_view name) { return !name.starts_with("system.") || meta::is_acl_name(name); }
 
 // The kernel asks for these lists at every permission check. The flags that it was told with the inode may
 // show that there is none.
 bool surely_has_none(const Context& context, InodeId inode, std::string_view name) {
-  if (!is_acl(name)) return false;
+  if (!meta::is_acl_name(name)) return false;
   std::optional<u32> flags = context.fs.flags_under_lease(inode);
   if (!flags) flags = context.lookups.flags_of(inode, context.env.now());
-  return flags && (*flags & (name == kAccessAcl ? meta::kHasAccessAcl : meta::kHasDefaultAcl)) == 0;
+  return flags && (*flags & (name == meta::kAccessAcl ? meta::kHasAccessAcl : meta::kHasDefaultAcl)) == 0;
 }
 
 // Size 0 asks how long the value is.
