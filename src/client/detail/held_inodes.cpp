@@ -131,7 +131,10 @@ void HeldInodes::make_room() {
 // The servers put small extents together, and tell nobody. So what is known of a file's content does not
 // outlive the steps that made it.
 void HeldInodes::settled(InodeId inode) {
-  if (unlinked_.erase(inode) != 0) return leases_.forget(inode);
+  if (unlinked_.erase(inode) != 0) {
+    if (held_.contains(inode)) forget(inode);
+    return leases_.forget(inode);
+  }
   const auto held = held_.find(inode);
   if (held == held_.end() || held->second.directory) return;
   const std::optional<Inode> now = rows_.find_inode(inode);
@@ -142,8 +145,8 @@ void HeldInodes::settled(InodeId inode) {
 bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const Held* held = find(file);
   if (held == nullptr || !held->current || held->directory || !is_on(file.shard())) return false;
-  if (!held->whole)
-    if (const std::optional<Inode> now = rows_.find_inode(file); !now || from < now->size) return false;
+  const std::optional<Inode> now = rows_.find_inode(file);
+  if (!now || now->nlink == 0 || (!held->whole && from < now->size)) return false;
   if (bytes > kKeptMost || steps_.is_full() || steps_.has_place(file)) return false;
   steps_.keep_place(file, bytes);
   return true;
@@ -336,8 +339,11 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     const Result<meta::SetLock> lock = wire::decode<meta::SetLock>(body);
     if (!lock || lock->waits) return std::nullopt;
   }
-  // The shard purges files without a name when nobody tells it for a while that they are open.
-  if (!changes_names(kind))
+  // The shard purges files without a name when nobody tells it for a while that they are open. But a commit
+  // at its place comes to the shard before the unlink.
+  const bool is_before_unlink = kind == meta::CommitWrite::kKind && !claims.changes.empty() &&
+                                steps_.has_place_in_order(claims.changes.front());
+  if (!changes_names(kind) && !is_before_unlink)
     for (const InodeId inode : claims.changes)
       if (const std::optional<Inode> now = rows_.find_inode(inode); !now || now->nlink == 0)
         return std::nullopt;
@@ -374,7 +380,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   }
   steps_.add(shard, std::move(step), std::move(inodes), store_again);
   if (const InodeId gone = removed_by(kind, body, *reply); gone != InodeId{}) {
-    forget(gone);
+    if (!steps_.has_place(gone)) forget(gone);  // else the trash still gets its content
     unlinked_.insert(gone);
   }
   if (makes || is_of_xattrs(kind)) make_room();

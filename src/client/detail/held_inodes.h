@@ -22,6 +22,7 @@ class HeldInodes final : public RequestFilter {
 
   Task<Result<Buffer>> pass(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                             StoreAgain store_again) override;
+  Task<Result<Buffer>> pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) override;
 
   // Keeps a place for the commit of a closed file whose content is still being stored: what is done from now
   // on becomes durable after it. False: the caller must wait for the commit. leave_place() ends it.

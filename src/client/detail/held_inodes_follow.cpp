@@ -72,6 +72,12 @@ bool HeldInodes::may_overtake(ShardId shard, u16 kind, const std::optional<meta:
   return std::ranges::all_of(claims->changes, is_here) && std::ranges::all_of(claims->named, is_here);
 }
 
+Task<Result<Buffer>> HeldInodes::pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id,
+                                                 Buffer body) {
+  if (id.session != session_.id()) co_return fail(Errc::fenced, "the session has expired");
+  co_return co_await send(shard, kind, id, body, claims_of(shard, kind, body)).result();
+}
+
 Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                                       std::optional<meta::Claims> claims) {
   const bool changes = id.sequence != 0;

@@ -57,7 +57,12 @@ Task<Result<Buffer>> ClusterSession::ask_again(ShardId shard, cluster::RequestId
     if (!co_await may_try_again(began, why))
       co_return fail(Errc::io_error, "a write was not answered, and may have been done: " + why.text);
     CFS_PROBE(client_append_asked_again, "an append that was not answered is asked for as the same request");
-    Result<Buffer> reply = co_await pass(shard, meta::TimedWrite::kKind, id, body).result();
+    const u16 kind = meta::TimedWrite::kKind;
+    const bool as_new =
+        filter_ == nullptr || CFS_MUTANT(client_append_repeated_as_step,
+                                         "client: an append that was not answered is done again here");
+    auto again = as_new ? pass(shard, kind, id, body) : filter_->pass_to_servers(shard, kind, id, body);
+    Result<Buffer> reply = co_await std::move(again).result();
     if (reply) co_return reply;
     why = reply.error();
   }
@@ -109,12 +114,13 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
     if (id_ == used && !is_retryable(reply.error().code)) {
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
-      if (reply.error().code != Errc::fenced && !volume_deleted_) {
-        CFS_PROBE(client_steps_refused, "a bug: a shard refuses what a client has answered");
+      const bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;
+      if (is_refused)
         log::error("client", "a shard refuses changes that programs were told are done",
                    {log::kv("shard", shard), log::kv("error", reply.error().to_string())});
-      }
-      (void)co_await renew(used).result();
+      const Result<void> renewed = co_await renew(used).result();  // fails if the volume was deleted
+      if (is_refused && renewed)
+        CFS_PROBE(client_steps_refused, "a bug: a shard refuses what a client has answered");
     }
     if (common_.stopping.is_set()) break;
     if (id_ == used) co_await common_.env.executor().sleep(runtime::Duration(100'000'000));

@@ -32,6 +32,9 @@ class RequestFilter {
   // `store_again`: set for a commit that refers to stored content.
   virtual Task<Result<Buffer>> pass(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                                     StoreAgain store_again) = 0;
+  // For a request that is repeated: only the servers know whether they have done it.
+  virtual Task<Result<Buffer>> pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id,
+                                               Buffer body) = 0;
 };
 
 class ClusterSession {

@@ -36,6 +36,8 @@ class StepQueue {
   void keep_place(InodeId file, u64 bytes);
   bool has_place(InodeId file) const { return places_.contains(file); }
   bool has_last_place(InodeId file) const { return has_place(file) && places_.at(file) == counts_.made; }
+  // True if no later step can have overtaken the place.
+  bool has_place_in_order(InodeId file) const { return has_place(file) && !at(places_.at(file)).late; }
   bool leave_place(InodeId file);  // true if it was still kept
   // Waits a moment before the content for a place is stored, unless somebody waits for it. Then files that
   // are closed one after the other share messages and flushes. hurry() ends that moment.

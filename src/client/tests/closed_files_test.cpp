@@ -227,5 +227,34 @@ TEST_F(ClosedFilesTest, a_copy_by_references_is_durable_when_it_returns) {
   EXPECT_EQ(content_of(b, directory, "copy"), large);
 }
 
+TEST_F(ClosedFilesTest, the_old_owner_may_not_remove_the_file_from_a_sticky_directory) {
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(directory, {.mode = 01777})));
+  write_file(a, directory, "first", "a");
+  NewNode made = in(directory, "f");
+  made.caller.uid = 1000;
+  const Opened file = *cluster.run(a, a.fs->create_file(made, writing()));
+  ASSERT_TRUE(cluster.run(a, a.fs->write(file.handle, 0, Buffer::copy_of(large))));
+  ASSERT_TRUE(cluster.run(a, a.fs->release(file.handle)));
+  ASSERT_TRUE(cluster.run(a, a.fs->set_attributes(file.inode.id, {.uid = 1001})));
+  EXPECT_FALSE(cluster.run(a, a.fs->unlink(directory, "f", made.caller)));
+  EXPECT_EQ(content_of(b, directory, "f"), large);
+}
+
+TEST_F(ClosedFilesTest, content_for_the_trash_costs_no_commit_each) {
+  write_file(a, directory, "first", "a");
+  const std::size_t log = cluster.log.size();
+  InodeId last{};
+  for (int i = 0; i < 40; ++i) {
+    write_file(a, directory, "temporary", large);
+    last = cluster.run(a, a.fs->lookup(directory, "temporary"))->id;
+    EXPECT_TRUE(cluster.run(a, a.fs->unlink(directory, "temporary", {})));
+  }
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_LT(cluster.log.size() - log, 10u);
+  const Inode removed = *cluster.run(b, b.fs->get_attributes(last));
+  EXPECT_EQ(removed.nlink, 0u);
+  EXPECT_EQ(removed.allocated_bytes, large.size());
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -198,6 +198,26 @@ TEST_F(OlderFilesTest, keep_all_that_two_clients_append_at_once) {
   }
 }
 
+// The other changes make the client get the file between two attempts.
+TEST_F(OlderFilesTest, get_an_append_once_whose_answers_are_lost) {
+  const InodeId file = files_seen(1).front();
+  const HandleId handle = cluster.run(a, a.fs->open(file, writing()))->handle;
+  ASSERT_TRUE(cluster.run(a, a.fs->write(handle, 0, Buffer::copy_of("!"), true)));
+  a.router->set_give_up_after(1s);
+  cluster.loses_answers_to = meta::CommitWrite::kKind;
+  runtime::Scope closing(a.node.executor());
+  closing.spawn([](FileSystem* fs, HandleId open) -> Task<void> {
+    (void)co_await fs->release(open).result();
+  }(a.fs.get(), handle));
+  for (int i = 0; i < 200; ++i) {
+    cluster.world.run_for(50ms);
+    EXPECT_TRUE(cluster.run(a, a.fs->remove_xattr(file, std::string(meta::kAccessAcl))));
+  }
+  cluster.loses_answers_to = 0;
+  cluster.world.run_for(10s);
+  EXPECT_EQ(content_of(b, directory, "f0"), "what was there before!");
+}
+
 TEST_F(OlderFilesTest, space_for_each_write_of_a_stream_costs_no_commit) {
   const HandleId file = create(a, directory, "f")->handle;
   const std::size_t log = cluster.log.size();

@@ -29,6 +29,7 @@ class Program {
   std::string next() {
     if (one_in(40)) cluster_.world.run_for(one_in(2) ? 200ms : 61s);
     SharedCluster::Client& at = one_in(30) ? second_ : first_;
+    if (fs_ != at.fs.get()) last_ = {};  // a client knows only what it has looked up
     fs_ = at.fs.get();
     told_ = &at == &first_ ? "first" : "second";
     const Result<void> done = cluster_.run(at, act());
@@ -69,7 +70,9 @@ class Program {
   Task<Result<void>> act() {
     caller_.uid = caller_.gid = any<u32>({0, 0, 1, 2});
     tell("user", caller_.uid);
-    const Place place = co_await any_place();
+    // Changes of one file in a row meet its content while that is still being stored.
+    if (last_.name.empty() || one_in(2)) last_ = co_await any_place();
+    const Place place = last_;
     const Result<Inode> found = co_await fs_->lookup(place.parent, place.name).result();
     if (!found) co_return co_await make(place).result();
     const u64 choice = random_() % 10;
@@ -205,6 +208,7 @@ class Program {
   SharedCluster::Client& first_ = cluster_.add_client("first", names_ == NameSync::fast ? fast() : Options());
   SharedCluster::Client& second_ = cluster_.add_client("second");
   InodeId top_{};
+  Place last_;
   FileSystem* fs_ = nullptr;
   Caller caller_;
   std::string told_;

@@ -108,9 +108,14 @@ class SharedCluster {
   std::map<u16, u64> requests_of;          // the same by kind
   runtime::Duration next_answer_after{0};  // delay of the answer to the next request
   bool loses_keep_alives = false;
+  u16 loses_answers_to = 0;  // requests of this kind
 
  private:
   static runtime::Task<Result<net::Reply>> refuse() { co_return fail(Errc::unavailable); }
+  static runtime::Task<Result<net::Reply>> lose_answer(runtime::Task<Result<net::Reply>> work) {
+    (void)co_await std::move(work).result();
+    co_return fail(Errc::timed_out);
+  }
   static runtime::Task<Result<net::Reply>> answer_later(sim::Node* node,
                                                         runtime::Task<Result<net::Reply>> work,
                                                         runtime::Duration after) {
@@ -184,7 +189,9 @@ class SharedCluster {
     server.counted.add(
         cluster::ShardRequest::kMethod, [this, at = &server.node, serve](net::Request request) {
           ++requests;
-          ++requests_of[wire::decode<cluster::ShardRequest>(request.body)->kind];
+          const u16 kind = wire::decode<cluster::ShardRequest>(request.body)->kind;
+          ++requests_of[kind];
+          if (kind == loses_answers_to) return lose_answer(serve(std::move(request)));
           return answer_later(at, serve(std::move(request)), std::exchange(next_answer_after, {}));
         });
     const net::MethodTable::Handler hear = server.methods.find(meta::KeepAlive::kMethod)->handler;

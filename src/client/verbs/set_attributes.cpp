@@ -84,6 +84,10 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
     return false;
   // The quota of the new owner may have no room for the file.
   if ((change.uid || change.gid) && state.leaders.limited_at(file.id().shard()) != meta::Hlc{}) return false;
+  // In a sticky directory the old owner could still remove the file.
+  if (change.uid && *change.uid != file.attributes.uid && file.attributes.uid != 0 &&
+      !CFS_MUTANT(client_old_owner_keeps_rights, "client: who has just lost a file may still remove it"))
+    return false;
   const bool written_here = file.writers != 0 || may_ride(state, file);
   const Inode now = state.files.visible(file);
   const bool root = change.caller.uid == 0 && !state.options.squash_root;

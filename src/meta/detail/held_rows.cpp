@@ -37,7 +37,7 @@ bool is_kept(std::string_view key) {
 std::optional<std::string> row_of_other_table(std::string_view key) {
   static const std::string level = level_key();
   if (key != level ||
-      CFS_MUTANT(meta_steps_at_first_level, "meta: a client judges by the first release's rules"))
+      CFS_MUTANT(meta_held_at_first_level, "meta: a client judges by the first release's rules"))
     return std::nullopt;
   return wire::encode_text(NumberRecord{2});
 }
