@@ -168,9 +168,10 @@ void Cluster::wipe_server(Server& server, const std::string& directory) {
 void Cluster::wipe_log(Server& server) { server.machine->wipe_disk(directories(server).raft()); }
 
 runtime::Task<void> Cluster::boot(Server* server) {
+  Result<void> paired;
   if (std::exchange(server->pairs_first, false)) {
     const store::Owner owner{spec_.id, id_of(*server)};
-    (void)co_await store::pair_devices(*server->machine, directories(*server), owner).result();
+    paired = co_await store::pair_devices(*server->machine, directories(*server), owner).result();
   }
   Result<void> placed;
   if (server->wants_place) placed = co_await find_place(server).result();
@@ -191,6 +192,8 @@ runtime::Task<void> Cluster::boot(Server* server) {
     if (on_serving_) world_.after(0ns, on_serving_);
     co_return;
   }
+  // One device is lost and another one damaged. Then it is --pair-devices that tells the operator what to do.
+  if (!paired && paired.error().code == Errc::corrupt) server->started = paired;
   world_.count_fault("start failed");
   log::info("simulator", "a server does not start",
             {log::kv("server", server->number + 1), log::kv("error", server->started->error().to_string())});
