@@ -329,10 +329,8 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
                                                  const meta::Claims& claims, const StoreAgain& store_again,
                                                  Lacking& lacking) {
   if (store_again.bytes > kKeptMost) return std::nullopt;
-  // A copy refers to chunks whose bytes are not here. After a long outage the shard would refuse it for ever.
-  if (!store_again.run && has_deadline(kind, body) &&
-      !CFS_MUTANT(client_copy_as_step, "client: a copy is answered before the shard has its references"))
-    return std::nullopt;
+  if (store_again.is_copy && steps_.is_any_silent())
+    return std::nullopt;  // it would hold up all other shards
   if (leaves_whiteout(kind, body))
     return std::nullopt;  // an inode of which nothing here knows that it is new
   if (kind == meta::SetLock::kKind) {

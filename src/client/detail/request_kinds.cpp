@@ -74,11 +74,6 @@ bool appends(u16 kind, const Buffer& body) {
   return op && op->appended_from;
 }
 
-bool has_deadline(u16 kind, const Buffer& body) {
-  const auto op = request_as<meta::TimedWrite>(kind, body);
-  return op && op->valid_until != meta::Hlc{};
-}
-
 // An inode that has a capability is held only with all its extended attributes.
 bool needs_other_xattrs(u16 kind, const Buffer& body) {
   if (const auto op = request_as<meta::GetXattr>(kind, body))

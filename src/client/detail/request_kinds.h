@@ -15,7 +15,6 @@ bool empties_file(u16 kind, const Buffer& body);
 // True if such a commit or change of attributes depends on the extents of a file of this size.
 bool needs_extents(u16 kind, const Buffer& body, u64 size);
 bool appends(u16 kind, const Buffer& body);
-bool has_deadline(u16 kind, const Buffer& body);  // a commit whose chunks stay only for some minutes
 // True if the inode and its access control lists are not enough for this request about extended attributes.
 bool needs_other_xattrs(u16 kind, const Buffer& body);
 bool leaves_whiteout(u16 kind, const Buffer& body);

@@ -37,6 +37,7 @@ class StepQueue::Waiter {
 };
 
 void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again) {
+  if (store_again.is_copy) ++copies_;
   const auto place = step.kind == meta::CommitWrite::kKind ? places_.find(inodes.front()) : places_.end();
   if (place != places_.end()) {
     Item& item = at(place->second);
@@ -114,6 +115,10 @@ Task<bool> StepQueue::room() {
 // Steps for other shards overtake those of a silent one. For a client that cannot give a directory back is
 // fenced after 20 s, and would lose everything.
 bool StepQueue::is_silent(ShardId shard) const {
+  // mv removes the source of a copy next, and the content would go with it.
+  if (copies_ != 0 &&
+      !CFS_MUTANT(client_steps_overtake_copy, "client: the source of a copy goes before the copy is durable"))
+    return false;
   const auto since = under_way_.find(shard);
   return since != under_way_.end() && common_.env.now() - since->second >= common_.options.overtaken_after;
 }
@@ -216,6 +221,7 @@ void StepQueue::applied(const Batch& batch) {
     --open_;
     bytes_ -= item.bytes;
     content_bytes_ -= item.store_again.bytes;
+    if (item.store_again.is_copy) --copies_;
     item.store_again = {};
     item.step.body = {};
     item.inodes = {};
@@ -298,7 +304,7 @@ std::vector<InodeId> StepQueue::drop_all() {
   under_way_.clear();
   touched_.clear();
   places_.clear();
-  open_ = bytes_ = content_bytes_ = 0;
+  open_ = bytes_ = content_bytes_ = copies_ = 0;
   shrank_.notify_all();
   grew_.notify_all();
   return lost;

@@ -62,6 +62,7 @@ class StepQueue {
   // The session has ended. Returns the inodes whose changes are lost.
   std::vector<InodeId> drop_all();
   const ChangeCounts& counts() const { return counts_; }
+  bool is_any_silent() const;  // a shard is, so that steps for the others overtake its steps
 
  private:
   enum class Stage : u8 { kept, waiting, sent, applied };  // kept: the step itself is not there yet
@@ -82,7 +83,6 @@ class StepQueue {
   Item& at(u64 number) { return items_[number - counts_.durable - 1]; }
   void push(Item item);
   bool is_silent(ShardId shard) const;
-  bool is_any_silent() const;
   void give_up_late_content();
   Task<Result<void>> flush_up_to(u64 target, std::optional<ShardId> before);
   bool is_through(u64 target, std::optional<ShardId> before) const;
@@ -103,6 +103,7 @@ class StepQueue {
   std::size_t open_ = 0;                           // steps that are not applied
   std::size_t bytes_ = 0;                          // of their bodies
   std::size_t content_bytes_ = 0;                  // and of chunks that are kept for them
+  std::size_t copies_ = 0;                         // those of them with StoreAgain::is_copy
   ChangeCounts counts_;
   u64 wanted_ = 0;  // somebody waits for all up to this number
   u64 era_ = 0;     // grows when all is dropped

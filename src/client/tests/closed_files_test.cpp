@@ -216,15 +216,31 @@ TEST_F(ClosedFilesTest, a_file_without_a_name_is_stored_only_if_it_gets_one) {
   EXPECT_EQ(content_of(b, directory, "f"), large);
 }
 
-// The client could not store these chunks again when their pins end.
-TEST_F(ClosedFilesTest, a_copy_by_references_is_durable_when_it_returns) {
-  write_file(a, directory, "source", large);
-  const InodeId source = cluster.run(a, a.fs->lookup(directory, "source"))->id;
-  const HandleId from = cluster.run(a, a.fs->open(source, reading()))->handle;
-  const CopyRequest copy{from, 0, create(a, directory, "copy")->handle, 0, 1_MiB};
-  EXPECT_EQ(*cluster.run(a, a.fs->copy_range(copy)), large.size());
-  EXPECT_EQ(a.fs->changes().durable, a.fs->changes().made);
+// A copy refers to the chunks of its source, and their pins end before the shard hears of it.
+struct LateCopyTest : ClosedFilesTest {
+  LateCopyTest() {
+    write_file(a, directory, "source", large);
+    EXPECT_TRUE(fsync_directory(a, directory));
+    const InodeId source = cluster.run(a, a.fs->lookup(directory, "source"))->id;
+    const HandleId from = cluster.run(a, a.fs->open(source, reading()))->handle;
+    copy = create(a, directory, "copy")->handle;
+    const meta::Hlc later = std::exchange(cluster.pins_end, meta::Hlc{1});
+    EXPECT_EQ(*cluster.run(a, a.fs->copy_range({from, 0, copy, 0, 1_MiB})), large.size());
+    cluster.pins_end = later;
+  }
+  HandleId copy;
+};
+
+TEST_F(LateCopyTest, gets_new_pins) {
+  ASSERT_TRUE(cluster.run(a, a.fs->fsync(copy)));
   EXPECT_EQ(content_of(b, directory, "copy"), large);
+}
+
+TEST_F(LateCopyTest, is_reported_as_lost_when_the_chunks_are_gone) {
+  cluster.pins_find_chunks = false;
+  EXPECT_EQ(cluster.run(a, a.fs->fsync(copy)).error().code, Errc::io_error);
+  write_file(a, directory, "next", "a");
+  EXPECT_EQ(names_in(b, directory), (std::vector<std::string>{"next", "source"}));
 }
 
 TEST_F(ClosedFilesTest, the_old_owner_may_not_remove_the_file_from_a_sticky_directory) {

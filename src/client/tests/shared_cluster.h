@@ -107,6 +107,8 @@ class SharedCluster {
   u64 requests = 0;                        // sent by clients to shards
   std::map<u16, u64> requests_of;          // the same by kind
   runtime::Duration next_answer_after{0};  // delay of the answer to the next request
+  bool pins_find_chunks = true;
+  meta::Hlc pins_end{UINT64_MAX - 1};
   bool loses_keep_alives = false;
   u16 loses_answers_to = 0;  // requests of this kind
 
@@ -164,10 +166,10 @@ class SharedCluster {
     }
     return reply;
   }
-  static Result<Buffer> pin_all(meta::ApplyContext&, const Buffer& body) {
+  Result<Buffer> pin(meta::ApplyContext&, const Buffer& body) const {
     const std::size_t count = wire::decode<data::PinChunks>(body)->hashes.size();
     return wire::encode(
-        data::ChunkPlaces{std::vector<data::ChunkPlace>(count, {true}), meta::Hlc{UINT64_MAX - 1}});
+        data::ChunkPlaces{std::vector<data::ChunkPlace>(count, {pins_find_chunks}), pins_end});
   }
   void start_server(std::size_t number) {
     Server& server = *servers[number];
@@ -175,7 +177,7 @@ class SharedCluster {
     server.table.add_command(
         meta::ChunkDeltas::kKind,
         [](meta::ApplyContext&, const Buffer&) -> Result<Buffer> { return wire::encode(meta::Nothing{}); });
-    server.table.add_command(data::PinChunks::kKind, pin_all);
+    server.table.add_command(data::PinChunks::kKind, std::bind_front(&SharedCluster::pin, this));
     net::Identity self = identity;
     self.node = NodeId{static_cast<u16>(number + 1)};
     server.rpc = net::Client::create(server.node, self);

@@ -96,6 +96,19 @@ TEST_F(StepQueueTest, all_other_shards_overtake_a_silent_one) {
   EXPECT_EQ(queue.counts().durable, 3u);
 }
 
+TEST_F(StepQueueTest, nothing_overtakes_while_a_copy_waits) {
+  for (const bool is_copy : {true, false}) {
+    sent.clear();
+    silent = {kOne};
+    add(kOne, 1, {.is_copy = is_copy});
+    add(kTwo, 2);
+    world.run_for(30s);
+    EXPECT_EQ(sent.size(), is_copy ? 1u : 2u);
+    silent.clear();
+    EXPECT_TRUE(flush().has_value());
+  }
+}
+
 TEST_F(StepQueueTest, nobody_waits_for_room_behind_a_silent_shard) {
   silent = {kOne};
   for (u16 name = 1; !queue.is_full(); ++name) add(kOne, name);

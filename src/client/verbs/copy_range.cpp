@@ -1,3 +1,5 @@
+#include "base/log.h"
+#include "base/mutant.h"
 #include "client/detail/state.h"
 #include "data/operations.h"
 
@@ -45,6 +47,21 @@ Task<Result<std::optional<meta::Hlc>>> pin(State& state, const std::vector<meta:
   co_return std::optional<meta::Hlc>(until);
 }
 
+// For a commit that was answered here and has outlived its pins. If the chunks are gone, the session ends:
+// then programs hear of the loss, and no later change becomes durable without this one.
+Task<Result<Buffer>> pin_again(State* state, SessionId session, meta::TimedWrite commit) {
+  const std::optional<meta::Hlc> until = co_await pin(*state, commit.extents);
+  if (!until) {
+    log::error("client", "a copy is lost: its source went away during an outage",
+               {log::kv("inode", commit.inode)});
+    co_await state->session.renew(session);
+    co_return fail(lost_with_session());
+  }
+  if (!CFS_MUTANT(client_copy_keeps_old_pins, "client: a copy whose pins have ended is sent for ever"))
+    commit.valid_until = *until;
+  co_return wire::encode(commit);
+}
+
 // One commit that makes the target refer, from `to` on, to the content of [from, end) of the source. Returns
 // how far it came in the source, or 0 if the chunks cannot be referred to now.
 Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, u64 end, u64 to) {
@@ -68,11 +85,14 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   commit.punch.push_back(range);
   commit.size_at_least = to + range.length;
   commit.modified = commit.changed = state.session.stamp();
+  StoreAgain again;
+  if (*until != kNoBound)
+    again = {.run = std::bind_front(pin_again, &state, state.session.id(), commit), .is_copy = true};
   const u64 before = target->attributes.data_version;
   meta::InodeReply reply;
   {
     const LeaseCache::OwnChange change(state.leases, target->id());
-    reply = co_await state.session.command(target->id().shard(), std::move(commit));
+    reply = co_await state.session.command(target->id().shard(), std::move(commit), false, std::move(again));
   }
   state.files.note_own_change(reply.inode, before);
   co_return end;
@@ -110,7 +130,8 @@ Task<Result<u64>> FileSystem::copy_range(CopyRequest request) {
   const FilePtr source = from->file;
   const FilePtr target = to->file;
   const bool keep_access_time = from->flags.keep_access_time;
-  // References cost a commit, which the bytes of a small file do not where its close need not wait.
+  // References cost a commit for their pins, which the bytes of a small file do not where its close need not
+  // wait.
   const bool by_bytes =
       state.session.names() == NameSync::fast && state.files.visible(*source).size <= kSmallSource;
   u64 copied = 0;
