@@ -193,8 +193,8 @@ std::vector<InodeId> HeldInodes::drop_all() {
 Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                                       StoreAgain store_again) {
   // What is done under a new session must not be a retry of what the old one was asked for.
-  if (id.sequence != 0 && id.session != session_.id())
-    co_return fail(Errc::fenced, "the session has expired");
+  const auto has_expired = [&] { return id.sequence != 0 && id.session != session_.id(); };
+  if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
   if (kind == meta::TakeAllowance::kKind)
     co_return co_await session_.send_to_servers(shard, kind, id, std::move(body)).result();
   if (turn_off()) {
@@ -243,6 +243,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       if (!lacking || in_place) break;
       more = co_await allowances_.get(shard, lacking->first, lacking->second);
     }
+    if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
     claims = claims_of(shard, kind, body);  // other changes may have ended while this one waited
   }
   co_return co_await send(shard, kind, id, std::move(body), std::move(claims)).result();
@@ -358,6 +359,11 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
       return reply;
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
   if (empties_file(kind, body)) held_.at(inodes.front()).whole = true;
+  // A file that grows without a pause is never settled, and its extents would fill the memory.
+  if (kind == meta::CommitWrite::kKind && rows_.bytes() > kBytesMost) {
+    held_.at(inodes.front()).whole = false;
+    rows_.forget_extents(inodes.front());
+  }
   if (makes) {
     ++granted.next.value;
     --granted.left;

@@ -75,7 +75,12 @@ bool HeldInodes::may_overtake(ShardId shard, u16 kind, const std::optional<meta:
 Task<Result<Buffer>> HeldInodes::pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id,
                                                  Buffer body) {
   if (id.session != session_.id()) co_return fail(Errc::fenced, "the session has expired");
-  co_return co_await send(shard, kind, id, body, claims_of(shard, kind, body)).result();
+  const std::optional<meta::Claims> claims = claims_of(shard, kind, body);
+  Result<Buffer> reply = co_await send(shard, kind, id, body, claims).result();
+  // The answer may be that of the first attempt, and older than steps that came since.
+  if (claims)
+    for (const InodeId inode : claims->changes) forget(inode);
+  co_return reply;
 }
 
 Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
