@@ -20,18 +20,28 @@ struct AccessLists {
   static auto fields(auto& self) { return std::tie(self.access_acl, self.default_acl); }
 };
 
+struct KnownXattrs {
+  AccessLists lists;
+  bool are_all = false;  // the inode has no other extended attributes
+  static auto fields(auto& self) { return std::tie(self.lists, self.are_all); }
+};
+
 struct GetFilesReply {
   struct File {
     Inode inode;
-    bool has_other_xattrs = false;               // than access control lists
+    bool has_xattrs = false;
     std::optional<std::vector<Extent>> extents;  // all of them, or none
-    std::optional<AccessLists> lists;            // unless one is longer than kShortListBytes
-    static auto fields(auto& self) {
-      return std::tie(self.inode, self.has_other_xattrs, self.extents, self.lists);
-    }
+    static auto fields(auto& self) { return std::tie(self.inode, self.has_xattrs, self.extents); }
   };
   std::vector<File> files;
-  static auto fields(auto& self) { return std::tie(self.files); }
+  // In the order of `files`. Nothing where a list is longer than kShortListBytes. An older leader sends none.
+  std::vector<std::optional<KnownXattrs>> xattrs;
+  static auto fields(auto& self) { return std::tie(self.files, self.xattrs); }
+
+  std::optional<KnownXattrs> xattrs_of(std::size_t file) const {
+    if (!files[file].has_xattrs) return KnownXattrs{{}, true};
+    return file < xattrs.size() ? xattrs[file] : std::nullopt;
+  }
 };
 // Waits for nobody, so a file is sure to be current only if a read lease on it comes with the answer. Leaves
 // out inodes that are gone, or that a transaction is changing. too_big: more than kGetFilesMost. unsupported:

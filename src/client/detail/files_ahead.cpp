@@ -140,10 +140,11 @@ Task<void> FilesAhead::ask_shard(ShardId shard, std::vector<InodeId> inodes, u64
   meta::GetFiles get{std::move(inodes), content_up_to};
   Result<meta::GetFilesReply> reply = co_await session_.ask(shard, std::move(get)).result();
   if (!reply) reply = meta::GetFilesReply();  // who needs one of these files asks for it, and hears the error
-  for (meta::GetFilesReply::File& file : reply->files) {
+  for (std::size_t i = 0; i < reply->files.size(); ++i) {
+    meta::GetFilesReply::File& file = reply->files[i];
     CFS_PROBE(client_file_ahead, "a client gets a file before a program asks for it");
     (void)files_.learn(started, file.inode);
-    leases_.learn_xattrs(started, file);
+    if (const auto known = reply->xattrs_of(i)) leases_.learn_xattrs(started, file.inode.id, *known);
     if (!file.extents) continue;
     for (const meta::Extent& extent : *file.extents) reader_.fetch_ahead(extent);
     files_.keep_extents(file.inode, std::move(*file.extents));

@@ -99,13 +99,9 @@ class HeldInodes final : public RequestFilter {
   Task<void> get_free(ShardId shard, meta::AcquireFree wanted, Also also);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);
   Task<Result<bool>> load_locks(InodeId inode);
-  struct Xattrs {
-    meta::AccessLists lists;
-    bool are_all = false;
-  };
   // Leaves out the inodes that cannot be held. Asks only if some have access control lists, or for
   // Also::xattrs.
-  Task<Result<std::map<InodeId, Xattrs>>> load_xattrs(std::vector<Inode> inodes, Also also);
+  Task<Result<std::map<InodeId, meta::KnownXattrs>>> load_xattrs(std::vector<Inode> inodes, Also also);
   Task<Result<void>> load_entries(InodeId directory);
   Task<Result<void>> get_ids(ShardId shard);
 

@@ -121,7 +121,7 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
   std::map<InodeId, u64> since;
   if (reply)
     for (const Inode& now : reply->inodes) since[now.id] = leases_.write_since(now.id);
-  Result<std::map<InodeId, Xattrs>> xattrs;
+  Result<std::map<InodeId, meta::KnownXattrs>> xattrs;
   if (reply) xattrs = co_await load_xattrs(reply->inodes, also).result();
   if (reply && xattrs && !own->disturbed) {
     CFS_PROBE(client_files_ahead, "a client that changes or removes files gets the next ones ahead");
@@ -159,7 +159,7 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
     held = before->second;
   } else {
     if (held.directory && !worth_.pays_to_list(inode, now.size)) co_return false;
-    const std::map<InodeId, Xattrs> xattrs = co_await load_xattrs(std::vector(1, now), also);
+    const std::map<InodeId, meta::KnownXattrs> xattrs = co_await load_xattrs(std::vector(1, now), also);
     if (xattrs.empty()) worth_.leave_to_others(inode);  // its lists are too long
     if (xattrs.empty() || !is_unchanged()) co_return false;
     held_.erase(inode);  // what was known under an earlier lease
@@ -183,9 +183,9 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   co_return true;
 }
 
-Task<Result<std::map<InodeId, HeldInodes::Xattrs>>> HeldInodes::load_xattrs(std::vector<Inode> inodes,
-                                                                            Also also) {
-  std::map<InodeId, Xattrs> out;
+Task<Result<std::map<InodeId, meta::KnownXattrs>>> HeldInodes::load_xattrs(std::vector<Inode> inodes,
+                                                                           Also also) {
+  std::map<InodeId, meta::KnownXattrs> out;
   meta::GetFiles get;
   for (const Inode& inode : inodes) {
     if (!can_be_held(inode)) continue;
@@ -197,15 +197,17 @@ Task<Result<std::map<InodeId, HeldInodes::Xattrs>>> HeldInodes::load_xattrs(std:
   if (get.inodes.empty()) co_return out;
   const ShardId shard = get.inodes.front().shard();
   const Buffer body = co_await session_.send_to_servers(shard, meta::GetFiles::kKind, {}, wire::encode(get));
-  meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
-  for (meta::GetFilesReply::File& file : reply.files) {
-    if (!file.lists) continue;
-    if ((file.inode.flags & kHasLists) != 0)
+  const meta::GetFilesReply reply = co_await wire::decode<meta::GetFilesReply>(body);
+  for (std::size_t i = 0; i < reply.files.size(); ++i) {
+    const Inode& inode = reply.files[i].inode;
+    std::optional<meta::KnownXattrs> known = reply.xattrs_of(i);
+    if (!known) continue;
+    if ((inode.flags & kHasLists) != 0)
       CFS_PROBE(client_lists_held, "a client gets an inode with its access lists");
-    const bool are_all = !file.has_other_xattrs ||
-                         CFS_MUTANT(client_emptied_file_without_xattrs,
-                                    "client: a file that is emptied seems to lose its extended attributes");
-    out[file.inode.id] = {std::move(*file.lists), are_all};
+    if (CFS_MUTANT(client_emptied_file_without_xattrs,
+                   "client: a file that is emptied seems to lose its extended attributes"))
+      known->are_all = true;
+    out[inode.id] = std::move(*known);
   }
   co_return out;
 }

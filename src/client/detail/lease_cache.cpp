@@ -261,13 +261,13 @@ void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::Fra
   if (entry != nullptr && may_learn(*entry, started)) entry->fragments = map;
 }
 
-void LeaseCache::learn_xattrs(u64 started, const meta::GetFilesReply::File& file) {
-  Entry* entry = find(file.inode.id);
-  if (entry == nullptr || !file.lists || !may_learn(*entry, started)) return;
-  if (last_lists_ == nullptr || *last_lists_ != *file.lists)
-    last_lists_ = std::make_shared<const meta::AccessLists>(*file.lists);
+void LeaseCache::learn_xattrs(u64 started, InodeId inode, const meta::KnownXattrs& known) {
+  Entry* entry = find(inode);
+  if (entry == nullptr || !may_learn(*entry, started)) return;
+  if (last_lists_ == nullptr || *last_lists_ != known.lists)
+    last_lists_ = std::make_shared<const meta::AccessLists>(known.lists);
   entry->lists = last_lists_;
-  entry->no_other_xattrs = !file.has_other_xattrs;
+  entry->no_other_xattrs = known.are_all;
 }
 
 LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)

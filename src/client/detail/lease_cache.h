@@ -72,7 +72,7 @@ class LeaseCache {
   void learn_attributes(u64 started, const meta::Inode& inode);
   void learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode);
   void learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole);
-  void learn_xattrs(u64 started, const meta::GetFilesReply::File& file);
+  void learn_xattrs(u64 started, InodeId inode, const meta::KnownXattrs& known);
   void learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map);
 
   // --- Changes by this client.

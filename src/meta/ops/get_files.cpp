@@ -59,8 +59,11 @@ Result<GetFilesReply> read_files(const ReadContext& context, const GetFiles& op)
     Result<Inode> inode = load_inode(context, id);
     if (!inode) continue;
     GetFilesReply::File file;
-    file.has_other_xattrs = has_other_xattrs(context, *inode);
-    file.lists = short_lists(context, *inode);
+    const bool has_others = has_other_xattrs(context, *inode);
+    file.has_xattrs = has_others || (inode->flags & (kHasAccessAcl | kHasDefaultAcl)) != 0;
+    reply.xattrs.emplace_back();
+    if (auto lists = short_lists(context, *inode))
+      reply.xattrs.back() = KnownXattrs{std::move(*lists), !has_others};
     const bool is_small = inode->size != 0 && inode->size <= op.extents_up_to;
     if (inode->type == FileType::regular && is_small && bytes < kExtentBytesMost)
       file.extents = all_extents(context, *inode);

@@ -89,6 +89,16 @@ class HeldRowsTest : public ::testing::TestWithParam<u64> {
     return step;
   }
 
+  bool moves_directory(const Step& step) const {
+    if (step.kind != Rename::kKind) return false;
+    const Rename op = *wire::decode<Rename>(step.body);
+    const auto is_directory = [this](InodeId parent, const std::string& entry) {
+      return rows.find_entry(parent, entry).value_or(Dentry{}).type == FileType::directory;
+    };
+    return op.old_parent != op.new_parent &&
+           (is_directory(op.old_parent, op.old_name) || is_directory(op.new_parent, op.new_name));
+  }
+
   void expect_same() {
     for (const InodeId id : all) {
       const Result<InodeReply> there = shard.ask(GetAttributes{id});
@@ -126,6 +136,8 @@ TEST_P(HeldRowsTest, agree_with_the_shard) {
   for (int i = 0; i < 600; ++i) {
     const Step step = some_step();
     const Result<Buffer> here = rows.run(ShardId{0}, SessionId{}, step);
+    // The servers must look for a loop among the ancestors.
+    if (!here && here.error().code == Errc::cross_device && moves_directory(step)) continue;
     if (here) {
       ++done;
       batch.steps.push_back(step);
