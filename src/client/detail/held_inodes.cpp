@@ -148,6 +148,11 @@ bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const std::optional<Inode> now = rows_.find_inode(file);
   if (!now || now->nlink == 0 || (!held->whole && from < now->size)) return false;
   if (bytes > kKeptMost || steps_.is_full() || steps_.has_place(file)) return false;
+  // During an upgrade a shard takes no steps. Only its first ids tell that it does.
+  if (granted_[file.shard()].next == InodeId{} &&
+      !CFS_MUTANT(client_step_before_upgrade,
+                  "client: a closed file becomes a step that its shard cannot take"))
+    return false;
   steps_.keep_place(file, bytes);
   return true;
 }

@@ -216,6 +216,20 @@ TEST_F(ClosedFilesTest, a_file_without_a_name_is_stored_only_if_it_gets_one) {
   EXPECT_EQ(content_of(b, directory, "f"), large);
 }
 
+TEST(ClosedFilesInAnUpgrade, are_committed_by_a_shard_that_takes_no_steps) {
+  SharedCluster cluster(7);
+  SharedCluster::Client& a = cluster.add_client("a", fast());
+  const InodeId file = cluster.run(a, a.fs->make_node(node("log"))).value().id;
+  for (int i = 0; i < 10; ++i) {
+    if (i == 6) cluster.world.run_for(11s);  // then the client tries steps again
+    const HandleId handle = cluster.run(a, a.fs->open(file, writing())).value().handle;
+    EXPECT_TRUE(cluster.run(a, a.fs->write(handle, 0, Buffer::copy_of(std::string(20'000, 'x')), true)));
+    EXPECT_TRUE(cluster.run(a, a.fs->release(handle)));
+  }
+  EXPECT_TRUE(cluster.run(a, a.fs->sync_all()));
+  EXPECT_EQ(cluster.run(a, a.fs->get_attributes(file)).value().size, 200'000u);
+}
+
 // A copy refers to the chunks of its source, and their pins end before the shard hears of it.
 struct LateCopyTest : ClosedFilesTest {
   LateCopyTest() {

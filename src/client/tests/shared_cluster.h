@@ -111,6 +111,7 @@ class SharedCluster {
   meta::Hlc pins_end{UINT64_MAX - 1};
   bool loses_keep_alives = false;
   u16 loses_answers_to = 0;  // requests of this kind
+  u16 loses_requests_of = 0;
 
  private:
   static runtime::Task<Result<net::Reply>> refuse() { co_return fail(Errc::unavailable); }
@@ -193,6 +194,7 @@ class SharedCluster {
           ++requests;
           const u16 kind = wire::decode<cluster::ShardRequest>(request.body)->kind;
           ++requests_of[kind];
+          if (kind == loses_requests_of) return refuse();
           if (kind == loses_answers_to) return lose_answer(serve(std::move(request)));
           return answer_later(at, serve(std::move(request)), std::exchange(next_answer_after, {}));
         });

@@ -125,10 +125,14 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
   if (!keep_access_time) state.read_times.note(file->attributes);
   for (;;) {
     ReadResult got = co_await read_known(state, file, offset, length);
-    if (size >= offset + length) co_return got;
+    const u64 before = std::exchange(size, state.files.visible(*file).size);
+    // The file was cut meanwhile. What it has lost must not read as zeros.
+    if (got.size() != 0 && size < offset + got.size() &&
+        !CFS_MUTANT(read_beyond_new_size, "client: bytes that are cut off during a read come as zeros"))
+      continue;
+    if (before >= offset + length) co_return got;
     // The kernel fills the rest of a short answer with zeros. If it has heard of a larger size meanwhile, it
     // takes these zeros for content.
-    const u64 before = std::exchange(size, state.files.visible(*file).size);
     if (size <= before ||
         CFS_MUTANT(read_ends_at_old_size, "client: a read ends before a size that was told meanwhile"))
       co_return got;
@@ -141,7 +145,12 @@ Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 lengt
   const runtime::Instant began = state_->env.now();
   if (offset == 0) state_->ahead.begins_to_read(*co_await state_->files.file_of(handle));
   for (;;) {
+    const SessionId session = state_->session.id();
     Result<ReadResult> got = co_await read_once(*state_, handle, offset, length).result();
+    // Bytes that went with the session would lie over what others have written since.
+    if (got && session != state_->session.id() &&
+        !CFS_MUTANT(read_outlives_its_session, "client: a read mixes lost bytes with newer content"))
+      continue;
     if (got) co_return got;
     const Error error = got.error();
     if (!co_await state_->session.may_try_again(began, error)) co_return got;
