@@ -15,7 +15,8 @@ struct RunOptions {
   u64 from = 1;
   double minutes = 0;
   unsigned jobs = 0;  // 0: one per core
-  bool dense = false, trace = false, logs = false, shrink = false, canary = false, json = false;
+  bool dense = false, job_files = false;
+  bool trace = false, logs = false, shrink = false, canary = false, json = false;
   std::string skip, mutant;
 };
 int run_command(const RunOptions& options);

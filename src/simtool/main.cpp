@@ -48,6 +48,9 @@ int main(int argc, char** argv) {
   run->add_option("--minutes", run_options.minutes, "Run seeds for so long")->excludes(one);
   run->add_option("--jobs", run_options.jobs, "Processes at once (default: one a core)");
   run->add_flag("--dense", run_options.dense, "Clients hardly pause: many operations a simulated second");
+  run->add_flag("--job-files", run_options.job_files,
+                "Most clients append to logs and use files without names")
+      ->excludes("--dense");
   run->add_flag("--trace", run_options.trace, "Print every operation and fault")->needs(one);
   run->add_flag("--logs", run_options.logs, "Print what the servers and clients log, too")->needs(one);
   run->add_flag("--shrink", run_options.shrink, "Leave out operations and faults while it still fails")

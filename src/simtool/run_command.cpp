@@ -18,13 +18,18 @@ namespace claudefs::simtool {
 namespace {
 
 std::string rerun(const RunOptions& options, u64 seed) {
-  return fmt::format("claudefs-sim run --seed {}{}{}{}", seed, options.dense ? " --dense" : "",
+  return fmt::format("claudefs-sim run --seed {}{}{}{}", seed,
+                     options.dense       ? " --dense"
+                     : options.job_files ? " --job-files"
+                                         : "",
                      options.mutant.empty() ? "" : " --mutant " + options.mutant,
                      options.canary ? " --canary" : "");
 }
 
 simulator::Plan plan_of(const RunOptions& options, u64 seed) {
-  simulator::Plan plan = options.dense ? simulator::draw_dense_plan(seed) : simulator::draw_plan(seed);
+  simulator::Plan plan = options.dense       ? simulator::draw_dense_plan(seed)
+                         : options.job_files ? simulator::draw_job_plan(seed)
+                                             : simulator::draw_plan(seed);
   plan.wrong_oracle = options.canary;
   return plan;
 }

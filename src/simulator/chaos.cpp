@@ -22,6 +22,7 @@ constexpr u32 kFirstStoreTrouble = 9'000'000;
 constexpr u32 kFirstGateway = 10'000'000;
 constexpr u32 kFirstNfsUser = 11'000'000;
 constexpr u32 kPowerCut = 12'000'000;
+constexpr u32 kFirstJob = 13'000'000;
 
 runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<NodeId> members) {
   (void)co_await host->change_members(shard, std::move(members), {}, 20s).result();
@@ -87,6 +88,7 @@ void Chaos::begin_round(u32 round) {
   strike_often(round, "visitor", kFirstVisitor, plan_.visitors, &Chaos::admit_visitor);
   strike_often(round, "gateway", kFirstGateway, plan_.gateways, &Chaos::end_gateway);
   strike_often(round, "nfs user", kFirstNfsUser, plan_.nfs_users, &Chaos::begin_nfs);
+  strike_often(round, "job", kFirstJob, plan_.jobs, &Chaos::begin_job);
   if (cluster_.store() != nullptr) cluster_.store()->set_faults(plan_.store_faults);
   strike_often(round, "store trouble", kFirstStoreTrouble, plan_.store_troubles, &Chaos::trouble_store);
   strike_often(round, "power cut", kPowerCut, plan_.power_cut ? 1 : 0, &Chaos::cut_power);
@@ -144,6 +146,11 @@ void Chaos::end_gateway(sim::RandomStream random) {
 void Chaos::begin_nfs(sim::RandomStream random) {
   cluster_.world().count_fault("client of NFS");
   nfs_users_.begin(random);
+}
+
+void Chaos::begin_job(sim::RandomStream random) {
+  cluster_.world().count_fault("job");
+  jobs_.begin(random);
 }
 
 void Chaos::trouble_store(sim::RandomStream random) {
@@ -457,6 +464,7 @@ void Chaos::heal() {
   visitors_.leave();
   gateways_.leave();
   nfs_users_.leave();
+  jobs_.leave();
   world.heal();
   if (cluster_.store() != nullptr) {
     cluster_.store()->heal();

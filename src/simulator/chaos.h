@@ -3,6 +3,7 @@
 
 #include "simulator/cluster.h"
 #include "simulator/dying_gateways.h"
+#include "simulator/jobs.h"
 #include "simulator/nfs_users.h"
 #include "simulator/run.h"
 #include "simulator/visitors.h"
@@ -46,7 +47,8 @@ class Chaos {
         report_(report),
         visitors_(cluster, workload),
         gateways_(cluster, workload),
-        nfs_users_(cluster, workload) {}
+        nfs_users_(cluster, workload),
+        jobs_(cluster, workload) {}
   // Plans the faults of a round that begins now. Call heal() before the next round.
   void begin_round(u32 round);
   // Starts, connects and repairs all machines; restarts the server whose disk was damaged.
@@ -64,6 +66,7 @@ class Chaos {
   void admit_visitor(sim::RandomStream random);
   void end_gateway(sim::RandomStream random);
   void begin_nfs(sim::RandomStream random);
+  void begin_job(sim::RandomStream random);
   void trouble_store(sim::RandomStream random);
   void cut_power(sim::RandomStream random);
   void set_clock_days_off(sim::RandomStream random);
@@ -89,6 +92,7 @@ class Chaos {
   Visitors visitors_;
   DyingGateways gateways_;
   NfsUsers nfs_users_;
+  Jobs jobs_;
   runtime::Instant round_ends_{};
   u64 round_serial_ = 0;  // scheduled actions of an earlier round do nothing
   bool wiped_ = false;

@@ -4,7 +4,6 @@
 
 #include "base/probe.h"
 #include "meta/names.h"
-#include "simulator/extra_mount.h"
 
 namespace claudefs::simulator {
 
@@ -25,18 +24,10 @@ client::Lock the_lock() {
 
 }  // namespace
 
-void DyingGateways::Machine::crash() {
-  if (node->is_up()) node->crash();
-  scope.reset();
-  mount.reset();
-}
-
 void DyingGateways::begin(sim::RandomStream random) {
   const GroupPtr group = groups_.emplace_back(std::make_shared<Group>(random));
-  for (Machine* machine : {&group->gateway, &group->heir, &group->other}) {
-    machine->node = &cluster_.world().add_node(fmt::format("gateway{}", ++machines_));
-    machine->scope = std::make_unique<runtime::Scope>(machine->node->executor());
-  }
+  for (ExtraMachine* machine : {&group->gateway, &group->heir, &group->other})
+    machine->start(cluster_.world(), fmt::format("gateway{}", ++machines_));
   group->gateway.scope->spawn(run_gateway(group));
   group->heir.scope->spawn(run_heir(group));
   group->other.scope->spawn(run_other(group));
@@ -44,11 +35,11 @@ void DyingGateways::begin(sim::RandomStream random) {
 
 void DyingGateways::leave() {
   for (const GroupPtr& group : groups_)
-    for (Machine* machine : {&group->gateway, &group->heir, &group->other}) machine->crash();
+    for (ExtraMachine* machine : {&group->gateway, &group->heir, &group->other}) machine->crash();
   groups_.clear();
 }
 
-Task<void> DyingGateways::mount(Machine* machine, bool leaves_locks) {
+Task<void> DyingGateways::mount(ExtraMachine* machine, bool leaves_locks) {
   while (!has_level_2(cluster_)) co_await machine->node->executor().sleep(1s);
   client::ClusterMount::Settings settings =
       leaves_locks ? gateway_settings(cluster_) : cluster_.mount_settings(meta::kDefaultVolumeName);
@@ -56,7 +47,7 @@ Task<void> DyingGateways::mount(Machine* machine, bool leaves_locks) {
   machine->mount = co_await mount_at(machine->node, std::move(settings));
 }
 
-Task<bool> DyingGateways::take(GroupPtr group, Machine* machine, client::HandleId handle, bool reclaim) {
+Task<bool> DyingGateways::take(GroupPtr group, ExtraMachine* machine, client::HandleId handle, bool reclaim) {
   client::FileSystem& files = machine->mount->files();
   const runtime::Instant asked = now();
   const Result<bool> got =
@@ -70,7 +61,7 @@ Task<bool> DyingGateways::take(GroupPtr group, Machine* machine, client::HandleI
 }
 
 Task<void> DyingGateways::run_gateway(GroupPtr group) {
-  Machine& self = group->gateway;
+  ExtraMachine& self = group->gateway;
   co_await mount(&self, true);
   client::FileSystem& files = self.mount->files();
   client::NewNode node;
@@ -99,7 +90,7 @@ Task<void> DyingGateways::run_gateway(GroupPtr group) {
 }
 
 Task<void> DyingGateways::run_heir(GroupPtr group) {
-  Machine& self = group->heir;
+  ExtraMachine& self = group->heir;
   co_await mount(&self, true);
   while (!group->gateway_ended) co_await self.node->executor().sleep(100ms);
   co_await self.node->executor().sleep(group->random.between_times(1ms, 10s));
@@ -116,7 +107,7 @@ Task<void> DyingGateways::run_heir(GroupPtr group) {
 }
 
 Task<void> DyingGateways::run_other(GroupPtr group) {
-  Machine& self = group->other;
+  ExtraMachine& self = group->other;
   co_await mount(&self, false);
   while (group->file == InodeId{}) co_await self.node->executor().sleep(100ms);
   client::FileSystem& files = self.mount->files();

@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "simulator/cluster.h"
+#include "simulator/extra_mount.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -22,28 +22,22 @@ class DyingGateways {
   void leave();                          // all of them
 
  private:
-  struct Machine {
-    sim::Node* node = nullptr;
-    std::unique_ptr<client::ClusterMount> mount;
-    std::unique_ptr<runtime::Scope> scope;
-    void crash();
-  };
   // One file and its lock.
   struct Group {
     explicit Group(sim::RandomStream random_) : random{random_} {}
     sim::RandomStream random;
-    Machine gateway, heir, other;
+    ExtraMachine gateway, heir, other;
     InodeId file{};
     bool gateway_ended = false;
     // Certainly, the lock is kept all the time from here to there.
     runtime::Instant kept_from{}, kept_until{};
   };
   using GroupPtr = std::shared_ptr<Group>;
-  runtime::Task<void> mount(Machine* machine, bool leaves_locks);
+  runtime::Task<void> mount(ExtraMachine* machine, bool leaves_locks);
   runtime::Task<void> run_gateway(GroupPtr group);
   runtime::Task<void> run_heir(GroupPtr group);
   runtime::Task<void> run_other(GroupPtr group);
-  runtime::Task<bool> take(GroupPtr group, Machine* machine, client::HandleId handle, bool reclaim);
+  runtime::Task<bool> take(GroupPtr group, ExtraMachine* machine, client::HandleId handle, bool reclaim);
   runtime::Instant now() const { return cluster_.world().now(); }
 
   Cluster& cluster_;

@@ -9,6 +9,17 @@ namespace claudefs::simulator {
 
 using namespace std::chrono_literals;
 
+void ExtraMachine::start(sim::World& world, const std::string& name) {
+  node = &world.add_node(name);
+  scope = std::make_unique<runtime::Scope>(node->executor());
+}
+
+void ExtraMachine::crash() {
+  if (node->is_up()) node->crash();
+  scope.reset();
+  mount.reset();
+}
+
 runtime::Task<std::unique_ptr<client::ClusterMount>> mount_at(sim::Node* machine,
                                                               client::ClusterMount::Settings settings) {
   auto mount = std::make_unique<client::ClusterMount>(*machine, std::move(settings));

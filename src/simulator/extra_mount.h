@@ -5,6 +5,14 @@
 
 namespace claudefs::simulator {
 
+struct ExtraMachine {
+  sim::Node* node = nullptr;
+  std::unique_ptr<client::ClusterMount> mount;
+  std::unique_ptr<runtime::Scope> scope;
+  void start(sim::World& world, const std::string& name);  // without a mount
+  void crash();
+};
+
 // Tries until the cluster answers. `machine` outlives the mount.
 runtime::Task<std::unique_ptr<client::ClusterMount>> mount_at(sim::Node* machine,
                                                               client::ClusterMount::Settings settings);

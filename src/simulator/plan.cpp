@@ -120,6 +120,7 @@ Plan draw(u64 seed, bool dense) {
   sim::RandomStream nfs(seed, "nfs");
   if (nfs.chance(600'000) && plan.cluster.second_volume) plan.nfs_users = static_cast<u32>(nfs.between(1, 2));
   if (plan.nfs_users != 0) plan.faults.segment_corrupted = 0;  // NFS has no checksums of its own
+  if (plan.cluster.second_volume) plan.jobs = static_cast<u32>(sim::RandomStream(seed, "jobs").between(0, 3));
   // Smaller files are dropped from the log sooner, so servers that were away need a snapshot more often.
   plan.cluster.raft_file_bytes = 256_KiB << devices.between(0, 4);
   sim::RandomStream tier(seed, "tier");
@@ -146,6 +147,19 @@ Plan draw(u64 seed, bool dense) {
 Plan draw_plan(u64 seed) { return draw(seed, false); }
 Plan draw_dense_plan(u64 seed) { return draw(seed, true); }
 
+Plan draw_job_plan(u64 seed) {
+  Plan plan = draw(seed, false);
+  plan.cluster.second_volume = true;
+  plan.cluster.tier.reset();
+  plan.loses_all = false;
+  plan.store_troubles = plan.nfs_users = 0;
+  plan.rounds = 1;
+  plan.round_time = 4min;
+  plan.think_max = 1min;
+  plan.jobs = 12;
+  return plan;
+}
+
 std::string Plan::to_string() const {
   std::string kinds;
   for (u32 kind = 0; kind < kFaultKinds; ++kind)
@@ -168,6 +182,7 @@ std::string Plan::to_string() const {
   if (visitors != 0) out += fmt::format("; the leave of {} clients a round ends", visitors);
   if (gateways != 0) out += fmt::format("; {} gateways a round end with locks", gateways);
   if (nfs_users != 0) out += fmt::format("; {} clients of NFS a round, whose gateways crash", nfs_users);
+  if (jobs != 0) out += fmt::format("; {} jobs a round", jobs);
   if (cluster.racks != 0) out += fmt::format("; {} racks", cluster.racks);
   for (u32 server = 0; server < cluster.servers; ++server)
     if ((cluster.older_servers >> server & 1) != 0)

@@ -50,6 +50,7 @@ struct Plan {
   u32 new_servers = 0;                  // servers that are added to the cluster, one per round
   u32 gateways = 0;                     // per round that end while their clients have locks
   u32 nfs_users = 0;                    // clients per round that use a gateway, which crashes
+  u32 jobs = 0;                         // per round, whose programs append and use files without names
   u32 visitors = 0;                     // clients per round whose leave to be there ends
   u32 handovers = 0;         // per round: two clients pass a file to and fro while a fault strikes its leader
   u32 limits = 0;            // quota limits that are set per round
@@ -66,6 +67,7 @@ struct Plan {
 };
 Plan draw_plan(u64 seed);
 Plan draw_dense_plan(u64 seed);
+Plan draw_job_plan(u64 seed);  // many jobs (jobs.h), and little else
 
 struct Report {
   u64 seed = 0;

@@ -1,0 +1,105 @@
+#include "simulator/jobs.h"
+
+#include <fmt/format.h>
+
+#include "meta/names.h"
+
+namespace claudefs::simulator {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+namespace {
+
+constexpr u32 kTurnsOfProgram = 60;
+
+// Makes the job's directory with an empty log, both durable.
+Task<Result<InodeId>> make_job_directory(JobProgram* program) {
+  client::FileSystem& files = program->files;
+  const u64 sessions_lost = files.lease_stats().sessions_lost;
+  const client::Inode made =
+      co_await files.make_directory(program->file(fmt::format("job{:x}", program->random.next())));
+  client::NewNode log = program->file("log");
+  log.parent = made.id;
+  co_await files.make_node(log);
+  co_await files.sync_all();
+  if (files.lease_stats().sessions_lost != sessions_lost) co_return fail(Errc::fenced);
+  co_return made.id;
+}
+
+}  // namespace
+
+void Jobs::begin(sim::RandomStream random) {
+  const std::string name = fmt::format("job{}", ++begun_);
+  const JobPtr job = jobs_.emplace_back(std::make_shared<Job>(
+      [this, name](const std::string& why) { workload_.violation(name + ": " + why); }));
+  const u64 programs = random.between(1, 3);
+  for (u64 number = 0; number < programs; ++number) {
+    ExtraMachine& machine = job->machines.emplace_back();
+    machine.start(cluster_.world(), fmt::format("{}.{}", name, number));
+    machine.scope->spawn(run(job, number, sim::RandomStream(random.next(), "program")));
+  }
+}
+
+void Jobs::leave() {
+  for (const JobPtr& job : jobs_)
+    for (ExtraMachine& machine : job->machines) machine.crash();
+  jobs_.clear();
+}
+
+Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
+  ExtraMachine& self = job->machines[number];
+  const auto names = random.chance(750'000) ? client::NameSync::fast : client::NameSync::sync;
+  client::ClusterMount::Settings settings = cluster_.mount_settings(meta::kDefaultVolumeName, names);
+  // A write-back in several commits may end within a line when its client dies.
+  settings.files.flush_run_bytes = client::Options().flush_run_bytes;
+  settings.files.overtaken_after = client::Options().overtaken_after;
+  self.mount = co_await mount_at(self.node, std::move(settings));
+  JobProgram program{number, *self.node, self.mount->files(), meta::kRootInode, random};
+  while (job->directory == InodeId{}) {
+    co_await self.node->executor().sleep(100ms);
+    if (number == 0) job->directory = (co_await make_job_directory(&program).result()).value_or(InodeId{});
+  }
+  program.directory = job->directory;
+  bool logs = program.one_in(2);
+  for (u32 turn = 0; turn < kTurnsOfProgram; ++turn) {
+    if (program.one_in(8)) logs = !logs;
+    if (program.one_in(25)) {
+      const sim::RandomStream fault(program.random.next(), "fault");
+      cluster_.world().after(program.random.between_times(0ms, 60ms),
+                             [this, job, number, fault] { strike(job->machines[number], fault); });
+    }
+    Task<Result<void>> work = logs ? job->log.turn(&program) : job->results.turn(&program);
+    const Result<void> done = co_await std::move(work).result();
+    workload_.note(fmt::format("JOB     {} {}: {}", self.node->name(), logs ? "log" : "results",
+                               done ? "done" : done.error().to_string()));
+    co_await program.think();
+  }
+  (void)co_await self.mount->stop().result();
+}
+
+void Jobs::strike(ExtraMachine& machine, sim::RandomStream random) {
+  if (!machine.node->is_up()) return;
+  const std::string name = machine.node->name();
+  const std::array<std::string_view, 6> faults{"crash", "pause", "cut", "cut", "deaf", "deaf"};
+  const std::string_view fault = faults[random.between(0, faults.size() - 1)];
+  const runtime::Duration time = random.between_times(100ms, 200ms) * (i64{1} << random.between(0, 9));
+  workload_.note(fmt::format("FAULT   {} {} for {} ms", fault, name, time / 1ms));
+  if (fault == "crash") return machine.crash();
+  if (fault == "pause") return machine.node->pause(time);
+  sim::World& world = cluster_.world();
+  const bool from_all = random.coin();
+  for (const auto& server : cluster_.servers()) {
+    if (!from_all && random.coin()) continue;
+    const std::string other = server->machine->name();
+    world.block(other, name);
+    if (fault == "cut") world.block(name, other);
+    world.after(time, [&world, name, other] {
+      world.reset_connections(other, name);
+      world.unblock(other, name);
+      world.unblock(name, other);
+    });
+  }
+}
+
+}  // namespace claudefs::simulator

@@ -1,0 +1,42 @@
+// Jobs of up to three programs that share a directory (job_files.h). Their machines crash, pause, are cut off
+// and lose answers.
+#pragma once
+
+#include <deque>
+
+#include "simulator/extra_mount.h"
+#include "simulator/job_files.h"
+#include "simulator/workload.h"
+
+namespace claudefs::simulator {
+
+class Jobs {
+ public:
+  // They work in the first volume, so the workload must use another one.
+  Jobs(Cluster& cluster, Workload& workload) : cluster_(cluster), workload_(workload) {}
+  ~Jobs() { leave(); }
+  Jobs(const Jobs&) = delete;
+  Jobs& operator=(const Jobs&) = delete;
+
+  void begin(sim::RandomStream random);
+  void leave();  // all of them
+
+ private:
+  struct Job {
+    explicit Job(const Complain& complain) : log(complain), results(complain) {}
+    JobLog log;
+    JobResults results;
+    InodeId directory{};
+    std::deque<ExtraMachine> machines;
+  };
+  using JobPtr = std::shared_ptr<Job>;
+  runtime::Task<void> run(JobPtr job, u64 number, sim::RandomStream random);
+  void strike(ExtraMachine& machine, sim::RandomStream random);
+
+  Cluster& cluster_;
+  Workload& workload_;
+  std::vector<JobPtr> jobs_;
+  u64 begun_ = 0;
+};
+
+}  // namespace claudefs::simulator
