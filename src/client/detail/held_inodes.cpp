@@ -142,11 +142,19 @@ void HeldInodes::settled(InodeId inode) {
   rows_.forget_extents(inode);
 }
 
+void HeldInodes::closed_without_name(InodeId file) {
+  const std::optional<Inode> now = rows_.find_inode(file);
+  if (!now || now->nlink != 0) return;
+  forget(file);
+  unlinked_.insert(file);
+  if (!steps_.touches(file)) settled(file);
+}
+
 bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const Held* held = find(file);
   if (held == nullptr || !held->current || held->directory || !is_on(file.shard())) return false;
   const std::optional<Inode> now = rows_.find_inode(file);
-  if (!now || now->nlink == 0 || (!held->whole && from < now->size)) return false;
+  if (!now || has_unlinked(file) || (!held->whole && from < now->size)) return false;
   if (bytes > kKeptMost || steps_.is_full() || steps_.has_place(file)) return false;
   // During an upgrade a shard takes no steps. Only its first ids tell that it does.
   if (granted_[file.shard()].next == InodeId{} &&
@@ -221,7 +229,8 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
       const bool is_behind_name = changes_names(kind) && !contains(claims->named, wanted);
       // Others may wait for a lock to go. The shard tells them when it hears of it.
       const bool takes_lock = kind == meta::SetLock::kKind && !is_unlock(kind, body);
-      const bool may_get = changes_names(kind) || kind == meta::Lookup::kKind || takes_lock;
+      const bool may_get =
+          changes_names(kind) || meta::makes_inode(kind) || kind == meta::Lookup::kKind || takes_lock;
       const Held* known = find(wanted);
       // A program that empties a file is about to write it anew.
       const bool empties = empties_file(kind, body) && !worth_.is_left_to_others(wanted);
@@ -343,14 +352,13 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     const Result<meta::SetLock> lock = wire::decode<meta::SetLock>(body);
     if (!lock || lock->waits) return std::nullopt;
   }
-  // The shard purges files without a name when nobody tells it for a while that they are open. But a commit
-  // at its place comes to the shard before the unlink.
+  // The shard purges a file without a recall if it was not open when it lost its name. But a commit at its
+  // place comes to the shard before the unlink.
   const bool is_before_unlink = kind == meta::CommitWrite::kKind && !claims.changes.empty() &&
                                 steps_.has_place_in_order(claims.changes.front());
   if (!changes_names(kind) && !is_before_unlink)
     for (const InodeId inode : claims.changes)
-      if (const std::optional<Inode> now = rows_.find_inode(inode); !now || now->nlink == 0)
-        return std::nullopt;
+      if (has_unlinked(inode)) return std::nullopt;
   Granted& granted = granted_[shard];
   const bool directory = kind == meta::MakeDirectory::kKind;
   const bool makes = meta::makes_inode(kind);

@@ -43,7 +43,9 @@ class HeldInodes final : public RequestFilter {
   const ChangeCounts& changes() const { return steps_.counts(); }
   // The lease on this inode may not go yet, since the shard has not heard of all changes.
   bool needs(InodeId inode) const { return steps_.touches(inode); }
-  // True if the file's last name was removed here, and the shard has not heard of it.
+  // Gives the lease back as soon as the shard has all steps, so that the purge need not recall it.
+  void closed_without_name(InodeId file);
+  // True if the file has lost its last name and its last handle here, and the shard has not heard of it.
   bool has_unlinked(InodeId file) const { return unlinked_.contains(file); }
   // Before the lease goes to others, or is reduced.
   Task<void> give_back(InodeId inode, bool keep_read);

@@ -120,6 +120,7 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   if (kind == meta::NoteAccessed::kKind) return note_accessed(body);
   if (kind == meta::SetLock::kKind && claims) return follow_lock(body, claims->changes.front());
   if (!claims) return;
+  if (kind == meta::CreateUnnamed::kKind) return worth_.changed(claims->named.front());
   if (!reply && !is_retryable(reply.error().code) && reply.error().code != Errc::fenced)
     return;  // nothing was changed
   if (reply && kind == meta::CommitWrite::kKind && follow_commit(*reply)) return;
@@ -146,7 +147,7 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
 // The answer has the whole inode, and a commit changes no locks. So a database goes on locking its file here.
 bool HeldInodes::follow_commit(const Buffer& reply) {
   const Result<meta::InodeReply> now = wire::decode<meta::InodeReply>(reply);
-  if (!now || now->inode.nlink == 0) return false;
+  if (!now || has_unlinked(now->inode.id)) return false;
   const InodeId file = now->inode.id;
   // With other changes under way, nobody knows which one is the last.
   if (find(file) == nullptr || steps_.touches(file) || loading_.contains(file)) return false;

@@ -153,6 +153,7 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
   const auto is_unchanged = [&] { return !loading->disturbed && leases_.write_since(inode) == since; };
+  if (!can_be_held(now)) worth_.leave_to_others(inode);  // else each change would ask again
   if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
   Held held{.since = since, .directory = now.type == FileType::directory};
   if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {

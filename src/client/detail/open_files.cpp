@@ -20,7 +20,7 @@ void OpenFile::learn(const Inode& inode) {
 }
 
 OpenFiles::OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
-                     const HeldInodes& held, ReadTimes& read_times)
+                     HeldInodes& held, ReadTimes& read_times)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -96,7 +96,10 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
     keep_closed(file->id(), std::exchange(file->extents, {}));
     file->extents.reset(version);  // tasks that read ahead may still have the file
   }
-  files_.erase(file->id());
+  const InodeId id = file->id();
+  const bool unlinked = file->unlinked;
+  files_.erase(id);
+  if (unlinked) held_.closed_without_name(id);
 }
 
 void OpenFiles::keep_closed(InodeId inode, ExtentCache extents) {

@@ -15,7 +15,7 @@ class HeldInodes;
 class OpenFiles {
  public:
   OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
-            const HeldInodes& held, ReadTimes& read_times);
+            HeldInodes& held, ReadTimes& read_times);
 
   FilePtr find(InodeId inode) const;  // null: not open
   const std::map<InodeId, FilePtr>& all() const { return files_; }
@@ -66,7 +66,7 @@ class OpenFiles {
   ClusterSession& session_;
   LeaseCache& leases_;
   const ShardLeaders& leaders_;
-  const HeldInodes& held_;
+  HeldInodes& held_;
   ReadTimes& read_times_;
   PageVersions pages_;
   std::map<InodeId, FilePtr> files_;

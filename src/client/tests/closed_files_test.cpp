@@ -209,6 +209,7 @@ TEST_F(ClosedFilesTest, a_file_without_a_name_is_stored_only_if_it_gets_one) {
     EXPECT_TRUE(cluster.run(a, a.fs->flush(made.handle)).has_value());
     EXPECT_EQ(cluster.log.size(), log);
     if (gets_name) EXPECT_TRUE(cluster.run(a, a.fs->link(made.inode.id, directory, "f", {})).has_value());
+    cluster.world.run_for(1s);
     EXPECT_EQ(a.fs->dirty_bytes(), gets_name ? 0u : large.size());
     EXPECT_TRUE(cluster.run(a, a.fs->release(made.handle)).has_value());
     EXPECT_EQ(a.fs->dirty_bytes(), 0u);

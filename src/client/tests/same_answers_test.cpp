@@ -98,6 +98,8 @@ class Program {
     tell("make", made.mode, made.umask);
     if (place.name >= "x")
       co_await fs_->make_directory(made);
+    else if (one_in(4))
+      co_await use(co_await fs_->create_unnamed(made, writing(), !one_in(4)));
     else
       co_await use(co_await fs_->create_file(made, writing()));
     co_return Result<void>();
@@ -156,14 +158,22 @@ class Program {
   }
 
   Task<Result<void>> use(Opened file) {
-    for (u64 left = random_() % 4; left != 0; --left) {
+    for (u64 left = random_() % 6; left != 0; --left) {
       const Result<void> done = co_await change_open(file).result();
       tell(done ? "done" : "refused");
     }
     co_return co_await fs_->release(file.handle).result();
   }
 
+  Task<Result<void>> give_name(InodeId file) {
+    tell("gets name", (co_await fs_->link(file, last_.parent, last_.name, caller_)).nlink);
+    co_return Result<void>();
+  }
+
   Task<Result<void>> change_open(const Opened& file) {
+    if (one_in(file.inode.nlink == 0 ? 3 : 20)) return give_name(file.inode.id);
+    if (one_in(12)) return fs_->unlink(last_.parent, last_.name, caller_);
+    if (one_in(12)) return look(file.inode.id);
     if (one_in(4)) return change_inode(file.inode.id);
     const u64 offset = any_size() - 1, length = any_size();
     const bool allocates = one_in(4), other_way = one_in(2);

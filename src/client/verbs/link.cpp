@@ -7,8 +7,9 @@ Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::str
   const Promises::Change alone = co_await state_->promises.change(inode);
   co_await state_->write_back.flush_attributes(inode);
   // A close has not written the bytes of a file without a name. With its name it must be whole.
-  if (const FilePtr file = state_->files.find(inode); file != nullptr && file->unlinked)
-    co_await state_->write_back.flush(file);
+  const FilePtr open = state_->files.find(inode);
+  if (open != nullptr && open->unlinked && !state_->write_back.flush_behind(open))
+    co_await state_->write_back.flush(open);
   meta::Link link;
   link.inode = inode;
   link.new_parent = new_parent;

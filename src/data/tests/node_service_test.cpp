@@ -336,9 +336,11 @@ struct FakeFiles {
   explicit FakeFiles(MiniShards& s) : shards(s) {
     // Marks every shard as having inline content, so that its leader asks for it: meta::has_inline_content().
     for (u16 i = 0; i < shards.count(); ++i) shards.shard(ShardId{i}).put("\x0c", "");
-    shards.handle(meta::ListInline::kKind, [this](MiniShard& shard, const Buffer&) -> Result<Buffer> {
+    shards.handle(meta::ListInline::kKind, [this](MiniShard& shard, const Buffer& body) -> Result<Buffer> {
+      const u32 most = wire::decode<meta::ListInline>(body)->inodes_max;
       meta::ListInlineReply reply;
       for (const auto& [id, file] : files) {
+        if (reply.inodes.size() == most) break;
         const bool held =
             std::ranges::any_of(file.extents, [](const meta::Extent& e) { return e.content.index() == 0; });
         if (id.shard() == shard.shard() && held) reply.inodes.push_back(id);
@@ -411,6 +413,22 @@ TEST(Background, InlineContentMovesToChunks) {
     }
     EXPECT_EQ(end, content.size());
   }
+}
+
+TEST(Background, ABacklogOfInlineContentIsWorkedOff) {
+  Rig rig(3);
+  rig.give_key();
+  FakeFiles fake(rig.shards);
+  for (u64 n = 1; n <= 7000; ++n)
+    fake.files[InodeId::make(SiteId{0}, ShardId{0}, n)].extents.push_back(
+        {0, 9, meta::InlineData{noise(9, 1)}});
+  const auto left = [&] {
+    return std::ranges::count_if(fake.files, [](const auto& file) { return file.second.commits == 0; });
+  };
+  rig.world.run_for(20s);
+  EXPECT_GT(left(), 4000) << "a short burst is left alone";
+  rig.world.run_for(25s);
+  EXPECT_EQ(left(), 0);
 }
 
 // The content is stored under the key of its domain, compressed and encrypted by the policy at that time.

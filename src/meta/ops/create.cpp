@@ -68,18 +68,12 @@ Result<InodeReply> apply_create_unnamed(ApplyContext& context, const CreateUnnam
   return InodeReply{made.inode};
 }
 
-// Nobody can hold a lease on the file yet, and its maker gets one.
-void claim_unnamed(ClaimCollector& out, const CreateUnnamed& op) {
-  out.cover();
-  out.name(op.parent);
-}
-
 }  // namespace
 
 void register_create(OperationTable& table) {
   table.command<Create>(apply_create, claims_change<&Create::parent>,
                         {.shows = shows_inode, .makes_inode = true});
-  table.command<CreateUnnamed>(apply_create_unnamed, claim_unnamed,
+  table.command<CreateUnnamed>(apply_create_unnamed, claims_read<&CreateUnnamed::parent>,
                                {.shows = shows_inode, .makes_inode = true});
 }
 

@@ -51,7 +51,11 @@ bool purge_extents(ApplyContext& context, std::string entry, std::size_t extents
 void forget_inode(ApplyContext& context, const Inode& inode) {
   const InodeId id = inode.id;
   remove_inode(context, inode);
-  std::vector<std::string> gone{orphan_key(id), inline_key(id), file_locks_key(id), fragments_key(id)};
+  std::vector<std::string> gone{orphan_key(id)};
+  // To remove a row that is not there costs the store as much as any other write.
+  if (inode.allocated_bytes != 0 || context.get(inline_key(id))) gone.push_back(inline_key(id));
+  if (context.get(file_locks_key(id))) gone.push_back(file_locks_key(id));
+  if (inode.type == FileType::directory) gone.push_back(fragments_key(id));
   const std::string xattrs = xattrs_key(id);
   context.scan(xattrs, xattrs, [&](std::string_view key, std::string_view) {
     gone.emplace_back(key);
@@ -87,11 +91,19 @@ Result<PurgeReply> apply_purge_extents(ApplyContext& context, const PurgeExtents
   return PurgeReply{true};
 }
 
+// Who had a file open when it lost its name may still have steps for it, which must not find it gone.
+void claim_purged(ClaimCollector& out, const PurgeInodes& op) {
+  if (CFS_MUTANT(meta_purge_overtakes_steps, "meta: a file is purged while its holder has changes for it"))
+    return;
+  for (const InodeId id : op.inodes)
+    if (const auto orphan = out.state().load<OrphanRecord>(orphan_key(id)); orphan && orphan->was_open)
+      out.read_without_right(id);
+}
+
 }  // namespace
 
 void register_purge(OperationTable& table) {
-  // These inodes have neither a name nor a handle.
-  table.command<PurgeInodes>(apply_purge_inodes, claims_nothing);
+  table.command<PurgeInodes>(apply_purge_inodes, claim_purged);
   table.command<PurgeExtents>(apply_purge_extents, claims_nothing);
 }
 

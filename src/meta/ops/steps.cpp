@@ -203,6 +203,7 @@ class DecodedSteps final : public DecodedRequest {
 bool can_be_step(u16 kind) {
   switch (kind) {
     case Create::kKind:
+    case CreateUnnamed::kKind:
     case MakeDirectory::kKind:
     case Unlink::kKind:
     case RemoveDirectory::kKind:
@@ -219,7 +220,9 @@ bool can_be_step(u16 kind) {
   }
 }
 
-bool makes_inode(u16 kind) { return kind == Create::kKind || kind == MakeDirectory::kKind; }
+bool makes_inode(u16 kind) {
+  return kind == Create::kKind || kind == CreateUnnamed::kKind || kind == MakeDirectory::kKind;
+}
 
 Result<Buffer> run_step(ApplyContext& context, const Step& step) {
   return run_in(StepContext(context, step, false, false), step);

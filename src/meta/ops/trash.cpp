@@ -18,7 +18,7 @@ namespace claudefs::meta {
 namespace {
 
 constexpr u32 kTrashRowsMost = 4096;
-constexpr u32 kDueAtOnce = 512;              // rows that a leader looks at in a second
+constexpr u32 kDueAtOnce = 512;              // rows that a leader looks at for one command
 constexpr std::size_t kBytesMost = 4 << 20;  // of rows in one answer, which may exceed it by one row
 
 struct Found {

@@ -1,5 +1,6 @@
 // What the leader of a shard does in the background.
 #include "base/log.h"
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
@@ -16,7 +17,8 @@ constexpr u64 kOrphanAge = 2'000;                // milliseconds; somebody may j
 constexpr u64 kSessionIdle = 3'600'000;          // milliseconds
 constexpr u64 kTombstoneAge = 600'000;           // longer than a transaction may take to be decided
 constexpr runtime::Duration kPreparedAge = 2s;   // after that the coordinator is asked
-constexpr std::size_t kOrphansAtOnce = 512;      // each second; takes some milliseconds of the reactor
+constexpr std::size_t kOrphansAtOnce = 256;      // takes some milliseconds of the reactor
+constexpr std::size_t kOrphansLookedAt = 4096;   // so does this
 constexpr u32 kSpaceEvery = 4;                   // seconds
 constexpr u64 kShareForSpace = 8;                // each time, the trash gives up this part of its size
 
@@ -30,12 +32,27 @@ runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
   }
 }
 
+// Clients remove thousands of files a second, so this goes on while there is more to do. It pauses for a
+// third of that time.
 runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
-  const runtime::Instant leading_since = service_.env().now();
+  runtime::Env& env = service_.env();
+  OrphanSearch search{.not_before = env.now() + kHoldOpenFor};
+  runtime::Instant next = env.now() + 1s;
   for (u32 round = 1;; ++round) {
-    co_await service_.env().executor().sleep(1s);
-    (void)co_await purge(shard, leading_since).result();
-    (void)co_await empty_trash(shard, round % kSpaceEvery == 0).result();
+    co_await env.executor().sleep_until(next);
+    next = env.now() + 1s;
+    bool orphans = true, trash = true;
+    while (env.now() < next) {
+      const runtime::Instant began = env.now();
+      if (orphans) orphans = (co_await purge(shard, &search).result()).value_or(false);
+      if (trash) trash = (co_await expire_trash(shard).result()).value_or(false);
+      if (!orphans && !trash) break;
+      if (CFS_MUTANT(meta_purges_at_fixed_rate, "meta: removed files pile up")) break;
+      co_await env.executor().sleep(1ms + (env.now() - began) / 2);
+    }
+    // The files that wait for the purge may free enough.
+    if (round % kSpaceEvery == 0)
+      (void)co_await shrink_trash(shard, orphans || env.now() < search.not_before).result();
     if (round % 60 == 0) (void)co_await expire(shard).result();
   }
 }
@@ -53,59 +70,73 @@ bool NamespaceService::is_held(ShardId shard, InodeId inode) const {
   return false;
 }
 
-std::vector<InodeId> NamespaceService::purgeable(ShardId shard, runtime::Instant leading_since) {
+std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& search) {
   std::vector<InodeId> out;
   const runtime::Instant now = service_.env().now();
-  // Clients that have files open may not have told this leader yet.
-  if (now - leading_since < kHoldOpenFor) return out;
+  if (now < search.not_before) return out;
+  if (search.from.empty())
+    std::erase_if(held_open_, [&](const auto& entry) { return now - entry.second >= kHoldOpenFor; });
   const Hlc wall = hlc_of(service_.env().wall_now());
-  const std::string table = key_of_table(Table::orphan);
-  service_.machine(shard)->reader().scan(table, table, [&](std::string_view key, std::string_view value) {
+  const std::string table = key_of_table(Table::orphan), from = std::exchange(search.from, {});
+  std::size_t looked_at = 0;
+  state(shard).scan(table, from, [&](std::string_view key, std::string_view value) {
+    if (out.size() == kOrphansAtOnce || looked_at++ == kOrphansLookedAt) {
+      search.from = key;
+      return false;
+    }
     const Result<OrphanRecord> orphan = wire::decode<OrphanRecord>(as_bytes(value));
     CFS_CHECK(orphan.has_value());
     const InodeId inode{number_in(key, 1)};
     const bool is_old = orphan->since < hlc_before(wall, orphan->was_open ? kOpenOrphanAge : kOrphanAge);
     if (is_old && !is_held(shard, inode)) out.push_back(inode);
-    return out.size() < kOrphansAtOnce;
+    return true;
   });
-  std::erase_if(held_open_, [&](const auto& entry) { return now - entry.second >= kHoldOpenFor; });
   return out;
 }
 
-runtime::Task<Result<void>> NamespaceService::purge(ShardId shard, runtime::Instant leading_since) {
-  PurgeInodes op{purgeable(shard, leading_since)};
+runtime::Task<Result<bool>> NamespaceService::purge(ShardId shard, OrphanSearch* search) {
+  PurgeInodes op{purgeable(shard, *search)};
   if (!op.inodes.empty()) {
     CFS_PROBE(meta_orphans_purged, "files without names that nobody holds open go");
-    co_await service_.propose_op(shard, std::move(op));
+    co_await service_.call_op(shard, std::move(op));  // unlike propose_op, this recalls leases
   }
   const std::string table = key_of_table(Table::purge);
   for (;;) {
     bool any = false;
-    service_.machine(shard)->reader().scan(table, table, [&](std::string_view, std::string_view) {
+    state(shard).scan(table, table, [&](std::string_view, std::string_view) {
       any = true;
       return false;
     });
-    if (!any) co_return Result<void>();
+    if (!any) co_return !search->from.empty();
     co_await service_.propose_op(shard, PurgeExtents());
   }
 }
 
-// Deletes expired files. If space is short, also deletes the oldest eighth of the trash. It does not delete
-// more at once, because the disks show the new free space only after up to half a minute.
-runtime::Task<Result<void>> NamespaceService::empty_trash(ShardId shard, bool look_at_space) {
-  const ReadContext& state = service_.machine(shard)->reader();
-  if (look_at_space && trash_.is_space_short && trash_.is_space_short()) {
-    const auto usage = state.load<ShardUsageReply>(usage_key()).value_or(ShardUsageReply{});
-    EmptyTrash op;
-    op.before = Hlc{~u64{0}};
-    op.bytes_max = usage.trashed_bytes / kShareForSpace;
-    co_await service_.propose_op(shard, std::move(op));
+// If space is short, deletes the oldest eighth of the trash. It does not delete more at once, because the
+// disks show the new free space only after up to half a minute.
+runtime::Task<Result<void>> NamespaceService::shrink_trash(ShardId shard, bool one_batch) {
+  if (!trash_.is_space_short || !trash_.is_space_short()) co_return Result<void>();
+  const auto usage = state(shard).load<ShardUsageReply>(usage_key()).value_or(ShardUsageReply{});
+  EmptyTrash op;
+  op.before = Hlc{~u64{0}};
+  op.bytes_max = usage.trashed_bytes / kShareForSpace;
+  for (u64 files = 0;;) {
+    const EmptyTrashReply done = co_await service_.propose_op(shard, op);
+    files += done.files;
+    const bool is_enough = done.bytes >= op.bytes_max || files >= usage.trashed_inodes / kShareForSpace;
+    if (one_batch || done.end || is_enough) co_return Result<void>();
+    op.after = done.next;
+    op.bytes_max -= done.bytes;
   }
+}
+
+runtime::Task<Result<bool>> NamespaceService::expire_trash(ShardId shard) {
   TrashPlace& looked_at = trash_looked_at_[shard];
-  DueTrash due = due_trash(state, looked_at, hlc_of(service_.env().wall_now()), trash_);
+  DueTrash due = due_trash(state(shard), looked_at, hlc_of(service_.env().wall_now()), trash_);
   looked_at = due.next;
-  if (!due.places.empty()) co_await service_.propose_op(shard, ExpireTrash{std::move(due.places)});
-  co_return Result<void>();
+  if (due.places.empty()) co_return false;
+  co_await service_.propose_op(shard, ExpireTrash{std::move(due.places)});
+  co_return due.next.inode != InodeId{};
 }
 
 runtime::Task<Result<void>> NamespaceService::expire(ShardId shard) {

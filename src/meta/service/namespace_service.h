@@ -60,14 +60,21 @@ class NamespaceService {
   // Another request removed the inode behind the name before it was prepared: returns busy, so that the name
   // is looked up again. If the parent is gone, `stale` is the answer.
   Result<Buffer> again_if_overtaken(ShardId shard, InodeId parent, Result<Buffer> done);
-  runtime::Task<Result<void>> purge(ShardId shard, runtime::Instant leading_since);
+  struct OrphanSearch {
+    runtime::Instant not_before;  // clients that have files open may not have told a new leader yet
+    std::string from = {};        // the key at which it goes on; empty: the first one
+  };
+  // Each does one batch, and returns true if there is more to look at.
+  runtime::Task<Result<bool>> purge(ShardId shard, OrphanSearch* search);
+  runtime::Task<Result<bool>> expire_trash(ShardId shard);
+
   runtime::Task<Result<void>> expire(ShardId shard);
-  runtime::Task<Result<void>> empty_trash(ShardId shard, bool look_at_space);
+  runtime::Task<Result<void>> shrink_trash(ShardId shard, bool one_batch);
   runtime::Task<Result<void>> purge_volumes(ShardId shard);
   runtime::Task<Result<bool>> purge_volume_once(ShardId shard, VolumeId volume);
   runtime::Task<Result<void>> purge_of_volume(ShardId shard, PurgeVolume op);
   runtime::Task<Result<void>> resolve(ShardId shard, Prepare prepared);
-  std::vector<InodeId> purgeable(ShardId shard, runtime::Instant leading_since);
+  std::vector<InodeId> purgeable(ShardId shard, OrphanSearch& search);
   bool is_held(ShardId shard, InodeId inode) const;
 
   ShardService& service_;

@@ -236,6 +236,17 @@ TEST(Trash, is_emptied_by_the_leader_when_its_time_is_over) {
   EXPECT_EQ(it.usage().inodes, 1u);  // the files are purged, too
 }
 
+TEST(Trash, many_files_expire_at_once) {
+  Emptying it(1h);
+  for (int i = 0; i < 2000; ++i) it.remove("f");
+  it.cluster.run_for(1min);
+  ASSERT_EQ(it.usage().trashed_inodes, 2000u);
+  it.cluster.keep_trash = 1s;
+  it.cluster.restart(0);
+  it.cluster.run_for(2500ms);
+  EXPECT_EQ(it.usage().trashed_inodes, 0u);
+}
+
 TEST(Trash, gives_way_where_space_is_short) {
   Emptying it(24h);
   for (int i = 0; i < 20; ++i) it.remove("f" + std::to_string(i));

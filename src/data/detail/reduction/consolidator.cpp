@@ -17,6 +17,9 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr runtime::Duration kConsolidateRound = 2s;
+// Many files of a short burst are removed again soon, and its program wants the processor. So only a longer
+// backlog is worked off at once.
+constexpr runtime::Duration kBacklogAfter = 30s;
 constexpr u64 kIdleMilliseconds = 5000;
 constexpr runtime::Duration kSkipTime = 60s;
 constexpr u32 kInodesAtOnce = 256;
@@ -24,16 +27,28 @@ constexpr u64 kConsolidateBytesAtOnce = 8_MiB;
 
 Task<void> Consolidator::run(ShardId shard) {
   Skips skips;
+  runtime::Env& env = background_.env;
+  runtime::Duration pause = kConsolidateRound;
+  runtime::Instant caught_up = env.now();
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kConsolidateRound);
+    co_await env.executor().sleep(std::exchange(pause, kConsolidateRound));
     background_.forget_past(skips);
     // Look into the state and do not ask the leader, though it is here: that would keep the shard's Raft
     // group awake.
     const meta::ReadContext* state = background_.state(shard);
-    if (state == nullptr || !meta::has_inline_content(*state)) continue;
+    if (state == nullptr || !meta::has_inline_content(*state)) {
+      caught_up = env.now();
+      continue;
+    }
     const auto permit = co_await permits_.acquire();
     // One round at a time, so that other shards have their turn in between.
+    const runtime::Instant began = env.now();
     const Result<std::size_t> moved = co_await round(shard, skips).result();
+    if (moved && *moved < kInodesAtOnce / 2) caught_up = env.now();
+    if (moved && env.now() - caught_up >= kBacklogAfter &&
+        !CFS_MUTANT(data_consolidates_at_fixed_rate,
+                    "data: the content of small files piles up in the metadata"))
+      pause = std::min(pause, (env.now() - began) / 2);
     if (!moved)
       log::debug("data", "inline content stays for now",
                  {log::kv("shard", shard), log::kv("error", moved.error().to_string())});
