@@ -28,8 +28,9 @@ class HeldRows {
   void put_locks(InodeId inode, std::vector<FileLock> locks);
   void remove_entry(InodeId directory, std::string_view name);
   std::optional<Dentry> find_entry(InodeId directory, std::string_view name) const;
-  // The next files that a listing shows after this name, and of which nothing is known.
-  std::vector<InodeId> unknown_files_after(InodeId directory, std::string_view name, std::size_t most) const;
+  // The next files that a listing shows after this name, and that are not known.
+  std::vector<InodeId> unknown_files_after(InodeId directory, std::string_view name, std::size_t most,
+                                           const std::function<bool(InodeId)>& is_known) const;
   std::optional<Inode> find_inode(InodeId inode) const;
   void forget(InodeId inode);  // with its entries, extents and extended attributes
   void forget_extents(InodeId file);

@@ -77,7 +77,8 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
   if (removals_.length != 0 && file.shard() == unlink.parent.shard()) {
     const std::size_t most = std::min(kFilesAhead, std::size_t{1} << std::min(removals_.length * 2, 16u));
     meta::AcquireFree wanted;
-    wanted.files = rows_.unknown_files_after(unlink.parent, unlink.name, most);
+    wanted.files = rows_.unknown_files_after(unlink.parent, unlink.name, most,
+                                             [this](InodeId next) { return find(next) != nullptr; });
     wanted.files.push_back(file);
     // Others may use these files, and two removals say little about the next ones.
     wanted.recall = removals_.length >= kStreakOfRemovals;
@@ -89,7 +90,7 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
 
 // Only files that this client has looked at are asked for, and none is taken from another client.
 Task<bool> HeldInodes::get_with_next(InodeId inode, Also also) {
-  if (also == Also::locks || held_.contains(inode)) co_return co_await get(inode, also);
+  if (also == Also::locks || find(inode) != nullptr) co_return co_await get(inode, also);
   older_files_.go_on(common_.env.now());
   if (older_files_.length < kStreakOfOlderFiles) co_return co_await get(inode, also);
   const std::size_t most = std::min(kOlderFilesAhead, std::size_t{1} << std::min(older_files_.length, 16u));
@@ -108,12 +109,15 @@ Task<bool> HeldInodes::get_with_next(InodeId inode, Also also) {
 Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also also) {
   const InodeId first = wanted.files.back();
   std::erase_if(wanted.files, [this](InodeId file) {
-    return held_.contains(file) || loading_.contains(file) || elsewhere_.contains(file) ||
+    return find(file) != nullptr || loading_.contains(file) || elsewhere_.contains(file) ||
            steps_.touches(file);
   });
   if (wanted.files.empty() || wanted.files.back() != first) co_return;
   const auto own = std::make_shared<Loading>(common_.env.executor());
-  for (const InodeId file : wanted.files) loading_[file] = own;
+  for (const InodeId file : wanted.files) {
+    if (held_.contains(file)) forget(file);  // what was known under an earlier lease
+    loading_[file] = own;
+  }
   const Result<Buffer> body =
       co_await session_.send_to_servers(shard, meta::AcquireFree::kKind, {}, wire::encode(wanted)).result();
   const Result<meta::AcquireFreeReply> reply =

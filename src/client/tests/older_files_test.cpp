@@ -57,6 +57,30 @@ TEST_F(OlderFilesTest, are_written_anew_without_a_commit_each) {
   for (int i = 0; i < 30; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), expected);
 }
 
+// A kernel forgets files when it needs memory, and their leases go back.
+TEST_F(OlderFilesTest, that_were_made_here_and_forgotten_are_got_together) {
+  std::vector<InodeId> files;
+  for (int i = 0; i < 200; ++i)
+    files.push_back(cluster.run(a, a.fs->make_node(in(directory, std::to_string(i)))).value().id);
+  const auto forget_and_list = [&] {
+    EXPECT_TRUE(fsync_directory(a, directory));
+    for (const InodeId file : files) a.fs->forget(file);
+    cluster.world.run_for(2s);
+    const HandleId listing = cluster.run(a, a.fs->open_directory(directory)).value();
+    const DirectoryPage page = cluster.run(a, a.fs->read_directory(listing, 0, true)).value();
+    a.fs->release_directory(listing);
+    EXPECT_EQ(page.entries.size(), files.size());
+    cluster.requests = 0;
+    return page.entries;
+  };
+  forget_and_list();
+  for (const InodeId file : files) set_mode(file);
+  EXPECT_LT(cluster.requests, 40u);
+  for (const DirectoryEntry& entry : forget_and_list())
+    EXPECT_TRUE(cluster.run(a, a.fs->unlink(directory, entry.name, {})));
+  EXPECT_LT(cluster.requests, 20u);
+}
+
 TEST_F(OlderFilesTest, keep_their_extended_attributes) {
   const std::vector<InodeId> files = older_files(2);
   const auto label = [&](SharedCluster::Client& at, InodeId file) {

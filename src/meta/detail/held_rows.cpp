@@ -187,8 +187,8 @@ std::optional<Dentry> HeldRows::find_entry(InodeId directory, std::string_view n
   return slot ? std::optional(std::move(slot->dentry)) : std::nullopt;
 }
 
-std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, std::string_view name,
-                                                   std::size_t most) const {
+std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, std::string_view name, std::size_t most,
+                                                   const std::function<bool(InodeId)>& is_known) const {
   std::vector<InodeId> out;
   const Reader reader(*this, directory.shard());
   const auto slot = find_dentry(reader, directory, name);
@@ -198,7 +198,7 @@ std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, std::strin
               [&](std::string_view, std::string_view value) {
                 const Result<Dentry> entry = wire::decode<Dentry>(as_bytes(value));
                 const bool is_here = entry && entry->inode.shard() == directory.shard();
-                if (is_here && entry->type != FileType::directory && !find_inode(entry->inode))
+                if (is_here && entry->type != FileType::directory && !is_known(entry->inode))
                   out.push_back(entry->inode);
                 return out.size() < most && ++looked_at < 2 * most;
               });
