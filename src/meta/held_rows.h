@@ -28,7 +28,8 @@ class HeldRows {
   void put_locks(InodeId inode, std::vector<FileLock> locks);
   void remove_entry(InodeId directory, std::string_view name);
   std::optional<Dentry> find_entry(InodeId directory, std::string_view name) const;
-  // The next files that a listing shows after this name, and that are not known.
+  // The next files that a listing shows after this name, that lie in the shard of its file, and that are not
+  // known.
   std::vector<InodeId> unknown_files_after(InodeId directory, std::string_view name, std::size_t most,
                                            const std::function<bool(InodeId)>& is_known) const;
   std::optional<Inode> find_inode(InodeId inode) const;
@@ -37,7 +38,7 @@ class HeldRows {
   void clear();
 
   // Runs a step, and keeps what it changes. After an error nothing has changed. cross_device: it also changes
-  // what is in another shard.
+  // what is in another shard, which only some steps can, and only with `spanning` (see run_step).
   // quota_exceeded: `pays` refuses what the step costs. It is asked once for each inode that costs more.
   struct Cost {
     Payers payers;
@@ -45,7 +46,8 @@ class HeldRows {
     bool others_paid = false;  // before; `more` is all that the inode costs
   };
   using Pays = std::function<bool(const Cost&)>;
-  Result<Buffer> run(ShardId shard, SessionId session, const Step& step, const Pays& pays = nullptr);
+  Result<Buffer> run(ShardId shard, SessionId session, const Step& step, const Pays& pays = nullptr,
+                     StepKeys* spanning = nullptr);
   Result<Buffer> query(ShardId shard, u16 kind, const Buffer& body) const;
   // The inodes that a request reads or changes. Nothing: it is not about inodes, or cannot be read.
   std::optional<Claims> claims(ShardId shard, u16 kind, const Buffer& body) const;

@@ -3,6 +3,8 @@
 // renumber.
 #pragma once
 
+#include <set>
+#include <string>
 #include <vector>
 
 #include "meta/operations.h"
@@ -25,8 +27,12 @@ struct ApplySteps {
   static constexpr u16 kKind = 0x0152;
   using Reply = Nothing;
   std::vector<Step> steps;
-  static auto fields(auto& self) { return std::tie(self.steps); }
+  // Instead, the steps rename, link and unlink files, and change other shards too. No two have a key in
+  // common.
+  bool spanning = false;
+  static auto fields(auto& self) { return std::tie(self.steps, self.spanning); }
 };
+using StepKeys = std::set<std::string>;  // the names and files that a step changes
 // Gives ids for new inodes of a shard: `first` and those that follow. unsupported: the cluster has nodes that
 // do not know steps yet.
 struct GrantInodes {
@@ -47,8 +53,8 @@ constexpr InodeId as_directory(InodeId granted) { return InodeId{granted.value |
 bool can_be_step(u16 kind);
 bool makes_inode(u16 kind);  // and needs an id for it, which is Step::made
 // Runs a step on what a client holds, before it answers its caller. The shard later runs the same code, and
-// so gets the same answer.
-Result<Buffer> run_step(ApplyContext& context, const Step& step);
+// so gets the same answer. `spanning`: not null for a step that spans shards; it gets the keys.
+Result<Buffer> run_step(ApplyContext& context, const Step& step, StepKeys* spanning = nullptr);
 // All operations of the namespace.
 const OperationTable& namespace_operations();
 

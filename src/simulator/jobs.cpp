@@ -13,18 +13,12 @@ namespace {
 
 constexpr u32 kTurnsOfProgram = 60;
 
-// Makes the job's directory with an empty log, both durable.
-Task<Result<InodeId>> make_job_directory(JobProgram* program) {
-  client::FileSystem& files = program->files;
-  const u64 sessions_lost = files.lease_stats().sessions_lost;
-  const client::Inode made =
-      co_await files.make_directory(program->file(fmt::format("job{:x}", program->random.next())));
-  client::NewNode log = program->file("log");
-  log.parent = made.id;
-  co_await files.make_node(log);
-  co_await files.sync_all();
-  if (files.lease_stats().sessions_lost != sessions_lost) co_return fail(Errc::fenced);
-  co_return made.id;
+Task<Result<void>> make_job_files(JobProgram* program, JobMoves* moves) {
+  program->directory = meta::kRootInode;
+  const client::NewNode top = program->file(fmt::format("job{:x}", program->random.next()));
+  program->directory = (co_await program->files.make_directory(top)).id;
+  co_await program->files.make_node(program->file("log"));
+  co_return co_await moves->prepare(program).result();
 }
 
 }  // namespace
@@ -33,7 +27,7 @@ void Jobs::begin(sim::RandomStream random) {
   const std::string name = fmt::format("job{}", ++begun_);
   const JobPtr job = jobs_.emplace_back(std::make_shared<Job>(
       [this, name](const std::string& why) { workload_.violation(name + ": " + why); }));
-  const u64 programs = random.between(1, 3);
+  const u64 programs = random.between(1, JobMoves::kPrograms);
   for (u64 number = 0; number < programs; ++number) {
     ExtraMachine& machine = job->machines.emplace_back();
     machine.start(cluster_.world(), fmt::format("{}.{}", name, number));
@@ -47,32 +41,42 @@ void Jobs::leave() {
   jobs_.clear();
 }
 
+// With names=sync, so that all is durable and the servers spread the directories over the shards.
+Task<void> Jobs::prepare(JobPtr job, sim::RandomStream random) {
+  ExtraMachine& self = job->machines.front();
+  self.mount = co_await mount_at(self.node, cluster_.mount_settings(meta::kDefaultVolumeName));
+  JobProgram program{0, *self.node, self.mount->files(), {}, random};
+  while (!co_await make_job_files(&program, &job->moves).result()) co_await self.node->executor().sleep(1s);
+  job->directory = program.directory;
+  (void)co_await self.mount->stop().result();
+}
+
 Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
   ExtraMachine& self = job->machines[number];
+  if (number == 0) co_await prepare(job, random);
+  while (job->directory == InodeId{}) co_await self.node->executor().sleep(100ms);
   const auto names = random.chance(750'000) ? client::NameSync::fast : client::NameSync::sync;
   client::ClusterMount::Settings settings = cluster_.mount_settings(meta::kDefaultVolumeName, names);
   // A write-back in several commits may end within a line when its client dies.
   settings.files.flush_run_bytes = client::Options().flush_run_bytes;
   settings.files.overtaken_after = client::Options().overtaken_after;
   self.mount = co_await mount_at(self.node, std::move(settings));
-  JobProgram program{number, *self.node, self.mount->files(), meta::kRootInode, random};
-  while (job->directory == InodeId{}) {
-    co_await self.node->executor().sleep(100ms);
-    if (number == 0) job->directory = (co_await make_job_directory(&program).result()).value_or(InodeId{});
-  }
-  program.directory = job->directory;
-  bool logs = program.one_in(2);
+  JobProgram program{number, *self.node, self.mount->files(), job->directory, random};
+  const std::array<std::string_view, 3> kinds{"log", "results", "moves"};
+  std::string_view kind;
   for (u32 turn = 0; turn < kTurnsOfProgram; ++turn) {
-    if (program.one_in(8)) logs = !logs;
+    if (turn == 0 || program.one_in(6)) kind = kinds[program.random.between(0, kinds.size() - 1)];
     if (program.one_in(25)) {
       const sim::RandomStream fault(program.random.next(), "fault");
       cluster_.world().after(program.random.between_times(0ms, 60ms),
                              [this, job, number, fault] { strike(job->machines[number], fault); });
     }
-    Task<Result<void>> work = logs ? job->log.turn(&program) : job->results.turn(&program);
+    Task<Result<void>> work = kind == "log"       ? job->log.turn(&program)
+                              : kind == "results" ? job->results.turn(&program)
+                                                  : job->moves.turn(&program);
     const Result<void> done = co_await std::move(work).result();
-    workload_.note(fmt::format("JOB     {} {}: {}", self.node->name(), logs ? "log" : "results",
-                               done ? "done" : done.error().to_string()));
+    workload_.note(
+        fmt::format("JOB     {} {}: {}", self.node->name(), kind, done ? "done" : done.error().to_string()));
     co_await program.think();
   }
   (void)co_await self.mount->stop().result();

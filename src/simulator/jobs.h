@@ -1,11 +1,11 @@
-// Jobs of up to three programs that share a directory (job_files.h). Their machines crash, pause, are cut off
-// and lose answers.
+// Jobs of up to three programs that share a directory (job_files.h, job_moves.h). Their machines crash,
+// pause, are cut off and lose answers.
 #pragma once
 
 #include <deque>
 
 #include "simulator/extra_mount.h"
-#include "simulator/job_files.h"
+#include "simulator/job_moves.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -23,13 +23,15 @@ class Jobs {
 
  private:
   struct Job {
-    explicit Job(const Complain& complain) : log(complain), results(complain) {}
+    explicit Job(const Complain& complain) : log(complain), results(complain), moves(complain) {}
     JobLog log;
     JobResults results;
+    JobMoves moves;
     InodeId directory{};
     std::deque<ExtraMachine> machines;
   };
   using JobPtr = std::shared_ptr<Job>;
+  runtime::Task<void> prepare(JobPtr job, sim::RandomStream random);
   runtime::Task<void> run(JobPtr job, u64 number, sim::RandomStream random);
   void strike(ExtraMachine& machine, sim::RandomStream random);
 

@@ -8,8 +8,8 @@
 namespace claudefs::client {
 namespace {
 
-constexpr int kHoldAttempts = 6;  // to hold all that one request needs
-constexpr u64 kKeptMost = 1_MiB;  // of a commit; more would have to be kept in memory until it is durable
+constexpr int kHoldAttempts = 10;  // to hold all that one request needs
+constexpr u64 kKeptMost = 1_MiB;   // of a commit; more would have to be kept in memory until it is durable
 constexpr u32 kInodesTogether = 16'384;  // made within this time; then new directories go elsewhere
 constexpr runtime::Duration kTogetherFor = std::chrono::minutes(10);
 // To have a directory made elsewhere takes as long as some 50 files here. So a tree of very small
@@ -28,9 +28,8 @@ bool contains(const std::vector<InodeId>& inodes, InodeId inode) {
   return std::ranges::find(inodes, inode) != inodes.end();
 }
 
-// No step can do that, so it would be of no use to get what it changes.
 bool spans_shards(ShardId shard, const meta::Claims& claims) {
-  return std::ranges::any_of(claims.named, [shard](InodeId inode) { return inode.shard() != shard; });
+  return std::ranges::any_of(claims.changes, [shard](InodeId inode) { return inode.shard() != shard; });
 }
 
 }  // namespace
@@ -222,7 +221,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   // Later steps wait for the one that has a place. So it may wait for nothing that comes behind these.
   const bool in_place = has_place(kind, claims);
   for (int attempt = 0; more && attempt < kHoldAttempts && claims && is_on(shard); ++attempt) {
-    if (changes_names(kind) && spans_shards(shard, *claims)) break;
+    if (spans_shards(shard, *claims) && !may_span(kind, body, *claims)) break;
     const InodeId wanted = missing(*claims, kind, body);
     if (wanted != InodeId{}) {
       // What a name leads to is cheaper to get than to have changed by its shard.
@@ -248,8 +247,8 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
     } else if (steps_.is_full() && !in_place) {
       // While a shard is silent its steps stay, and changes elsewhere must go on. Then servers execute them.
       more = co_await steps_.room();
-    } else if (granted_[shard].left == 0 && !in_place) {
-      more = (co_await get_ids(shard).result()).has_value();
+    } else if (const std::optional<ShardId> at = lacks_ids(shard, *claims); at && !in_place) {
+      more = (co_await get_ids(*at).result()).has_value();
     } else {
       Lacking lacking;
       if (std::optional<Result<Buffer>> reply = change(shard, kind, body, *claims, store_again, lacking))
@@ -263,7 +262,40 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   co_return co_await send(shard, kind, id, std::move(body), std::move(claims)).result();
 }
 
+bool HeldInodes::may_span(u16 kind, const Buffer& body, const meta::Claims& claims) {
+  if (steps_.is_any_silent()) return false;  // more shards would have to wait for that one
+  for (const auto& [directory, name] : names_of_files(kind, body))
+    if (const auto entry = known_entry(directory, name); entry && entry->type == FileType::directory)
+      return false;
+  for (const InodeId inode : claims.changes) follow_limits(inode.shard());
+  return std::ranges::all_of(claims.changes, [this](InodeId inode) { return is_on(inode.shard()); });
+}
+
+// Only its ids tell that a shard takes steps.
+std::optional<ShardId> HeldInodes::lacks_ids(ShardId shard, const meta::Claims& claims) {
+  if (granted_[shard].left == 0) return shard;
+  for (const InodeId inode : claims.changes)
+    if (inode.shard() != shard && granted_[inode.shard()].next == InodeId{}) return inode.shard();
+  return std::nullopt;
+}
+
+// A shard claims only its own inodes, but a step needs all.
+std::optional<meta::Claims> HeldInodes::claims_in_all_shards(ShardId shard, u16 kind,
+                                                             const Buffer& body) const {
+  const auto names = names_of_files(kind, body);
+  std::optional<meta::Claims> claims = names.empty() ? rows_.claims(shard, kind, body) : meta::Claims();
+  if (!claims) return claims;
+  for (const auto& [directory, name] : names) claims->named.push_back(directory);
+  claims->changes = claims->named;
+  for (const auto& [directory, name] : names)
+    if (const auto entry = name.empty() ? std::nullopt : rows_.find_entry(directory, name))
+      claims->changes.push_back(entry->inode);
+  return claims;
+}
+
 std::optional<meta::Claims> HeldInodes::claims_of(ShardId shard, u16 kind, const Buffer& body) const {
+  if (kind == meta::Rename::kKind || kind == meta::Unlink::kKind || kind == meta::Link::kKind)
+    return claims_in_all_shards(shard, kind, body);
   if (kind != meta::AcquireLease::kKind) return rows_.claims(shard, kind, body);
   const Result<meta::AcquireLease> acquire = wire::decode<meta::AcquireLease>(body);
   if (!acquire) return std::nullopt;
@@ -365,7 +397,10 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   if (directory && goes_elsewhere(granted)) return std::nullopt;
   meta::Step step{kind, body, session_.stamp(), {}};
   if (makes) step.made = directory ? meta::as_directory(granted.next) : granted.next;
-  Result<Buffer> reply = rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking));
+  const bool spans = spans_shards(shard, claims);
+  meta::StepKeys keys;
+  Result<Buffer> reply =
+      rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking), spans ? &keys : nullptr);
   if (!reply) return is_for_servers(reply.error().code) ? std::nullopt : std::optional(std::move(reply));
   if (kind == meta::SetLock::kKind)
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())
@@ -395,7 +430,10 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     small_changes_.keep(common_.env.now());
     older_files_.keep(common_.env.now());
   }
-  steps_.add(shard, std::move(step), std::move(inodes), store_again);
+  if (spans)
+    steps_.add_spanning(shard, std::move(step), std::move(inodes), std::move(keys));
+  else
+    steps_.add(shard, std::move(step), std::move(inodes), store_again);
   if (const InodeId gone = removed_by(kind, body, *reply); gone != InodeId{}) {
     if (!steps_.has_place(gone)) forget(gone);  // else the trash still gets its content
     unlinked_.insert(gone);

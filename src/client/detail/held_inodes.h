@@ -112,6 +112,10 @@ class HeldInodes final : public RequestFilter {
   void settled(InodeId inode);
 
   std::optional<meta::Claims> claims_of(ShardId shard, u16 kind, const Buffer& body) const;
+  std::optional<meta::Claims> claims_in_all_shards(ShardId shard, u16 kind, const Buffer& body) const;
+  // False if no step can do it, so that it would be of no use to get what it changes.
+  bool may_span(u16 kind, const Buffer& body, const meta::Claims& claims);
+  std::optional<ShardId> lacks_ids(ShardId shard, const meta::Claims& claims);
   // Nothing: the servers must answer.
   std::optional<Result<Buffer>> answer(ShardId shard, u16 kind, const Buffer& body) const;
   bool knows_all_inodes(const Buffer& read, const Buffer& listing) const;

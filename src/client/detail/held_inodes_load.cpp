@@ -74,7 +74,7 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
   if (kind != meta::Unlink::kKind) co_return co_await get_with_next(file, Also::nothing);
   const meta::Unlink unlink = *wire::decode<meta::Unlink>(body);  // its claims are known, so it is right
   removals_.go_on(common_.env.now());
-  if (removals_.length != 0 && file.shard() == unlink.parent.shard()) {
+  if (removals_.length != 0) {
     const std::size_t most = std::min(kFilesAhead, std::size_t{1} << std::min(removals_.length * 2, 16u));
     meta::AcquireFree wanted;
     wanted.files = rows_.unknown_files_after(unlink.parent, unlink.name, most,

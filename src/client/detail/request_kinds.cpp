@@ -88,6 +88,13 @@ bool leaves_whiteout(u16 kind, const Buffer& body) {
   return op && op->whiteout;
 }
 
+std::vector<std::pair<InodeId, std::string>> names_of_files(u16 kind, const Buffer& body) {
+  if (const auto op = request_as<meta::Unlink>(kind, body)) return {{op->parent, op->name}};
+  if (const auto op = request_as<meta::Rename>(kind, body))
+    return {{op->old_parent, op->old_name}, {op->new_parent, op->new_name}};
+  return {};
+}
+
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply) {
   if (kind == meta::Rename::kKind) {
     const Result<meta::Rename> rename = wire::decode<meta::Rename>(body);

@@ -101,6 +101,13 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
   co_return std::move(reply->body);
 }
 
+// Where the session is fenced, others may have changed what its steps rely on.
+Task<bool> ClusterSession::lives_everywhere(SessionId session) {
+  for (const ShardId shard : leaders_.attached())
+    if (id_ != session || !co_await attach(shard).result()) co_return false;
+  co_return true;
+}
+
 Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps batch) {
   if (paused_) co_await until_not_paused();
   const SessionId used = id_;
@@ -114,7 +121,8 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
     if (id_ == used && !is_retryable(reply.error().code)) {
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
-      const bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;
+      bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;
+      if (is_refused && batch.spanning) is_refused = co_await lives_everywhere(used);
       if (is_refused)
         log::error("client", "a shard refuses changes that programs were told are done",
                    {log::kv("shard", shard), log::kv("error", reply.error().to_string())});

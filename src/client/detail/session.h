@@ -114,6 +114,7 @@ class ClusterSession {
   }
   Task<Result<void>> find_volume();
   Task<Result<void>> attach(ShardId shard);  // before its first other request
+  Task<bool> lives_everywhere(SessionId session);
   Task<void> until_not_paused();
 
   Common common_;

@@ -14,6 +14,7 @@ constexpr std::size_t kBatchSteps = 256;
 constexpr std::size_t kBatchBytes = 512 << 10;
 constexpr std::size_t kContentMost = 16 << 20;
 constexpr std::size_t kItemsMost = 1 << 15;  // with applied ones behind a step that waits
+constexpr std::size_t kGroupsMost = 8;       // each takes a transaction, and a recall waits for all
 constexpr runtime::Duration kGather = 50ms;  // how long a batch may wait for more steps
 constexpr runtime::Duration kGatherContent = 10ms;
 // How long others wait for steps that wait for content. It is less than the time after which a client that
@@ -54,9 +55,44 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
   push({shard, std::move(step), bytes, std::move(inodes), std::move(store_again), common_.env.now()});
 }
 
+void StepQueue::add_spanning(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
+                             meta::StepKeys keys) {
+  u64 group = !items_.empty() && items_.back().shard == shard ? items_.back().group : 0;
+  const bool depends =
+      std::ranges::any_of(keys, [this](const auto& key) { return last_keys_.contains(key); }) &&
+      !CFS_MUTANT(client_spans_with_dependent_steps, "client: one transaction gets two changes of one file");
+  if (group == 0 || depends || counts_.made + 1 - group == kBatchSteps) {
+    group = counts_.made + 1;
+    last_keys_.clear();
+  }
+  last_keys_.merge(keys);
+  ++groups_[group];
+  const std::size_t bytes = step.body.size();
+  push({shard,
+        std::move(step),
+        bytes,
+        std::move(inodes),
+        {},
+        common_.env.now(),
+        Stage::waiting,
+        false,
+        group});
+}
+
+bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
+  if (group == 0 ||
+      CFS_MUTANT(client_steps_overtake_spanning, "client: steps overtake a move into their shard"))
+    return shards.contains(shard);
+  if (std::ranges::none_of(inodes, [&](InodeId inode) { return shards.contains(inode.shard()); }))
+    return false;
+  for (const InodeId inode : inodes) shards.insert(inode.shard());
+  return true;
+}
+
 void StepQueue::push(Item item) {
   for (const InodeId inode : item.inodes) ++touched_[inode];
-  const bool cuts = !items_.empty() && items_.back().shard != item.shard;
+  const bool cuts =
+      !items_.empty() && (items_.back().shard != item.shard || items_.back().group != item.group);
   bytes_ += item.bytes;
   content_bytes_ += item.store_again.bytes;
   ++open_;
@@ -100,7 +136,7 @@ std::vector<InodeId> StepQueue::touched() const {
 
 bool StepQueue::is_full() const {
   return open_ >= 3 * kBatchSteps || bytes_ >= 3 * kBatchBytes || content_bytes_ >= kContentMost ||
-         items_.size() >= kItemsMost;
+         items_.size() >= kItemsMost || groups_.size() >= kGroupsMost;
 }
 
 Task<bool> StepQueue::room() {
@@ -139,17 +175,18 @@ StepQueue::Batch StepQueue::next_batch() const {
   Batch batch;
   if (!under_way_.empty() && !is_any_silent()) return batch;
   std::size_t bytes = 0;
-  std::optional<ShardId> shard;
+  std::set<ShardId> busy;
+  for (const auto& [shard, since] : under_way_) busy.insert(shard);
   for (u64 number = counts_.durable + 1; number <= counts_.made; ++number) {
     const Item& item = at(number);
     if (item.stage == Stage::kept && !item.late &&
         !CFS_MUTANT(client_steps_overtake_content,
                     "client: changes of names overtake content that is still being stored"))
       break;
-    if (item.stage != Stage::waiting || under_way_.contains(item.shard)) continue;
-    if (item.shard != shard.value_or(item.shard) || batch.size() == kBatchSteps || bytes >= kBatchBytes)
-      break;
-    shard = item.shard;
+    if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
+    const Item& first = batch.empty() ? item : at(batch.front());
+    if (item.shard != first.shard || item.group != first.group) break;
+    if (batch.size() == kBatchSteps || bytes >= kBatchBytes) break;
     bytes += item.bytes;
     batch.push_back(number);
   }
@@ -188,6 +225,7 @@ Task<void> StepQueue::run() {
 Task<void> StepQueue::send(ShardId shard, Batch batch) {
   const u64 era = era_;
   meta::ApplySteps steps;
+  steps.spanning = at(batch.front()).group != 0;
   for (const u64 number : batch) steps.steps.push_back(at(number).step);
   const Result<void> done = co_await send_(shard, std::move(steps)).result();
   if (era != era_) co_return;
@@ -222,6 +260,7 @@ void StepQueue::applied(const Batch& batch) {
     bytes_ -= item.bytes;
     content_bytes_ -= item.store_again.bytes;
     if (item.store_again.is_copy) --copies_;
+    if (item.group != 0 && --groups_.at(item.group) == 0) groups_.erase(item.group);
     item.store_again = {};
     item.step.body = {};
     item.inodes = {};
@@ -249,10 +288,13 @@ Task<Result<void>> StepQueue::store_again(Batch batch) {
 bool StepQueue::is_through(u64 target, std::optional<ShardId> before) const {
   if (counts_.durable >= target) return true;
   if (!before) return false;
+  std::set<ShardId> own{*before}, silent;
+  for (const auto& [shard, since] : under_way_)
+    if (is_silent(shard)) silent.insert(shard);
   for (u64 number = counts_.durable + 1; number <= target; ++number) {
     const Item& item = at(number);
     const bool counts = item.stage != Stage::applied && !(item.stage == Stage::kept && item.late);
-    if (counts && (item.shard == *before || !is_silent(item.shard))) return false;
+    if (counts && (item.waits_for(own) || !item.waits_for(silent))) return false;
   }
   return true;
 }
@@ -304,6 +346,7 @@ std::vector<InodeId> StepQueue::drop_all() {
   under_way_.clear();
   touched_.clear();
   places_.clear();
+  groups_.clear();
   open_ = bytes_ = content_bytes_ = copies_ = 0;
   shrank_.notify_all();
   grew_.notify_all();

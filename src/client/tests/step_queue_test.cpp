@@ -38,6 +38,10 @@ struct StepQueueTest : ::testing::Test {
     step.kind = name;
     queue.add(shard, std::move(step), {InodeId::make(SiteId{0}, shard, name)}, std::move(again));
   }
+  void add_move(ShardId from, ShardId to, u16 name, const std::string& key) {
+    queue.add_spanning(from, {.kind = name},
+                       {InodeId::make(SiteId{0}, from, 100), InodeId::make(SiteId{0}, to, 100)}, {key});
+  }
   Task<Result<Buffer>> store() {
     ++stored;
     co_return Buffer::copy_of(std::string_view("new"));
@@ -94,6 +98,31 @@ TEST_F(StepQueueTest, all_other_shards_overtake_a_silent_one) {
   silent.clear();
   EXPECT_TRUE(flush().has_value());
   EXPECT_EQ(queue.counts().durable, 3u);
+}
+
+TEST_F(StepQueueTest, steps_that_span_shards_go_together_unless_they_share_a_key) {
+  add(kOne, 1);
+  add_move(kOne, kTwo, 2, "a");
+  add_move(kOne, kThree, 3, "b");
+  add_move(kOne, kTwo, 4, "a");
+  add(kOne, 5);
+  EXPECT_TRUE(flush().has_value());
+  EXPECT_EQ(sent, (std::vector<Sent>{{kOne, {1}}, {kOne, {2, 3}}, {kOne, {4}}, {kOne, {5}}}));
+}
+
+TEST_F(StepQueueTest, a_step_that_spans_a_silent_shard_holds_up_only_its_own_shards) {
+  silent = {kOne};
+  add(kOne, 1);
+  add_move(kOne, kTwo, 2, "a");
+  add(kTwo, 3);
+  add(kThree, 4);
+  world.run_for(30s);
+  EXPECT_EQ(sent, (std::vector<Sent>{{kOne, {1}}, {kThree, {4}}}));
+  EXPECT_TRUE(sim::run(world, node, queue.flush_before(kThree), 1ms).has_value());
+  EXPECT_FALSE(sim::run(world, node, queue.flush_before(kTwo), 1s).has_value());
+  silent.clear();
+  EXPECT_TRUE(flush().has_value());
+  EXPECT_EQ(sent.back(), (Sent{kTwo, {3}}));
 }
 
 TEST_F(StepQueueTest, nothing_overtakes_while_a_copy_waits) {

@@ -197,7 +197,8 @@ std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, std::strin
   reader.scan(dentries_key(directory), dentry_key(directory, slot->cookie + 1),
               [&](std::string_view, std::string_view value) {
                 const Result<Dentry> entry = wire::decode<Dentry>(as_bytes(value));
-                const bool is_here = entry && entry->inode.shard() == directory.shard();
+                const bool is_here =
+                    entry && !entry->name.empty() && entry->inode.shard() == slot->dentry.inode.shard();
                 if (is_here && entry->type != FileType::directory && !is_known(entry->inode))
                   out.push_back(entry->inode);
                 return out.size() < most && ++looked_at < 2 * most;
@@ -237,9 +238,10 @@ void HeldRows::clear() {
   bytes_ = 0;
 }
 
-Result<Buffer> HeldRows::run(ShardId shard, SessionId session, const Step& step, const Pays& pays) {
+Result<Buffer> HeldRows::run(ShardId shard, SessionId session, const Step& step, const Pays& pays,
+                             StepKeys* spanning) {
   Change change(*this, shard, session);
-  Result<Buffer> reply = run_step(change, step);
+  Result<Buffer> reply = run_step(change, step, spanning);
   if (reply && pays && !std::ranges::all_of(change.costs(), pays))
     return fail(Errc::quota_exceeded, "no quota is set aside for it");
   if (reply) change.keep();

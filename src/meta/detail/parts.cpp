@@ -4,11 +4,13 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/detail/charging.h"
+#include "meta/detail/context_around.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
+#include "meta/detail/quota.h"
 #include "meta/detail/records.h"
 #include "meta/detail/trash.h"
 #include "meta/detail/volumes.h"
@@ -218,6 +220,23 @@ Checked ExpectCharged::check(const ReadContext& context) const {
 }
 
 void ChargeTo::perform(ApplyContext& context) const { charge_to(context, inode, directory); }
+
+Checked AsAnswered::check(const ReadContext& context) const {
+  TRY(load_inode(context, inode));
+  return std::nullopt;
+}
+
+void AsAnswered::perform(ApplyContext& context) const {
+  struct BeyondQuota final : ContextAround {
+    using ContextAround::ContextAround;
+    bool lacks(const QuotaSubject&, const QuotaUse&) override { return false; }
+  } answered(context);
+  Inode now = *load_inode(context, inode);
+  if (payer && *payer != now.quota_directory) recharge(answered, now, *payer);
+  if (!modified) return;
+  now.modified = now.changed = *modified;
+  store_inode(context, now);
+}
 
 bool is_of_fragment(const Part& part) {
   return std::visit(

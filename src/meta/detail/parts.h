@@ -295,11 +295,26 @@ struct ChargeTo {
   Checked check(const ReadContext&) const { return std::nullopt; }
   void perform(ApplyContext& context) const;
 };
+// Comes behind the parts of steps that span shards, for each inode that they change; only from level 2 on.
+// Leaves the inode as the client has shown it. Its lock makes the client's next steps wait for the commit.
+struct AsAnswered {
+  InodeId inode{};
+  SessionId session{};  // if it is fenced here, others may have seen the inode without the steps
+  std::optional<Time> modified = {};  // of a directory
+  std::optional<InodeId> payer = {};  // of a moved file: a directory may have got its first quota meanwhile
+  static auto fields(auto& self) { return std::tie(self.inode, self.session, self.modified, self.payer); }
+
+  ShardId shard() const { return inode.shard(); }
+  Locks locks() const { return {{inode_lock(inode), true}}; }
+  InodeId changes() const { return inode; }
+  Checked check(const ReadContext& context) const;
+  void perform(ApplyContext& context) const;
+};
 // The order is part of the wire format.
 using Part =
     std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
                  TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
-                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames>;
+                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, AsAnswered>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

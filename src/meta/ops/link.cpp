@@ -28,12 +28,12 @@ Result<Plan<InodeReply>> plan_new_name(const ReadContext& context, const NewName
       std::move(parts), [id = inode.id](const After& after) { return InodeReply{after.at(id)}; }, {}};
 }
 
-namespace {
-
 Result<Plan<InodeReply>> plan_link(const ReadContext& context, const Link& op, const Inode& inode, Time now) {
   return plan_new_name(context, {op.new_parent, op.new_name, op.caller}, inode,
                        AdjustLinks{op.inode, 1, std::nullopt, {}, now});
 }
+
+namespace {
 
 Result<InodeReply> apply_link(ApplyContext& context, const Link& op) {
   if (!is_local(context, op.inode)) return fail(Errc::cross_device);

@@ -46,6 +46,10 @@ struct NewName {
 };
 Result<Plan<InodeReply>> plan_new_name(const ReadContext& context, const NewName& name, const Inode& inode,
                                        Part of_inode);
+Result<Plan<InodeReply>> plan_link(const ReadContext& context, const Link& op, const Inode& inode, Time now);
+Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& op, Time now);
+Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& op,
+                                      const FindDentryReply& there_is, Time now);
 
 Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttributes& op);
 Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtents& op);

@@ -70,6 +70,8 @@ Newborn whiteout(const ReadContext& context, const Inode& directory, const Renam
   return made;
 }
 
+}  // namespace
+
 Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& op,
                                       const FindDentryReply& there_is, Time now) {
   const std::optional<Dentry>& target = there_is.dentry;
@@ -127,6 +129,8 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
   };
   return plan;
 }
+
+namespace {
 
 Result<FindDentryReply> find_target(const ReadContext& context, const Rename& op) {
   return read_dentry(context, FindDentry{op.new_parent, op.new_name, op.caller});

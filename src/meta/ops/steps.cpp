@@ -9,7 +9,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/level.h"
-#include "meta/ops/ops.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
 
@@ -179,6 +179,7 @@ class DecodedSteps final : public DecodedRequest {
       if (step.kind == RemoveDirectory::kKind)
         changed |= co_await leave_to_leader<RemoveDirectory>(*leader, shard, id.session, step);
     }
+    if (op.spanning) co_return co_await run_spanning_steps(leader, shard, id, std::move(op.steps)).result();
     if (changed) body = wire::encode(op);
     co_return co_await leader->service().propose(shard, ApplySteps::kKind, id, std::move(body)).result();
   }
@@ -224,8 +225,9 @@ bool makes_inode(u16 kind) {
   return kind == Create::kKind || kind == CreateUnnamed::kKind || kind == MakeDirectory::kKind;
 }
 
-Result<Buffer> run_step(ApplyContext& context, const Step& step) {
-  return run_in(StepContext(context, step, false, false), step);
+Result<Buffer> run_step(ApplyContext& context, const Step& step, StepKeys* spanning) {
+  StepContext here(context, step, false, false);
+  return spanning != nullptr ? run_spanning_step(here, step, *spanning) : run_in(here, step);
 }
 
 const OperationTable& namespace_operations() {

@@ -23,6 +23,14 @@ void tell_content(const ReadContext& context, const Part& part, PrepareReply& re
     reply.cut.push_back(content_of(context, cut->from, cut->first, cut->end));
 }
 
+Result<void> check_session_lives(const ReadContext& context, SessionId session) {
+  const std::optional<SessionRecord> record = context.load<SessionRecord>(session_key(session));
+  if (!record || !record->fenced ||
+      CFS_MUTANT(meta_fenced_steps_span, "meta: steps come to a shard that has given their inodes to others"))
+    return {};
+  return fail(Errc::fenced, fmt::format("session {} has expired", session));
+}
+
 Result<void> check_part(const ApplyContext& context, const Part& part, PrepareReply& reply) {
   if (shard_of(part) != context.shard()) return fail(Errc::invalid_argument, "a part of another shard");
   for (const LockNeed& need : locks_of(part)) TRY(check_free(context, need.object, need.exclusive));
@@ -33,6 +41,8 @@ Result<void> check_part(const ApplyContext& context, const Part& part, PrepareRe
     TRY(check_volume_lives(context, made->born.inode.volume));
   if (const auto* made = std::get_if<MakeFragment>(&part))
     TRY(check_volume_lives(context, made->born.inode.volume));
+  if (const auto* answered = std::get_if<AsAnswered>(&part))
+    TRY(check_session_lives(context, answered->session));
   if (inode) reply.inodes.push_back(*inode);
   tell_content(context, part, reply);
   return {};

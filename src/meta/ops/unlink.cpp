@@ -4,7 +4,6 @@
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
-namespace {
 
 Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& op, Time now) {
   TRY(check_name(op.name));
@@ -24,6 +23,8 @@ Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& 
   };
   return plan;
 }
+
+namespace {
 
 Result<UnlinkReply> apply_unlink(ApplyContext& context, const Unlink& op) {
   TRY_ASSIGN(const Plan<UnlinkReply> plan, plan_unlink(context, op, context.now()));
