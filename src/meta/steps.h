@@ -30,7 +30,32 @@ struct ApplySteps {
   // Instead, the steps rename, link and unlink files, and change other shards too. No two have a key in
   // common.
   bool spanning = false;
-  static auto fields(auto& self) { return std::tie(self.steps, self.spanning); }
+  // Or there are steps for other shards, each shard once. All are applied, or none. None is a SetLock.
+  struct OfShard {
+    ShardId shard{};
+    std::vector<Step> steps;
+    static auto fields(auto& self) { return std::tie(self.shard, self.steps); }
+  };
+  std::vector<OfShard> elsewhere = {};
+  static auto fields(auto& self) { return std::tie(self.steps, self.spanning, self.elsewhere); }
+};
+// From the leader that has got a batch for several shards to each of them: promise your steps.
+struct PrepareSteps {
+  static constexpr u16 kKind = 0x01f4;
+  using Reply = Nothing;
+  TxnId txn{};
+  ShardId coordinator{};
+  SessionId session{};
+  std::vector<Step> steps;
+  static auto fields(auto& self) { return std::tie(self.txn, self.coordinator, self.session, self.steps); }
+};
+// From a shard to itself, when that transaction is committed.
+struct CommitSteps {
+  static constexpr u16 kKind = 0x01f5;
+  using Reply = Nothing;
+  SessionId session{};
+  std::vector<Step> steps;
+  static auto fields(auto& self) { return std::tie(self.session, self.steps); }
 };
 using StepKeys = std::set<std::string>;  // the names and files that a step changes
 // Gives ids for new inodes of a shard: `first` and those that follow. unsupported: the cluster has nodes that

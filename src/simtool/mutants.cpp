@@ -211,6 +211,8 @@ constexpr UnitTest kUnitTests[] = {
     {"data_consolidates_at_fixed_rate", "test_data", "Background.ABacklogOfInline*", true},
     {"client_steps_overtake_spanning", "test_client", "StepQueueTest.*", true},
     {"client_spans_with_dependent_steps", "test_client", "StepQueueTest.*", true},
+    {"meta_promise", "test_simulator", "StepsOfSeveralShards.*", true},
+    {"meta_made_elsewhere_without_lease", "test_simulator", "StepsOfSeveralShards.*", true},
     {"meta_fenced_steps_span", "test_simulator", "SpanningSteps.*", true},
     {"read_beyond_new_size", "test_client", "OvertakenReadTest.*", true},
     {"read_outlives_its_session", "test_client", "OvertakenReadTest.*", true},

@@ -60,8 +60,8 @@ Task<Result<void>> JobMoves::move(JobProgram* program, u64 file, u64 to) {
 }
 
 Task<Result<void>> JobMoves::look(JobProgram* program) {
-  const u64 number = program->random.between(0, kPrograms - 1),
-            file = program->random.between(0, kFilesEach - 1);
+  const u64 number = program->random.between(0, kPrograms - 1);
+  const u64 file = program->random.between(0, kFilesEach - 1);
   Owner& owner = owners_[number];
   const u64 version = owner.version;
   const Result<client::Inode> found =

@@ -14,6 +14,7 @@ class JobMoves {
   explicit JobMoves(Complain complain) : complain_(std::move(complain)) {}
   runtime::Task<Result<void>> prepare(JobProgram* program);  // makes directories and files
   runtime::Task<Result<void>> turn(JobProgram* program);
+  InodeId directory(u64 number) const { return directories_[number]; }
 
  private:
   struct Owner {

@@ -59,10 +59,10 @@ Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
   client::ClusterMount::Settings settings = cluster_.mount_settings(meta::kDefaultVolumeName, names);
   // A write-back in several commits may end within a line when its client dies.
   settings.files.flush_run_bytes = client::Options().flush_run_bytes;
-  settings.files.overtaken_after = client::Options().overtaken_after;
+  if (random.coin()) settings.files.overtaken_after = client::Options().overtaken_after;
   self.mount = co_await mount_at(self.node, std::move(settings));
   JobProgram program{number, *self.node, self.mount->files(), job->directory, random};
-  const std::array<std::string_view, 3> kinds{"log", "results", "moves"};
+  const std::array<std::string_view, 4> kinds{"log", "results", "moves", "series"};
   std::string_view kind;
   for (u32 turn = 0; turn < kTurnsOfProgram; ++turn) {
     if (turn == 0 || program.one_in(6)) kind = kinds[program.random.between(0, kinds.size() - 1)];
@@ -73,7 +73,8 @@ Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
     }
     Task<Result<void>> work = kind == "log"       ? job->log.turn(&program)
                               : kind == "results" ? job->results.turn(&program)
-                                                  : job->moves.turn(&program);
+                              : kind == "moves"   ? job->moves.turn(&program)
+                                                  : job->series.turn(&program);
     const Result<void> done = co_await std::move(work).result();
     workload_.note(
         fmt::format("JOB     {} {}: {}", self.node->name(), kind, done ? "done" : done.error().to_string()));

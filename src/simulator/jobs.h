@@ -1,11 +1,11 @@
-// Jobs of up to three programs that share a directory (job_files.h, job_moves.h). Their machines crash,
+// Jobs of up to three programs that share a directory (job_*.h). Their machines crash,
 // pause, are cut off and lose answers.
 #pragma once
 
 #include <deque>
 
 #include "simulator/extra_mount.h"
-#include "simulator/job_moves.h"
+#include "simulator/job_series.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -23,10 +23,12 @@ class Jobs {
 
  private:
   struct Job {
-    explicit Job(const Complain& complain) : log(complain), results(complain), moves(complain) {}
+    explicit Job(const Complain& complain)
+        : log(complain), results(complain), moves(complain), series(complain, moves) {}
     JobLog log;
     JobResults results;
     JobMoves moves;
+    JobSeries series;
     InodeId directory{};
     std::deque<ExtraMachine> machines;
   };

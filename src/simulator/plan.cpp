@@ -156,7 +156,9 @@ Plan draw_job_plan(u64 seed) {
   plan.rounds = 1;
   plan.round_time = 4min;
   plan.think_max = 1min;
-  plan.jobs = 12;
+  plan.jobs = 8;
+  plan.cluster.shards = std::max<u16>(plan.cluster.shards, 4);
+  plan.cluster.split_at *= 10;  // else the directories of jobs are split before anybody holds them
   return plan;
 }
 

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import tempfile
 import threading
 import time
 
@@ -141,6 +142,39 @@ def leaders_killed(pg, mounts):
     check("session has expired" not in open(os.path.join(pg.directory, "here.log")).read(), "the mount has lost its session")
 
 
+def several_shards(pg, waiting, other):
+    """A program writes into directories of four shards in turn, and moves the files. First a node dies, then the mount."""
+    by_shard = {}
+    while len(by_shard) < 4:
+        made = tempfile.mkdtemp(dir=waiting)
+        by_shard[os.stat(made).st_ino >> 44] = os.path.basename(made)
+    names = list(by_shard.values())
+    mount = pg.mount_again("spreads", options="names=fast")
+
+    def write(numbers):
+        for number in numbers:
+            with open(os.path.join(mount, names[number % 4], str(number)), "wb") as f:
+                f.write(content_of(number))
+
+    write(range(400))
+    pg.kill(2)
+    for number in range(0, 400, 4):
+        os.rename(os.path.join(mount, names[0], str(number)), os.path.join(mount, names[1], str(number)))
+    pg.start(2)
+    pg.wait_whole()
+    subprocess.run(["sync", mount], check=True)
+    write(range(400, 1000))
+    os.kill(living(os.path.join(pg.directory, "spreads.pid")), signal.SIGKILL)
+    call(["umount", "-l", mount] if IS_ROOT else ["fusermount3", "-uz", mount], 30)
+    found = sorted((int(name), directory) for directory in names for name in os.listdir(os.path.join(other, directory)))
+    wanted = [(number, names[1 if number < 400 and number % 4 == 0 else number % 4]) for number in range(max(400, len(found)))]
+    check(found == wanted, "files are missing or elsewhere: %s" % sorted(set(found) ^ set(wanted))[:10])
+    for number, directory in found[:-1]:  # the last one may have lost its content
+        with open(os.path.join(other, directory, str(number)), "rb") as f:
+            check(f.read() == content_of(number), "file %d is not whole, though a later one is there" % number)
+    return "%d of 1000 files are there, without a gap" % len(found)
+
+
 def untar(work, mounts, name, sizes, user, refusal):
     """What tar has not complained of is whole for the other mount."""
     archive = os.path.join(work, name + ".tar")
@@ -189,7 +223,9 @@ def run(context):
                                        ("change", change, mounts, 2000),
                                        ("turns", turns, mounts, waiting, context.pick(200, 1000, 3000)),
                                        ("client_killed", client_killed, pg, mounts[1]), ("mount_ends", mount_ends, pg, mounts[1]),
-                                       ("leaders_killed", leaders_killed, pg, mounts), ("quota_full", quota_full, pg, mounts),
+                                       ("leaders_killed", leaders_killed, pg, mounts),
+                                       ("several_shards", several_shards, pg, waiting[0], mounts[1]),
+                                       ("quota_full", quota_full, pg, mounts),
                                        ("cluster_full", cluster_full, pg, mounts)):
         if not context.only or name in context.only:
             figures = context.steps.run(name, function, *arguments, limit=300).get("figures")

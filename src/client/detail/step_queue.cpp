@@ -14,6 +14,7 @@ constexpr std::size_t kBatchSteps = 256;
 constexpr std::size_t kBatchBytes = 512 << 10;
 constexpr std::size_t kContentMost = 16 << 20;
 constexpr std::size_t kItemsMost = 1 << 15;  // with applied ones behind a step that waits
+constexpr std::size_t kRunsApartMost = 4;    // so many batches in a row take as long as one transaction
 constexpr std::size_t kGroupsMost = 8;       // each takes a transaction, and a recall waits for all
 constexpr runtime::Duration kGather = 50ms;  // how long a batch may wait for more steps
 constexpr runtime::Duration kGatherContent = 10ms;
@@ -91,8 +92,7 @@ bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
 
 void StepQueue::push(Item item) {
   for (const InodeId inode : item.inodes) ++touched_[inode];
-  const bool cuts =
-      !items_.empty() && (items_.back().shard != item.shard || items_.back().group != item.group);
+  const bool cuts = !items_.empty() && items_.back().group != item.group;
   bytes_ += item.bytes;
   content_bytes_ += item.store_again.bytes;
   ++open_;
@@ -169,11 +169,20 @@ void StepQueue::give_up_late_content() {
     if (at(number).added <= waiting_since_) at(number).late = true;
 }
 
-// The next steps of one shard, up to the first of another, or to a place that is kept. Empty while a batch is
-// under way, unless a shard is silent: then the order is lost anyway, and all others get their steps at once.
+// Empty while a batch is under way, unless a shard is silent: then the order is lost anyway, and all others
+// get their steps at once. Programs that work side by side change shards all the time. Their steps go
+// together.
 StepQueue::Batch StepQueue::next_batch() const {
+  if (!under_way_.empty()) return is_any_silent() ? next_steps(true) : Batch();
+  Batch all = next_steps(false);
+  std::size_t runs = 1;
+  for (std::size_t i = 1; i < all.size(); ++i) runs += at(all[i]).shard != at(all[i - 1]).shard ? 1 : 0;
+  return runs > kRunsApartMost ? all : next_steps(true);
+}
+
+// Up to a place that is kept, or to a step that cannot go with them.
+StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
   Batch batch;
-  if (!under_way_.empty() && !is_any_silent()) return batch;
   std::size_t bytes = 0;
   std::set<ShardId> busy;
   for (const auto& [shard, since] : under_way_) busy.insert(shard);
@@ -185,7 +194,8 @@ StepQueue::Batch StepQueue::next_batch() const {
       break;
     if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
     const Item& first = batch.empty() ? item : at(batch.front());
-    if (item.shard != first.shard || item.group != first.group) break;
+    if (item.group != first.group) break;
+    if (of_one_shard ? item.shard != first.shard : item.step.kind == meta::SetLock::kKind) break;
     if (batch.size() == kBatchSteps || bytes >= kBatchBytes) break;
     bytes += item.bytes;
     batch.push_back(number);
@@ -196,7 +206,9 @@ StepQueue::Batch StepQueue::next_batch() const {
 bool StepQueue::is_due(const Batch& batch) const {
   if (batch.empty()) return false;
   const Item& oldest = at(batch.front());
-  const bool is_cut = batch.back() < counts_.made && at(batch.back() + 1).stage != Stage::kept;
+  const Item& next = at(std::min(batch.back() + 1, counts_.made));
+  const bool is_cut = groups_.size() > 1 ||
+                      (next.stage != Stage::kept && (next.group != oldest.group || open_ >= kBatchSteps));
   const bool is_whole = batch.size() == kBatchSteps || bytes_ >= kBatchBytes || is_cut;
   return is_whole || wanted_ >= batch.front() || common_.env.now() - oldest.added >= kGather;
 }
@@ -212,8 +224,11 @@ Task<void> StepQueue::run() {
       continue;
     }
     const ShardId shard = at(batch.front()).shard;
-    under_way_[shard] = common_.env.now();
-    for (const u64 number : batch) at(number).stage = Stage::sent;
+    const runtime::Instant now = common_.env.now();
+    for (const u64 number : batch) {
+      at(number).stage = Stage::sent;
+      under_way_[at(number).shard] = now;
+    }
     if (common_.scope.accepting())
       common_.scope.spawn(send(shard, std::move(batch)));
     else  // the mount ends, and waits for this
@@ -222,11 +237,20 @@ Task<void> StepQueue::run() {
   running_ = false;
 }
 
+meta::ApplySteps StepQueue::message_of(const Batch& batch) const {
+  std::map<ShardId, std::vector<meta::Step>> by_shard;
+  for (const u64 number : batch) by_shard[at(number).shard].push_back(at(number).step);
+  const Item& first = at(batch.front());
+  meta::ApplySteps out{std::move(by_shard.extract(first.shard).mapped()), first.group != 0};
+  for (auto& [shard, steps] : by_shard) out.elsewhere.push_back({shard, std::move(steps)});
+  return out;
+}
+
 Task<void> StepQueue::send(ShardId shard, Batch batch) {
   const u64 era = era_;
-  meta::ApplySteps steps;
-  steps.spanning = at(batch.front()).group != 0;
-  for (const u64 number : batch) steps.steps.push_back(at(number).step);
+  meta::ApplySteps steps = message_of(batch);
+  std::vector<ShardId> shards{shard};
+  for (const meta::ApplySteps::OfShard& other : steps.elsewhere) shards.push_back(other.shard);
   const Result<void> done = co_await send_(shard, std::move(steps)).result();
   if (era != era_) co_return;
   if (done) {
@@ -242,7 +266,7 @@ Task<void> StepQueue::send(ShardId shard, Batch batch) {
         {log::kv("changes", counts_.made - counts_.durable), log::kv("error", done.error().to_string())});
     (void)drop_all();
   }
-  under_way_.erase(shard);
+  for (const ShardId each : shards) under_way_.erase(each);
   grew_.notify_all();
 }
 

@@ -94,6 +94,8 @@ class StepQueue {
   Task<Result<void>> flush_up_to(u64 target, std::optional<ShardId> before);
   bool is_through(u64 target, std::optional<ShardId> before) const;
   Batch next_batch() const;
+  Batch next_steps(bool of_one_shard) const;
+  meta::ApplySteps message_of(const Batch& batch) const;
   bool is_due(const Batch& batch) const;
   Task<void> run();
   Task<void> send(ShardId shard, Batch batch);

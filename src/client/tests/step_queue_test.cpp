@@ -24,6 +24,8 @@ struct StepQueueTest : ::testing::Test {
   Task<Result<void>> send(ShardId shard, meta::ApplySteps batch) {
     Sent now{shard, {}};
     for (const meta::Step& step : batch.steps) now.steps.push_back(step.kind);
+    for (const auto& other : batch.elsewhere)
+      for (const meta::Step& step : other.steps) now.steps.push_back(step.kind);
     sent.push_back(now);
     while (silent.contains(shard)) co_await node.executor().sleep(10ms);
     co_await node.executor().sleep(1ms);
@@ -72,6 +74,13 @@ TEST_F(StepQueueTest, steps_of_one_shard_go_together_and_in_order) {
   EXPECT_EQ(settled.size(), 5u);
   EXPECT_EQ(queue.counts().durable, 5u);
   EXPECT_TRUE(queue.empty());
+}
+
+TEST_F(StepQueueTest, steps_that_change_shards_all_the_time_go_together_up_to_a_lock) {
+  for (u16 name = 1; name <= 6; ++name) add(name % 2 == 0 ? kOne : kTwo, name);
+  add(kOne, meta::SetLock::kKind);
+  EXPECT_TRUE(flush().has_value());
+  EXPECT_EQ(sent, (std::vector<Sent>{{kTwo, {1, 3, 5, 2, 4, 6}}, {kOne, {meta::SetLock::kKind}}}));
 }
 
 TEST_F(StepQueueTest, they_leave_soon_without_a_flush) {

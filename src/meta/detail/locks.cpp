@@ -48,6 +48,12 @@ Result<void> check_free(const ReadContext& context, std::string_view object, boo
   return {};
 }
 
+Result<void> check_unlocked(const ReadContext& context, const std::vector<InodeId>& inodes) {
+  if (inodes.empty() || !has_locks(context)) return {};
+  for (const InodeId inode : inodes) TRY(check_free(context, inode_lock(inode), false));
+  return {};
+}
+
 void take_lock(ApplyContext& context, const std::string& object, TxnId txn, bool exclusive) {
   const std::string key = lock_key(object, txn);
   const std::optional<std::string> before = context.get(key);

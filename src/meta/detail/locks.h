@@ -15,6 +15,8 @@ std::string rename_lock();
 bool has_locks(const ReadContext& context);
 // Errc::busy if another transaction holds `object` exclusively or, with `alone`, holds it at all.
 Result<void> check_free(const ReadContext& context, std::string_view object, bool alone);
+// The same for inodes that are held exclusively.
+Result<void> check_unlocked(const ReadContext& context, const std::vector<InodeId>& inodes);
 
 void take_lock(ApplyContext& context, const std::string& object, TxnId txn, bool exclusive);
 void release_lock(ApplyContext& context, const std::string& object, TxnId txn);

@@ -4,7 +4,6 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/detail/charging.h"
-#include "meta/detail/context_around.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
@@ -227,12 +226,8 @@ Checked AsAnswered::check(const ReadContext& context) const {
 }
 
 void AsAnswered::perform(ApplyContext& context) const {
-  struct BeyondQuota final : ContextAround {
-    using ContextAround::ContextAround;
-    bool lacks(const QuotaSubject&, const QuotaUse&) override { return false; }
-  } answered(context);
   Inode now = *load_inode(context, inode);
-  if (payer && *payer != now.quota_directory) recharge(answered, now, *payer);
+  if (payer && *payer != now.quota_directory) recharge(context, now, *payer);
   if (!modified) return;
   now.modified = now.changed = *modified;
   store_inode(context, now);

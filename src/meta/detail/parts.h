@@ -310,11 +310,28 @@ struct AsAnswered {
   Checked check(const ReadContext& context) const;
   void perform(ApplyContext& context) const;
 };
+// One shard's steps of a batch for several (ops/prepared_steps.h); only from level 2 on.
+struct PromiseSteps {
+  ShardId at{};
+  SessionId session{};
+  std::vector<InodeId> inodes;  // that the steps read, change or make
+  Hlc valid_until{};            // until then their chunks stay without this promise
+  Buffer commit = {};           // a CommitSteps
+  static auto fields(auto& self) {
+    return std::tie(self.at, self.session, self.inodes, self.valid_until, self.commit);
+  }
+
+  ShardId shard() const { return at; }
+  Locks locks() const;
+  InodeId changes() const { return {}; }  // PrepareSteps has claimed them
+  Checked check(const ReadContext&) const { return std::nullopt; }
+  void perform(ApplyContext& context) const;
+};
 // The order is part of the wire format.
 using Part =
     std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
                  TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
-                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, AsAnswered>;
+                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, AsAnswered, PromiseSteps>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -1,6 +1,7 @@
 #include "meta/detail/pin.h"
 
 #include "meta/detail/keys.h"
+#include "meta/detail/records.h"
 
 namespace claudefs::meta {
 

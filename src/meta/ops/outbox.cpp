@@ -1,7 +1,7 @@
 #include "meta/detail/outbox.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
-#include "meta/ops/ops.h"
+#include "meta/ops/prepared_steps.h"
 
 namespace claudefs::meta {
 namespace {
@@ -65,6 +65,7 @@ Result<OutboxStatusReply> apply_outbox_status(ApplyContext& context, const Outbo
     CFS_CHECK(message.has_value());
     reply.delivered = std::min(reply.delivered, Hlc{message->hlc.value - 1});
   });
+  reply.delivered = promises_kept_until(context, reply.delivered);
   return reply;
 }
 

@@ -11,6 +11,13 @@
 namespace claudefs::meta {
 namespace {
 
+template <class Op>
+Result<Op> operation_of(const Step& step, SessionId session) {
+  TRY_ASSIGN(Op op, wire::decode<Op>(step.body));
+  squash_in(session, op.caller);
+  return op;
+}
+
 // What the plan of a step needs to know of another shard.
 struct StepQuestion {
   ShardId shard{};
@@ -21,12 +28,12 @@ struct StepQuestion {
 Result<StepQuestion> question_of(const Step& step, SessionId session) {
   if (step.kind == Unlink::kKind) return StepQuestion{};
   if (step.kind == Link::kKind) {
-    TRY_ASSIGN(const Link op, wire::decode<Link>(step.body));
+    TRY_ASSIGN(const Link op, operation_of<Link>(step, session));
     return StepQuestion{op.inode.shard(), GetAttributes::kKind, wire::encode(GetAttributes(op.inode))};
   }
   if (step.kind != Rename::kKind)
     return fail(Errc::cross_device, fmt::format("a step of kind {:#x} cannot span shards", step.kind));
-  TRY_ASSIGN(const Rename op, wire::decode<Rename>(step.body));
+  TRY_ASSIGN(const Rename op, operation_of<Rename>(step, session));
   const FindDentry find{op.new_parent, op.new_name, op.caller, session};
   return StepQuestion{op.new_parent.shard(), FindDentry::kKind, wire::encode(find)};
 }
@@ -37,8 +44,9 @@ struct StepPlan {
   InodeId moved{};
 };
 
-Result<StepPlan> plan_move(const ReadContext& state, const Step& step, const Buffer& answer) {
-  TRY_ASSIGN(const Rename op, wire::decode<Rename>(step.body));
+Result<StepPlan> plan_move(const ReadContext& state, SessionId session, const Step& step,
+                           const Buffer& answer) {
+  TRY_ASSIGN(const Rename op, operation_of<Rename>(step, session));
   TRY_ASSIGN(const FindDentryReply there_is, wire::decode<FindDentryReply>(answer));
   TRY_ASSIGN(Plan<RenameReply> plan, plan_rename(state, op, there_is, step.at));
   const Dentry moved = find_dentry(state, op.old_parent, op.old_name)->dentry;
@@ -52,14 +60,15 @@ Result<StepPlan> plan_move(const ReadContext& state, const Step& step, const Buf
 }
 
 // `answer` is that to the step's question.
-Result<StepPlan> plan_step(const ReadContext& state, const Step& step, const Buffer& answer) {
-  if (step.kind == Rename::kKind) return plan_move(state, step, answer);
+Result<StepPlan> plan_step(const ReadContext& state, SessionId session, const Step& step,
+                           const Buffer& answer) {
+  if (step.kind == Rename::kKind) return plan_move(state, session, step, answer);
   if (step.kind == Unlink::kKind) {
-    TRY_ASSIGN(const Unlink op, wire::decode<Unlink>(step.body));
+    TRY_ASSIGN(const Unlink op, operation_of<Unlink>(step, session));
     TRY_ASSIGN(Plan<UnlinkReply> plan, plan_unlink(state, op, step.at));
     return StepPlan{Coordinator::work_of(std::move(plan)), {*load_inode(state, op.parent)}};
   }
-  TRY_ASSIGN(const Link op, wire::decode<Link>(step.body));
+  TRY_ASSIGN(const Link op, operation_of<Link>(step, session));
   TRY_ASSIGN(const InodeReply file, wire::decode<InodeReply>(answer));
   TRY_ASSIGN(Plan<InodeReply> plan, plan_link(state, op, file.inode, step.at));
   return StepPlan{Coordinator::work_of(std::move(plan)), {*load_inode(state, op.new_parent)}};
@@ -98,7 +107,7 @@ Result<Coordinator::Work> plan_batch(const ReadContext& state, SessionId session
   std::map<InodeId, AsAnswered> changed;
   for (std::size_t i = 0; i < steps.size(); ++i) {
     if (!answers[i]) return fail(answers[i].error());
-    TRY_ASSIGN(StepPlan plan, plan_step(AnsweredState(state), steps[i], *answers[i]));
+    TRY_ASSIGN(StepPlan plan, plan_step(AnsweredState(state), session, steps[i], *answers[i]));
     for (const std::string& key : keys_of(plan))
       if (!taken.insert(key).second)
         return fail(Errc::invalid_argument,
@@ -123,8 +132,22 @@ runtime::Task<Result<Buffer>> ask_for_step(ShardService* service, StepQuestion q
   co_return co_await service->call(question.shard, question.kind, std::move(question.body)).result();
 }
 
-runtime::Task<Result<Buffer>> plan_and_run(NamespaceService* leader, ShardId shard, cluster::RequestId id,
-                                           std::vector<Step> steps) {
+}  // namespace
+
+Result<Buffer> run_spanning_step(ApplyContext& context, const Step& step, StepKeys& keys) {
+  TRY_ASSIGN(const StepQuestion question, question_of(step, context.request().session));
+  Result<Buffer> answer;
+  if (question.kind != 0)
+    answer = (*namespace_operations().find_query(question.kind))(context, question.body);
+  if (!answer) return answer;
+  TRY_ASSIGN(const StepPlan plan, plan_step(context, context.request().session, step, *answer));
+  TRY_ASSIGN(const After after, run_parts(context, plan.work.parts));
+  keys.merge(keys_of(plan));
+  return plan.work.answer(after);
+}
+
+runtime::Task<Result<Buffer>> run_spanning_steps(NamespaceService* leader, ShardId shard,
+                                                 cluster::RequestId id, std::vector<Step> steps) {
   ShardService& service = leader->service();
   std::vector<runtime::Task<Result<Buffer>>> asked;
   for (const Step& step : steps)
@@ -136,31 +159,6 @@ runtime::Task<Result<Buffer>> plan_and_run(NamespaceService* leader, ShardId sha
   if (steps.size() > 1)
     CFS_PROBE(meta_steps_span_together, "one transaction does several steps that span shards");
   co_return co_await leader->coordinator().run(shard, id, std::move(work)).result();
-}
-
-}  // namespace
-
-Result<Buffer> run_spanning_step(ApplyContext& context, const Step& step, StepKeys& keys) {
-  TRY_ASSIGN(const StepQuestion question, question_of(step, {}));
-  Result<Buffer> answer;
-  if (question.kind != 0)
-    answer = (*namespace_operations().find_query(question.kind))(context, question.body);
-  if (!answer) return answer;
-  TRY_ASSIGN(const StepPlan plan, plan_step(context, step, *answer));
-  TRY_ASSIGN(const After after, run_parts(context, plan.work.parts));
-  keys.merge(keys_of(plan));
-  return plan.work.answer(after);
-}
-
-runtime::Task<Result<Buffer>> run_spanning_steps(NamespaceService* leader, ShardId shard,
-                                                 cluster::RequestId id, std::vector<Step> steps) {
-  Result<Buffer> done = co_await plan_and_run(leader, shard, id, std::move(steps)).result();
-  if (done || is_retryable(done.error().code)) co_return done;
-  // An earlier copy of the request may have been decided meanwhile. A refusal would end the client's session.
-  co_await leader->service().barrier(shard);
-  const std::optional<Outcome> before = leader->service().machine(shard)->recorded(id);
-  if (before && before->code == Errc::ok) co_return before->body;
-  co_return done;
 }
 
 }  // namespace claudefs::meta

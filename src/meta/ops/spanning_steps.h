@@ -1,4 +1,4 @@
-// Steps that change inodes of several shards: docs/architecture/held-directories.md. A batch of them is one
+// Steps that change inodes of several shards: docs/architecture/steps-over-shards.md. A batch of them is one
 // transaction.
 #pragma once
 

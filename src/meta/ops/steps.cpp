@@ -1,7 +1,6 @@
 #include "meta/steps.h"
 
 #include <algorithm>
-#include <set>
 
 #include "base/mutant.h"
 #include "meta/detail/context_around.h"
@@ -10,8 +9,8 @@
 #include "meta/detail/records.h"
 #include "meta/level.h"
 #include "meta/ops/spanning_steps.h"
+#include "meta/ops/step_batch.h"
 #include "meta/service/namespace_service.h"
-#include "meta/session_volume.h"
 
 namespace claudefs::meta {
 namespace {
@@ -82,6 +81,17 @@ Result<Nothing> apply_steps(ApplyContext& context, const ApplySteps& op) {
   return Nothing{};
 }
 
+// A message has no session, but steps use the rights and the quota of theirs.
+Result<Nothing> apply_commit_steps(ApplyContext& context, const CommitSteps& op) {
+  struct OfSession final : ContextAround {
+    using ContextAround::ContextAround;
+    const cluster::RequestId& request() const override { return id; }
+    cluster::RequestId id{};
+  } of_session(context);
+  of_session.id.session = op.session;
+  return apply_steps(of_session, {op.steps});
+}
+
 Result<GrantInodes::Reply> apply_grant_inodes(ApplyContext& context, const GrantInodes& op) {
   const std::string key = counter_key("inode");
   NumberRecord record = context.load<NumberRecord>(key).value_or(NumberRecord{});
@@ -106,98 +116,6 @@ runtime::Task<Result<Buffer>> run_grant_inodes(NamespaceService& leader, Asked<G
   ahead.left -= count;
   co_return wire::encode(reply);
 }
-
-// A batch as its leader sees it.
-class DecodedSteps final : public DecodedRequest {
- public:
-  static Result<std::shared_ptr<const DecodedRequest>> decode(const Buffer& body) {
-    auto out = std::make_shared<DecodedSteps>();
-    TRY_ASSIGN(out->op_, wire::decode<ApplySteps>(body));
-    if (out->op_.steps.size() > kStepsMost)
-      return fail(Errc::too_big, fmt::format("a batch has at most {} steps", kStepsMost));
-    for (const Step& step : out->op_.steps) {
-      if (!can_be_step(step.kind))
-        return fail(Errc::invalid_argument,
-                    fmt::format("an operation of kind {:#x} cannot be a step", step.kind));
-      if (step.made != InodeId{} && !makes_inode(step.kind))
-        return fail(Errc::invalid_argument, fmt::format("a step of kind {:#x} makes no inode", step.kind));
-      TRY_ASSIGN(auto decoded, namespace_operations().decode(step.kind, step.body));
-      out->steps_.push_back(std::move(decoded));
-    }
-    return std::shared_ptr<const DecodedRequest>(std::move(out));
-  }
-
-  // What the batch makes itself does not exist yet, so nobody else can hold it.
-  Claims claims(const ReadContext& state) const override {
-    std::set<InodeId> changes, named, made;
-    for (const Step& step : op_.steps) made.insert(step.made);
-    for (const auto& step : steps_) {
-      const Claims of_step = step->claims(state);
-      changes.insert(of_step.changes.begin(), of_step.changes.end());
-      named.insert(of_step.named.begin(), of_step.named.end());
-    }
-    Claims out;
-    out.covered = true;
-    std::ranges::set_difference(changes, made, std::back_inserter(out.changes));
-    out.named.assign(named.begin(), named.end());
-    return out;
-  }
-  std::vector<const Caller*> callers() const override {
-    std::vector<const Caller*> out;
-    for (const auto& step : steps_)
-      for (const Caller* caller : step->callers()) out.push_back(caller);
-    return out;
-  }
-  Answer read(const ReadContext&, const MayShow&) const override { return {fail(Errc::unsupported), {}}; }
-  bool has_procedure() const override { return true; }
-  runtime::Task<Result<Buffer>> run_procedure(NamespaceService& leader, ShardId shard, cluster::RequestId id,
-                                              Buffer body) const override {
-    return propose(&leader, shard, id, std::move(body), op_);
-  }
-  // Their maker works with them as if it had been given the leases with each answer.
-  Effect effect_of(const Buffer&) const override {
-    Effect out;
-    for (const Step& step : op_.steps)
-      if (step.made != InodeId{}) out.shown.push_back(step.made);
-    out.made = out.shown.size();
-    for (const Step& step : op_.steps)
-      if (step.kind == SetLock::kKind)
-        if (const Result<SetLock> lock = wire::decode<SetLock>(step.body))
-          out.unlocked.push_back(lock->inode);
-    return out;
-  }
-
- private:
-  static runtime::Task<Result<Buffer>> propose(NamespaceService* leader, ShardId shard, cluster::RequestId id,
-                                               Buffer body, ApplySteps op) {
-    if (level_of(leader->state(shard)) < 2)
-      co_return fail(Errc::unsupported, "some nodes of the cluster do not know steps yet");
-    bool changed = false;
-    for (Step& step : op.steps) {
-      if (step.kind == Unlink::kKind)
-        changed |= co_await leave_to_leader<Unlink>(*leader, shard, id.session, step);
-      if (step.kind == RemoveDirectory::kKind)
-        changed |= co_await leave_to_leader<RemoveDirectory>(*leader, shard, id.session, step);
-    }
-    if (op.spanning) co_return co_await run_spanning_steps(leader, shard, id, std::move(op.steps)).result();
-    if (changed) body = wire::encode(op);
-    co_return co_await leader->service().propose(shard, ApplySteps::kKind, id, std::move(body)).result();
-  }
-
-  // The leader knows whether there is a trash. Returns true if the step has changed.
-  template <class Op>
-  static Result<bool> leave_to_leader(const NamespaceService& leader, ShardId shard, SessionId session,
-                                      Step& step) {
-    TRY_ASSIGN(Op op, wire::decode<Op>(step.body));
-    if (!op.to_trash || leader.keeps_what_leaves(shard, op.parent, volume_of(session))) return false;
-    op.to_trash = false;
-    step.body = wire::encode(op);
-    return true;
-  }
-
-  ApplySteps op_;
-  std::vector<std::shared_ptr<const DecodedRequest>> steps_;
-};
 
 }  // namespace
 
@@ -241,7 +159,9 @@ const OperationTable& namespace_operations() {
 
 void register_steps(OperationTable& table) {
   table.command<ApplySteps>(apply_steps, claims_nothing);
-  table.add_request(ApplySteps::kKind, DecodedSteps::decode);
+  table.add_request(ApplySteps::kKind, decode_apply_steps);
+  table.add_request(PrepareSteps::kKind, decode_prepare_steps);
+  table.command<CommitSteps>(apply_commit_steps, claims_nothing);
   table.command<GrantInodes>(apply_grant_inodes, claims_nothing, {.procedure = run_grant_inodes});
 }
 

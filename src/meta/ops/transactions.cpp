@@ -43,6 +43,11 @@ Result<void> check_part(const ApplyContext& context, const Part& part, PrepareRe
     TRY(check_volume_lives(context, made->born.inode.volume));
   if (const auto* answered = std::get_if<AsAnswered>(&part))
     TRY(check_session_lives(context, answered->session));
+  if (const auto* steps = std::get_if<PromiseSteps>(&part)) {
+    TRY(check_session_lives(context, steps->session));
+    if (context.hlc() > steps->valid_until)
+      return fail(Errc::conflict, "the promise that its chunks stay has run out; write again");
+  }
   if (inode) reply.inodes.push_back(*inode);
   tell_content(context, part, reply);
   return {};

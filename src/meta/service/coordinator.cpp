@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "base/probe.h"
 #include "meta/hlc.h"
 
 namespace claudefs::meta {
@@ -52,6 +53,29 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
   if (!work.moves.empty()) prepared = co_await hold_rename_lock(txn, work).result();
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
+  co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
+}
+
+runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId id, ApplySteps batch) {
+  CFS_PROBE(meta_steps_of_several_shards, "one transaction has steps for several shards");
+  Transaction txn{next_txn(shard), shard, id.session, 0, {}, {}, {}};
+  Decide decide = begin(shard, txn.id);
+  decide.reply = wire::encode(Nothing{});
+  batch.elsewhere.push_back({shard, std::move(batch.steps)});
+  std::vector<runtime::Task<Result<Nothing>>> asked;
+  for (ApplySteps::OfShard& each : batch.elsewhere) {
+    if (each.shard.value >= service_.machine(shard)->reader().shard_count() ||
+        !txn.participants.insert(each.shard).second)
+      co_return fail(Errc::invalid_argument,
+                     fmt::format("shard {} does not exist, or is in the batch twice", each.shard));
+    asked.push_back(
+        service_.call_op(each.shard, PrepareSteps{txn.id, shard, id.session, std::move(each.steps)}));
+  }
+  const std::vector<Result<Nothing>> replies =
+      co_await runtime::join_all(service_.env().executor(), std::move(asked));
+  Result<void> prepared;
+  for (const Result<Nothing>& reply : replies)
+    if (!reply && prepared) prepared = fail(reply.error());
   co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
 }
 

@@ -3,6 +3,7 @@
 
 #include "meta/ops/ops.h"
 #include "meta/shard_service.h"
+#include "meta/steps.h"
 #include "runtime/scope.h"
 
 namespace claudefs::meta {
@@ -28,6 +29,8 @@ class Coordinator {
   // Performs all parts or none, and returns the answer, which is recorded under `id`. `shard` must be led
   // here; it coordinates. Errors: busy (another transaction was in the way: plan again).
   runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, Work work);
+  // The same for a batch with steps for other shards.
+  runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, ApplySteps batch);
 
   // Moves entries out of a directory or fragment. First prepares `source`, whose parts are all in one shard.
   // `rest` then makes the other parts from the entries that were cut out. No session asks for this, so all

@@ -189,6 +189,17 @@ void LeaseKeeper::grant(LedShard& led, SessionId session, const std::vector<Inod
   }
 }
 
+// The client knows no number of this grant, and gives it back with 0.
+void LeaseKeeper::grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes) {
+  if (led.over || !led.attached.contains(session) ||
+      CFS_MUTANT(meta_made_elsewhere_without_lease,
+                 "meta: what a batch for several shards makes is never recalled"))
+    return;
+  for (const InodeId inode : inodes)
+    if (led.table.mode_of(inode, session) == LeaseMode::none)
+      (void)led.table.grant(inode, session, LeaseMode::write, 0);
+}
+
 // Recalling ------------------------------------------------------------------------------------------------
 
 void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read) {

@@ -80,6 +80,8 @@ class LeaseKeeper {
   // has one.
   void grant(LedShard& led, SessionId session, const std::vector<InodeId>& inodes, std::size_t writable,
              cluster::LeaseGrants* out);
+  // For inodes that the session has made by itself, where no answer goes to it.
+  void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
   bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
   void lock_released(LedShard& led, InodeId inode);  // wakes who waits for a lock on it

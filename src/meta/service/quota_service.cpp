@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "meta/detail/charging.h"
+#include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
 #include "meta/ops/ops.h"
@@ -240,6 +241,8 @@ Task<Result<Buffer>> QuotaService::return_quota(Asked<ReturnQuota> asked) {
 // Proposes nothing if no owner has a limit.
 Task<Result<Buffer>> QuotaService::reserve_quota(Asked<ReserveQuota> asked) {
   const ReserveQuota& op = asked.op;
+  // Steps that are decided may still have to make the file, give it away, or use its reserve.
+  co_await check_free(service_.machine(asked.shard)->reader(), inode_lock(op.inode), false);
   if (!op.release) {
     co_await service_.barrier(asked.shard);
     const ReadContext& state = service_.machine(asked.shard)->reader();

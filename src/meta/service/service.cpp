@@ -6,11 +6,13 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/locks.h"
 #include "meta/detail/unknown.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
 #include "meta/service/client_guard.h"
 #include "meta/service/quota_service.h"
+#include "meta/steps.h"
 
 namespace claudefs::meta {
 namespace {
@@ -252,6 +254,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
     co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
     if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) continue;
+    if (request.kind == TestLock::kKind) co_await check_unlocked(machine.reader(), claims.reads);
     DecodedRequest::Answer answer = decoded->read(
         machine.reader(), [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
     if (answer.reply || answer.reply.error().code == Errc::not_found)
@@ -283,6 +286,9 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
     claims = std::move(now);
     guard = co_await leases_.admit(request.shard, session, claims);
   }
+  // Steps that are decided and have not come yet may put other inodes behind the names, or make the inodes.
+  const bool is_of_transaction = request.kind == Prepare::kKind || request.kind == PrepareSteps::kKind;
+  if (!is_of_transaction) co_await check_unlocked(shards_.at(request.shard)->machine->reader(), claims.named);
   const auto in_flight = in_flight_.find({request.shard, request.id.session, request.id.sequence});
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
@@ -296,7 +302,10 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
     if (inode.shard() == request.shard && std::ranges::find(claims.changes, inode) == claims.changes.end())
       more.changes.push_back(inode);
   if (!more.changes.empty()) (void)co_await leases_.admit(request.shard, session, std::move(more)).result();
-  leases_.grant(*guard.led(), session, effect.shown, effect.made, grants);
+  if (is_of_transaction)
+    leases_.grant_made(*guard.led(), session, effect.shown);
+  else
+    leases_.grant(*guard.led(), session, effect.shown, effect.made, grants);
   co_return result;
 }
 

@@ -161,6 +161,11 @@ TEST_F(Guard, a_client_speaks_for_its_users_only) {
   EXPECT_TRUE(check(rights, in_volume_3, steps).has_value());
   steps.steps.push_back({Create::kKind, wire::encode(as(2000)), {}, InodeId{10}});
   EXPECT_EQ(check(rights, in_volume_3, steps).error().code, Errc::access_denied);
+  const ApplySteps elsewhere{{}, false, {{ShardId{1}, steps.steps}}};
+  EXPECT_EQ(check(rights, in_volume_3, elsewhere).error().code, Errc::access_denied);
+  // These name a session of their own.
+  EXPECT_FALSE(check(rights, in_volume_3, PrepareSteps{}).has_value());
+  EXPECT_FALSE(check(rights, in_volume_3, CommitSteps{}).has_value());
 }
 
 TEST_F(Guard, a_client_ends_no_session_but_its_own) {

@@ -1,10 +1,13 @@
-// Goal: renames, links and unlinks over shards share transactions, and leave what their client has shown.
+// Goal: steps over shards share transactions, and leave what their client has shown.
 // Method: a simulated server with four shards. Mounts work on it, or the test sends the steps itself.
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "meta/commands.h"
+#include "meta/hlc.h"
 #include "meta/quota.h"
 #include "meta/steps.h"
+#include "meta/timed_write.h"
 #include "sim/run.h"
 #include "simulator/extra_mount.h"
 
@@ -46,22 +49,22 @@ struct SpanningSteps : ::testing::Test {
   u64 commands() { return cluster.machine(server(), from.shard())->applied().value; }
 
   template <class Op>
-  Errc send(ShardId shard, const Op& op, cluster::RequestId id = {}) {
+  cluster::ShardReply ask(ShardId shard, const Op& op, cluster::RequestId id = {}) {
     cluster::ShardRequest request;
     request.shard = shard;
     request.kind = Op::kKind;
     request.id = id;
     request.body = wire::encode(op);
-    return sim::run(cluster.world(), *server().machine, server().node->service().execute(request))
-        .value()
-        .code;
+    return sim::run(cluster.world(), *server().machine, server().node->service().execute(request)).value();
   }
+  Errc send(ShardId shard, const auto& op, cluster::RequestId id = {}) { return ask(shard, op, id).code; }
   // As a client that has answered these moves.
-  Errc send_moves(const std::vector<std::pair<std::string, std::string>>& names) {
+  Errc send_moves(const std::vector<std::pair<std::string, std::string>>& names,
+                  SessionId session = kSession) {
     meta::ApplySteps batch{.spanning = true};
     for (const auto& [before, after] : names)
       batch.steps.push_back({meta::Rename::kKind, wire::encode(meta::Rename{from, before, to, after})});
-    return send(from.shard(), batch, {kSession, 1, 1});
+    return send(from.shard(), batch, {session, 1, 1});
   }
   static ClusterOptions options() {
     ClusterOptions out;
@@ -70,7 +73,7 @@ struct SpanningSteps : ::testing::Test {
     return out;
   }
 
-  static constexpr SessionId kSession{777};
+  static constexpr SessionId kSession{777}, kSquashed{778 | meta::kSquashedSession};
   Cluster cluster{options()};
   ExtraMachine fast, other;
   InodeId from{}, to{};
@@ -128,6 +131,91 @@ TEST_F(SpanningSteps, take_a_file_out_of_a_quota_that_was_set_after_their_answer
   ASSERT_EQ(seen_by(other, file).quota_directory, from);
   EXPECT_EQ(send_moves({{"a", "a"}}), Errc::ok);
   EXPECT_EQ(seen_by(other, file).quota_directory, InodeId{});
+}
+
+TEST_F(SpanningSteps, give_a_squashed_root_no_rights) {
+  make("a");
+  EXPECT_EQ(send_moves({{"a", "a"}}, kSquashed), Errc::access_denied);
+}
+
+struct StepsOfSeveralShards : SpanningSteps {
+  static meta::Step chmod(InodeId inode) {
+    return {meta::SetAttributes::kKind, wire::encode(meta::SetAttributes{inode, 0700})};
+  }
+  Errc send_both(meta::Step here, meta::Step there, cluster::RequestId id = {kSession, 1, 1}) {
+    return send(from.shard(), meta::ApplySteps{{std::move(here)}, false, {{to.shard(), {std::move(there)}}}},
+                id);
+  }
+  meta::OutboxStatusReply status() {
+    return wire::decode<meta::OutboxStatusReply>(ask(from.shard(), meta::OutboxStatus()).body).value();
+  }
+  // Refers to a chunk that the index of the other shard counts.
+  meta::Step append_chunk(InodeId file, meta::Hlc valid_until) {
+    codec::ChunkHash hash;
+    for (u8 i = 0; meta::shard_of_chunk(hash, 4) != to.shard(); ++i) hash.bytes.fill(std::byte{i});
+    meta::TimedWrite write;
+    write.inode = file;
+    write.extents = {{0, 100, meta::ChunkRef{hash, {}, 100, 0}}};
+    write.appended_from = 0;
+    write.valid_until = valid_until;
+    return {meta::TimedWrite::kKind, wire::encode(write)};
+  }
+  InodeId durable_file() {
+    const InodeId file = make("f");
+    EXPECT_TRUE(on(fast, fast.mount->files().sync_all()));
+    cluster.world().run_for(3s);
+    return file;
+  }
+};
+
+TEST_F(StepsOfSeveralShards, share_transactions_and_what_they_make_is_recalled) {
+  client::FileSystem& files = fast.mount->files();
+  const u64 before = commands();
+  std::vector<InodeId> made;
+  for (int i = 0; i < 600; ++i)
+    made.push_back(
+        on(fast, files.make_node({.parent = i % 2 == 0 ? from : to, .name = std::to_string(i)})).value().id);
+  ASSERT_TRUE(on(fast, files.sync_all()));
+  EXPECT_LT(commands() - before, 30u);
+  for (const InodeId file : std::span(made).subspan(300, 2)) {
+    ASSERT_TRUE(on(fast, files.set_attributes(file, {.mode = 0123})));
+    EXPECT_EQ(seen_by(other, file).mode, 0123);
+  }
+  for (const InodeId directory : {from, to}) EXPECT_EQ(seen_by(other, directory).size, 300u);
+}
+
+TEST_F(StepsOfSeveralShards, are_done_once) {
+  const InodeId file = durable_file();
+  for (int copy = 0; copy < 2; ++copy) EXPECT_EQ(send_both(append_chunk(file, {}), chmod(to)), Errc::ok);
+  EXPECT_EQ(seen_by(other, file).size, 100u);
+  EXPECT_EQ(seen_by(other, to).mode, 0700);
+}
+
+TEST_F(StepsOfSeveralShards, are_refused_whole) {
+  const meta::Step fails{meta::Unlink::kKind, wire::encode(meta::Unlink{to, "not there"})};
+  EXPECT_EQ(send_both(chmod(from), fails), Errc::not_found);
+  EXPECT_EQ(send_both(chmod(from), chmod(to), {kSquashed, 1, 1}), Errc::not_permitted);
+  EXPECT_EQ(send_both(append_chunk(durable_file(), meta::Hlc{1}), chmod(to)), Errc::conflict);
+  ASSERT_EQ(send(to.shard(), meta::FenceSession{kSession}), Errc::ok);
+  EXPECT_EQ(send_both(chmod(from), chmod(to)), Errc::fenced);
+  for (const InodeId directory : {from, to}) EXPECT_EQ(seen_by(other, directory).mode, 0755);
+}
+
+// Chunks go only when all shards say that they have delivered everything up to the end of their pins.
+TEST_F(StepsOfSeveralShards, keep_their_chunks_until_a_late_commit_has_counted_them) {
+  const InodeId file = durable_file();
+  const meta::Hlc pins_end = meta::hlc_after(status().clock, 500);
+  const meta::PrepareSteps prepare{
+      .txn{5}, .coordinator = to.shard(), .session = kSession, .steps = {append_chunk(file, pins_end)}};
+  for (int copy = 0; copy < 2; ++copy) ASSERT_EQ(send(from.shard(), prepare), Errc::ok);
+  cluster.world().run_for(1s);
+  EXPECT_LT(status().delivered, pins_end);
+  ASSERT_EQ(send(from.shard(), meta::CommitTransaction{prepare.txn}), Errc::ok);
+  cluster.world().run_for(100ms);
+  EXPECT_LT(status().delivered, pins_end);
+  cluster.world().run_for(5s);
+  EXPECT_GT(status().delivered, pins_end);
+  EXPECT_EQ(seen_by(other, file).size, 100u);
 }
 
 }  // namespace

@@ -1,0 +1,98 @@
+#include "meta/ops/prepared_steps.h"
+
+#include "base/mutant.h"
+#include "base/probe.h"
+#include "meta/detail/dry_run.h"
+#include "meta/detail/keys.h"
+#include "meta/detail/records.h"
+#include "meta/service/namespace_service.h"
+
+namespace claudefs::meta {
+namespace {
+
+// Its row has the stamp of the last commit that came after the promise of its chunks had ended.
+std::string late_commit_key() { return counter_key("late"); }
+
+// Steps that are promised must not be refused later. So they lose their time limits, and the promise gets the
+// earliest.
+Result<Hlc> take_time_limits(std::vector<Step>& steps) {
+  Hlc earliest{~u64{0}};
+  for (Step& step : steps) {
+    // The lock would stay for ever if the session ended before the commit.
+    if (step.kind == SetLock::kKind)
+      return fail(Errc::invalid_argument, "a batch for several shards takes no locks");
+    if (step.kind != TimedWrite::kKind) continue;
+    TRY_ASSIGN(TimedWrite write, wire::decode<TimedWrite>(step.body));
+    if (write.valid_until == Hlc{}) continue;
+    earliest = std::min(earliest, std::exchange(write.valid_until, {}));
+    step.body = wire::encode(write);
+  }
+  return earliest;
+}
+
+Result<PromiseSteps> promise_of(const ShardMachine& machine, PrepareSteps op, const Claims& claims) {
+  const ReadContext& state = machine.reader();
+  std::set<InodeId> inodes(claims.named.begin(), claims.named.end());
+  inodes.insert(claims.changes.begin(), claims.changes.end());
+  for (const Step& step : op.steps)
+    if (step.made != InodeId{}) inodes.insert(step.made);
+  PromiseSteps promise{.at = state.shard(), .session = op.session, .inodes = {inodes.begin(), inodes.end()}};
+  TRY(check_unlocked(state, promise.inodes));
+  TRY(check_volume(state, op.session, claims.named));
+  TRY_ASSIGN(promise.valid_until, take_time_limits(op.steps));
+  promise.commit = wire::encode(CommitSteps{op.session, std::move(op.steps)});
+  // Only this session can change the inodes until they are locked. So one try by the leader is enough.
+  DryRun dry(state, machine.last_hlc());
+  if (!CFS_MUTANT(meta_promises_steps_untried, "meta: a shard promises steps that it will refuse"))
+    TRY((*namespace_operations().find_command(CommitSteps::kKind))(dry, promise.commit));
+  return promise;
+}
+
+}  // namespace
+
+Locks PromiseSteps::locks() const {
+  Locks out;
+  for (const InodeId inode : inodes) out.push_back({inode_lock(inode), true});
+  return out;
+}
+
+// As a command of its own, which is undone whole if its volume was deleted meanwhile.
+void PromiseSteps::perform(ApplyContext& context) const {
+  context.emit(at, CommitSteps::kKind, commit);
+  const Hlc last_step{context.hlc().value + kStepsMost};
+  if (last_step <= valid_until) return;
+  CFS_PROBE(meta_steps_committed_late, "promised steps are run after the pins of their chunks have ended");
+  context.store(late_commit_key(), NumberRecord{last_step.value});
+}
+
+Hlc promises_kept_until(const ReadContext& context, Hlc delivered) {
+  if (CFS_MUTANT(meta_promised_chunks_go, "meta: chunks are reclaimed that promised steps refer to"))
+    return delivered;
+  // The messages of a late commit have stamps that are too new to protect its chunks.
+  if (const auto late = context.load<NumberRecord>(late_commit_key()); late && delivered.value < late->value)
+    return {};
+  const std::string table = key_of_table(Table::prepared);
+  context.scan(table, table, [&](std::string_view, std::string_view value) {
+    const Result<Prepare> prepared = wire::decode<Prepare>(as_bytes(value));
+    CFS_CHECK(prepared.has_value());
+    for (const Part& part : prepared->parts)
+      if (std::holds_alternative<PromiseSteps>(part))
+        delivered = std::min(delivered, Hlc{prepared->at.value - 1});
+    return true;
+  });
+  return delivered;
+}
+
+runtime::Task<Result<Buffer>> prepare_steps(NamespaceService* leader, ShardId shard, PrepareSteps op,
+                                            Claims claims) {
+  ShardService& service = leader->service();
+  // A copy of this request would meet the locks of the first.
+  if (leader->state(shard).get(txn_key(Table::prepared, op.txn))) co_return wire::encode(Nothing{});
+  Prepare prepare{op.txn, op.coordinator, {}, 1, {}, op.session};
+  prepare.parts.emplace_back(co_await promise_of(*service.machine(shard), std::move(op), claims));
+  PrepareReply reply = co_await service.propose_op(shard, std::move(prepare));
+  if (reply.code != Errc::ok) co_return fail(reply.code, std::move(reply.text));
+  co_return wire::encode(Nothing{});
+}
+
+}  // namespace claudefs::meta
