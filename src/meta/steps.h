@@ -30,7 +30,7 @@ struct ApplySteps {
   // Instead, the steps rename, link and unlink files, and change other shards too. No two have a key in
   // common.
   bool spanning = false;
-  // Or there are steps for other shards, each shard once. All are applied, or none. None is a SetLock.
+  // Or there are steps for other shards, each shard once. All are applied, or none.
   struct OfShard {
     ShardId shard{};
     std::vector<Step> steps;

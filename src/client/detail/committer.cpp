@@ -15,6 +15,7 @@ struct CommitPart {
   std::vector<PlannedExtent> extents;
   u64 bytes = 0;  // in chunks
   u64 inline_bytes = 0;
+  bool is_awaited = false;
   // The result of storing the part's chunks ahead of its commit. Null: not begun; empty: not finished.
   using Stored = std::optional<Result<data::StoredChunks>>;
   std::shared_ptr<Stored> stored;
@@ -186,6 +187,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
     }
     CommitPart part = std::move(parts.front());
     parts.pop_front();
+    part.is_awaited = mode == FlushMode::awaited && parts.empty();
     const bool rides = parts.empty() && !changes.empty();
     Result<void> done =
         co_await commit_part(file, part, rides ? changes : std::vector<meta::SetAttributes>()).result();
@@ -285,6 +287,7 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
       forget_part(*file, part);
     const u64 before = file->attributes.data_version;
     StoreAgain again = keep(&session_, part, commit);
+    again.is_awaited = part.is_awaited;
     // The shard may put appended bytes elsewhere.
     const std::vector<meta::Extent> written =
         commit.appended_from ? std::vector<meta::Extent>() : commit.extents;

@@ -220,6 +220,8 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   bool more = query || meta::can_be_step(kind);
   // Later steps wait for the one that has a place. So it may wait for nothing that comes behind these.
   const bool in_place = has_place(kind, claims);
+  // Batches leave one after the other, but the commits of programs that sync can go side by side.
+  if (store_again.is_awaited && !in_place && steps_.are_all_awaited()) more = false;
   for (int attempt = 0; more && attempt < kHoldAttempts && claims && is_on(shard); ++attempt) {
     if (spans_shards(shard, *claims) && !may_span(kind, body, *claims)) break;
     const InodeId wanted = missing(*claims, kind, body);

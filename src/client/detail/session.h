@@ -23,7 +23,8 @@ inline Error lost_with_session() {
 struct StoreAgain {
   std::function<Task<Result<Buffer>>()> run;  // returns the body of the commit that refers to them
   u64 bytes = 0;                              // of the chunks
-  bool is_copy = false;  // the chunks are those of another file, so `run` can only pin them again
+  bool is_copy = false;     // the chunks are those of another file, so `run` can only pin them again
+  bool is_awaited = false;  // by an fsync
 };
 
 // Sees every request of the session before it is sent, and may answer it itself.

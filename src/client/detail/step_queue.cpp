@@ -177,7 +177,7 @@ StepQueue::Batch StepQueue::next_batch() const {
   Batch all = next_steps(false);
   std::size_t runs = 1;
   for (std::size_t i = 1; i < all.size(); ++i) runs += at(all[i]).shard != at(all[i - 1]).shard ? 1 : 0;
-  return runs > kRunsApartMost ? all : next_steps(true);
+  return runs == 1 || runs > kRunsApartMost ? all : next_steps(true);
 }
 
 // Up to a place that is kept, or to a step that cannot go with them.
@@ -194,8 +194,7 @@ StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
       break;
     if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
     const Item& first = batch.empty() ? item : at(batch.front());
-    if (item.group != first.group) break;
-    if (of_one_shard ? item.shard != first.shard : item.step.kind == meta::SetLock::kKind) break;
+    if (item.group != first.group || (of_one_shard && item.shard != first.shard)) break;
     if (batch.size() == kBatchSteps || bytes >= kBatchBytes) break;
     bytes += item.bytes;
     batch.push_back(number);

@@ -52,6 +52,7 @@ class StepQueue {
   bool touches(InodeId inode) const { return touched_.contains(inode); }
   std::vector<InodeId> touched() const;  // all such inodes, sorted
   bool empty() const { return items_.empty(); }
+  bool are_all_awaited() const { return empty() || wanted_ >= counts_.made; }
 
   // Waits until all that is in it now is durable. Errors: timed_out; io_error if it was lost with the
   // session.

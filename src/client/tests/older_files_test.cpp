@@ -1,6 +1,7 @@
 // Goal: a program that changes files which are there already waits for few messages, and loses nothing of
 // them. Method: one client of a simulated cluster makes the files, and one with names=fast changes them.
 #include "client/tests/held_fixture.h"
+#include "meta/steps.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -240,6 +241,16 @@ TEST_F(OlderFilesTest, get_an_append_once_whose_answers_are_lost) {
   cluster.loses_answers_to = 0;
   cluster.world.run_for(10s);
   EXPECT_EQ(content_of(b, directory, "f0"), "what was there before!");
+}
+
+TEST_F(OlderFilesTest, get_synced_appends_past_the_queue) {
+  const HandleId file = create(a, directory, "f")->handle;
+  for (int i = 0; i < 10; ++i) {
+    EXPECT_TRUE(cluster.run(a, a.fs->write(file, 0, Buffer::copy_of("x"), true)));
+    EXPECT_TRUE(cluster.run(a, a.fs->fsync(file)));
+  }
+  EXPECT_EQ(cluster.requests_of[meta::ApplySteps::kKind], 1u) << "only the first one goes with the create";
+  EXPECT_EQ(content_of(b, directory, "f"), std::string(10, 'x'));
 }
 
 TEST_F(OlderFilesTest, space_for_each_write_of_a_stream_costs_no_commit) {

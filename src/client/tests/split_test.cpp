@@ -62,6 +62,18 @@ class SplitTest : public ::testing::Test {
   InodeId directory{};
 };
 
+TEST_F(SplitTest, a_stat_after_a_change_asks_only_the_changed_fragment) {
+  fill(a, 0, 60);
+  cluster.world.run_for(10s);
+  ASSERT_EQ(attributes(a).size, 60u);
+  cluster.requests = 0;
+  for (u64 i = 0; i < 20; ++i) {
+    ASSERT_TRUE(unlink(a, fmt::format("f{}", i)));
+    EXPECT_EQ(attributes(a).size, 59 - i);
+  }
+  EXPECT_LT(cluster.requests, 50u);
+}
+
 meta::SplitPolicy patient_with_one() {
   meta::SplitPolicy policy = small();
   policy.split_held_at = 1000;

@@ -76,11 +76,10 @@ TEST_F(StepQueueTest, steps_of_one_shard_go_together_and_in_order) {
   EXPECT_TRUE(queue.empty());
 }
 
-TEST_F(StepQueueTest, steps_that_change_shards_all_the_time_go_together_up_to_a_lock) {
+TEST_F(StepQueueTest, steps_that_change_shards_all_the_time_go_together) {
   for (u16 name = 1; name <= 6; ++name) add(name % 2 == 0 ? kOne : kTwo, name);
-  add(kOne, meta::SetLock::kKind);
   EXPECT_TRUE(flush().has_value());
-  EXPECT_EQ(sent, (std::vector<Sent>{{kTwo, {1, 3, 5, 2, 4, 6}}, {kOne, {meta::SetLock::kKind}}}));
+  EXPECT_EQ(sent, (std::vector<Sent>{{kTwo, {1, 3, 5, 2, 4, 6}}}));
 }
 
 TEST_F(StepQueueTest, they_leave_soon_without_a_flush) {

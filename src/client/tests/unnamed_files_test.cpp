@@ -1,6 +1,7 @@
 // Goal: files without a name cost no commit each, stay while a client needs them, and go soon after.
 // Method: clients of a simulated cluster; the test counts the entries of its log and the inodes of its shard.
 #include "client/tests/held_fixture.h"
+#include "meta/steps.h"
 
 namespace claudefs::client::testing {
 namespace {

@@ -18,9 +18,6 @@ std::string late_commit_key() { return counter_key("late"); }
 Result<Hlc> take_time_limits(std::vector<Step>& steps) {
   Hlc earliest{~u64{0}};
   for (Step& step : steps) {
-    // The lock would stay for ever if the session ended before the commit.
-    if (step.kind == SetLock::kKind)
-      return fail(Errc::invalid_argument, "a batch for several shards takes no locks");
     if (step.kind != TimedWrite::kKind) continue;
     TRY_ASSIGN(TimedWrite write, wire::decode<TimedWrite>(step.body));
     if (write.valid_until == Hlc{}) continue;

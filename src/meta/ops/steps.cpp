@@ -89,7 +89,12 @@ Result<Nothing> apply_commit_steps(ApplyContext& context, const CommitSteps& op)
     cluster::RequestId id{};
   } of_session(context);
   of_session.id.session = op.session;
-  return apply_steps(of_session, {op.steps});
+  ApplySteps batch{op.steps};
+  // If the session has ended since the promise, nobody would release its locks.
+  const auto session = context.load<SessionRecord>(session_key(op.session));
+  if (session && session->fenced && !session->has_left_locks())
+    std::erase_if(batch.steps, [](const Step& step) { return step.kind == SetLock::kKind; });
+  return apply_steps(of_session, batch);
 }
 
 Result<GrantInodes::Reply> apply_grant_inodes(ApplyContext& context, const GrantInodes& op) {

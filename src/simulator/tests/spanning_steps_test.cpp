@@ -201,6 +201,25 @@ TEST_F(StepsOfSeveralShards, are_refused_whole) {
   for (const InodeId directory : {from, to}) EXPECT_EQ(seen_by(other, directory).mode, 0755);
 }
 
+TEST_F(StepsOfSeveralShards, take_a_lock_only_if_their_session_lives_until_the_commit) {
+  meta::SetLock lock;
+  lock.inode = durable_file();
+  lock.lock.exclusive = true;
+  client::FileSystem& files = other.mount->files();
+  const client::HandleId handle = on(other, files.open(lock.inode, {})).value().handle;
+  for (const bool lives : {false, true}) {
+    const SessionId session = lock.lock.session = SessionId{lives ? 701u : 702u};
+    const meta::PrepareSteps prepare{.txn{session.value},
+                                     .coordinator = to.shard(),
+                                     .session = session,
+                                     .steps = {{meta::SetLock::kKind, wire::encode(lock)}}};
+    ASSERT_EQ(send(from.shard(), prepare), Errc::ok);
+    if (!lives) ASSERT_EQ(send(from.shard(), meta::FenceSession{session}), Errc::ok);
+    ASSERT_EQ(send(from.shard(), meta::CommitTransaction{prepare.txn}), Errc::ok);
+    EXPECT_EQ(on(other, files.test_lock(handle, {})).value().has_value(), lives);
+  }
+}
+
 // Chunks go only when all shards say that they have delivered everything up to the end of their pins.
 TEST_F(StepsOfSeveralShards, keep_their_chunks_until_a_late_commit_has_counted_them) {
   const InodeId file = durable_file();
