@@ -69,15 +69,9 @@ void StepQueue::add_spanning(ShardId shard, meta::Step step, std::vector<InodeId
   last_keys_.merge(keys);
   ++groups_[group];
   const std::size_t bytes = step.body.size();
-  push({shard,
-        std::move(step),
-        bytes,
-        std::move(inodes),
-        {},
-        common_.env.now(),
-        Stage::waiting,
-        false,
-        group});
+  Item item{shard, std::move(step), bytes, std::move(inodes), {}, common_.env.now()};
+  item.group = group;
+  push(std::move(item));
 }
 
 bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {

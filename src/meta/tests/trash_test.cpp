@@ -236,6 +236,23 @@ TEST(Trash, is_emptied_by_the_leader_when_its_time_is_over) {
   EXPECT_EQ(it.usage().inodes, 1u);  // the files are purged, too
 }
 
+TEST(Trash, small_files_in_it_move_to_chunks_and_those_before_their_purge_do_not) {
+  Emptying it(1h);
+  std::vector<InodeId> kept;
+  for (const bool to_trash : {false, true}) {
+    CommitWrite write;
+    write.inode = it.cluster.call(ShardId{0}, Create{kRootInode, "f"})->inode.id;
+    write.extents = {{0, 4, InlineData{Buffer::zeros(4)}}};
+    ASSERT_TRUE(it.cluster.call(ShardId{0}, write));
+    Unlink unlink{kRootInode, "f"};
+    unlink.to_trash = to_trash;
+    ASSERT_TRUE(it.cluster.call(ShardId{0}, unlink));
+    if (to_trash) kept.push_back(write.inode);
+  }
+  const Hlc now = it.cluster.call(ShardId{0}, OutboxStatus{})->clock;
+  EXPECT_EQ(it.cluster.call(ShardId{0}, ListInline{now, 64})->inodes, kept);
+}
+
 TEST(Trash, many_files_expire_at_once) {
   Emptying it(1h);
   for (int i = 0; i < 2000; ++i) it.remove("f");
