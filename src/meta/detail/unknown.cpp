@@ -10,11 +10,24 @@
 namespace claudefs::meta {
 namespace {
 
+template <class Op>
+std::optional<std::string> unknown_step(const Buffer& body) {
+  const Result<Op> batch = wire::decode<Op>(body);
+  if (!batch) return fmt::format("the form of command {:#x}", Op::kKind);
+  for (const Step& step : batch->steps)
+    if (!can_be_step(step.kind)) return fmt::format("a step of kind {:#x}", step.kind);
+  return std::nullopt;
+}
+
 // Parts are alternatives of a variant, so one that is not known here makes the whole command unreadable.
 template <class Op>
 std::optional<std::string> unknown_part(const Buffer& body) {
-  if (wire::decode<Op>(body)) return std::nullopt;
-  return fmt::format("a part of the transaction in command {:#x}", Op::kKind);
+  const Result<Op> op = wire::decode<Op>(body);
+  if (!op) return fmt::format("a part of the transaction in command {:#x}", Op::kKind);
+  for (const Part& part : op->parts)
+    if (const auto* promise = std::get_if<PromiseSteps>(&part))
+      if (auto unknown = unknown_step<CommitSteps>(promise->commit)) return unknown;
+  return std::nullopt;
 }
 
 }  // namespace
@@ -28,13 +41,7 @@ std::optional<std::string> unknown_in(const OperationTable& table, u16 kind, con
     return std::nullopt;
   }
   if (table.find_command(kind) == nullptr) return fmt::format("command {:#x}", kind);
-  if (kind == ApplySteps::kKind) {
-    const Result<ApplySteps> batch = wire::decode<ApplySteps>(body);
-    if (!batch) return fmt::format("the form of command {:#x}", kind);
-    for (const Step& step : batch->steps)
-      if (!can_be_step(step.kind)) return fmt::format("a step of kind {:#x}", step.kind);
-    return std::nullopt;
-  }
+  if (kind == ApplySteps::kKind) return unknown_step<ApplySteps>(body);
   if (kind == Prepare::kKind) return unknown_part<Prepare>(body);
   if (kind == Decide::kKind) return unknown_part<Decide>(body);
   return std::nullopt;

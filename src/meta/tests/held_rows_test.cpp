@@ -7,6 +7,7 @@
 
 #include <gtest/gtest.h>
 
+#include "meta/detail/unknown.h"
 #include "meta/tests/one_shard.h"
 
 namespace claudefs::meta::testing {
@@ -183,6 +184,17 @@ TEST(Steps, are_applied_whole_or_not_at_all) {
   EXPECT_EQ(contents(shard.kv).size(), before.size());
   EXPECT_TRUE(shard.run(ApplySteps{{create("a", 0), create("b", 1)}}).has_value());
   EXPECT_EQ(shard.ask(GetAttributes{kRootInode})->inode.size, 2u);
+}
+
+// A replica must stop there. Else it would drop the steps at their commit, and differ from the others.
+TEST(Steps, of_a_later_release_are_noticed_in_a_promise) {
+  const auto unknown = [](u16 kind) {
+    Prepare prepare;
+    prepare.parts.emplace_back(PromiseSteps{.commit = wire::encode(CommitSteps{.steps = {{.kind = kind}}})});
+    return unknown_in(namespace_operations(), Prepare::kKind, wire::encode(prepare));
+  };
+  EXPECT_EQ(unknown(Create::kKind), std::nullopt);
+  EXPECT_EQ(unknown(0x01ff), "a step of kind 0x1ff");
 }
 
 // A snapshot and a feed of changes must be able to tell them apart.
