@@ -27,10 +27,9 @@ struct ApplySteps {
   static constexpr u16 kKind = 0x0152;
   using Reply = Nothing;
   std::vector<Step> steps;
-  // Instead, the steps rename, link and unlink files, and change other shards too. No two have a key in
-  // common.
+  // True: each step renames, links or unlinks a file over shards. No two steps share a name or a file.
   bool spanning = false;
-  // Or there are steps for other shards, each shard once. All are applied, or none.
+  // A batch that is not `spanning` may have steps for other shards. It names each shard once.
   struct OfShard {
     ShardId shard{};
     std::vector<Step> steps;
@@ -39,7 +38,7 @@ struct ApplySteps {
   std::vector<OfShard> elsewhere = {};
   static auto fields(auto& self) { return std::tie(self.steps, self.spanning, self.elsewhere); }
 };
-// From the leader that has got a batch for several shards to each of them: promise your steps.
+// The coordinator of a batch for several shards asks each of them to promise its steps.
 struct PrepareSteps {
   static constexpr u16 kKind = 0x01f4;
   using Reply = Nothing;
@@ -49,7 +48,7 @@ struct PrepareSteps {
   std::vector<Step> steps;
   static auto fields(auto& self) { return std::tie(self.txn, self.coordinator, self.session, self.steps); }
 };
-// From a shard to itself, when that transaction is committed.
+// A shard sends this to itself when that transaction is committed.
 struct CommitSteps {
   static constexpr u16 kKind = 0x01f5;
   using Reply = Nothing;

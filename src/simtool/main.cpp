@@ -49,7 +49,7 @@ int main(int argc, char** argv) {
   run->add_option("--jobs", run_options.jobs, "Processes at once (default: one a core)");
   run->add_flag("--dense", run_options.dense, "Clients hardly pause: many operations a simulated second");
   run->add_flag("--job-files", run_options.job_files,
-                "Most clients append to logs and use files without names")
+                "Most clients append, use files without names, and work in several shards")
       ->excludes("--dense");
   run->add_flag("--trace", run_options.trace, "Print every operation and fault")->needs(one);
   run->add_flag("--logs", run_options.logs, "Print what the servers and clients log, too")->needs(one);

@@ -46,13 +46,13 @@ Task<Result<std::optional<Inode>>> ask_fragments(State& state, InodeId directory
 }
 
 // Linux asks for a directory's attributes after each change in it. Then leases cover all but one fragment.
-Task<bool> ask_changed_fragment(State& state, InodeId directory) {
-  std::vector<InodeId> unknown = state.leases.parts_of(directory);
+Task<bool> ask_changed_fragment(State* state, InodeId directory) {
+  std::vector<InodeId> unknown = state->leases.parts_of(directory);
   std::erase_if(unknown,
-                [&](InodeId part) { return part == directory || state.leases.attributes(part) != nullptr; });
+                [&](InodeId part) { return part == directory || state->leases.attributes(part) != nullptr; });
   if (unknown.size() != 1) co_return false;
   Result<meta::InodeReply> reply;
-  co_await ask_fragment(&state, unknown.front(), &reply);
+  co_await ask_fragment(state, unknown.front(), &reply);
   co_return true;
 }
 
@@ -71,7 +71,7 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
       ++state.leases.counts().answered_here;
       co_return state.files.present(*known);
     }
-    if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(state, inode))
+    if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(&state, inode))
       continue;
     if (round == 1 && co_await state.ahead.misses_attributes(inode)) continue;
     meta::GetAttributes get;

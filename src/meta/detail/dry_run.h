@@ -1,4 +1,4 @@
-// A shard's state in which a leader tries a command out. What the command writes and sends is thrown away.
+// A shard's state in which a leader tries a client's steps out. What they write and send is thrown away.
 #pragma once
 
 #include <map>
@@ -18,6 +18,7 @@ class DryRun final : public ApplyContext {
   void remove(std::string key) override { written_[std::move(key)].reset(); }
   ShardId shard() const override { return state_.shard(); }
   u16 shard_count() const override { return state_.shard_count(); }
+  bool is_answered() const override { return true; }
   Hlc hlc() const override { return now_; }
   Hlc tick() override { return ++now_; }
   const cluster::RequestId& request() const override { return request_; }

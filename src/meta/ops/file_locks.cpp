@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/ops/ops.h"
@@ -128,6 +129,7 @@ Result<SetLockReply> apply_set_lock(ApplyContext& context, const SetLock& op) {
 }
 
 Result<SetLockReply> read_lock(const ReadContext& context, const TestLock& op) {
+  TRY(check_free(context, inode_lock(op.inode), false));  // promised steps may take or release locks
   return SetLockReply{in_the_way(locks_on(context, op.inode), op.lock)};
 }
 

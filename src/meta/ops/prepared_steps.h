@@ -10,8 +10,8 @@ namespace claudefs::meta {
 // For the leader of the shard, when no other session has a lease on what `claims` names.
 runtime::Task<Result<Buffer>> prepare_steps(NamespaceService* leader, ShardId shard, PrepareSteps op,
                                             Claims claims);
-// Up to when the shard has sent all references to chunks that commits were promised. `delivered` is that of
-// its outbox.
+// Lowers the stamp up to which the outbox has delivered all, while promised steps still owe references to
+// chunks. That keeps these chunks from being reclaimed.
 Hlc promises_kept_until(const ReadContext& context, Hlc delivered);
 
 }  // namespace claudefs::meta

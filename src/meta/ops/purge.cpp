@@ -91,7 +91,7 @@ Result<PurgeReply> apply_purge_extents(ApplyContext& context, const PurgeExtents
   return PurgeReply{true};
 }
 
-// Who had a file open when it lost its name may still have steps for it, which must not find it gone.
+// A client may still have steps for a file that it unlinked while open. The recall makes it send them.
 void claim_purged(ClaimCollector& out, const PurgeInodes& op) {
   if (CFS_MUTANT(meta_purge_overtakes_steps, "meta: a file is purged while its holder has changes for it"))
     return;

@@ -4,6 +4,7 @@
 
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/dry_run.h"
 #include "meta/detail/namespace.h"
 #include "meta/service/namespace_service.h"
 #include "runtime/sync.h"
@@ -59,7 +60,7 @@ Result<StepPlan> plan_move(const ReadContext& state, SessionId session, const St
                   moved.inode};
 }
 
-// `answer` is that to the step's question.
+// `answer` is the other shard's reply to question_of(step).
 Result<StepPlan> plan_step(const ReadContext& state, SessionId session, const Step& step,
                            const Buffer& answer) {
   if (step.kind == Rename::kKind) return plan_move(state, session, step, answer);
@@ -82,32 +83,17 @@ StepKeys keys_of(const StepPlan& plan) {
   return keys;
 }
 
-class AnsweredState final : public ReadContext {
- public:
-  explicit AnsweredState(const ReadContext& state) : state_(state) {}
-  bool is_answered() const override { return true; }
-  ShardId shard() const override { return state_.shard(); }
-  u16 shard_count() const override { return state_.shard_count(); }
-  std::optional<std::string> get(std::string_view key) const override { return state_.get(key); }
-  void scan(std::string_view prefix, std::string_view first,
-            const std::function<bool(std::string_view, std::string_view)>& visit) const override {
-    state_.scan(prefix, first, visit);
-  }
-
- private:
-  const ReadContext& state_;
-};
-
 // All steps are planned on the state before the batch. So none may rely on what another one does.
 Result<Coordinator::Work> plan_batch(const ReadContext& state, SessionId session,
                                      const std::vector<Step>& steps,
                                      const std::vector<Result<Buffer>>& answers) {
   Coordinator::Work all{{}, {}, [](const After&) { return wire::encode(Nothing{}); }};
+  const DryRun answered(state, {});
   StepKeys taken;
   std::map<InodeId, AsAnswered> changed;
   for (std::size_t i = 0; i < steps.size(); ++i) {
     if (!answers[i]) return fail(answers[i].error());
-    TRY_ASSIGN(StepPlan plan, plan_step(AnsweredState(state), session, steps[i], *answers[i]));
+    TRY_ASSIGN(StepPlan plan, plan_step(answered, session, steps[i], *answers[i]));
     for (const std::string& key : keys_of(plan))
       if (!taken.insert(key).second)
         return fail(Errc::invalid_argument,

@@ -50,9 +50,9 @@ runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
       if (CFS_MUTANT(meta_purges_at_fixed_rate, "meta: removed files pile up")) break;
       co_await env.executor().sleep(1ms + (env.now() - began) / 2);
     }
-    // The files that wait for the purge may free enough.
-    if (round % kSpaceEvery == 0)
-      (void)co_await shrink_trash(shard, orphans || env.now() < search.not_before).result();
+    // The files that wait for the purge may free enough space. So the trash loses only one batch meanwhile.
+    const bool purge_is_behind = orphans || env.now() < search.not_before;
+    if (round % kSpaceEvery == 0) (void)co_await shrink_trash(shard, purge_is_behind).result();
     if (round % 60 == 0) (void)co_await expire(shard).result();
   }
 }

@@ -36,8 +36,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::set_lock(cluster::ShardRequest reques
   Claims claims;
   claims.reads.push_back(op.inode);
   const Guard guard = co_await admit(request.shard, request.id.session, std::move(claims));
-  co_await check_free(service_.machine(request.shard)->reader(), inode_lock(op.inode),
-                      false);  // it may be new
+  // Promised steps may still have to make the file, or to lock it.
+  co_await check_free(service_.machine(request.shard)->reader(), inode_lock(op.inode), false);
   // Until this has ended nobody else gets the file for himself, because he would not know of the new lock.
   const Guard changing(led, request.id.session, {op.inode});
   // Do this before the look at the locks, so that every release after that look is reported.

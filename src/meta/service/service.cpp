@@ -254,7 +254,6 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
     co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
     if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) continue;
-    if (request.kind == TestLock::kKind) co_await check_unlocked(machine.reader(), claims.reads);
     DecodedRequest::Answer answer = decoded->read(
         machine.reader(), [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
     if (answer.reply || answer.reply.error().code == Errc::not_found)
