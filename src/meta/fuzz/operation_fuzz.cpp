@@ -38,6 +38,9 @@ class Target {
     return kv;
   }
   void run(u16 kind, Buffer body) {
+    // A leader does this first. It also decodes each step of a batch.
+    if (const auto request = operations().decode(kind, body); request && *request != nullptr)
+      (void)(*request)->claims(machine_->reader());
     if (operations().find_query(kind) != nullptr) {
       (void)machine_->query(kind, body);
       return;

@@ -212,8 +212,13 @@ struct Emptying {
     cluster.keep_trash = keep;
     cluster.restart(0);
   }
-  void remove(const std::string& name) {
-    ASSERT_TRUE(cluster.call(ShardId{0}, Create{kRootInode, name}));
+  void remove(const std::string& name, u64 bytes = 0) {
+    const auto made = cluster.call(ShardId{0}, Create{kRootInode, name});
+    ASSERT_TRUE(made);
+    CommitWrite write;
+    write.inode = made->inode.id;
+    write.extents = {{0, bytes, InlineData{Buffer::zeros(bytes)}}};
+    if (bytes != 0) ASSERT_TRUE(cluster.call(ShardId{0}, write));
     Unlink unlink{kRootInode, name};
     unlink.to_trash = true;
     ASSERT_TRUE(cluster.call(ShardId{0}, unlink));
@@ -275,6 +280,16 @@ TEST(Trash, gives_way_where_space_is_short) {
   it.cluster.space_is_short = false;
   it.cluster.run_for(10s);
   EXPECT_EQ(it.usage().trashed_inodes, left);
+}
+
+TEST(Trash, gives_an_eighth_also_where_that_takes_several_commands) {
+  Emptying it(24h);
+  for (int i = 0; i < 4800; ++i) it.remove("f", 4);
+  it.cluster.run_for(1min);
+  it.cluster.space_is_short = true;
+  for (int i = 0; i < 10 && it.usage().trashed_inodes == 4800; ++i) it.cluster.run_for(500ms);
+  it.cluster.run_for(1s);
+  EXPECT_EQ(it.usage().trashed_inodes, 4200u);
 }
 
 TEST(Trash, is_nothing_where_the_cluster_has_none) {

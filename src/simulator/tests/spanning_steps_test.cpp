@@ -194,6 +194,9 @@ TEST_F(StepsOfSeveralShards, are_done_once) {
 TEST_F(StepsOfSeveralShards, are_refused_whole) {
   const meta::Step fails{meta::Unlink::kKind, wire::encode(meta::Unlink{to, "not there"})};
   EXPECT_EQ(send_both(chmod(from), fails), Errc::not_found);
+  for (const ShardId wrong : {from.shard(), ShardId{4}})
+    EXPECT_EQ(send(from.shard(), meta::ApplySteps{{chmod(from)}, false, {{wrong, {}}}}),
+              Errc::invalid_argument);
   EXPECT_EQ(send_both(chmod(from), chmod(to), {kSquashed, 1, 1}), Errc::not_permitted);
   EXPECT_EQ(send_both(append_chunk(durable_file(), meta::Hlc{1}), chmod(to)), Errc::conflict);
   ASSERT_EQ(send(to.shard(), meta::FenceSession{kSession}), Errc::ok);
