@@ -12,6 +12,7 @@
 #include "meta/claims.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
+#include "meta/packed_entries.h"
 #include "meta/steps.h"
 
 namespace claudefs::meta {
@@ -24,6 +25,7 @@ class HeldRows {
   void put_inode(const Inode& inode);
   void put_entry(InodeId directory, const Dentry& entry, u64 cookie);
   void put_entry(InodeId directory, const Dentry& entry);
+  void put_range(const ReadFragments::Reply& range);  // of a split directory, or of a fragment
   void put_lists(InodeId inode, const AccessLists& lists);
   void put_locks(InodeId inode, std::vector<FileLock> locks);
   void remove_entry(InodeId directory, std::string_view name);
@@ -32,6 +34,9 @@ class HeldRows {
   // known.
   std::vector<InodeId> unknown_files_after(InodeId directory, std::string_view name, std::size_t most,
                                            const std::function<bool(InodeId)>& is_known) const;
+  // The same in the order of the inodes' ids. It may miss new entries, and name files that have left.
+  std::vector<InodeId> unknown_files_after(InodeId directory, InodeId file, std::size_t most,
+                                           const std::function<bool(InodeId)>& is_known);
   std::optional<Inode> find_inode(InodeId inode) const;
   void forget(InodeId inode);  // with its entries, extents and extended attributes
   void forget_extents(InodeId file);
@@ -47,12 +52,13 @@ class HeldRows {
   };
   using Pays = std::function<bool(const Cost&)>;
   Result<Buffer> run(ShardId shard, SessionId session, const Step& step, const Pays& pays = nullptr,
-                     StepKeys* spanning = nullptr);
+                     Step* spanning = nullptr);
   Result<Buffer> query(ShardId shard, u16 kind, const Buffer& body) const;
   // The inodes that a request reads or changes. Nothing: it is not about inodes, or cannot be read.
   std::optional<Claims> claims(ShardId shard, u16 kind, const Buffer& body) const;
 
-  std::size_t bytes() const { return bytes_; }
+  std::size_t bytes() const { return bytes_; }  // without the entries of directories
+  std::size_t entry_bytes() const { return entries_.bytes(); }
 
  private:
   class Reader;
@@ -64,6 +70,12 @@ class HeldRows {
 
   u16 shard_count_ = 0;
   Rows rows_;
+  PackedEntries entries_;
+  struct SortedFiles {
+    std::vector<InodeId> ids;
+    std::size_t misses = 0;  // files that were asked for since the sorting, and are not among them
+  };
+  std::map<InodeId, SortedFiles> sorted_;  // by directory
   std::size_t bytes_ = 0;
   Hlc clock_{1};
 };

@@ -222,8 +222,9 @@ struct Recall {
   u64 sequence = 0;
   Term term{};
   bool keep_read = false;
+  bool by_servers = false;  // no other client wants the inode; for example, a directory is split
   static auto fields(auto& self) {
-    return std::tie(self.session, self.inode, self.sequence, self.term, self.keep_read);
+    return std::tie(self.session, self.inode, self.sequence, self.term, self.keep_read, self.by_servers);
   }
 };
 // From the leader to a client, best effort: a lock that was in the way may be gone.

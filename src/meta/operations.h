@@ -85,7 +85,10 @@ struct ReadFragments {  // a directory as its shard has it, and a list of its fr
   struct Reply {
     Inode inode;
     FragmentMap fragments;
-    static auto fields(auto& self) { return std::tie(self.inode, self.fragments); }
+    // The cookies that the inode has itself, as in FragmentRecord. The first release leaves both 0.
+    u64 first = 0;
+    u64 end = 0;
+    static auto fields(auto& self) { return std::tie(self.inode, self.fragments, self.first, self.end); }
   };
   InodeId directory{};
   static auto fields(auto& self) { return std::tie(self.directory); }

@@ -3,8 +3,6 @@
 // renumber.
 #pragma once
 
-#include <set>
-#include <string>
 #include <vector>
 
 #include "meta/operations.h"
@@ -22,31 +20,37 @@ struct Step {
   InodeId made{};  // what it makes, out of those that GrantInodes gave; 0: nothing
   static auto fields(auto& self) { return std::tie(self.kind, self.body, self.at, self.made); }
 };
-// To the shard that has all that the steps change. Applied in order, whole or not at all.
+inline constexpr u16 kSpanningStep = 0x01f6;  // the kind of a step that changes inodes of several shards
+// To the shard of the first step. Applied in order, whole or not at all.
 struct ApplySteps {
   static constexpr u16 kKind = 0x0152;
   using Reply = Nothing;
   std::vector<Step> steps;
-  // True: each step renames, links or unlinks a file over shards. No two steps share a name or a file.
-  bool spanning = false;
-  // A batch that is not `spanning` may have steps for other shards. It names each shard once.
-  struct OfShard {
-    ShardId shard{};
-    std::vector<Step> steps;
-    static auto fields(auto& self) { return std::tie(self.shard, self.steps); }
-  };
-  std::vector<OfShard> elsewhere = {};
-  static auto fields(auto& self) { return std::tie(self.steps, self.spanning, self.elsewhere); }
+  // Where each step would have been sent alone. Empty if the steps change only this shard.
+  std::vector<ShardId> shards = {};
+  static auto fields(auto& self) { return std::tie(self.steps, self.shards); }
+};
+// A directory has come under a quota since the client answered a move into it.
+struct NewPayer {
+  InodeId directory{};
+  InodeId payer{};  // its Inode::quota_directory
+  static auto fields(auto& self) { return std::tie(self.directory, self.payer); }
 };
 // The coordinator of a batch for several shards asks each of them to promise its steps.
 struct PrepareSteps {
   static constexpr u16 kKind = 0x01f4;
-  using Reply = Nothing;
+  struct Reply {
+    std::vector<NewPayer> payers;  // if there are any, nothing is promised: all shards must hear of them
+    static auto fields(auto& self) { return std::tie(self.payers); }
+  };
   TxnId txn{};
   ShardId coordinator{};
   SessionId session{};
   std::vector<Step> steps;
-  static auto fields(auto& self) { return std::tie(self.txn, self.coordinator, self.session, self.steps); }
+  std::vector<NewPayer> payers = {};  // of two for one directory, the later one counts
+  static auto fields(auto& self) {
+    return std::tie(self.txn, self.coordinator, self.session, self.steps, self.payers);
+  }
 };
 // A shard sends this to itself when that transaction is committed.
 struct CommitSteps {
@@ -56,7 +60,6 @@ struct CommitSteps {
   std::vector<Step> steps;
   static auto fields(auto& self) { return std::tie(self.session, self.steps); }
 };
-using StepKeys = std::set<std::string>;  // the names and files that a step changes
 // Gives ids for new inodes of a shard: `first` and those that follow. unsupported: the cluster has nodes that
 // do not know steps yet.
 struct GrantInodes {
@@ -77,8 +80,8 @@ constexpr InodeId as_directory(InodeId granted) { return InodeId{granted.value |
 bool can_be_step(u16 kind);
 bool makes_inode(u16 kind);  // and needs an id for it, which is Step::made
 // Runs a step on what a client holds, before it answers its caller. The shard later runs the same code, and
-// so gets the same answer. `spanning`: not null for a step that spans shards; it gets the keys.
-Result<Buffer> run_step(ApplyContext& context, const Step& step, StepKeys* spanning = nullptr);
+// so gets the same answer. `spanning`: not null for a step that spans shards; it gets what is to be sent.
+Result<Buffer> run_step(ApplyContext& context, const Step& step, Step* spanning = nullptr);
 // All operations of the namespace.
 const OperationTable& namespace_operations();
 

@@ -158,7 +158,7 @@ Plan draw_job_plan(u64 seed) {
   plan.think_max = 1min;
   plan.jobs = 8;
   plan.cluster.shards = std::max<u16>(plan.cluster.shards, 4);
-  plan.cluster.split_at *= 10;  // else the directories of jobs are split before anybody holds them
+  plan.cluster.split_at *= 4;  // so that programs hold a range for a while before it is split
   return plan;
 }
 

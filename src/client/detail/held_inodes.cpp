@@ -16,7 +16,6 @@ constexpr runtime::Duration kTogetherFor = std::chrono::minutes(10);
 // directories must not pay that for each.
 constexpr u32 kInodesForSpread = 256;
 constexpr u32 kSpreadsAtOnce = 64;
-constexpr std::size_t kBytesMost = 48 << 20;  // of rows
 
 // Answers that may differ at the shard, which knows more than this client.
 bool is_for_servers(Errc code) {
@@ -75,10 +74,7 @@ bool HeldInodes::is_on(ShardId shard) const {
 // After a change from names=fast to names=sync, requests wait behind the steps that are left, as before.
 bool HeldInodes::turn_off() {
   if (session_.names() != NameSync::sync || !steps_.empty() || !loading_.empty()) return false;
-  if (!held_.empty()) {  // from now on nothing keeps this up to date
-    held_.clear();
-    rows_.clear();
-  }
+  if (!held_.empty()) forget_all();  // from now on nothing keeps it up to date
   return true;
 }
 
@@ -109,46 +105,6 @@ InodeId HeldInodes::missing(const meta::Claims& claims, u16 kind, const Buffer& 
   return {};
 }
 
-void HeldInodes::forget(InodeId inode) {
-  if (const auto at = loading_.find(inode); at != loading_.end()) at->second->disturbed = true;
-  held_.erase(inode);
-  rows_.forget(inode);
-}
-
-// Files go first: a directory would have to be listed again.
-void HeldInodes::make_room() {
-  for (const bool directories : {false, true}) {
-    if (rows_.bytes() <= kBytesMost) return;
-    for (auto at = held_.begin(); at != held_.end() && rows_.bytes() > kBytesMost / 4 * 3;) {
-      const auto next = std::next(at);
-      if (at->second.directory == directories && !steps_.touches(at->first)) forget(at->first);
-      at = next;
-    }
-  }
-}
-
-// The servers put small extents together, and tell nobody. So what is known of a file's content does not
-// outlive the steps that made it.
-void HeldInodes::settled(InodeId inode) {
-  if (unlinked_.erase(inode) != 0) {
-    if (held_.contains(inode)) forget(inode);
-    return leases_.forget(inode);
-  }
-  const auto held = held_.find(inode);
-  if (held == held_.end() || held->second.directory) return;
-  const std::optional<Inode> now = rows_.find_inode(inode);
-  held->second.whole = now && now->allocated_bytes == 0;
-  rows_.forget_extents(inode);
-}
-
-void HeldInodes::closed_without_name(InodeId file) {
-  const std::optional<Inode> now = rows_.find_inode(file);
-  if (!now || now->nlink != 0) return;
-  forget(file);
-  unlinked_.insert(file);
-  if (!steps_.touches(file)) settled(file);
-}
-
 bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const Held* held = find(file);
   if (held == nullptr || !held->current || held->directory || !is_on(file.shard())) return false;
@@ -169,20 +125,6 @@ bool HeldInodes::has_place(u16 kind, const std::optional<meta::Claims>& claims) 
          steps_.has_place(claims->changes.front());
 }
 
-Task<void> HeldInodes::give_back(InodeId inode, bool keep_read) {
-  if (steps_.touches(inode) &&
-      !CFS_MUTANT(client_recall_keeps_queue,
-                  "client: a directory is given back before the servers know all that was done in it"))
-    co_await steps_.flush(inode);
-  const bool held = held_.contains(inode);
-  if (held) forget(inode);
-  if (!held && !worth_.knows(inode)) co_return;
-  if (keep_read)
-    worth_.wanted_to_look(inode);
-  else
-    worth_.wanted_to_change(inode);
-}
-
 Task<Result<void>> HeldInodes::flush(InodeId inode) {
   const Result<void> flushed = co_await steps_.flush().result();
   if (lost_.erase(inode) != 0) co_return fail(lost_with_session());
@@ -191,8 +133,7 @@ Task<Result<void>> HeldInodes::flush(InodeId inode) {
 
 std::vector<InodeId> HeldInodes::drop_all() {
   allowances_.drop_all();
-  held_.clear();
-  rows_.clear();
+  forget_all();
   worth_.clear();
   unlinked_.clear();
   std::vector<InodeId> lost = steps_.drop_all();
@@ -264,11 +205,17 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   co_return co_await send(shard, kind, id, std::move(body), std::move(claims)).result();
 }
 
+bool HeldInodes::moves_directory(const meta::Rename& rename) const {
+  const std::optional<meta::Dentry> moved = known_entry(rename.old_parent, rename.old_name);
+  if (!moved || moved->type != FileType::directory) return false;
+  const std::optional<Inode> from = rows_.find_inode(rename.old_parent),
+                             to = rows_.find_inode(rename.new_parent);
+  return !from || !to || directory_of(*from) != directory_of(*to);
+}
+
 bool HeldInodes::may_span(u16 kind, const Buffer& body, const meta::Claims& claims) {
   if (steps_.is_any_silent()) return false;  // more shards would have to wait for that one
-  for (const auto& [directory, name] : names_of_files(kind, body))
-    if (const auto entry = known_entry(directory, name); entry && entry->type == FileType::directory)
-      return false;
+  if (kind == meta::Rename::kKind && moves_directory(*wire::decode<meta::Rename>(body))) return false;
   for (const InodeId inode : claims.changes) follow_limits(inode.shard());
   return std::ranges::all_of(claims.changes, [this](InodeId inode) { return is_on(inode.shard()); });
 }
@@ -284,7 +231,7 @@ std::optional<ShardId> HeldInodes::lacks_ids(ShardId shard, const meta::Claims& 
 // A shard claims only its own inodes, but a step needs all.
 std::optional<meta::Claims> HeldInodes::claims_in_all_shards(ShardId shard, u16 kind,
                                                              const Buffer& body) const {
-  const auto names = names_of_files(kind, body);
+  const auto names = names_changed_by(kind, body);
   std::optional<meta::Claims> claims = names.empty() ? rows_.claims(shard, kind, body) : meta::Claims();
   if (!claims) return claims;
   for (const auto& [directory, name] : names) claims->named.push_back(directory);
@@ -296,8 +243,7 @@ std::optional<meta::Claims> HeldInodes::claims_in_all_shards(ShardId shard, u16 
 }
 
 std::optional<meta::Claims> HeldInodes::claims_of(ShardId shard, u16 kind, const Buffer& body) const {
-  if (kind == meta::Rename::kKind || kind == meta::Unlink::kKind || kind == meta::Link::kKind)
-    return claims_in_all_shards(shard, kind, body);
+  if (changes_names(kind) && !meta::makes_inode(kind)) return claims_in_all_shards(shard, kind, body);
   if (kind != meta::AcquireLease::kKind) return rows_.claims(shard, kind, body);
   const Result<meta::AcquireLease> acquire = wire::decode<meta::AcquireLease>(body);
   if (!acquire) return std::nullopt;
@@ -400,9 +346,9 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   meta::Step step{kind, body, session_.stamp(), {}};
   if (makes) step.made = directory ? meta::as_directory(granted.next) : granted.next;
   const bool spans = spans_shards(shard, claims);
-  meta::StepKeys keys;
+  meta::Step spanning;
   Result<Buffer> reply =
-      rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking), spans ? &keys : nullptr);
+      rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking), spans ? &spanning : nullptr);
   if (!reply) return is_for_servers(reply.error().code) ? std::nullopt : std::optional(std::move(reply));
   if (kind == meta::SetLock::kKind)
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())
@@ -410,7 +356,7 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
   if (empties_file(kind, body)) held_.at(inodes.front()).whole = true;
   // A file that grows without a pause is never settled, and its extents would fill the memory.
-  if (kind == meta::CommitWrite::kKind && rows_.bytes() > kBytesMost) {
+  if (kind == meta::CommitWrite::kKind && rows_.bytes() > kRowBytesMost) {
     held_.at(inodes.front()).whole = false;
     rows_.forget_extents(inodes.front());
   }
@@ -425,22 +371,23 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   }
   for (const InodeId inode : inodes) {
     if (const auto at = loading_.find(inode); at != loading_.end()) at->second->disturbed = true;
-    if (const auto at = held_.find(inode); at != held_.end()) ++at->second.steps;
+    if (const auto at = held_.find(inode); at != held_.end()) {
+      ++at->second.steps;
+      at->second.used = common_.env.now();
+    }
   }
+  if (kind == meta::Unlink::kKind) removed_.add(claims.changes.back());
   // Files that were got ahead cause no more questions, but the program goes on.
   if (!makes) {
     small_changes_.keep(common_.env.now());
     older_files_.keep(common_.env.now());
   }
-  if (spans)
-    steps_.add_spanning(shard, std::move(step), std::move(inodes), std::move(keys));
-  else
-    steps_.add(shard, std::move(step), std::move(inodes), store_again);
+  steps_.add(shard, std::move(spans ? spanning : step), std::move(inodes), store_again);
   if (const InodeId gone = removed_by(kind, body, *reply); gone != InodeId{}) {
     if (!steps_.has_place(gone)) forget(gone);  // else the trash still gets its content
     unlinked_.insert(gone);
   }
-  if (makes || is_of_xattrs(kind)) make_room();
+  if (makes || changes_names(kind) || is_of_xattrs(kind)) make_room();
   return reply;
 }
 

@@ -48,19 +48,22 @@ class HeldInodes final : public RequestFilter {
   // True if the file has lost its last name and its last handle here, and the shard has not heard of it.
   bool has_unlinked(InodeId file) const { return unlinked_.contains(file); }
   // Before the lease goes to others, or is reduced.
-  Task<void> give_back(InodeId inode, bool keep_read);
+  enum class Wanted : u8 { to_look, to_change, by_servers };
+  Task<void> give_back(InodeId inode, Wanted wanted);
   // The session has ended. Returns the inodes whose last changes are lost.
   std::vector<InodeId> drop_all();
 
  private:
+  static constexpr std::size_t kRowBytesMost = 32 << 20;
   struct Held {     // its access control lists are always known
     u64 since = 0;  // of the write lease under which all of this is known
     bool directory = false;
-    bool current = false;  // its attributes are as the servers have them, but for steps that are under way
-    bool whole = false;    // all extents are known too; of a directory, all entries
-    bool locks = false;    // so are the locks on the file
-    bool xattrs = false;   // and all extended attributes
-    u32 steps = 0;         // that have changed it since it was loaded
+    bool current = false;     // its attributes are as the servers have them, but for steps that are under way
+    bool whole = false;       // all extents are known too; of a directory, all entries
+    bool locks = false;       // so are the locks on the file
+    bool xattrs = false;      // and all extended attributes
+    u32 steps = 0;            // that have changed it since it was loaded
+    runtime::Instant used{};  // by the last of these, or when it was loaded
   };
   enum class Also : u8 { nothing, locks, xattrs };  // what is loaded beside the attributes of a file
   struct Granted {
@@ -100,19 +103,29 @@ class HeldInodes final : public RequestFilter {
   Task<bool> get_with_next(InodeId inode, Also also);
   Task<void> get_free(ShardId shard, meta::AcquireFree wanted, Also also);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Also also);
+  // Learns what belongs to an inode whose lease is new. It may make `*now` newer. Nothing: it cannot be held.
+  Task<Result<std::optional<Held>>> load_anew(Inode* now, Also also);
+  // The same for the range of a split directory or fragment. Returns its first cookie.
+  Task<Result<std::optional<u64>>> load_range(Inode* now);
   Task<Result<bool>> load_locks(InodeId inode);
   // Leaves out the inodes that cannot be held. Asks only if some have access control lists, or for
   // Also::xattrs.
   Task<Result<std::map<InodeId, meta::KnownXattrs>>> load_xattrs(std::vector<Inode> inodes, Also also);
-  Task<Result<void>> load_entries(InodeId directory);
+  Task<Result<void>> load_entries(InodeId directory, u64 first_cookie);
   Task<Result<void>> get_ids(ShardId shard);
 
+  // held_inodes_forget.cpp
   void forget(InodeId inode);
+  void forget_all();
   void make_room();
+  std::vector<InodeId> by_last_use(bool directories) const;  // the one used longest ago comes first
+  void forget_names(u64 bytes_left, runtime::Instant unused_since);
+  bool has_room_for_range();
   void settled(InodeId inode);
 
   std::optional<meta::Claims> claims_of(ShardId shard, u16 kind, const Buffer& body) const;
   std::optional<meta::Claims> claims_in_all_shards(ShardId shard, u16 kind, const Buffer& body) const;
+  bool moves_directory(const meta::Rename& rename) const;  // into another one, or perhaps so
   // False if no step can do it, so that it would be of no use to get what it changes.
   bool may_span(u16 kind, const Buffer& body, const meta::Claims& claims);
   std::optional<ShardId> lacks_ids(ShardId shard, const meta::Claims& claims);
@@ -131,13 +144,16 @@ class HeldInodes final : public RequestFilter {
 
   // held_inodes_follow.cpp
   bool comes_behind(u16 kind, bool changes, const std::optional<meta::Claims>& claims) const;
+  void claim_fragments(u16 kind, meta::Claims& claims) const;
   bool may_overtake(ShardId shard, u16 kind, const std::optional<meta::Claims>& claims) const;
   Task<Result<Buffer>> send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                             std::optional<meta::Claims> claims);
   void follow(u16 kind, const Buffer& body, const std::optional<meta::Claims>& claims,
-              const Result<Buffer>& reply);
+              const Result<Buffer>& reply, const std::vector<EntryChange>& entries);
+  Task<Result<std::vector<EntryChange>>> ask_for_entries(u16 kind, Buffer body);
   bool follow_commit(const Buffer& reply);
   void forget_behind(u16 kind, const Result<Buffer>& reply);
+  bool knows_entries(InodeId directory) const;
   std::optional<meta::Dentry> known_entry(InodeId directory, const std::string& name) const;
   bool follow_entry(const EntryChange& change);
   void follow_lock(const Buffer& body, InodeId inode);
@@ -151,6 +167,7 @@ class HeldInodes final : public RequestFilter {
   StepQueue steps_;
   meta::HeldRows rows_;
   IdMap<InodeId, Held> held_;
+  std::map<InodeId, InodeId> fragments_;  // the directory of each that is held, is being loaded, or has steps
   std::map<ShardId, Granted> granted_;
   u32 spread_credit_ = 0;  // inodes that were made here, less what directories in other shards have cost
   WorthHolding worth_;
@@ -162,6 +179,12 @@ class HeldInodes final : public RequestFilter {
     void keep(runtime::Instant now);
   };
   Streak removals_, small_changes_, older_files_;
+  struct Removed {              // files that steps have unlinked
+    std::size_t since_get = 0;  // since one had to be got for that
+    InodeId last{};
+    u32 ascending = 0;  // so many in a row had a larger id than the one before
+    void add(InodeId file);
+  } removed_;
   std::map<ShardId, meta::Hlc> limits_seen_;  // ShardLeaders::limited_at()
   u32 unseen_ = 0;                            // changes under way of which nobody looked up the inodes
   std::map<InodeId, std::shared_ptr<Loading>> loading_;

@@ -5,9 +5,12 @@
 #include "base/mutant.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/request_kinds.h"
+#include "meta/names.h"
 
 namespace claudefs::client {
 namespace {
+
+constexpr u64 kEntriesWorthAsking = 256;  // a smaller directory is cheaper to list again
 
 bool shows_entries(u16 kind) { return kind == meta::Lookup::kKind || kind == meta::ReadDirectory::kKind; }
 
@@ -62,6 +65,17 @@ bool HeldInodes::comes_behind(u16 kind, bool changes, const std::optional<meta::
          std::ranges::any_of(claims->named, [this](InodeId inode) { return steps_.touches(inode); });
 }
 
+// Each fragment has a copy of its directory's mode, owner and access lists. The servers change these, too,
+// and recall nothing from the client that asks for it.
+void HeldInodes::claim_fragments(u16 kind, meta::Claims& claims) const {
+  if ((kind != meta::SetAttributes::kKind && !is_of_xattrs(kind)) ||
+      CFS_MUTANT(client_fragment_keeps_old_rights,
+                 "client: after its own chmod it judges by a fragment's old mode"))
+    return;
+  for (const auto& [fragment, directory] : fragments_)
+    if (directory == claims.named.front()) claims.changes.push_back(fragment);
+}
+
 // True if the request is only about inodes of its own shard, so that it need not wait for steps of others.
 bool HeldInodes::may_overtake(ShardId shard, u16 kind, const std::optional<meta::Claims>& claims) const {
   // These change what is behind a name, wherever it is.
@@ -86,6 +100,7 @@ Task<Result<Buffer>> HeldInodes::pass_to_servers(ShardId shard, u16 kind, cluste
 Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
                                       std::optional<meta::Claims> claims) {
   const bool changes = id.sequence != 0;
+  if (changes && claims) claim_fragments(kind, *claims);
   std::optional<ChangeElsewhere> elsewhere;
   if (changes && claims) elsewhere.emplace(*this, *claims);
   std::vector<InodeId> overtaken;  // the answer may show these as they were before the steps
@@ -106,7 +121,14 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
   if (!reply && reply.error().code == Errc::quota_exceeded && co_await allowances_.give_back_all())
     reply = co_await session_.send_to_servers(shard, kind, id, body).result();
   elsewhere.reset();
-  if (changes) follow(kind, body, claims, reply);
+  std::vector<EntryChange> entries;
+  if (reply && changes_names(kind))
+    entries = entries_changed_by(kind, body, *reply, std::bind_front(&HeldInodes::known_entry, this));
+  if (reply && claims && kind == meta::Rename::kKind && entries.empty()) {
+    const ChangeElsewhere still(*this, *claims);
+    entries = (co_await ask_for_entries(kind, body).result()).value_or(entries);
+  }
+  if (changes) follow(kind, body, claims, reply, entries);
   if (reply && !overtaken.empty() &&
       !CFS_MUTANT(client_listing_shows_old_inodes,
                   "client: a listing shows inodes without their last changes"))
@@ -114,9 +136,31 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
   co_return reply;
 }
 
+// The answer to a rename does not tell enough unless both directories are known. Else the ranges of a split
+// directory would be forgotten again and again, before all of them are held.
+Task<Result<std::vector<EntryChange>>> HeldInodes::ask_for_entries(u16 kind, Buffer body) {
+  std::vector<EntryChange> out;
+  for (const auto& [directory, name] : names_changed_by(kind, body)) {
+    const std::optional<Inode> known = rows_.find_inode(directory);
+    if (!known || (known->size < kEntriesWorthAsking && !is_split(*known) && !is_fragment(*known))) continue;
+    const meta::ReadDirectory read{
+        .directory = directory, .after_cookie = meta::cookie_of(name) - 1, .entries_max = 1};
+    const Buffer reply = co_await session_.send_to_servers(directory.shard(), meta::ReadDirectory::kKind, {},
+                                                           wire::encode(read));
+    const meta::ReadDirectoryReply page = co_await wire::decode<meta::ReadDirectoryReply>(reply);
+    out.push_back({directory, {name}});
+    if (page.entries.empty() || meta::cookie_of(page.entries.front().dentry.name) != meta::cookie_of(name))
+      continue;
+    if (page.entries.front().dentry.name != name)
+      co_return fail(Errc::conflict, "another name has the same hash");
+    out.back().now = page.entries.front().dentry;
+  }
+  co_return out;
+}
+
 // Keeps what is known right after servers have changed it.
 void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::Claims>& claims,
-                        const Result<Buffer>& reply) {
+                        const Result<Buffer>& reply, const std::vector<EntryChange>& entries) {
   if (kind == meta::NoteAccessed::kKind) return note_accessed(body);
   if (kind == meta::SetLock::kKind && claims) return follow_lock(body, claims->changes.front());
   if (!claims) return;
@@ -129,12 +173,10 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   if (changes_names(kind)) forget_behind(kind, reply);
   // To forget a directory would cost a listing of all of it.
   std::vector<InodeId> kept;
-  if (reply && changes_names(kind))
-    for (const EntryChange& change :
-         entries_changed_by(kind, body, *reply, std::bind_front(&HeldInodes::known_entry, this))) {
-      if (kind == meta::MakeDirectory::kKind) worth_.made(change.now.inode);
-      if (follow_entry(change)) kept.push_back(change.directory);
-    }
+  for (const EntryChange& change : entries) {
+    if (kind == meta::MakeDirectory::kKind) worth_.made(change.now.inode);
+    if (follow_entry(change)) kept.push_back(change.directory);
+  }
   for (const std::vector<InodeId>* inodes : {&claims->changes, &claims->named})
     for (const InodeId inode : *inodes) {
       if (std::ranges::find(kept, inode) != kept.end()) continue;
@@ -178,15 +220,21 @@ void HeldInodes::forget_behind(u16 kind, const Result<Buffer>& reply) {
   }
 }
 
+// Also while others only look. With other changes under way, nobody knows which one is the last.
+bool HeldInodes::knows_entries(InodeId directory) const {
+  const auto held = held_.find(directory);
+  return held != held_.end() && !elsewhere_.contains(directory) &&
+         leases_.has_lasted(directory, held->second.since);
+}
+
 std::optional<meta::Dentry> HeldInodes::known_entry(InodeId directory, const std::string& name) const {
-  if (find(directory) == nullptr) return std::nullopt;
+  if (!knows_entries(directory)) return std::nullopt;
   return rows_.find_entry(directory, name).value_or(meta::Dentry{name});
 }
 
-// The directory's other entries are still known; its attributes are not. With other changes under way, nobody
-// knows which one is the last: then `find` gives nothing.
+// The directory's other entries are still known; its attributes are not.
 bool HeldInodes::follow_entry(const EntryChange& change) {
-  if (find(change.directory) == nullptr) return false;
+  if (!knows_entries(change.directory)) return false;
   rows_.remove_entry(change.directory, change.now.name);
   if (change.now.inode != InodeId{}) rows_.put_entry(change.directory, change.now);
   held_.at(change.directory).current = false;

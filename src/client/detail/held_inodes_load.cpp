@@ -14,6 +14,8 @@ using namespace std::chrono_literals;
 constexpr u32 kIdsTogether = 1024;
 constexpr runtime::Duration kAskForIdsAgain = 10s;
 constexpr std::size_t kFilesAhead = 256;
+constexpr std::size_t kAheadForRemoval = 4;
+constexpr u32 kStreakOfAscendingIds = 4;  // rm and find sort a large directory by inode number
 constexpr runtime::Duration kStreakWithin = 100ms;
 constexpr u32 kStreakOfSmallChanges = 3;
 constexpr u32 kStreakOfOlderFiles = 3;
@@ -22,7 +24,8 @@ constexpr u32 kStreakOfRemovals = 3;  // from so many on, the program is taken t
 constexpr u32 kHasLists = meta::kHasAccessAcl | meta::kHasDefaultAcl;
 
 bool can_be_held(const Inode& inode) {
-  return inode.nlink != 0 && (inode.flags & ~(kHasLists | meta::kIsPinned)) == 0;
+  return inode.nlink != 0 &&
+         (inode.flags & ~(kHasLists | meta::kIsPinned | meta::kIsSplit | meta::kIsFragment)) == 0;
 }
 
 }  // namespace
@@ -37,7 +40,7 @@ Task<bool> HeldInodes::get(InodeId inode, Also also) {
   const auto own = std::make_shared<Loading>(common_.env.executor());
   loading_[inode] = own;
   const Result<bool> got = co_await load(inode, own.get(), also).result();
-  if (!held_.contains(inode)) rows_.forget(inode);  // a load that fails may leave some rows
+  if (!held_.contains(inode)) forget(inode);  // a load that fails may leave some rows
   loading_.erase(inode);
   own->done.set();
   co_return got && *got;
@@ -50,6 +53,11 @@ void HeldInodes::Streak::go_on(runtime::Instant now) {
 
 void HeldInodes::Streak::keep(runtime::Instant now) {
   if (now - last < kStreakWithin) last = now;
+}
+
+void HeldInodes::Removed::add(InodeId file) {
+  ++since_get;
+  ascending = std::exchange(last, file) < file ? ascending + 1 : 0;
 }
 
 // To commit the first change there would also make the program wait for all the steps before. A first mkdir
@@ -74,11 +82,14 @@ Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
   if (kind != meta::Unlink::kKind) co_return co_await get_with_next(file, Also::nothing);
   const meta::Unlink unlink = *wire::decode<meta::Unlink>(body);  // its claims are known, so it is right
   removals_.go_on(common_.env.now());
+  // Only files that were of use pay for more. So a program that picks a few of many causes little.
+  const std::size_t most = std::min(kFilesAhead, kAheadForRemoval * std::exchange(removed_.since_get, 0));
   if (removals_.length != 0) {
-    const std::size_t most = std::min(kFilesAhead, std::size_t{1} << std::min(removals_.length * 2, 16u));
     meta::AcquireFree wanted;
-    wanted.files = rows_.unknown_files_after(unlink.parent, unlink.name, most,
-                                             [this](InodeId next) { return find(next) != nullptr; });
+    const auto is_known = [this](InodeId next) { return find(next) != nullptr; };
+    wanted.files = removed_.ascending >= kStreakOfAscendingIds
+                       ? rows_.unknown_files_after(unlink.parent, file, most, is_known)
+                       : rows_.unknown_files_after(unlink.parent, unlink.name, most, is_known);
     wanted.files.push_back(file);
     // Others may use these files, and two removals say little about the next ones.
     wanted.recall = removals_.length >= kStreakOfRemovals;
@@ -136,7 +147,8 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
       session_.server_clock().saw(now.changed);
       rows_.put_inode(now);
       rows_.put_lists(now.id, its->second.lists);
-      held_[now.id] = {.since = lease, .current = true, .xattrs = its->second.are_all};
+      held_[now.id] = {
+          .since = lease, .current = true, .xattrs = its->second.are_all, .used = common_.env.now()};
     }
   }
   for (const InodeId file : wanted.files) loading_.erase(file);
@@ -152,27 +164,21 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   acquire.write = true;
   const Buffer reply =
       co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(acquire));
-  const Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
+  Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
   session_.server_clock().saw(now.changed);
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
   const auto is_unchanged = [&] { return !loading->disturbed && leases_.write_since(inode) == since; };
   if (!can_be_held(now)) worth_.leave_to_others(inode);  // else each change would ask again
   if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
-  Held held{.since = since, .directory = now.type == FileType::directory};
+  Held held;
   if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {
     held = before->second;
   } else {
-    if (held.directory && !worth_.pays_to_list(inode, now.size)) co_return false;
-    const std::map<InodeId, meta::KnownXattrs> xattrs = co_await load_xattrs(std::vector(1, now), also);
-    if (xattrs.empty()) worth_.leave_to_others(inode);  // its lists are too long
-    if (xattrs.empty() || !is_unchanged()) co_return false;
-    held_.erase(inode);  // what was known under an earlier lease
-    rows_.forget(inode);
-    rows_.put_lists(inode, xattrs.at(inode).lists);
-    held.xattrs = xattrs.at(inode).are_all;
-    held.whole = held.directory;
-    if (held.directory && now.size != 0) co_await load_entries(inode);
+    const std::optional<Held> loaded = co_await load_anew(&now, also);
+    if (!loaded) co_return false;
+    held = *loaded;
+    held.since = since;
   }
   if (also == Also::locks && !held.locks) {
     held.locks = co_await load_locks(inode);
@@ -182,10 +188,55 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   CFS_PROBE(client_inode_held, "a client holds a directory or file alone, and answers for it");
   rows_.put_inode(now);
   held.current = true;
-  held.steps = 0;
+  held.used = common_.env.now();
   held_[inode] = held;
   make_room();
   co_return true;
+}
+
+Task<Result<std::optional<HeldInodes::Held>>> HeldInodes::load_anew(Inode* now, Also also) {
+  const InodeId inode = now->id;
+  const bool directory = now->type == FileType::directory;
+  if (directory && !worth_.pays_to_list(*now)) co_return std::optional<Held>();
+  held_.erase(inode);  // what was known under an earlier lease
+  rows_.forget(inode);
+  std::optional<u64> first_cookie = 0;
+  if (is_split(*now) || is_fragment(*now)) first_cookie = co_await load_range(now);
+  if (!first_cookie) co_return std::optional<Held>();
+  const std::map<InodeId, meta::KnownXattrs> xattrs = co_await load_xattrs(std::vector(1, *now), also);
+  if (xattrs.empty()) {  // its lists are too long
+    worth_.leave_to_others(inode);
+    co_return std::optional<Held>();
+  }
+  rows_.put_lists(inode, xattrs.at(inode).lists);
+  if (directory && now->size != 0) co_await load_entries(inode, *first_cookie);
+  co_return std::optional(
+      Held{.directory = directory, .whole = directory, .xattrs = xattrs.at(inode).are_all});
+}
+
+Task<Result<std::optional<u64>>> HeldInodes::load_range(Inode* now) {
+  const InodeId inode = now->id;
+  if (is_fragment(*now)) {
+    // From here on a chmod of the directory disturbs this load. The answer below shows an earlier one.
+    if (elsewhere_.contains(now->parent)) co_return std::optional<u64>();
+    fragments_[inode] = now->parent;
+  }
+  meta::ReadFragments::Reply range;
+  if (has_room_for_range()) {
+    const Buffer body = co_await session_.send_to_servers(inode.shard(), meta::ReadFragments::kKind, {},
+                                                          wire::encode(meta::ReadFragments(inode)));
+    range = co_await wire::decode<meta::ReadFragments::Reply>(body);
+  }
+  if (range.first == range.end) {  // also from a leader of the first release
+    worth_.leave_to_others(inode);
+    co_return std::optional<u64>();
+  }
+  CFS_PROBE(client_range_held, "a client gets a range of a split directory");
+  *now = range.inode;
+  session_.server_clock().saw(now->changed);
+  if (!CFS_MUTANT(client_holds_beyond_range, "client: a fragment that it holds answers for names of another"))
+    rows_.put_range(range);
+  co_return std::optional(range.first);
 }
 
 Task<Result<std::map<InodeId, meta::KnownXattrs>>> HeldInodes::load_xattrs(std::vector<Inode> inodes,
@@ -217,9 +268,10 @@ Task<Result<std::map<InodeId, meta::KnownXattrs>>> HeldInodes::load_xattrs(std::
   co_return out;
 }
 
-Task<Result<void>> HeldInodes::load_entries(InodeId directory) {
+Task<Result<void>> HeldInodes::load_entries(InodeId directory, u64 first_cookie) {
   meta::ReadDirectory read;
   read.directory = directory;
+  if (first_cookie != 0) read.after_cookie = first_cookie - 1;
   read.entries_max = 4096;
   for (;;) {
     const Buffer body = co_await session_.send_to_servers(directory.shard(), meta::ReadDirectory::kKind, {},

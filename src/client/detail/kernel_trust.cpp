@@ -241,6 +241,17 @@ Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
   if (unlisted > common_.env.now()) co_await common_.env.executor().sleep_until(unlisted);
 }
 
+Task<void> KernelTrust::let_names_run_out(InodeId fragment) {
+  const auto given = given_.find(fragment);
+  if (given == given_.end() || given->second.fragment_of == InodeId{}) co_return;
+  std::vector<InodeId> places{given->second.fragment_of};
+  for (const meta::Fragment& each : fragments_.of(places.front())) places.push_back(each.inode);
+  if (std::ranges::none_of(places, [this](InodeId place) { return has_names(place); })) co_return;
+  const runtime::Instant end = common_.env.now() + kNameTrusted;
+  for (const InodeId place : places) contended_[place] = std::max(contended_[place], end + kNameTrusted);
+  co_await common_.env.executor().sleep_until(end);
+}
+
 Task<void> KernelTrust::forget_together(InodeId directory, std::span<const std::string> names,
                                         runtime::Instant limit) {
   const auto left = std::make_shared<std::size_t>(names.size());

@@ -50,6 +50,8 @@ class KernelTrust {
   Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
   // Of a directory, or of a fragment. `was_used`: this client knew names there.
   Task<void> forget_names(InodeId place, bool was_used);
+  // Gives the kernel no more names of this fragment's directory, and waits until it trusts none.
+  Task<void> let_names_run_out(InodeId fragment);
   void forget_everything();  // the leases have ended with their session
 
   // When a mount goes to another process, the kernel keeps what it has. The leaders still count on the leases

@@ -58,10 +58,9 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
         changing_.erase(own);
       }
     }
-    const bool went_on = entry.mode == LeaseMode::write && entry.term == grants.term;
     if (!is_new && entry.term != grants.term) {  // the old lease is over, and what it covered is unknown
       entry.last_change = std::max(entry.last_change, started);
-      entry.sequence = 0;
+      entry.sequence = entry.write_since = 0;
       entry.attributes.reset();
       entry.fragments.reset();
       entry.names.forget_all();
@@ -70,7 +69,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       entry.no_set_id = false;
     }
     entry.mode = lease.mode;
-    if (lease.mode == LeaseMode::write && !went_on) entry.write_since = clock_.tick();
+    if (lease.mode == LeaseMode::write && entry.write_since == 0) entry.write_since = clock_.tick();
     entry.term = grants.term;
     entry.sequence = std::max(entry.sequence, grants.sequence);
   }
@@ -147,6 +146,11 @@ LeaseMode LeaseCache::held(InodeId inode) const {
 u64 LeaseCache::write_since(InodeId inode) const {
   const Entry* entry = find_valid(inode);
   return entry == nullptr || entry->mode != LeaseMode::write ? 0 : entry->write_since;
+}
+
+bool LeaseCache::has_lasted(InodeId inode, u64 write_since) const {
+  const Entry* entry = find(inode);
+  return entry != nullptr && entry->write_since == write_since;
 }
 
 void LeaseCache::made_here(InodeId inode) {

@@ -39,9 +39,12 @@ class LeaseCache {
 
   // --- These answer from leases that are held and may be trusted now.
   LeaseMode held(InodeId inode) const;
-  // When the write lease began, on the lease clock; 0: there is none now. What was known under another one is
-  // void.
+  // When the lease first became a write lease, on the lease clock; 0: it is none now. What was known under
+  // another lease is void.
   u64 write_since(InodeId inode) const;
+  // True if that lease was not given back, though it may be a read lease now. Then no other client has
+  // changed the inode.
+  bool has_lasted(InodeId inode, u64 write_since) const;
   const meta::Inode* attributes(InodeId inode) const;  // not of a split directory
   // The attributes of a split directory merged with those of its fragments. None if any of them is not known.
   std::optional<meta::Inode> merged(InodeId directory) const;

@@ -11,6 +11,12 @@ constexpr runtime::Duration kKernelWithin = 5s;
 // drops pages it may wait for requests that wait for us.
 constexpr runtime::Duration kKernelVoids = 20ms;
 
+using Wanted = HeldInodes::Wanted;
+Wanted reason_of(const meta::Recall& recall) {
+  if (recall.keep_read) return Wanted::to_look;
+  return recall.by_servers ? Wanted::by_servers : Wanted::to_change;
+}
+
 Task<void> do_then_set(Task<void> work, std::shared_ptr<runtime::Event> done) {
   co_await std::move(work);
   done->set();
@@ -52,6 +58,12 @@ Task<void> Recalls::obey(meta::Recall recall) {
   ++leases_.counts().recalls;
   leases_.void_older_grants(recall);
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
+  // A split locks this fragment, and then recalls the directory. A program that waits for the fragment would
+  // keep the kernel from dropping the directory's names.
+  if (recall.by_servers && leases_.granted(recall.inode) == LeaseMode::write) {
+    co_await kernel_.let_names_run_out(recall.inode);
+    if (recall.session != session_.id()) co_return;
+  }
   for (;;) {
     if (leases_.granted(recall.inode) <= left) {
       if (left == LeaseMode::none) co_await kernel_.forget_inherited(recall.inode);
@@ -73,7 +85,7 @@ Task<void> Recalls::leave_all() {
     co_await leases_.end_uses(inode);
     if (const FilePtr file = files_.find(inode); file != nullptr && file->is_buffered())
       (void)co_await write_back_.flush(file).result();
-    co_await held_.give_back(inode, false);
+    co_await held_.give_back(inode, Wanted::to_change);
     leases_.drop(inode);
     clock_.tick();
     clock_.changed.notify_all();
@@ -89,6 +101,9 @@ Task<void> Recalls::give_back(meta::Recall recall) {
   // writes.
   if (!recall.keep_read) co_await promises_.take_back(inode);
   if (!recall.keep_read) co_await kernel_.forget_content_within(inode, kKernelWithin);
+  // This, too. The kernel needs the directory's lock for it, and a lookup that waited for the recall would
+  // keep that.
+  if (!recall.keep_read) co_await kernel_.forget_names(inode, leases_.knows_names(inode));
   if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
   co_await leases_.end_uses(inode);
   for (;;) {
@@ -97,7 +112,7 @@ Task<void> Recalls::give_back(meta::Recall recall) {
     const Result<void> flushed = co_await write_back_.flush(file).result();
     if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
   }
-  co_await held_.give_back(inode, recall.keep_read);
+  co_await held_.give_back(inode, reason_of(recall));
   if (session != session_.id()) co_return;
   // The next client to change the inode may give it to another owner, whose quota is another one.
   if (const FilePtr file = files_.find(inode)) file->quota.bytes = 0;
@@ -112,8 +127,6 @@ Task<void> Recalls::give_back(meta::Recall recall) {
     co_await kernel_.forget_content_within(inode, kKernelVoids);
     if (session != session_.id()) co_return;
     kernel_.forget_attributes(inode);
-    co_await kernel_.forget_names(inode, leases_.knows_names(inode));
-    if (session != session_.id()) co_return;
     leases_.drop(inode);
   } else {
     leases_.keep(inode, leases_.granted(inode));

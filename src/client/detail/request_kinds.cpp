@@ -23,7 +23,7 @@ bool is_query(u16 kind) {
   return kind == meta::Lookup::kKind || kind == meta::GetAttributes::kKind ||
          kind == meta::AcquireLease::kKind || kind == meta::GetExtents::kKind ||
          kind == meta::GetXattr::kKind || kind == meta::ListXattrs::kKind || kind == meta::TestLock::kKind ||
-         kind == meta::ReadDirectory::kKind;
+         kind == meta::ReadDirectory::kKind || kind == meta::ReadFragments::kKind;
 }
 
 bool is_of_locks(u16 kind) { return kind == meta::SetLock::kKind || kind == meta::TestLock::kKind; }
@@ -88,8 +88,9 @@ bool leaves_whiteout(u16 kind, const Buffer& body) {
   return op && op->whiteout;
 }
 
-std::vector<std::pair<InodeId, std::string>> names_of_files(u16 kind, const Buffer& body) {
+std::vector<std::pair<InodeId, std::string>> names_changed_by(u16 kind, const Buffer& body) {
   if (const auto op = request_as<meta::Unlink>(kind, body)) return {{op->parent, op->name}};
+  if (const auto op = request_as<meta::RemoveDirectory>(kind, body)) return {{op->parent, op->name}};
   if (const auto op = request_as<meta::Rename>(kind, body))
     return {{op->old_parent, op->old_name}, {op->new_parent, op->new_name}};
   return {};

@@ -20,7 +20,7 @@ bool needs_other_xattrs(u16 kind, const Buffer& body);
 bool leaves_whiteout(u16 kind, const Buffer& body);
 // The inode that such a change has removed, if nobody has it open; else 0.
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply);
-// The entries that an unlink or rename changes: directory and name.
-std::vector<std::pair<InodeId, std::string>> names_of_files(u16 kind, const Buffer& body);
+// The entries that an unlink, rmdir or rename changes: directory and name.
+std::vector<std::pair<InodeId, std::string>> names_changed_by(u16 kind, const Buffer& body);
 
 }  // namespace claudefs::client

@@ -122,8 +122,7 @@ Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps b
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
       bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;
-      if (is_refused && (batch.spanning || !batch.elsewhere.empty()))
-        is_refused = co_await lives_everywhere(used);
+      if (is_refused && !batch.shards.empty()) is_refused = co_await lives_everywhere(used);
       if (is_refused)
         log::error("client", "a shard refuses changes that programs were told are done",
                    {log::kv("shard", shard), log::kv("error", reply.error().to_string())});

@@ -15,7 +15,6 @@ constexpr std::size_t kBatchBytes = 512 << 10;
 constexpr std::size_t kContentMost = 16 << 20;
 constexpr std::size_t kItemsMost = 1 << 15;  // with applied ones behind a step that waits
 constexpr std::size_t kRunsApartMost = 4;    // so many batches in a row take as long as one transaction
-constexpr std::size_t kGroupsMost = 8;       // each takes a transaction, and a recall waits for all
 constexpr runtime::Duration kGather = 50ms;  // how long a batch may wait for more steps
 constexpr runtime::Duration kGatherContent = 10ms;
 // How long others wait for steps that wait for content. It is less than the time after which a client that
@@ -56,26 +55,8 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
   push({shard, std::move(step), bytes, std::move(inodes), std::move(store_again), common_.env.now()});
 }
 
-void StepQueue::add_spanning(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
-                             meta::StepKeys keys) {
-  u64 group = !items_.empty() && items_.back().shard == shard ? items_.back().group : 0;
-  const bool depends =
-      std::ranges::any_of(keys, [this](const auto& key) { return last_keys_.contains(key); }) &&
-      !CFS_MUTANT(client_spans_with_dependent_steps, "client: one transaction gets two changes of one file");
-  if (group == 0 || depends || counts_.made + 1 - group == kBatchSteps) {
-    group = counts_.made + 1;
-    last_keys_.clear();
-  }
-  last_keys_.merge(keys);
-  ++groups_[group];
-  const std::size_t bytes = step.body.size();
-  Item item{shard, std::move(step), bytes, std::move(inodes), {}, common_.env.now()};
-  item.group = group;
-  push(std::move(item));
-}
-
 bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
-  if (group == 0 ||
+  if (!spans() ||
       CFS_MUTANT(client_steps_overtake_spanning, "client: steps overtake a move into their shard"))
     return shards.contains(shard);
   if (std::ranges::none_of(inodes, [&](InodeId inode) { return shards.contains(inode.shard()); }))
@@ -86,7 +67,6 @@ bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
 
 void StepQueue::push(Item item) {
   for (const InodeId inode : item.inodes) ++touched_[inode];
-  const bool cuts = !items_.empty() && items_.back().group != item.group;
   bytes_ += item.bytes;
   content_bytes_ += item.store_again.bytes;
   ++open_;
@@ -96,7 +76,7 @@ void StepQueue::push(Item item) {
     running_ = true;
     common_.scope.spawn(run());
   }
-  if (cuts || open_ >= kBatchSteps || bytes_ >= kBatchBytes) grew_.notify_all();
+  if (open_ >= kBatchSteps || bytes_ >= kBatchBytes) grew_.notify_all();
 }
 
 void StepQueue::keep_place(InodeId file, u64 bytes) {
@@ -130,7 +110,7 @@ std::vector<InodeId> StepQueue::touched() const {
 
 bool StepQueue::is_full() const {
   return open_ >= 3 * kBatchSteps || bytes_ >= 3 * kBatchBytes || content_bytes_ >= kContentMost ||
-         items_.size() >= kItemsMost || groups_.size() >= kGroupsMost;
+         items_.size() >= kItemsMost;
 }
 
 Task<bool> StepQueue::room() {
@@ -169,12 +149,17 @@ void StepQueue::give_up_late_content() {
 StepQueue::Batch StepQueue::next_batch() const {
   if (!under_way_.empty()) return is_any_silent() ? next_steps(true) : Batch();
   Batch all = next_steps(false);
+  if (spans(all)) return all;
   std::size_t runs = 1;
   for (std::size_t i = 1; i < all.size(); ++i) runs += at(all[i]).shard != at(all[i - 1]).shard ? 1 : 0;
   return runs == 1 || runs > kRunsApartMost ? all : next_steps(true);
 }
 
-// Up to a place that is kept, or to a step that cannot go with them.
+bool StepQueue::spans(const Batch& batch) const {
+  return std::ranges::any_of(batch, [this](u64 number) { return at(number).spans(); });
+}
+
+// Up to a place that is kept.
 StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
   Batch batch;
   std::size_t bytes = 0;
@@ -187,8 +172,7 @@ StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
                     "client: changes of names overtake content that is still being stored"))
       break;
     if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
-    const Item& first = batch.empty() ? item : at(batch.front());
-    if (item.group != first.group || (of_one_shard && item.shard != first.shard)) break;
+    if (of_one_shard && !batch.empty() && item.shard != at(batch.front()).shard) break;
     if (batch.size() == kBatchSteps || bytes >= kBatchBytes) break;
     bytes += item.bytes;
     batch.push_back(number);
@@ -200,8 +184,7 @@ bool StepQueue::is_due(const Batch& batch) const {
   if (batch.empty()) return false;
   const Item& oldest = at(batch.front());
   const Item& next = at(std::min(batch.back() + 1, counts_.made));
-  const bool is_cut = groups_.size() > 1 ||
-                      (next.stage != Stage::kept && (next.group != oldest.group || open_ >= kBatchSteps));
+  const bool is_cut = next.stage != Stage::kept && open_ >= kBatchSteps;
   const bool is_whole = batch.size() == kBatchSteps || bytes_ >= kBatchBytes || is_cut;
   return is_whole || wanted_ >= batch.front() || common_.env.now() - oldest.added >= kGather;
 }
@@ -231,19 +214,20 @@ Task<void> StepQueue::run() {
 }
 
 meta::ApplySteps StepQueue::message_of(const Batch& batch) const {
-  std::map<ShardId, std::vector<meta::Step>> by_shard;
-  for (const u64 number : batch) by_shard[at(number).shard].push_back(at(number).step);
-  const Item& first = at(batch.front());
-  meta::ApplySteps out{std::move(by_shard.extract(first.shard).mapped()), first.group != 0};
-  for (auto& [shard, steps] : by_shard) out.elsewhere.push_back({shard, std::move(steps)});
+  meta::ApplySteps out;
+  for (const u64 number : batch) {
+    out.steps.push_back(at(number).step);
+    out.shards.push_back(at(number).shard);
+  }
+  if (!spans(batch) && std::ranges::count(out.shards, out.shards.front()) == std::ssize(batch))
+    out.shards.clear();
   return out;
 }
 
 Task<void> StepQueue::send(ShardId shard, Batch batch) {
   const u64 era = era_;
   meta::ApplySteps steps = message_of(batch);
-  std::vector<ShardId> shards{shard};
-  for (const meta::ApplySteps::OfShard& other : steps.elsewhere) shards.push_back(other.shard);
+  const std::vector<ShardId> shards = steps.shards.empty() ? std::vector{shard} : steps.shards;
   const Result<void> done = co_await send_(shard, std::move(steps)).result();
   if (era != era_) co_return;
   if (done) {
@@ -277,7 +261,6 @@ void StepQueue::applied(const Batch& batch) {
     bytes_ -= item.bytes;
     content_bytes_ -= item.store_again.bytes;
     if (item.store_again.is_copy) --copies_;
-    if (item.group != 0 && --groups_.at(item.group) == 0) groups_.erase(item.group);
     item.store_again = {};
     item.step.body = {};
     item.inodes = {};
@@ -363,7 +346,6 @@ std::vector<InodeId> StepQueue::drop_all() {
   under_way_.clear();
   touched_.clear();
   places_.clear();
-  groups_.clear();
   open_ = bytes_ = content_bytes_ = copies_ = 0;
   shrank_.notify_all();
   grew_.notify_all();

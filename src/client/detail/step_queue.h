@@ -31,8 +31,6 @@ class StepQueue {
 
   // `inodes` are those that the step changes. A commit goes to the place that was kept for it.
   void add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again);
-  // The same for a step whose inodes lie in several shards.
-  void add_spanning(ShardId shard, meta::Step step, std::vector<InodeId> inodes, meta::StepKeys keys);
   // Keeps the next place for the commit of a file whose content is still being stored. All later steps wait
   // for it, so nobody finds a file that was renamed into place without its content. leave_place()
   // gives up a place that no commit has taken.
@@ -79,8 +77,7 @@ class StepQueue {
     runtime::Instant added;
     Stage stage = Stage::waiting;
     bool late = false;  // later steps need not wait for its content any more
-    // Not 0 if it spans shards. Steps that can be one transaction have the same number.
-    u64 group = 0;
+    bool spans() const { return step.kind == meta::kSpanningStep; }
     // True if it changes one of these shards. Then it adds all that it changes: their later steps wait, too.
     bool waits_for(std::set<ShardId>& shards) const;
   };
@@ -95,6 +92,7 @@ class StepQueue {
   Task<Result<void>> flush_up_to(u64 target, std::optional<ShardId> before);
   bool is_through(u64 target, std::optional<ShardId> before) const;
   Batch next_batch() const;
+  bool spans(const Batch& batch) const;  // one of its steps does
   Batch next_steps(bool of_one_shard) const;
   meta::ApplySteps message_of(const Batch& batch) const;
   bool is_due(const Batch& batch) const;
@@ -114,8 +112,6 @@ class StepQueue {
   std::size_t bytes_ = 0;                          // of their bodies
   std::size_t content_bytes_ = 0;                  // and of chunks that are kept for them
   std::size_t copies_ = 0;                         // those of them with StoreAgain::is_copy
-  std::map<u64, u32> groups_;                      // how many of them are in each group
-  meta::StepKeys last_keys_;                       // of the last group
   ChangeCounts counts_;
   u64 wanted_ = 0;  // somebody waits for all up to this number
   u64 era_ = 0;     // grows when all is dropped

@@ -27,7 +27,7 @@ WorthHolding::Past& WorthHolding::past(InodeId inode) {
 bool WorthHolding::pays(InodeId inode) {
   const Past* known = past_.find(inode);
   if (known == nullptr || env_.now() < known->not_before) return false;
-  return known->changes != 0 && known->changes * kEntriesPerChange >= known->entries;
+  return known->changes != 0 && known->changes * kEntriesPerChange + paid_entries_ >= known->entries;
 }
 
 bool WorthHolding::is_left_to_others(InodeId inode) {
@@ -35,10 +35,14 @@ bool WorthHolding::is_left_to_others(InodeId inode) {
   return known != nullptr && env_.now() < known->not_before;
 }
 
-bool WorthHolding::pays_to_list(InodeId directory, u64 entries) {
-  Past& known = past(directory);
+bool WorthHolding::pays_to_list(const meta::Inode& directory) {
+  Past& known = past(directory.id);
+  // In a split directory a change by the servers takes some four times as long: most are transactions.
+  const u64 entries = is_split(directory) || is_fragment(directory) ? directory.size / 4 : directory.size;
   known.entries = entries;
-  if (entries > std::min<u64>(kEntriesMost, (u64{known.changes} + 1) * kEntriesPerChange)) return false;
+  const u64 unpaid = entries - std::min(entries, (u64{known.changes} + 1) * kEntriesPerChange);
+  if (directory.size > kEntriesMost || unpaid > paid_entries_) return false;
+  paid_entries_ -= unpaid;
   // These changes have paid for one listing. Else each change that makes this client forget the directory
   // would cost another.
   if (!CFS_MUTANT(client_lists_again_and_again,
@@ -52,13 +56,19 @@ void WorthHolding::changed(InodeId inode, u32 times) {
   changes = static_cast<u32>(std::min<u64>(u64{changes} + times, kAtOnce));
 }
 
+void WorthHolding::taken_by_servers(InodeId directory, u32 changes) {
+  changed(directory);
+  paid_entries_ = std::min(paid_entries_ + changes * kEntriesPerChange, kEntriesMost);
+}
+
 void WorthHolding::made(InodeId directory) { past(directory).changes = kAtOnce; }
 
 void WorthHolding::leave_to_others(InodeId inode) { past(inode).not_before = env_.now() + kAfterChange; }
 
 void WorthHolding::wanted_to_look(InodeId inode) {
   Past& known = past(inode);
-  known.changes = 1;
+  known.changes = std::max(known.changes, 1u);
+  known.entries = 0;  // they need not be listed again, if they were known
   known.not_before = std::max(known.not_before, env_.now() + kAfterLook);
 }
 

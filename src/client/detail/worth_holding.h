@@ -15,8 +15,8 @@ class WorthHolding {
   // True if this client has changed the inode often enough, and nobody else wanted it lately.
   bool pays(InodeId inode);
   bool is_left_to_others(InodeId inode);  // because they wanted it lately
-  // For a directory with so many entries, all of which must be read first. True uses up its changes.
-  bool pays_to_list(InodeId directory, u64 entries);
+  // For a directory, all of whose entries must be read first. True uses up its changes.
+  bool pays_to_list(const meta::Inode& directory);
 
   // This client has changed the inode.
   void changed(InodeId inode, u32 times = 1);
@@ -24,6 +24,8 @@ class WorthHolding {
   void leave_to_others(InodeId inode);   // for a while
   void wanted_to_look(InodeId inode);    // another client looks at what was held here
   void wanted_to_change(InodeId inode);  // another client changes it
+  // For a split or merge, after so many changes here. These pay for listing the ranges that come of it.
+  void taken_by_servers(InodeId directory, u32 changes);
   bool knows(InodeId inode) { return past_.find(inode) != nullptr; }
   void clear() { past_.clear(); }
 
@@ -38,6 +40,7 @@ class WorthHolding {
 
   runtime::Env& env_;
   Lru<InodeId, Past> past_{4096};
+  u64 paid_entries_ = 0;  // may be listed in any directory
 };
 
 }  // namespace claudefs::client

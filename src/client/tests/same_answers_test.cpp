@@ -1,7 +1,7 @@
 // Goal: a client that answers by itself gives the answers of the servers, and no shard refuses what it has
 // accepted. Method: one random program runs on two simulated clusters, with names=fast and with names=sync.
 // It acts as several users, and also asks for what must be refused. Now and then a second client takes a
-// turn.
+// turn. For half of the programs, the cluster has four shards and splits directories at two entries.
 #include <fmt/ranges.h>
 
 #include <cstdlib>
@@ -15,9 +15,14 @@ namespace {
 
 using namespace std::chrono_literals;
 
+SharedCluster cluster_for(u64 seed) {
+  if (seed % 2 == 1) return SharedCluster(7);
+  return SharedCluster(7, {.split_at = 2, .split_held_at = 2, .merge_below = 2}, 4);
+}
+
 class Program {
  public:
-  Program(u64 seed, NameSync names) : random_(seed), names_(names) {
+  Program(u64 seed, NameSync names) : random_(seed), names_(names), cluster_(cluster_for(seed)) {
     cluster_.raise_level();
     first_.chunks->chunks_of = second_.chunks.get();
     second_.chunks->chunks_of = first_.chunks.get();
@@ -120,6 +125,8 @@ class Program {
     const RenameRequest rename{place.parent, place.name, to.parent, to.name, mode, false, caller_};
     if (links)
       co_await fs_->link(inode.id, to.parent, to.name, caller_);
+    else if (cluster_.logs.size() > 1)  // of two reasons against it, either shard may find one first
+      tell((co_await fs_->rename(rename).result()).has_value());
     else
       co_await fs_->rename(rename);
     co_return Result<void>();
@@ -186,7 +193,7 @@ class Program {
 
   Task<Result<void>> look(InodeId id) {
     const Inode inode = co_await fs_->get_attributes(id);
-    tell("is", inode.mode, inode.uid, inode.gid, inode.nlink, inode.size, inode.flags);
+    tell("is", inode.mode, inode.uid, inode.gid, inode.nlink, inode.size, inode.flags & ~u32{meta::kIsSplit});
     for (const std::string_view name : kXattrs) {
       const Result<Buffer> value = co_await fs_->get_xattr(id, std::string(name), caller_).result();
       tell(value ? std::hash<std::string_view>()(value->text()) : static_cast<u64>(value.error().code));
@@ -194,8 +201,12 @@ class Program {
     tell(co_await fs_->list_xattrs(id, caller_));
     if (inode.type == FileType::directory) {
       const HandleId listing = co_await fs_->open_directory(id);
-      const DirectoryPage page = co_await fs_->read_directory(listing, 0, true);
-      for (const DirectoryEntry& entry : page.entries) tell(entry.name);
+      for (u64 after = 0;;) {
+        const DirectoryPage page = co_await fs_->read_directory(listing, after, true);
+        if (page.entries.empty()) break;
+        for (const DirectoryEntry& entry : page.entries) tell(entry.name);
+        after = page.entries.back().cookie;
+      }
       fs_->release_directory(listing);
       co_return Result<void>();
     }
@@ -214,7 +225,7 @@ class Program {
       meta::kAccessAcl, meta::kDefaultAcl, meta::kCapability, meta::kPinXattr, "user.x", "trusted.x"};
   std::mt19937_64 random_;
   NameSync names_;
-  SharedCluster cluster_{7};
+  SharedCluster cluster_;
   SharedCluster::Client& first_ = cluster_.add_client("first", names_ == NameSync::fast ? fast() : Options());
   SharedCluster::Client& second_ = cluster_.add_client("second");
   InodeId top_{};

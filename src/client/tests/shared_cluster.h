@@ -12,8 +12,8 @@ namespace claudefs::client::testing {
 
 class SharedCluster {
  public:
-  explicit SharedCluster(u64 seed, meta::SplitPolicy policy = {})
-      : world(seed), split(std::move(policy)), leader(0) {
+  explicit SharedCluster(u64 seed, meta::SplitPolicy policy = {}, u16 shards = 1)
+      : world(seed), split(std::move(policy)), leader(0), logs(shards) {
     identity.secret = "secret";
     for (int i = 0; i < 2; ++i) {
       servers.push_back(std::make_unique<Server>(world.add_node(i == 0 ? "s0" : "s1")));
@@ -71,14 +71,15 @@ class SharedCluster {
     const auto done =
         sim::run(world, servers[leader]->node, servers[leader]->service->execute(std::move(raise)));
     EXPECT_TRUE(done.has_value() && done->code == Errc::ok);
+    if (logs.size() > 1) world.run_for(std::chrono::seconds(2));  // until the other shards have heard of it
   }
   void lead(std::size_t number) {
-    if (term.value != 0) machine(leader)->on_leadership(false, term);
+    if (term.value != 0)
+      for (raft::StateMachine* machine : servers[leader]->machines) machine->on_leadership(false, term);
     leader = number;
     ++term;
-    log.push_back({LogIndex{log.size() + 1}, term, {}});
-    apply_all();
-    machine(leader)->on_leadership(true, term);
+    for (u16 shard = 0; shard < shard_count(); ++shard) commit(ShardId{shard}, {});
+    for (raft::StateMachine* machine : servers[leader]->machines) machine->on_leadership(true, term);
   }
 
   struct Server {
@@ -89,7 +90,7 @@ class SharedCluster {
     net::MethodTable methods;
     net::MethodTable counted;  // the same methods with counters; clients use these
     std::unique_ptr<net::Client> rpc;
-    raft::StateMachine* machine = nullptr;
+    std::vector<raft::StateMachine*> machines;  // by shard
     std::unique_ptr<raft::Host> host;
     std::unique_ptr<cluster::Router> router;
     std::unique_ptr<meta::ShardService> service;
@@ -103,7 +104,8 @@ class SharedCluster {
   std::vector<std::unique_ptr<Client>> clients;
   std::size_t leader;
   Term term{};
-  std::vector<raft::Committed> log;
+  std::vector<std::vector<raft::Committed>> logs;  // by shard
+  const std::vector<raft::Committed>& log = logs.front();
   u64 requests = 0;                        // sent by clients to shards
   std::map<u16, u64> requests_of;          // the same by kind
   runtime::Duration next_answer_after{0};  // delay of the answer to the next request
@@ -130,14 +132,13 @@ class SharedCluster {
    public:
     Host(SharedCluster& cluster, std::size_t self) : cluster_(cluster), self_(self) {}
     Result<void> add_group(ShardId, std::vector<NodeId>, raft::StateMachine& machine) override {
-      cluster_.servers[self_]->machine = &machine;
+      cluster_.servers[self_]->machines.push_back(&machine);
       return {};
     }
-    runtime::Task<Result<Buffer>> propose(ShardId, Buffer command) override {
+    runtime::Task<Result<Buffer>> propose(ShardId shard, Buffer command) override {
       co_await cluster_.servers[self_]->node.executor().sleep(runtime::Duration(300'000));
       if (cluster_.leader != self_) co_return fail(Errc::not_leader);
-      cluster_.log.push_back({LogIndex{cluster_.log.size() + 1}, cluster_.term, std::move(command)});
-      Buffer reply = cluster_.apply_all();
+      Buffer reply = cluster_.commit(shard, std::move(command));
       co_return reply;
     }
     runtime::Task<Result<void>> read_barrier(ShardId) override {
@@ -156,13 +157,15 @@ class SharedCluster {
     std::size_t self_;
   };
 
-  raft::StateMachine* machine(std::size_t number) { return servers[number]->machine; }
-  Buffer apply_all() {
+  u16 shard_count() const { return static_cast<u16>(logs.size()); }
+  Buffer commit(ShardId shard, Buffer command) {
+    std::vector<raft::Committed>& its = logs[shard.value];
+    its.push_back({LogIndex{its.size() + 1}, term, std::move(command)});
     Buffer reply;
     for (std::size_t i = 0; i < servers.size(); ++i) {
-      raft::StateMachine* at = machine(i);
-      const auto from = log.begin() + static_cast<long>(at->applied().value);
-      std::vector<Buffer> replies = at->apply({from, log.end()});
+      raft::StateMachine* at = servers[i]->machines[shard.value];
+      const auto from = its.begin() + static_cast<long>(at->applied().value);
+      std::vector<Buffer> replies = at->apply({from, its.end()});
       if (i == leader && !replies.empty()) reply = replies.back();
     }
     return reply;
@@ -185,9 +188,10 @@ class SharedCluster {
     server.host = std::make_unique<Host>(*this, number);
     server.router = cluster::Router::create(server.node, *server.rpc, {"s0:1", "s1:1"});
     server.service = meta::ShardService::create(
-        {server.node, *server.host, *server.router, server.methods, server.kv, server.table}, 1);
+        {server.node, *server.host, *server.router, server.methods, server.kv, server.table}, shard_count());
     meta::register_namespace(*server.service, {}, split);
-    EXPECT_TRUE(server.service->add_shard(ShardId{0}, {NodeId{1}, NodeId{2}}).has_value());
+    for (u16 shard = 0; shard < shard_count(); ++shard)
+      EXPECT_TRUE(server.service->add_shard(ShardId{shard}, {NodeId{1}, NodeId{2}}).has_value());
     const net::MethodTable::Handler serve = server.methods.find(cluster::ShardRequest::kMethod)->handler;
     server.counted.add(
         cluster::ShardRequest::kMethod, [this, at = &server.node, serve](net::Request request) {
@@ -214,7 +218,9 @@ class SharedCluster {
       map.nodes.push_back(
           {NodeId{static_cast<u16>(i + 1)}, i == 0 ? "s0:1" : "s1:1", cluster::NodeState::up, {}});
     for (cluster::NodeView& node : map.nodes) node.stats.raw_total = 1_GiB;
-    map.shards.push_back({ShardId{0}, {NodeId{1}, NodeId{2}}, NodeId{static_cast<u16>(self->leader + 1)}});
+    for (u16 shard = 0; shard < self->shard_count(); ++shard)
+      map.shards.push_back(
+          {ShardId{shard}, {NodeId{1}, NodeId{2}}, NodeId{static_cast<u16>(self->leader + 1)}});
     co_return net::Reply{wire::encode(map), {}};
   }
 };

@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::chrono_literals;
 constexpr ShardId kOne{1}, kTwo{2}, kThree{3};
-constexpr u16 kCommit = meta::CommitWrite::kKind;
+constexpr u16 kCommit = meta::CommitWrite::kKind, kMove = meta::kSpanningStep;
 
 struct StepQueueTest : ::testing::Test {
   struct Sent {
@@ -24,8 +24,7 @@ struct StepQueueTest : ::testing::Test {
   Task<Result<void>> send(ShardId shard, meta::ApplySteps batch) {
     Sent now{shard, {}};
     for (const meta::Step& step : batch.steps) now.steps.push_back(step.kind);
-    for (const auto& other : batch.elsewhere)
-      for (const meta::Step& step : other.steps) now.steps.push_back(step.kind);
+    if (!batch.shards.empty()) ++transactions;
     sent.push_back(now);
     while (silent.contains(shard)) co_await node.executor().sleep(10ms);
     co_await node.executor().sleep(1ms);
@@ -40,9 +39,9 @@ struct StepQueueTest : ::testing::Test {
     step.kind = name;
     queue.add(shard, std::move(step), {InodeId::make(SiteId{0}, shard, name)}, std::move(again));
   }
-  void add_move(ShardId from, ShardId to, u16 name, const std::string& key) {
-    queue.add_spanning(from, {.kind = name},
-                       {InodeId::make(SiteId{0}, from, 100), InodeId::make(SiteId{0}, to, 100)}, {key});
+  void add_move(ShardId from, ShardId to) {
+    queue.add(from, {.kind = kMove}, {InodeId::make(SiteId{0}, from, 100), InodeId::make(SiteId{0}, to, 100)},
+              {});
   }
   Task<Result<Buffer>> store() {
     ++stored;
@@ -59,7 +58,7 @@ struct StepQueueTest : ::testing::Test {
   std::set<ShardId> silent;
   std::deque<Result<void>> answers;  // the next ones; then all is well
   std::vector<InodeId> settled;
-  int stored = 0;
+  int stored = 0, transactions = 0;
   StepQueue queue{{node, options, stopping, scope},
                   [this](ShardId shard, meta::ApplySteps batch) { return send(shard, std::move(batch)); },
                   [this](InodeId inode) { settled.push_back(inode); }};
@@ -71,6 +70,7 @@ TEST_F(StepQueueTest, steps_of_one_shard_go_together_and_in_order) {
   add(kOne, 5);
   EXPECT_TRUE(flush().has_value());
   EXPECT_EQ(sent, (std::vector<Sent>{{kOne, {1, 2, 3}}, {kTwo, {4}}, {kOne, {5}}}));
+  EXPECT_EQ(transactions, 0);
   EXPECT_EQ(settled.size(), 5u);
   EXPECT_EQ(queue.counts().durable, 5u);
   EXPECT_TRUE(queue.empty());
@@ -79,7 +79,8 @@ TEST_F(StepQueueTest, steps_of_one_shard_go_together_and_in_order) {
 TEST_F(StepQueueTest, steps_that_change_shards_all_the_time_go_together) {
   for (u16 name = 1; name <= 6; ++name) add(name % 2 == 0 ? kOne : kTwo, name);
   EXPECT_TRUE(flush().has_value());
-  EXPECT_EQ(sent, (std::vector<Sent>{{kTwo, {1, 3, 5, 2, 4, 6}}}));
+  EXPECT_EQ(sent, (std::vector<Sent>{{kTwo, {1, 2, 3, 4, 5, 6}}}));
+  EXPECT_EQ(transactions, 1);
 }
 
 TEST_F(StepQueueTest, they_leave_soon_without_a_flush) {
@@ -108,20 +109,21 @@ TEST_F(StepQueueTest, all_other_shards_overtake_a_silent_one) {
   EXPECT_EQ(queue.counts().durable, 3u);
 }
 
-TEST_F(StepQueueTest, steps_that_span_shards_go_together_unless_they_share_a_key) {
+TEST_F(StepQueueTest, steps_that_span_shards_share_a_transaction_with_all_others) {
   add(kOne, 1);
-  add_move(kOne, kTwo, 2, "a");
-  add_move(kOne, kThree, 3, "b");
-  add_move(kOne, kTwo, 4, "a");
-  add(kOne, 5);
+  add_move(kOne, kTwo);
+  add(kOne, 3);
+  add_move(kOne, kThree);
   EXPECT_TRUE(flush().has_value());
-  EXPECT_EQ(sent, (std::vector<Sent>{{kOne, {1}}, {kOne, {2, 3}}, {kOne, {4}}, {kOne, {5}}}));
+  EXPECT_EQ(sent, (std::vector<Sent>{{kOne, {1, kMove, 3, kMove}}}));
+  EXPECT_EQ(transactions, 1);
 }
 
 TEST_F(StepQueueTest, a_step_that_spans_a_silent_shard_holds_up_only_its_own_shards) {
   silent = {kOne};
   add(kOne, 1);
-  add_move(kOne, kTwo, 2, "a");
+  world.run_for(1s);
+  add_move(kOne, kTwo);
   add(kTwo, 3);
   add(kThree, 4);
   world.run_for(30s);
@@ -130,7 +132,7 @@ TEST_F(StepQueueTest, a_step_that_spans_a_silent_shard_holds_up_only_its_own_sha
   EXPECT_FALSE(sim::run(world, node, queue.flush_before(kTwo), 1s).has_value());
   silent.clear();
   EXPECT_TRUE(flush().has_value());
-  EXPECT_EQ(sent.back(), (Sent{kTwo, {3}}));
+  EXPECT_EQ(sent.back(), (Sent{kOne, {kMove, 3}}));
 }
 
 TEST_F(StepQueueTest, nothing_overtakes_while_a_copy_waits) {

@@ -1,10 +1,12 @@
 #include "meta/detail/charging.h"
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
+#include "meta/level.h"
 
 namespace claudefs::meta {
 
@@ -42,6 +44,11 @@ bool is_settled(const ReadContext& context, const Inode& inode, InodeId director
 
 bool is_free(const ReadContext& context, InodeId inode) {
   return check_free(context, inode_lock(inode), true).has_value();
+}
+
+// Steps that are promised may move a file into a directory that was not counted yet at their promise.
+bool may_change_payer(const ReadContext& context, const Inode& inode) {
+  return inode.type != FileType::directory && !is_free(context, inode.id) && level_of(context) >= 2;
 }
 
 // Charges a file. If it has several names, some may be in other directories: count it, so that whoever sets
@@ -128,7 +135,7 @@ void charge_to(ApplyContext& context, InodeId inode, InodeId directory) {
   const std::optional<Inode> there = context.load<Inode>(inode_key(inode));
   // A directory may already name a fragment that a transaction is still making.
   if (!there && is_free(context, inode)) return;
-  if (there && is_settled(context, *there, directory)) return;
+  if (there && is_settled(context, *there, directory) && !may_change_payer(context, *there)) return;
   if (there && there->quota_directory == inode) {
     CFS_PROBE(meta_quota_nested, "a directory with a quota is found in one that gets its first");
     const QuotaSubject subject{QuotaKind::directory, there->volume, inode.value};
@@ -137,6 +144,18 @@ void charge_to(ApplyContext& context, InodeId inode, InodeId directory) {
   const std::optional<UnchargedRecord> row = context.load<UnchargedRecord>(uncharged_key(inode));
   if (row && there && is_within(context, there->volume, row->directory, directory)) return;
   store_row(context, inode, {directory, false, 0});
+}
+
+void charge_moved(ApplyContext& context, InodeId inode, InodeId payer) {
+  const Result<Inode> moved = load_inode(context, inode);
+  if (!moved || moved->quota_directory == payer) return;
+  // A directory stays in its parent. It must go on the list, or its content would never be counted.
+  if (moved->type != FileType::directory ||
+      CFS_MUTANT(meta_renamed_directory_not_counted,
+                 "meta: a directory that a step renames is left out of a new quota"))
+    recharge(context, *moved, payer);
+  else if (payer != InodeId{})
+    charge_to(context, inode, payer);
 }
 
 void begin_charging(ApplyContext& context, const Inode& inode, InodeId directory) {

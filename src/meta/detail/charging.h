@@ -14,6 +14,9 @@ namespace claudefs::meta {
 // Puts an inode on the list. Its directory is charged to `directory`, so the inode and everything in it must
 // be charged to it too. Does nothing if that is so already, or if a nearer directory has a quota.
 void charge_to(ApplyContext& context, InodeId inode, InodeId directory);
+// After a rename that is a step. One of its directories may have got its first quota since the client
+// answered. `payer` is that of the directory in which the inode is now.
+void charge_moved(ApplyContext& context, InodeId inode, InodeId payer);
 // Charges up to `most` entries and inodes of the list.
 void charge_some(ApplyContext& context, u32 most);
 // Charges a directory, and puts its entries on the list.

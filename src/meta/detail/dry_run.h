@@ -9,7 +9,8 @@ namespace claudefs::meta {
 
 class DryRun final : public ApplyContext {
  public:
-  DryRun(const ReadContext& state, Hlc now) : state_(state), now_(now) {}
+  DryRun(const ReadContext& state, Hlc now, SessionId session = {})
+      : state_(state), now_(now), request_{session} {}
 
   std::optional<std::string> get(std::string_view key) const override;
   void scan(std::string_view prefix, std::string_view first,
@@ -29,7 +30,7 @@ class DryRun final : public ApplyContext {
  private:
   const ReadContext& state_;
   Hlc now_;
-  cluster::RequestId request_{};
+  cluster::RequestId request_;
   std::map<std::string, std::optional<std::string>, std::less<>> written_;  // nothing: removed
 };
 

@@ -15,7 +15,8 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr std::size_t kRowCosts = 96;  // bytes, beside its key and value
+constexpr std::size_t kRowCosts = 96;         // bytes, beside its key and value
+constexpr std::size_t kSortedForMiss = 2048;  // so many entries are sorted in the time of one question
 
 // The client has only these tables of a shard. The others look empty: nobody has a quota, and nothing is
 // locked by a transaction, because the shard would have asked the inode back before.
@@ -23,6 +24,7 @@ bool is_kept(std::string_view key) {
   switch (static_cast<Table>(key.empty() ? 0 : key.front())) {
     case Table::inode:
     case Table::dentry:
+    case Table::fragments:
     case Table::extent:
     case Table::xattr:
     case Table::orphan:
@@ -32,6 +34,11 @@ bool is_kept(std::string_view key) {
       return false;
   }
 }
+
+bool is_of_entries(std::string_view key) { return key.starts_with(static_cast<char>(Table::dentry)); }
+// These two take the key of an entry, or the prefix of a directory's entries.
+InodeId directory_in(std::string_view key) { return InodeId{SearchedKey::number(key, 1)}; }
+u64 cookie_in(std::string_view key) { return SearchedKey::number(key, 9); }
 
 // Operations differ by the cluster's level, and shards take steps only from level 2 on.
 std::optional<std::string> row_of_other_table(std::string_view key) {
@@ -50,11 +57,23 @@ class HeldRows::Reader final : public ReadContext {
   Reader(const HeldRows& rows, ShardId shard) : rows_(rows), shard_(shard) {}
   std::optional<std::string> get(std::string_view key) const override {
     if (!is_kept(key)) return row_of_other_table(key);
+    if (is_of_entries(key)) {
+      const auto entry = rows_.entries_.first_from(directory_in(key), cookie_in(key));
+      return entry && entry->cookie == cookie_in(key) ? std::optional<std::string>(entry->value)
+                                                      : std::nullopt;
+    }
     const auto at = rows_.rows_.find(SearchedKey(key));
     return at == rows_.rows_.end() ? std::nullopt : std::optional(at->second);
   }
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const override {
+    if (is_of_entries(prefix)) {
+      const InodeId directory = directory_in(prefix);
+      auto entry = rows_.entries_.first_from(directory, cookie_in(first));
+      while (entry && visit(dentry_key(directory, entry->cookie), std::string(entry->value)))
+        entry = rows_.entries_.first_from(directory, entry->cookie + 1);
+      return;
+    }
     auto at = rows_.rows_.lower_bound(SearchedKey(std::max(prefix, first)));
     while (at != rows_.rows_.end() && at->first.text.starts_with(prefix)) {
       // The visitor may remove this very row.
@@ -140,6 +159,7 @@ static std::size_t cost_of_row(std::string_view key, std::string_view value) {
 }
 
 std::optional<std::string> HeldRows::set(std::string_view key, std::optional<std::string> value) {
+  if (is_of_entries(key)) return entries_.set(directory_in(key), cookie_in(key), value);
   const SearchedKey searched(key);
   const auto at = rows_.lower_bound(searched);
   if (value) bytes_ += cost_of_row(key, *value);
@@ -167,7 +187,7 @@ void HeldRows::remove_all(const std::string& prefix) {
 void HeldRows::put_inode(const Inode& inode) { set(inode_key(inode.id), wire::encode_text(inode)); }
 
 void HeldRows::put_entry(InodeId directory, const Dentry& entry, u64 cookie) {
-  set(dentry_key(directory, cookie), wire::encode_text(entry));
+  entries_.set(directory, cookie, wire::encode_text(entry));
 }
 
 void HeldRows::put_entry(InodeId directory, const Dentry& entry) {
@@ -206,8 +226,32 @@ std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, std::strin
   return out;
 }
 
+std::vector<InodeId> HeldRows::unknown_files_after(InodeId directory, InodeId file, std::size_t most,
+                                                   const std::function<bool(InodeId)>& is_known) {
+  SortedFiles& sorted = sorted_[directory];
+  const u64 entries = find_inode(directory).value_or(Inode()).size;
+  if (!std::ranges::binary_search(sorted.ids, file) && ++sorted.misses * kSortedForMiss >= entries) {
+    sorted = {};
+    for (auto at = entries_.first_from(directory, 0); at; at = entries_.first_from(directory, at->cookie + 1))
+      if (const Result<Dentry> entry = wire::decode<Dentry>(as_bytes(at->value));
+          entry && entry->type != FileType::directory)
+        sorted.ids.push_back(entry->inode);
+    std::ranges::sort(sorted.ids);
+  }
+  std::vector<InodeId> out;
+  auto next = std::ranges::upper_bound(sorted.ids, file);
+  for (; most != 0 && next != sorted.ids.end() && next->shard() == file.shard(); --most, ++next)
+    if (!is_known(*next)) out.push_back(*next);
+  return out;
+}
+
 std::optional<Inode> HeldRows::find_inode(InodeId inode) const {
   return Reader(*this, inode.shard()).load<Inode>(inode_key(inode));
+}
+
+void HeldRows::put_range(const ReadFragments::Reply& range) {
+  const FragmentRecord record{directory_of(range.inode), range.first, range.end, range.fragments};
+  set(fragments_key(range.inode.id), wire::encode_text(record));
 }
 
 void HeldRows::put_lists(InodeId inode, const AccessLists& lists) {
@@ -226,7 +270,9 @@ void HeldRows::forget(InodeId inode) {
   set(file_locks_key(inode), std::nullopt);
   set(inode_key(inode), std::nullopt);
   set(orphan_key(inode), std::nullopt);
-  remove_all(dentries_key(inode));
+  set(fragments_key(inode), std::nullopt);
+  entries_.forget(inode);
+  sorted_.erase(inode);
   remove_all(xattrs_key(inode));
   forget_extents(inode);
 }
@@ -235,11 +281,13 @@ void HeldRows::forget_extents(InodeId file) { remove_all(Key(Table::extent).be64
 
 void HeldRows::clear() {
   rows_.clear();
+  entries_ = {};
+  sorted_.clear();
   bytes_ = 0;
 }
 
 Result<Buffer> HeldRows::run(ShardId shard, SessionId session, const Step& step, const Pays& pays,
-                             StepKeys* spanning) {
+                             Step* spanning) {
   Change change(*this, shard, session);
   Result<Buffer> reply = run_step(change, step, spanning);
   if (reply && pays && !std::ranges::all_of(change.costs(), pays))

@@ -220,19 +220,6 @@ Checked ExpectCharged::check(const ReadContext& context) const {
 
 void ChargeTo::perform(ApplyContext& context) const { charge_to(context, inode, directory); }
 
-Checked AsAnswered::check(const ReadContext& context) const {
-  TRY(load_inode(context, inode));
-  return std::nullopt;
-}
-
-void AsAnswered::perform(ApplyContext& context) const {
-  Inode now = *load_inode(context, inode);
-  if (payer && *payer != now.quota_directory) recharge(context, now, *payer);
-  if (!modified) return;
-  now.modified = now.changed = *modified;
-  store_inode(context, now);
-}
-
 bool is_of_fragment(const Part& part) {
   return std::visit(
       [](const auto& p) {

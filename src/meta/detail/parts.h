@@ -295,20 +295,14 @@ struct ChargeTo {
   Checked check(const ReadContext&) const { return std::nullopt; }
   void perform(ApplyContext& context) const;
 };
-// Comes behind the parts of steps that span shards, for each inode that they change; only from level 2 on.
-// Leaves the inode as the client has shown it. Its lock makes the client's next steps wait for the commit.
-struct AsAnswered {
-  InodeId inode{};
-  SessionId session{};  // if it is fenced here, others may have seen the inode without the steps
-  std::optional<Time> modified = {};  // of a directory
-  std::optional<InodeId> payer = {};  // of a moved file: a directory may have got its first quota meanwhile
-  static auto fields(auto& self) { return std::tie(self.inode, self.session, self.modified, self.payer); }
+struct Unused {  // keeps the numbers of the parts behind it
+  static auto fields(auto&) { return std::tie(); }
 
-  ShardId shard() const { return inode.shard(); }
-  Locks locks() const { return {{inode_lock(inode), true}}; }
-  InodeId changes() const { return inode; }
-  Checked check(const ReadContext& context) const;
-  void perform(ApplyContext& context) const;
+  ShardId shard() const { return {}; }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext&) const { return fail(Errc::invalid_argument, "no part has this number"); }
+  void perform(ApplyContext&) const {}
 };
 // One shard's steps of a batch for several (ops/prepared_steps.h); only from level 2 on.
 struct PromiseSteps {
@@ -331,7 +325,7 @@ struct PromiseSteps {
 using Part =
     std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
                  TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
-                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, AsAnswered, PromiseSteps>;
+                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, Unused, PromiseSteps>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -5,7 +5,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
-#include "meta/steps.h"
+#include "meta/ops/spanning_steps.h"
 
 namespace claudefs::meta {
 namespace {
@@ -14,8 +14,11 @@ template <class Op>
 std::optional<std::string> unknown_step(const Buffer& body) {
   const Result<Op> batch = wire::decode<Op>(body);
   if (!batch) return fmt::format("the form of command {:#x}", Op::kKind);
-  for (const Step& step : batch->steps)
-    if (!can_be_step(step.kind)) return fmt::format("a step of kind {:#x}", step.kind);
+  for (const Step& step : batch->steps) {
+    const bool is_share = std::is_same_v<Op, CommitSteps> && step.kind == StepShare::kKind;
+    if (is_share ? !wire::decode<StepShare>(step.body) : !can_be_step(step.kind))
+      return fmt::format("a step of kind {:#x}", step.kind);
+  }
   return std::nullopt;
 }
 

@@ -4,8 +4,10 @@
 #include <cstdint>
 
 #include "meta/commands.h"
+#include "meta/detail/dry_run.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/shard_service.h"
 #include "store/memory_kv.h"
 
@@ -38,6 +40,7 @@ class Target {
     return kv;
   }
   void run(u16 kind, Buffer body) {
+    if (kind == SpanningStep::kKind) return try_out(body);
     // A leader does this first. It also decodes each step of a batch.
     if (const auto request = operations().decode(kind, body); request && *request != nullptr)
       (void)(*request)->claims(machine_->reader());
@@ -55,6 +58,16 @@ class Target {
   }
 
  private:
+  // A leader runs a client's parts before the other shards have checked them.
+  void try_out(const Buffer& body) {
+    const Result<SpanningStep> step = wire::decode<SpanningStep>(body);
+    if (!step || !inodes_of(*step)) return;
+    DryRun dry(machine_->reader(), {});
+    std::vector<NewPayer> payers;
+    if (const auto share = share_of(dry, {SpanningStep::kKind, body}, payers))
+      (void)run_parts(dry, share->parts);
+  }
+
   store::MemoryKv kv_;
   std::unique_ptr<ShardMachine> machine_ = std::move(*ShardMachine::open(kv_, operations(), ShardId{0}, 1));
   u64 index_ = machine_->applied().value;

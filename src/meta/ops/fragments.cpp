@@ -14,7 +14,11 @@ Result<ReadFragments::Reply> read_fragments(const ReadContext& context, const Re
   TRY(check_free(context, inode_lock(op.directory), true));
   ReadFragments::Reply reply;
   TRY_ASSIGN(reply.inode, load_directory(context, op.directory));
-  if (is_split(reply.inode)) reply.fragments = load_fragments(context, op.directory)->map;
+  if (std::optional<FragmentRecord> range = load_fragments(context, op.directory)) {
+    reply.fragments = std::move(range->map);
+    reply.first = range->first;
+    reply.end = range->end;
+  }
   return reply;
 }
 

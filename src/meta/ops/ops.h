@@ -48,6 +48,8 @@ Result<Plan<InodeReply>> plan_new_name(const ReadContext& context, const NewName
                                        Part of_inode);
 Result<Plan<InodeReply>> plan_link(const ReadContext& context, const Link& op, const Inode& inode, Time now);
 Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& op, Time now);
+Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, const RemoveDirectory& op,
+                                                Time now);
 Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& op,
                                       const FindDentryReply& there_is, Time now);
 

@@ -4,7 +4,9 @@
 #include "base/probe.h"
 #include "meta/detail/dry_run.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -27,7 +29,47 @@ Result<Hlc> take_time_limits(std::vector<Step>& steps) {
   return earliest;
 }
 
-Result<PromiseSteps> promise_of(const ShardMachine& machine, PrepareSteps op, const Claims& claims) {
+// Only the leader knows whether there is a trash.
+void follow_trash_policy(const NamespaceService& leader, const ReadContext& state, StepShare& share) {
+  std::erase_if(share.parts, [&](const Part& part) {
+    const auto* kept = std::get_if<KeepInTrash>(&part);
+    if (kept == nullptr) return false;
+    const Result<Inode> inode = load_inode(state, kept->inode);
+    return inode && !leader.keeps_what_leaves(state.shard(), inode->id, inode->volume);
+  });
+}
+
+// Only this session can change the inodes until they are locked. So one try by the leader is enough. Steps
+// that span shards become this shard's shares on the way.
+Result<void> try_out(const NamespaceService& leader, const ShardMachine& machine, PrepareSteps& op) {
+  DryRun dry(machine.reader(), machine.last_hlc(), op.session);
+  const bool limited = dry.get(limited_key()).has_value();
+  for (Step& step : op.steps) {
+    if (step.kind == SpanningStep::kKind) {
+      TRY_ASSIGN(StepShare share, share_of(dry, step, op.payers));
+      follow_trash_policy(leader, dry, share);
+      step = {StepShare::kKind, wire::encode(share), step.at};
+    }
+    const Result<void> done = run_promised(dry, step, limited);
+    if (!done && !CFS_MUTANT(meta_promises_steps_untried, "meta: a shard promises steps that it will refuse"))
+      return fail(done.error().code, fmt::format("a step of kind {:#x} in shard {}: {}", step.kind,
+                                                 dry.shard(), done.error().text));
+    (void)dry.tick();
+  }
+  return {};
+}
+
+// Who pays for a directory changes without a recall, but not under a lock. It must not change before that,
+// either, because other shards charge moved files by what the try has seen.
+void expect_payers(const ReadContext& state, const std::vector<InodeId>& inodes, std::vector<Part>& parts) {
+  for (const InodeId inode : inodes)
+    if (const std::optional<Inode> now = state.load<Inode>(inode_key(inode));
+        now && now->type == FileType::directory)
+      parts.emplace_back(ExpectCharged{inode, now->quota_directory});
+}
+
+Result<std::vector<Part>> promise_of(const NamespaceService& leader, const ShardMachine& machine,
+                                     PrepareSteps& op, const Claims& claims) {
   const ReadContext& state = machine.reader();
   std::set<InodeId> inodes(claims.named.begin(), claims.named.end());
   inodes.insert(claims.changes.begin(), claims.changes.end());
@@ -36,13 +78,14 @@ Result<PromiseSteps> promise_of(const ShardMachine& machine, PrepareSteps op, co
   PromiseSteps promise{.at = state.shard(), .session = op.session, .inodes = {inodes.begin(), inodes.end()}};
   TRY(check_unlocked(state, promise.inodes));
   TRY(check_volume(state, op.session, claims.named));
+  std::vector<Part> parts;
+  if (std::ranges::find(op.steps, SpanningStep::kKind, &Step::kind) != op.steps.end())
+    expect_payers(state, claims.changes, parts);
   TRY_ASSIGN(promise.valid_until, take_time_limits(op.steps));
+  TRY(try_out(leader, machine, op));
   promise.commit = wire::encode(CommitSteps{op.session, std::move(op.steps)});
-  // Only this session can change the inodes until they are locked. So one try by the leader is enough.
-  DryRun dry(state, machine.last_hlc());
-  if (!CFS_MUTANT(meta_promises_steps_untried, "meta: a shard promises steps that it will refuse"))
-    TRY((*namespace_operations().find_command(CommitSteps::kKind))(dry, promise.commit));
-  return promise;
+  parts.emplace_back(std::move(promise));
+  return parts;
 }
 
 }  // namespace
@@ -84,12 +127,16 @@ runtime::Task<Result<Buffer>> prepare_steps(NamespaceService* leader, ShardId sh
                                             Claims claims) {
   ShardService& service = leader->service();
   // A copy of this request would meet the locks of the first.
-  if (leader->state(shard).get(txn_key(Table::prepared, op.txn))) co_return wire::encode(Nothing{});
+  if (leader->state(shard).get(txn_key(Table::prepared, op.txn)))
+    co_return wire::encode(PrepareSteps::Reply());
   Prepare prepare{op.txn, op.coordinator, {}, 1, {}, op.session};
-  prepare.parts.emplace_back(co_await promise_of(*service.machine(shard), std::move(op), claims));
+  const std::ptrdiff_t known = std::ssize(op.payers);
+  prepare.parts = co_await promise_of(*leader, *service.machine(shard), op, claims);
+  if (std::ssize(op.payers) != known)
+    co_return wire::encode(PrepareSteps::Reply{{op.payers.begin() + known, op.payers.end()}});
   PrepareReply reply = co_await service.propose_op(shard, std::move(prepare));
   if (reply.code != Errc::ok) co_return fail(reply.code, std::move(reply.text));
-  co_return wire::encode(Nothing{});
+  co_return wire::encode(PrepareSteps::Reply());
 }
 
 }  // namespace claudefs::meta

@@ -4,7 +4,6 @@
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
-namespace {
 
 Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, const RemoveDirectory& op, Time) {
   TRY(check_name(op.name));
@@ -23,6 +22,8 @@ Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, cons
   };
   return plan;
 }
+
+namespace {
 
 Result<UnlinkReply> apply_remove_directory(ApplyContext& context, const RemoveDirectory& op) {
   TRY_ASSIGN(const Plan<UnlinkReply> plan, plan_remove_directory(context, op, context.now()));

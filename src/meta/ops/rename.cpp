@@ -153,14 +153,7 @@ Result<RenameReply> apply_rename(ApplyContext& context, const Rename& op) {
     }
   }
   TRY_ASSIGN(const RenameReply reply, run_plan(context, plan));
-  // One of the directories may have got its first quota since the client answered.
-  if (context.is_answered() && is_local(context, reply.moved)) {
-    TRY_ASSIGN(const Inode moved, load_inode(context, reply.moved));
-    const InodeId payer = there_is.directory.quota_directory;
-    const bool has_own = moved.quota_directory == moved.id;
-    if (has_own && payer != InodeId{}) charge_to(context, moved.id, payer);
-    if (!has_own && moved.quota_directory != payer) recharge(context, moved, payer);
-  }
+  if (context.is_answered()) charge_moved(context, reply.moved, there_is.directory.quota_directory);
   return reply;
 }
 

@@ -1,150 +1,169 @@
 #include "meta/ops/spanning_steps.h"
 
-#include <map>
+#include <algorithm>
 
-#include "base/probe.h"
-#include "meta/commands.h"
-#include "meta/detail/dry_run.h"
+#include "base/mutant.h"
 #include "meta/detail/namespace.h"
-#include "meta/service/namespace_service.h"
-#include "runtime/sync.h"
+#include "meta/service/coordinator.h"
 
 namespace claudefs::meta {
 namespace {
 
+using SpanningOp = std::variant<Unlink, RemoveDirectory, Link, Rename>;
+
 template <class Op>
-Result<Op> operation_of(const Step& step, SessionId session) {
+Result<SpanningOp> operation_as(const SpanningStep& step, SessionId session) {
   TRY_ASSIGN(Op op, wire::decode<Op>(step.body));
   squash_in(session, op.caller);
   return op;
 }
 
-// What the plan of a step needs to know of another shard.
-struct StepQuestion {
-  ShardId shard{};
-  u16 kind = 0;  // 0: nothing
-  Buffer body;
+Result<SpanningOp> operation_of(const SpanningStep& step, SessionId session) {
+  if (step.kind == Unlink::kKind) return operation_as<Unlink>(step, session);
+  if (step.kind == RemoveDirectory::kKind) return operation_as<RemoveDirectory>(step, session);
+  if (step.kind == Link::kKind) return operation_as<Link>(step, session);
+  if (step.kind == Rename::kKind) return operation_as<Rename>(step, session);
+  return fail(Errc::cross_device, fmt::format("a step of kind {:#x} cannot span shards", step.kind));
+}
+
+struct Ends {
+  InodeId first{};  // the directory whose shard would plan the operation if it came alone
+  InodeId other{};  // see SpanningStep; 0: none
 };
 
-Result<StepQuestion> question_of(const Step& step, SessionId session) {
-  if (step.kind == Unlink::kKind) return StepQuestion{};
-  if (step.kind == Link::kKind) {
-    TRY_ASSIGN(const Link op, operation_of<Link>(step, session));
-    return StepQuestion{op.inode.shard(), GetAttributes::kKind, wire::encode(GetAttributes(op.inode))};
+Ends ends_of(const SpanningOp& op) {
+  if (const auto* rename = std::get_if<Rename>(&op)) return {rename->old_parent, rename->new_parent};
+  if (const auto* link = std::get_if<Link>(&op)) return {link->new_parent, link->inode};
+  if (const auto* unlink = std::get_if<Unlink>(&op)) return {unlink->parent};
+  return {std::get<RemoveDirectory>(op).parent};
+}
+
+// Plans use only these attributes. Some of the others change without a recall, as the access time does.
+Inode as_planned_with(const Inode& inode) {
+  return {.id = inode.id,
+          .type = inode.type,
+          .mode = inode.mode,
+          .uid = inode.uid,
+          .parent = is_fragment(inode) ? inode.parent : InodeId{},
+          .volume = inode.volume,
+          .flags = inode.flags & kIsFragment,
+          .quota_directory = inode.quota_directory};
+}
+
+// Sets `other` and `replaced`.
+Result<void> read_other_end(const ReadContext& state, const SpanningOp& op, SpanningStep& step) {
+  if (const auto* rename = std::get_if<Rename>(&op)) {
+    TRY_ASSIGN(FindDentryReply there,
+               read_dentry(state, {rename->new_parent, rename->new_name, rename->caller}));
+    step.other = as_planned_with(there.directory);
+    step.replaced = std::move(there.dentry);
+  } else if (const auto* link = std::get_if<Link>(&op)) {
+    TRY_ASSIGN(const Inode file, load_inode(state, link->inode));
+    step.other = as_planned_with(file);
   }
-  if (step.kind != Rename::kKind)
-    return fail(Errc::cross_device, fmt::format("a step of kind {:#x} cannot span shards", step.kind));
-  TRY_ASSIGN(const Rename op, operation_of<Rename>(step, session));
-  const FindDentry find{op.new_parent, op.new_name, op.caller, session};
-  return StepQuestion{op.new_parent.shard(), FindDentry::kKind, wire::encode(find)};
+  return {};
 }
 
-struct StepPlan {
-  Coordinator::Work work;
-  std::vector<Inode> directories;  // whose entries change, as they are before; a moved file goes to the last
-  InodeId moved{};
-};
-
-Result<StepPlan> plan_move(const ReadContext& state, SessionId session, const Step& step,
-                           const Buffer& answer) {
-  TRY_ASSIGN(const Rename op, operation_of<Rename>(step, session));
-  TRY_ASSIGN(const FindDentryReply there_is, wire::decode<FindDentryReply>(answer));
-  TRY_ASSIGN(Plan<RenameReply> plan, plan_rename(state, op, there_is, step.at));
-  const Dentry moved = find_dentry(state, op.old_parent, op.old_name)->dentry;
-  // A rename without parts would have no keys, though it relies on two names.
-  if (moved.type == FileType::directory || op.mode == RenameMode::exchange || op.whiteout ||
-      plan.parts.empty())
-    return fail(Errc::cross_device, "only the plain move of a file can be a step that spans shards");
-  return StepPlan{Coordinator::work_of(std::move(plan)),
-                  {*load_inode(state, op.old_parent), there_is.directory},
-                  moved.inode};
+// Who pays may change between the answer and the commit. So the parts about quotas are left to share_of().
+template <class Reply>
+Result<Coordinator::Work> without_quotas(Result<Plan<Reply>> plan) {
+  if (!plan) return fail(std::move(plan.error()));
+  std::erase_if(plan->parts, [](const Part& part) {
+    return std::holds_alternative<ExpectCharged>(part) || std::holds_alternative<ChargeTo>(part);
+  });
+  return Coordinator::work_of(std::move(*plan));
 }
 
-// `answer` is the other shard's reply to question_of(step).
-Result<StepPlan> plan_step(const ReadContext& state, SessionId session, const Step& step,
-                           const Buffer& answer) {
-  if (step.kind == Rename::kKind) return plan_move(state, session, step, answer);
-  if (step.kind == Unlink::kKind) {
-    TRY_ASSIGN(const Unlink op, operation_of<Unlink>(step, session));
-    TRY_ASSIGN(Plan<UnlinkReply> plan, plan_unlink(state, op, step.at));
-    return StepPlan{Coordinator::work_of(std::move(plan)), {*load_inode(state, op.parent)}};
-  }
-  TRY_ASSIGN(const Link op, operation_of<Link>(step, session));
-  TRY_ASSIGN(const InodeReply file, wire::decode<InodeReply>(answer));
-  TRY_ASSIGN(Plan<InodeReply> plan, plan_link(state, op, file.inode, step.at));
-  return StepPlan{Coordinator::work_of(std::move(plan)), {*load_inode(state, op.new_parent)}};
+Result<Coordinator::Work> plan_step(const ReadContext& state, const SpanningOp& op, const SpanningStep& step,
+                                    Time at) {
+  if (const auto* unlink = std::get_if<Unlink>(&op)) return without_quotas(plan_unlink(state, *unlink, at));
+  if (const auto* remove = std::get_if<RemoveDirectory>(&op))
+    return without_quotas(plan_remove_directory(state, *remove, at));
+  const Inode other = step.other.value_or(Inode());
+  if (const auto* link = std::get_if<Link>(&op)) return without_quotas(plan_link(state, *link, other, at));
+  const Rename& rename = std::get<Rename>(op);
+  TRY_ASSIGN(Coordinator::Work work, without_quotas(plan_rename(state, rename, {step.replaced, other}, at)));
+  if (!work.moves.empty() || rename.mode == RenameMode::exchange || rename.whiteout)
+    return fail(Errc::cross_device,
+                "the servers move directories, and do exchanges and whiteouts over shards");
+  return work;
 }
 
-StepKeys keys_of(const StepPlan& plan) {
-  StepKeys keys;
-  for (const Part& part : plan.work.parts)
-    for (LockNeed& need : locks_of(part))
-      if (need.exclusive) keys.insert(std::move(need.object));
-  return keys;
+bool may_be_in_step(const Part& part) {
+  return std::holds_alternative<ChangeDentry>(part) || std::holds_alternative<AdjustLinks>(part) ||
+         std::holds_alternative<RemoveDirInode>(part) || std::holds_alternative<KeepInTrash>(part);
 }
 
-// All steps are planned on the state before the batch. So none may rely on what another one does.
-Result<Coordinator::Work> plan_batch(const ReadContext& state, SessionId session,
-                                     const std::vector<Step>& steps,
-                                     const std::vector<Result<Buffer>>& answers) {
-  Coordinator::Work all{{}, {}, [](const After&) { return wire::encode(Nothing{}); }};
-  const DryRun answered(state, {});
-  StepKeys taken;
-  std::map<InodeId, AsAnswered> changed;
-  for (std::size_t i = 0; i < steps.size(); ++i) {
-    if (!answers[i]) return fail(answers[i].error());
-    TRY_ASSIGN(StepPlan plan, plan_step(answered, session, steps[i], *answers[i]));
-    for (const std::string& key : keys_of(plan))
-      if (!taken.insert(key).second)
-        return fail(Errc::invalid_argument,
-                    "steps that span shards may share no file and no name in one batch");
-    for (Part& part : plan.work.parts) {
-      if (const InodeId inode = changed_by(part); inode != InodeId{})
-        changed.try_emplace(inode, AsAnswered{inode, session});
-      all.parts.push_back(std::move(part));
+InodeId payer_of(const Inode& directory, const std::vector<NewPayer>& payers) {
+  const auto last = std::ranges::find(payers.rbegin(), payers.rend(), directory.id, &NewPayer::directory);
+  return last == payers.rend() ? directory.quota_directory : last->payer;
+}
+
+// Makes the step anew, as far as this shard's state tells. An honest client has sent the very same.
+Result<SpanningStep> as_found_here(const ApplyContext& context, SpanningStep step, Time at,
+                                   std::vector<NewPayer>& payers) {
+  TRY_ASSIGN(const SpanningOp op, operation_of(step, context.request().session));
+  const Ends ends = ends_of(op);
+  if (step.kind == Link::kKind || step.kind == Rename::kKind) {
+    if (!step.other) return fail(Errc::invalid_argument, "a link or rename over shards lacks its other end");
+    const Inode told = *step.other;
+    if (is_local(context, ends.other)) {
+      TRY(read_other_end(context, op, step));
+      const InodeId payer = std::exchange(step.other->quota_directory, told.quota_directory);
+      if (step.kind == Rename::kKind && payer != payer_of(told, payers) &&
+          !CFS_MUTANT(meta_span_keeps_old_payer,
+                      "meta: a file that a step moves into a new quota is not counted"))
+        payers.push_back({ends.other, payer});
     }
-    for (const Inode& directory : plan.directories) {
-      std::optional<Time>& modified = changed.at(directory.id).modified;
-      modified = std::max(modified.value_or(directory.changed), steps[i].at);
-    }
-    if (plan.moved != InodeId{}) changed.at(plan.moved).payer = plan.directories.back().quota_directory;
   }
-  for (const auto& [inode, part] : changed) all.parts.push_back(part);
-  return all;
-}
-
-runtime::Task<Result<Buffer>> ask_for_step(ShardService* service, StepQuestion question) {
-  if (question.kind == 0) co_return Buffer();
-  co_return co_await service->call(question.shard, question.kind, std::move(question.body)).result();
+  if (!is_local(context, ends.first)) return step;
+  TRY_ASSIGN(Coordinator::Work work, plan_step(context, op, step, at));
+  step.parts = std::move(work.parts);
+  return step;
 }
 
 }  // namespace
 
-Result<Buffer> run_spanning_step(ApplyContext& context, const Step& step, StepKeys& keys) {
-  TRY_ASSIGN(const StepQuestion question, question_of(step, context.request().session));
-  Result<Buffer> answer;
-  if (question.kind != 0)
-    answer = (*namespace_operations().find_query(question.kind))(context, question.body);
-  if (!answer) return answer;
-  TRY_ASSIGN(const StepPlan plan, plan_step(context, context.request().session, step, *answer));
-  TRY_ASSIGN(const After after, run_parts(context, plan.work.parts));
-  keys.merge(keys_of(plan));
-  return plan.work.answer(after);
+Result<Buffer> run_spanning_step(ApplyContext& context, const Step& step, Step& to_send) {
+  SpanningStep spanning{step.kind, step.body};
+  TRY_ASSIGN(const SpanningOp op, operation_of(spanning, context.request().session));
+  TRY(read_other_end(context, op, spanning));
+  TRY_ASSIGN(Coordinator::Work work, plan_step(context, op, spanning, step.at));
+  TRY_ASSIGN(const After after, run_parts(context, work.parts));
+  spanning.parts = std::move(work.parts);
+  to_send = {SpanningStep::kKind, wire::encode(spanning), step.at};
+  return work.answer(after);
 }
 
-runtime::Task<Result<Buffer>> run_spanning_steps(NamespaceService* leader, ShardId shard,
-                                                 cluster::RequestId id, std::vector<Step> steps) {
-  ShardService& service = leader->service();
-  std::vector<runtime::Task<Result<Buffer>>> asked;
-  for (const Step& step : steps)
-    asked.push_back(ask_for_step(&service, co_await question_of(step, id.session)));
-  const std::vector<Result<Buffer>> answers =
-      co_await runtime::join_all(service.env().executor(), std::move(asked));
-  co_await service.barrier(shard);
-  Coordinator::Work work = co_await plan_batch(leader->state(shard), id.session, steps, answers);
-  if (steps.size() > 1)
-    CFS_PROBE(meta_steps_span_together, "one transaction does several steps that span shards");
-  co_return co_await leader->coordinator().run(shard, id, std::move(work)).result();
+Result<std::vector<InodeId>> inodes_of(const SpanningStep& step) {
+  constexpr std::size_t kPartsMost = 4;  // of a rename that replaces something
+  if (step.parts.size() > kPartsMost || !std::ranges::all_of(step.parts, may_be_in_step))
+    return fail(Errc::invalid_argument, "a step over shards may only change names and links");
+  TRY_ASSIGN(const SpanningOp op, operation_of(step, {}));
+  const Ends ends = ends_of(op);
+  std::vector<InodeId> out{ends.first};
+  if (step.kind == Link::kKind || step.kind == Rename::kKind) out.push_back(ends.other);
+  for (const Part& part : step.parts)
+    if (changed_by(part) != InodeId{}) out.push_back(changed_by(part));
+  return out;
+}
+
+Result<StepShare> share_of(const ApplyContext& context, const Step& step, std::vector<NewPayer>& payers) {
+  TRY_ASSIGN(SpanningStep told, wire::decode<SpanningStep>(step.body));
+  TRY_ASSIGN(const SpanningStep found, as_found_here(context, told, step.at, payers));
+  if (wire::encode(found) != step.body &&
+      !CFS_MUTANT(meta_span_believes_plan, "meta: a shard performs whatever a client has planned"))
+    return fail(Errc::invalid_argument, "the client's plan of a step over shards is not that of the shard");
+  StepShare share;
+  for (const Part& part : told.parts) {
+    if (shard_of(part) != context.shard()) continue;
+    share.parts.push_back(part);
+    const auto* links = std::get_if<AdjustLinks>(&part);
+    if (links == nullptr || links->delta != 0 || !told.other) continue;
+    share.moved = links->inode;
+    share.payer = payer_of(*told.other, payers);
+  }
+  return share;
 }
 
 }  // namespace claudefs::meta

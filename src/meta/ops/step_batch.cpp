@@ -40,15 +40,17 @@ Result<bool> accept_steps(const NamespaceService& leader, ShardId shard, Session
 
 runtime::Task<Result<Buffer>> run_batch(NamespaceService* leader, ShardId shard, cluster::RequestId id,
                                         Buffer body, ApplySteps op) {
-  ShardService& service = leader->service();
   const bool changed = co_await accept_steps(*leader, shard, id.session, op.steps);
-  if (!op.spanning && op.elsewhere.empty()) {
-    if (changed) body = wire::encode(op);
-    co_return co_await service.propose(shard, ApplySteps::kKind, id, std::move(body)).result();
-  }
-  auto transaction = op.elsewhere.empty() ? run_spanning_steps(leader, shard, id, std::move(op.steps))
-                                          : leader->coordinator().run(shard, id, std::move(op));
-  Result<Buffer> done = co_await std::move(transaction).result();
+  if (changed) body = wire::encode(op);
+  co_return co_await leader->service().propose(shard, ApplySteps::kKind, id, std::move(body)).result();
+}
+
+runtime::Task<Result<Buffer>> run_transaction(NamespaceService* leader, ShardId shard, cluster::RequestId id,
+                                              Coordinator::StepsByShard steps) {
+  ShardService& service = leader->service();
+  if (const ShardId last = steps.rbegin()->first; last.value >= service.shard_count())
+    co_return fail(Errc::invalid_argument, fmt::format("a step is for shard {}, which does not exist", last));
+  Result<Buffer> done = co_await leader->coordinator().run(shard, id, std::move(steps)).result();
   if (done) co_return done;
   // An earlier copy of the request may have been decided meanwhile. Then the client must hear no error.
   co_await service.barrier(shard);
@@ -63,24 +65,43 @@ runtime::Task<Result<Buffer>> run_prepare_steps(NamespaceService* leader, ShardI
   co_return co_await prepare_steps(leader, shard, std::move(op), std::move(claims)).result();
 }
 
+struct DecodedStep {
+  std::shared_ptr<const DecodedRequest> operation;
+  std::vector<InodeId> spans;  // all its inodes, if they lie in several shards
+
+  Claims claims(const ReadContext& state) const {
+    if (spans.empty()) return operation->claims(state);
+    ClaimCollector out(state);
+    for (const InodeId inode : spans)
+      if (inode.shard() == state.shard()) out.change(inode);
+    return out.take();
+  }
+};
+
 template <class Op>
 class DecodedSteps final : public DecodedRequest {
  public:
   static Result<std::shared_ptr<const DecodedRequest>> decode(const Buffer& body) {
     auto out = std::make_shared<DecodedSteps>();
     TRY_ASSIGN(out->op_, wire::decode<Op>(body));
-    TRY(out->add(out->op_.steps));
+    const std::vector<Step>& steps = out->op_.steps;
+    if (steps.size() > kStepsMost)
+      return fail(Errc::too_big, fmt::format("a batch has at most {} steps", kStepsMost));
     if constexpr (kIsOfClient)
-      for (const ApplySteps::OfShard& other : out->op_.elsewhere) TRY(out->add(other.steps));
+      if (!out->op_.shards.empty() && out->op_.shards.size() != steps.size())
+        return fail(Errc::invalid_argument, "a batch for several shards must name one for each step");
+    for (const Step& step : steps) TRY(out->add(step));
     return std::shared_ptr<const DecodedRequest>(std::move(out));
   }
 
   // What the batch makes itself does not exist yet, so nobody else can hold it.
   Claims claims(const ReadContext& state) const override {
+    if constexpr (kIsOfClient)
+      if (!op_.shards.empty()) return {};  // each shard claims its own for PrepareSteps
     std::set<InodeId> changes, named, made;
     for (const Step& step : op_.steps) made.insert(step.made);
-    for (const auto& step : std::span(steps_).first(op_.steps.size())) {
-      const Claims of_step = step->claims(state);
+    for (const DecodedStep& step : steps_) {
+      const Claims of_step = step.claims(state);
       changes.insert(of_step.changes.begin(), of_step.changes.end());
       named.insert(of_step.named.begin(), of_step.named.end());
     }
@@ -94,7 +115,7 @@ class DecodedSteps final : public DecodedRequest {
   std::vector<const Caller*> callers() const override {
     std::vector<const Caller*> out;
     for (const auto& step : steps_)
-      for (const Caller* caller : step->callers()) out.push_back(caller);
+      for (const Caller* caller : step.operation->callers()) out.push_back(caller);
     return out;
   }
   Answer read(const ReadContext&, const MayShow&) const override { return {fail(Errc::unsupported), {}}; }
@@ -102,7 +123,8 @@ class DecodedSteps final : public DecodedRequest {
   runtime::Task<Result<Buffer>> run_procedure(NamespaceService& leader, ShardId shard, cluster::RequestId id,
                                               Buffer body) const override {
     if constexpr (kIsOfClient)
-      return run_batch(&leader, shard, id, std::move(body), op_);
+      return op_.shards.empty() ? run_batch(&leader, shard, id, std::move(body), op_)
+                                : run_transaction(&leader, shard, id, by_shard());
     else
       return run_prepare_steps(&leader, shard, op_, claims(leader.state(shard)));
   }
@@ -122,23 +144,35 @@ class DecodedSteps final : public DecodedRequest {
  private:
   static constexpr bool kIsOfClient = std::is_same_v<Op, ApplySteps>;
 
-  Result<void> add(const std::vector<Step>& steps) {
-    if (steps_.size() + steps.size() > kStepsMost)
-      return fail(Errc::too_big, fmt::format("a batch has at most {} steps", kStepsMost));
-    for (const Step& step : steps) {
-      if (!can_be_step(step.kind))
-        return fail(Errc::invalid_argument,
-                    fmt::format("an operation of kind {:#x} cannot be a step", step.kind));
-      if (step.made != InodeId{} && !makes_inode(step.kind))
-        return fail(Errc::invalid_argument, fmt::format("a step of kind {:#x} makes no inode", step.kind));
-      TRY_ASSIGN(auto decoded, namespace_operations().decode(step.kind, step.body));
-      steps_.push_back(std::move(decoded));
+  Result<void> add(const Step& step) {
+    if (step.made != InodeId{} && !makes_inode(step.kind))
+      return fail(Errc::invalid_argument, fmt::format("a step of kind {:#x} makes no inode", step.kind));
+    DecodedStep& out = steps_.emplace_back();
+    if (step.kind == SpanningStep::kKind) {
+      TRY_ASSIGN(const SpanningStep spanning, wire::decode<SpanningStep>(step.body));
+      TRY_ASSIGN(out.spans, inodes_of(spanning));
+      TRY_ASSIGN(out.operation, namespace_operations().decode(spanning.kind, spanning.body));
+      return {};
     }
+    if (!can_be_step(step.kind))
+      return fail(Errc::invalid_argument,
+                  fmt::format("an operation of kind {:#x} cannot be a step", step.kind));
+    TRY_ASSIGN(out.operation, namespace_operations().decode(step.kind, step.body));
     return {};
   }
 
+  Coordinator::StepsByShard by_shard() const {
+    Coordinator::StepsByShard out;
+    for (std::size_t i = 0; i < steps_.size(); ++i) {
+      std::set<ShardId> shards{op_.shards[i]};
+      for (const InodeId inode : steps_[i].spans) shards.insert(inode.shard());
+      for (const ShardId shard : shards) out[shard].push_back(op_.steps[i]);
+    }
+    return out;
+  }
+
   Op op_;
-  std::vector<std::shared_ptr<const DecodedRequest>> steps_;  // those of this shard come first
+  std::vector<DecodedStep> steps_;
 };
 
 }  // namespace

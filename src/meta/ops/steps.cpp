@@ -3,11 +3,13 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "meta/detail/charging.h"
 #include "meta/detail/context_around.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/level.h"
+#include "meta/ops/prepared_steps.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/ops/step_batch.h"
 #include "meta/service/namespace_service.h"
@@ -58,6 +60,7 @@ Result<void> check_made(const ApplyContext& context, const Step& step) {
 }
 
 Result<void> run_answered(ApplyContext& context, const Step& step, bool limited) {
+  TRY(check_made(context, step));
   TRY_ASSIGN(const Buffer reply, run_in(StepContext(context, step, true, limited), step));
   if (step.kind != SetLock::kKind) return {};
   TRY_ASSIGN(const SetLockReply lock, wire::decode<SetLockReply>(reply));
@@ -65,20 +68,22 @@ Result<void> run_answered(ApplyContext& context, const Step& step, bool limited)
   return {};
 }
 
-Result<Nothing> apply_steps(ApplyContext& context, const ApplySteps& op) {
+Result<Nothing> run_each(ApplyContext& context, const std::vector<Step>& steps, const auto& run) {
   const bool limited = context.get(limited_key()).has_value();
-  for (std::size_t i = 0; i < op.steps.size(); ++i) {
-    const Step& step = op.steps[i];
+  for (std::size_t i = 0; i < steps.size(); ++i) {
     if (i != 0 && !CFS_MUTANT(meta_steps_share_stamp, "meta: the steps of a batch have one stamp"))
       (void)context.tick();
-    Result<void> done = check_made(context, step);
-    if (done) done = run_answered(context, step, limited);
+    const Result<void> done = run(context, steps[i], limited);
     if (done) continue;
     if (CFS_MUTANT(meta_steps_half, "meta: of a batch that fails the first steps stay")) break;
-    return fail(done.error().code, fmt::format("step {} of {} (kind {:#x}): {}", i + 1, op.steps.size(),
-                                               step.kind, done.error().text));
+    return fail(done.error().code, fmt::format("step {} of {} (kind {:#x}): {}", i + 1, steps.size(),
+                                               steps[i].kind, done.error().text));
   }
   return Nothing{};
+}
+
+Result<Nothing> apply_steps(ApplyContext& context, const ApplySteps& op) {
+  return run_each(context, op.steps, run_answered);
 }
 
 // A message has no session, but steps use the rights and the quota of theirs.
@@ -89,12 +94,12 @@ Result<Nothing> apply_commit_steps(ApplyContext& context, const CommitSteps& op)
     cluster::RequestId id{};
   } of_session(context);
   of_session.id.session = op.session;
-  ApplySteps batch{op.steps};
+  std::vector<Step> steps = op.steps;
   // If the session has ended since the promise, nobody would release its locks.
   const auto session = context.load<SessionRecord>(session_key(op.session));
   if (session && session->fenced && !session->has_left_locks())
-    std::erase_if(batch.steps, [](const Step& step) { return step.kind == SetLock::kKind; });
-  return apply_steps(of_session, batch);
+    std::erase_if(steps, [](const Step& step) { return step.kind == SetLock::kKind; });
+  return run_each(of_session, steps, run_promised);
 }
 
 Result<GrantInodes::Reply> apply_grant_inodes(ApplyContext& context, const GrantInodes& op) {
@@ -124,6 +129,15 @@ runtime::Task<Result<Buffer>> run_grant_inodes(NamespaceService& leader, Asked<G
 
 }  // namespace
 
+Result<void> run_promised(ApplyContext& context, const Step& step, bool limited) {
+  if (step.kind != StepShare::kKind) return run_answered(context, step, limited);
+  TRY_ASSIGN(const StepShare share, wire::decode<StepShare>(step.body));
+  StepContext answered(context, step, true, limited);
+  TRY(run_parts(answered, share.parts));
+  if (share.moved != InodeId{}) charge_moved(answered, share.moved, share.payer);
+  return {};
+}
+
 bool can_be_step(u16 kind) {
   switch (kind) {
     case Create::kKind:
@@ -148,7 +162,7 @@ bool makes_inode(u16 kind) {
   return kind == Create::kKind || kind == CreateUnnamed::kKind || kind == MakeDirectory::kKind;
 }
 
-Result<Buffer> run_step(ApplyContext& context, const Step& step, StepKeys* spanning) {
+Result<Buffer> run_step(ApplyContext& context, const Step& step, Step* spanning) {
   StepContext here(context, step, false, false);
   return spanning != nullptr ? run_spanning_step(here, step, *spanning) : run_in(here, step);
 }

@@ -41,8 +41,6 @@ Result<void> check_part(const ApplyContext& context, const Part& part, PrepareRe
     TRY(check_volume_lives(context, made->born.inode.volume));
   if (const auto* made = std::get_if<MakeFragment>(&part))
     TRY(check_volume_lives(context, made->born.inode.volume));
-  if (const auto* answered = std::get_if<AsAnswered>(&part))
-    TRY(check_session_lives(context, answered->session));
   if (const auto* steps = std::get_if<PromiseSteps>(&part)) {
     TRY(check_session_lives(context, steps->session));
     if (context.hlc() > steps->valid_until)

@@ -9,6 +9,7 @@ namespace claudefs::meta {
 namespace {
 
 constexpr u64 kDecideWithin = 60'000;  // milliseconds; less than the life of a tombstone
+constexpr int kPayerAttempts = 3;      // a new quota reaches one directory after the other
 
 // Errors after which a proposal may still be applied.
 bool is_ambiguous(Errc code) {
@@ -56,27 +57,36 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
   co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
 }
 
-runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId id, ApplySteps batch) {
+runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId id, StepsByShard steps) {
   CFS_PROBE(meta_steps_of_several_shards, "one transaction has steps for several shards");
-  Transaction txn{next_txn(shard), shard, id.session, 0, {}, {}, {}};
-  Decide decide = begin(shard, txn.id);
-  decide.reply = wire::encode(Nothing{});
-  batch.elsewhere.push_back({shard, std::move(batch.steps)});
-  std::vector<runtime::Task<Result<Nothing>>> asked;
-  for (ApplySteps::OfShard& each : batch.elsewhere) {
-    if (each.shard.value >= service_.machine(shard)->reader().shard_count() ||
-        !txn.participants.insert(each.shard).second)
-      co_return fail(Errc::invalid_argument,
-                     fmt::format("shard {} does not exist, or is in the batch twice", each.shard));
-    asked.push_back(
-        service_.call_op(each.shard, PrepareSteps{txn.id, shard, id.session, std::move(each.steps)}));
+  std::vector<NewPayer> payers;
+  for (int attempt = 1;; ++attempt) {
+    Transaction txn{next_txn(shard), shard, id.session, 0, {}, {}, {}};
+    Decide decide = begin(shard, txn.id);
+    decide.reply = wire::encode(Nothing{});
+    const std::size_t known = payers.size();
+    Result<void> prepared = co_await prepare_all(txn, steps, payers).result();
+    Result<Buffer> done = co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
+    if (payers.size() == known || attempt == kPayerAttempts) co_return done;
   }
-  const std::vector<Result<Nothing>> replies =
+}
+
+runtime::Task<Result<void>> Coordinator::prepare_all(Transaction& txn, const StepsByShard& steps,
+                                                     std::vector<NewPayer>& payers) {
+  std::vector<runtime::Task<Result<PrepareSteps::Reply>>> asked;
+  for (const auto& [shard, its] : steps) {
+    txn.participants.insert(shard);
+    asked.push_back(service_.call_op(shard, PrepareSteps{txn.id, txn.shard, txn.session, its, payers}));
+  }
+  const std::vector<Result<PrepareSteps::Reply>> replies =
       co_await runtime::join_all(service_.env().executor(), std::move(asked));
-  Result<void> prepared;
-  for (const Result<Nothing>& reply : replies)
-    if (!reply && prepared) prepared = fail(reply.error());
-  co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
+  const std::size_t known = payers.size();
+  for (const Result<PrepareSteps::Reply>& reply : replies) {
+    if (!reply) co_return fail(reply.error());
+    payers.insert(payers.end(), reply->payers.begin(), reply->payers.end());
+  }
+  if (payers.size() != known) co_return fail(Errc::busy, "directories are being counted for a new quota");
+  co_return Result<void>();
 }
 
 Decide Coordinator::begin(ShardId shard, TxnId txn) {

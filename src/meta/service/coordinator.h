@@ -29,8 +29,9 @@ class Coordinator {
   // Performs all parts or none, and returns the answer, which is recorded under `id`. `shard` must be led
   // here; it coordinates. Errors: busy (another transaction was in the way: plan again).
   runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, Work work);
-  // The same for a batch with steps for other shards.
-  runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, ApplySteps batch);
+  // The same for a batch with steps for several shards.
+  using StepsByShard = std::map<ShardId, std::vector<Step>>;
+  runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, StepsByShard steps);
 
   // Moves entries out of a directory or fragment. First prepares `source`, whose parts are all in one shard.
   // `rest` then makes the other parts from the entries that were cut out. No session asks for this, so all
@@ -45,6 +46,9 @@ class Coordinator {
   struct Transaction;
   runtime::Task<Result<void>> hold_rename_lock(Transaction& txn, const Work& work);
   runtime::Task<Result<void>> prepare_all(Transaction& txn, std::map<ShardId, std::vector<Part>> remote);
+  // Adds to `payers` what shards answer in place of a promise; then it fails with busy.
+  runtime::Task<Result<void>> prepare_all(Transaction& txn, const StepsByShard& steps,
+                                          std::vector<NewPayer>& payers);
   runtime::Task<Result<void>> check_no_loop(InodeId directory, InodeId below);
   Decide begin(ShardId shard, TxnId txn);
   runtime::Task<Result<Buffer>> finish(Transaction& txn, cluster::RequestId id, Decide decide,

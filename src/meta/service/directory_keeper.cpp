@@ -81,14 +81,14 @@ Task<void> DirectoryKeeper::tend(ShardId shard, Term) {
   }
 }
 
-// A client that is alone in a directory is far faster while that is whole. So the directory stays whole until
-// it has had so many changes that such a client would have taken it.
+// A client that is alone in a directory is faster with few ranges. So a range stays whole until it has had so
+// many changes that such a client would have taken it.
 bool DirectoryKeeper::is_too_large(ShardId shard, const Inode& range, u64 changes) {
   if (range.size < policy_.split_at) {
     waited_.erase(range.id);
     return false;
   }
-  if (range.size >= policy_.split_held_at || is_split(range) || is_fragment(range)) return true;
+  if (range.size >= policy_.split_held_at) return true;
   u64& waited = waited_[range.id];
   waited = service_.is_held(shard, range.id) ? 0 : waited + changes;
   return waited > range.size / kEntriesPerChange;

@@ -136,7 +136,7 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
     for (const InodeId inode : claims.changes) {
       if (led->table.mode_of(inode, session) == LeaseMode::write) continue;
       for (const SessionId other : led->table.in_the_way(inode, session, true))
-        start_recall(led, inode, other, false);
+        start_recall(led, inode, other, false, session == SessionId{});
     }
     for (const InodeId inode : claims.reads)
       for (const SessionId other : led->table.in_the_way(inode, session, false))
@@ -202,16 +202,18 @@ void LeaseKeeper::grant_made(LedShard& led, SessionId session, const std::vector
 
 // Recalling ------------------------------------------------------------------------------------------------
 
-void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read) {
+void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
+                               bool by_servers) {
   if (led->table.is_recalled(inode, holder)) return;  // if that one is weaker, admit() starts this one later
   led->table.begin_recall(inode, holder);
-  scope_.spawn(recall(led, inode, holder, keep_read));
+  scope_.spawn(recall(led, inode, holder, keep_read, by_servers));
 }
 
-runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read) {
+runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read,
+                                        bool by_servers) {
   const runtime::Instant begun = env_.now();
   const LeaseMode to = keep_read ? LeaseMode::read : LeaseMode::none;
-  const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read});
+  const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read, by_servers});
   bool is_overdue = false;
   while (!led->over && led->table.mode_of(inode, holder) > to) {
     const runtime::Duration waited = awake_for(begun);

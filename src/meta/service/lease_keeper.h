@@ -98,8 +98,9 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> wait_for_lock(cluster::ShardRequest request);
 
-  void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read);
-  runtime::Task<void> recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read);
+  void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
+                    bool by_servers = false);
+  runtime::Task<void> recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read, bool by_servers);
   runtime::Task<void> fence(LedPtr led, SessionId session, std::string_view why);
   void forget_session(LedShard& led, SessionId session);
   void lock_released_all(LedShard& led);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "meta/clients.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/rights.h"
 #include "meta/service/client_guard.h"
 #include "meta/session_volume.h"
@@ -161,8 +162,11 @@ TEST_F(Guard, a_client_speaks_for_its_users_only) {
   EXPECT_TRUE(check(rights, in_volume_3, steps).has_value());
   steps.steps.push_back({Create::kKind, wire::encode(as(2000)), {}, InodeId{10}});
   EXPECT_EQ(check(rights, in_volume_3, steps).error().code, Errc::access_denied);
-  const ApplySteps elsewhere{{}, false, {{ShardId{1}, steps.steps}}};
-  EXPECT_EQ(check(rights, in_volume_3, elsewhere).error().code, Errc::access_denied);
+  for (const u32 user : {1500u, 2000u}) {
+    const SpanningStep spanning{Unlink::kKind, wire::encode(Unlink{.caller = as(user).caller})};
+    const ApplySteps batch{{{SpanningStep::kKind, wire::encode(spanning)}}, {ShardId{1}}};
+    EXPECT_EQ(check(rights, in_volume_3, batch).has_value(), user == 1500);
+  }
   // These name a session of their own.
   EXPECT_FALSE(check(rights, in_volume_3, PrepareSteps{}).has_value());
   EXPECT_FALSE(check(rights, in_volume_3, CommitSteps{}).has_value());

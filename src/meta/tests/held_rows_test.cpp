@@ -8,6 +8,7 @@
 #include <gtest/gtest.h>
 
 #include "meta/detail/unknown.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/tests/one_shard.h"
 
 namespace claudefs::meta::testing {
@@ -194,6 +195,7 @@ TEST(Steps, of_a_later_release_are_noticed_in_a_promise) {
     return unknown_in(namespace_operations(), Prepare::kKind, wire::encode(prepare));
   };
   EXPECT_EQ(unknown(Create::kKind), std::nullopt);
+  EXPECT_EQ(unknown(StepShare::kKind), "a step of kind 0x1f7") << "its parts cannot be read";
   EXPECT_EQ(unknown(0x01ff), "a step of kind 0x1ff");
 }
 

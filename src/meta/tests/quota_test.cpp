@@ -266,6 +266,19 @@ TEST(QuotaTrees, a_directory_keeps_its_own_quota_when_it_is_renamed) {
   }
 }
 
+TEST(QuotaTrees, count_the_content_of_a_directory_that_a_step_renames_meanwhile) {
+  OneShard shard;
+  const InodeId top = shard.run(MakeDirectory{kRootInode, "top"})->inode.id;
+  const InodeId renamed = shard.run(MakeDirectory{top, "old"})->inode.id;
+  const InodeId file = shard.run(Create{renamed, "f"})->inode.id;
+  ASSERT_TRUE(shard.run(RecordQuota{{QuotaKind::directory, VolumeId{1}, top.value}, {}, InodeId{}}));
+  ASSERT_TRUE(shard.run(MakeQuotaDirectory{top}));
+  ASSERT_TRUE(shard.run(ApplySteps{{{Rename::kKind, wire::encode(Rename{top, "old", top, "new"})}}}));
+  while (shard.run(ChargeTrees{10})->waiting != 0) {
+  }
+  EXPECT_EQ(shard.ask(GetAttributes{file})->inode.quota_directory, top);
+}
+
 #ifdef CLAUDEFS_MUTANTS
 TEST(QuotaTrees, its_mutant_is_noticed) {
   ASSERT_TRUE(Mutant::select("meta_quota_misses_the_moved"));

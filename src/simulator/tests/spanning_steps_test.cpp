@@ -4,7 +4,9 @@
 
 #include "base/log.h"
 #include "meta/commands.h"
+#include "meta/held_rows.h"
 #include "meta/hlc.h"
+#include "meta/ops/spanning_steps.h"
 #include "meta/quota.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
@@ -58,13 +60,23 @@ struct SpanningSteps : ::testing::Test {
     return sim::run(cluster.world(), *server().machine, server().node->service().execute(request)).value();
   }
   Errc send(ShardId shard, const auto& op, cluster::RequestId id = {}) { return ask(shard, op, id).code; }
-  // As a client that has answered these moves.
-  Errc send_moves(const std::vector<std::pair<std::string, std::string>>& names,
-                  SessionId session = kSession) {
-    meta::ApplySteps batch{.spanning = true};
-    for (const auto& [before, after] : names)
-      batch.steps.push_back({meta::Rename::kKind, wire::encode(meta::Rename{from, before, to, after})});
-    return send(from.shard(), batch, {session, 1, 1});
+  // The step of a client that has answered the move of the file "a".
+  meta::Step move_of(InodeId file) {
+    meta::HeldRows rows;
+    for (const InodeId inode : {from, to, file}) rows.put_inode(seen_by(other, inode));
+    rows.put_entry(from, {"a", file, meta::FileType::regular});
+    const meta::Step move{meta::Rename::kKind, wire::encode(meta::Rename{from, "a", to, "b"})};
+    meta::Step spanning;
+    EXPECT_TRUE(rows.run(from.shard(), kSession, move, nullptr, &spanning));
+    return spanning;
+  }
+  Errc send_step(const meta::Step& step, SessionId session = kSession) {
+    return send(from.shard(), meta::ApplySteps{{step}, {from.shard()}}, {session, 1, 1});
+  }
+  void set_quota(InodeId directory) {
+    const meta::QuotaSubject subject{meta::QuotaKind::directory, meta::kDefaultVolume, directory.value};
+    ASSERT_EQ(send(meta::home_of(subject, 4), meta::SetQuota{subject, {{1'000'000, 10}, {}, 60}}), Errc::ok);
+    cluster.world().run_for(10s);
   }
   static ClusterOptions options() {
     ClusterOptions out;
@@ -99,43 +111,84 @@ TEST_F(SpanningSteps, share_transactions_and_keep_their_times) {
   EXPECT_LT(commands() - before, 50u);
 }
 
+TEST_F(SpanningSteps, share_transactions_with_the_steps_that_they_rely_on) {
+  const u64 before = commands();
+  InodeId last{};
+  for (int i = 0; i < 300; ++i) {
+    last = make("new");
+    ASSERT_TRUE(on(fast, fast.mount->files().rename({from, "new", to, "result"})));
+  }
+  EXPECT_EQ(on(other, other.mount->files().lookup(to, "result")).value().id, last);
+  EXPECT_LT(commands() - before, 30u);
+}
+
 TEST_F(SpanningSteps, are_done_once) {
-  make("a");
-  for (int copy = 0; copy < 2; ++copy) EXPECT_EQ(send_moves({{"a", "b"}}), Errc::ok);
+  const meta::Step step = move_of(make("a"));
+  for (int copy = 0; copy < 2; ++copy) EXPECT_EQ(send_step(step), Errc::ok);
   EXPECT_EQ(seen_by(other, to).size, 1u);
 }
 
-TEST_F(SpanningSteps, are_refused_whole_if_they_depend_on_each_other) {
-  make("a");
-  make("b");
-  EXPECT_EQ(send_moves({{"a", "c"}, {"b", "c"}}), Errc::invalid_argument);
-  EXPECT_EQ(send_moves({{"a", "c"}, {"a", "d"}}), Errc::invalid_argument);
+TEST_F(SpanningSteps, are_refused_if_the_clients_plan_is_wrong) {
+  const InodeId bystander = make("bystander");
+  const meta::SpanningStep honest = wire::decode<meta::SpanningStep>(move_of(make("a")).body).value();
+  std::vector<meta::SpanningStep> wrong(7, honest);
+  wrong[0].parts.emplace_back(meta::AdjustLinks{bystander, -1});
+  wrong[1].parts.erase(wrong[1].parts.begin());  // the old name would stay
+  wrong[2].parts.clear();
+  wrong[3].parts.emplace_back(meta::DropVolume{meta::kDefaultVolume});
+  wrong[4].other->uid = 5;
+  wrong[5].other.reset();
+  wrong[6].replaced = meta::Dentry{"b", bystander, meta::FileType::regular};
+  for (const meta::SpanningStep& step : wrong)
+    EXPECT_EQ(send_step({meta::SpanningStep::kKind, wire::encode(step)}),
+              &step == &wrong[3] ? Errc::unsupported : Errc::invalid_argument);
+  const meta::StepShare share{{meta::AdjustLinks{bystander, -1}}};
+  EXPECT_NE(send_step({meta::StepShare::kKind, wire::encode(share)}), Errc::ok);
   EXPECT_EQ(seen_by(other, from).size, 2u);
+  EXPECT_EQ(seen_by(other, bystander).nlink, 1u);
 }
 
 TEST_F(SpanningSteps, are_refused_if_one_shard_has_fenced_their_session) {
-  make("a");
+  const meta::Step step = move_of(make("a"));
   other.mount->files().forget(to);
   cluster.world().run_for(2s);
   ASSERT_EQ(send(to.shard(), meta::FenceSession{kSession}), Errc::ok);
-  EXPECT_EQ(send_moves({{"a", "a"}}), Errc::fenced);
+  EXPECT_EQ(send_step(step), Errc::fenced);
   EXPECT_EQ(seen_by(other, from).size, 1u);
 }
 
 TEST_F(SpanningSteps, take_a_file_out_of_a_quota_that_was_set_after_their_answer) {
   const InodeId file = make("a");
-  ASSERT_TRUE(on(fast, fast.mount->files().sync_all()));
-  const meta::QuotaSubject subject{meta::QuotaKind::directory, meta::kDefaultVolume, from.value};
-  ASSERT_EQ(send(meta::home_of(subject, 4), meta::SetQuota{subject, {{1'000'000, 10}, {}, 60}}), Errc::ok);
-  cluster.world().run_for(10s);
+  const meta::Step step = move_of(file);
+  set_quota(from);
   ASSERT_EQ(seen_by(other, file).quota_directory, from);
-  EXPECT_EQ(send_moves({{"a", "a"}}), Errc::ok);
+  EXPECT_EQ(send_step(step), Errc::ok);
   EXPECT_EQ(seen_by(other, file).quota_directory, InodeId{});
 }
 
+TEST_F(SpanningSteps, bring_a_file_into_a_quota_that_was_set_after_their_answer) {
+  const InodeId file = make("a");
+  const meta::Step step = move_of(file);
+  set_quota(to);
+  EXPECT_EQ(send_step(step), Errc::ok);
+  EXPECT_EQ(seen_by(other, file).quota_directory, to);
+}
+
+// The count reaches the file's new directory between the commits of the two shards.
+TEST_F(SpanningSteps, leave_no_file_out_of_a_quota_that_is_being_counted) {
+  const InodeId file = make("a");
+  const meta::PrepareSteps prepare{
+      .txn{5}, .coordinator = to.shard(), .session = kSession, .steps = {move_of(file)}};
+  set_quota(from);
+  ASSERT_EQ(send(from.shard(), prepare), Errc::ok);
+  ASSERT_EQ(send(from.shard(), meta::ChargeInode{file, from}), Errc::ok);
+  ASSERT_EQ(send(from.shard(), meta::CommitTransaction{prepare.txn}), Errc::ok);
+  cluster.world().run_for(10s);
+  EXPECT_EQ(seen_by(other, file).quota_directory, from);
+}
+
 TEST_F(SpanningSteps, give_a_squashed_root_no_rights) {
-  make("a");
-  EXPECT_EQ(send_moves({{"a", "a"}}, kSquashed), Errc::access_denied);
+  EXPECT_EQ(send_step(move_of(make("a")), kSquashed), Errc::access_denied);
 }
 
 struct StepsOfSeveralShards : SpanningSteps {
@@ -143,8 +196,8 @@ struct StepsOfSeveralShards : SpanningSteps {
     return {meta::SetAttributes::kKind, wire::encode(meta::SetAttributes{inode, 0700})};
   }
   Errc send_both(meta::Step here, meta::Step there, cluster::RequestId id = {kSession, 1, 1}) {
-    return send(from.shard(), meta::ApplySteps{{std::move(here)}, false, {{to.shard(), {std::move(there)}}}},
-                id);
+    return send(from.shard(),
+                meta::ApplySteps{{std::move(here), std::move(there)}, {from.shard(), to.shard()}}, id);
   }
   meta::OutboxStatusReply status() {
     return wire::decode<meta::OutboxStatusReply>(ask(from.shard(), meta::OutboxStatus()).body).value();
@@ -194,9 +247,8 @@ TEST_F(StepsOfSeveralShards, are_done_once) {
 TEST_F(StepsOfSeveralShards, are_refused_whole) {
   const meta::Step fails{meta::Unlink::kKind, wire::encode(meta::Unlink{to, "not there"})};
   EXPECT_EQ(send_both(chmod(from), fails), Errc::not_found);
-  for (const ShardId wrong : {from.shard(), ShardId{4}})
-    EXPECT_EQ(send(from.shard(), meta::ApplySteps{{chmod(from)}, false, {{wrong, {}}}}),
-              Errc::invalid_argument);
+  for (const auto& wrong : {std::vector{from.shard(), to.shard()}, std::vector{ShardId{4}}})
+    EXPECT_EQ(send(from.shard(), meta::ApplySteps{{chmod(from)}, wrong}), Errc::invalid_argument);
   EXPECT_EQ(send_both(chmod(from), chmod(to), {kSquashed, 1, 1}), Errc::not_permitted);
   EXPECT_EQ(send_both(append_chunk(durable_file(), meta::Hlc{1}), chmod(to)), Errc::conflict);
   ASSERT_EQ(send(to.shard(), meta::FenceSession{kSession}), Errc::ok);
