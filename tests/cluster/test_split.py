@@ -94,6 +94,22 @@ def cached(directory, other, log, names):
         len(names + absent), rounds, took, asked, sent))
 
 
+def alone(directory, other, log):
+    """One mount makes files, renames them into place and removes most. It needs no message for each."""
+    names = ["alone%d" % i for i in range(1000)]
+    before = mount_metrics(log)["claudefs_rpc_calls_total"]
+    for name in names:
+        make(directory, ["." + name])
+        os.rename(os.path.join(directory, "." + name), os.path.join(directory, name))
+    remove(directory, names[10:])
+    sent = mount_metrics(log)["claudefs_rpc_calls_total"] - before
+    check(sent < len(names), "%d files were %d messages" % (len(names), sent))
+    found = sorted(name for name in os.listdir(other) if "alone" in name)
+    check(found == names[:10], "the other mount finds %d of these names: %s" % (len(found), found[:20]))
+    note("%d files made, renamed and removed by one mount: %d messages" % (len(names), sent))
+    remove(other, found)
+
+
 def run(context):
     count = context.pick(20000, 40000, 200000)
     pg = Playground(context.work).up()
@@ -119,6 +135,9 @@ def run(context):
     note("%d names made in %.1f s, listed %d times meanwhile; %d fragments" % (count, seconds, rounds, report["fragments"]))
 
     cached(both[1], first, os.path.join(pg.directory, "second.log"), names[::count // 10])
+    third = pg.mount_again("third", options="names=fast")  # the other two leave the directory to the servers by now
+    alone(os.path.join(third, "large"), first, os.path.join(pg.directory, "third.log"))
+    pg.umount(third)
     os.chmod(first, 0o700)
     check(os.stat(both[1]).st_mode & 0o777 == 0o700, "the other mount does not see the mode")
     threads, failures = in_parallel(remove, both, names)
