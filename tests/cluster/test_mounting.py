@@ -117,6 +117,11 @@ class Mounting:
         check(call(["touch", where + "/new"], 10).code != 0, "a file is made in spite of ro")
         must(["mount", "-o", "remount,rw", where], 20)
         must(["touch", where + "/new"], 10)
+        # This namespace has copies of other tests' mounts. If one of them vanished during umount -a, that would fail.
+        with open("/proc/self/mounts") as f:
+            copies = [line[1] for line in map(str.split, f) if line[2] == "fuse.claudefs" and line[1] != shown]
+        for copy in copies:
+            call(["umount", "--lazy", "--no-canonicalize", copy], 10)
         must(["umount", "-a", "-t", "fuse.claudefs"], 20)
         check(not entries(shown), "umount -a -t fuse.claudefs leaves the mount")
         failed = call(["mount", "-t", "claudefs", "-o", "nosiud", source, where], 20)
