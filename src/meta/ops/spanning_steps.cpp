@@ -90,8 +90,9 @@ Result<Coordinator::Work> plan_step(const ReadContext& state, const SpanningOp& 
 }
 
 bool may_be_in_step(const Part& part) {
-  return std::holds_alternative<ChangeDentry>(part) || std::holds_alternative<AdjustLinks>(part) ||
-         std::holds_alternative<RemoveDirInode>(part) || std::holds_alternative<KeepInTrash>(part);
+  if (const auto* links = std::get_if<AdjustLinks>(&part)) return links->delta >= -1 && links->delta <= 1;
+  return std::holds_alternative<ChangeDentry>(part) || std::holds_alternative<RemoveDirInode>(part) ||
+         std::holds_alternative<KeepInTrash>(part);
 }
 
 InodeId payer_of(const Inode& directory, const std::vector<NewPayer>& payers) {
