@@ -1,7 +1,7 @@
 // Goal: a client that answers by itself gives the answers of the servers, and no shard refuses what it has
 // accepted. Method: one random program runs on two simulated clusters, with names=fast and with names=sync.
 // It acts as several users, and also asks for what must be refused. Now and then a second client takes a
-// turn. For half of the programs, the cluster has four shards and splits directories at two entries.
+// turn. Each program runs on one shard, and on four that split directories at two entries.
 #include <fmt/ranges.h>
 
 #include <cstdlib>
@@ -15,14 +15,22 @@ namespace {
 
 using namespace std::chrono_literals;
 
-SharedCluster cluster_for(u64 seed) {
-  if (seed % 2 == 1) return SharedCluster(7);
-  return SharedCluster(7, {.split_at = 2, .split_held_at = 2, .merge_below = 2}, 4);
+SharedCluster cluster_with(u16 shards) {
+  if (shards == 1) return SharedCluster(7);
+  return SharedCluster(7, {.split_at = 2, .split_held_at = 2, .merge_below = 2}, shards);
+}
+
+// Different shards check these. Where two apply to a rename, either may be found first.
+Result<void> with_either_reason(Result<void> done) {
+  for (const Errc code : {Errc::not_empty, Errc::not_permitted, Errc::would_loop})
+    if (!done && done.error().code == code) return fail(Errc::access_denied);
+  return done;
 }
 
 class Program {
  public:
-  Program(u64 seed, NameSync names) : random_(seed), names_(names), cluster_(cluster_for(seed)) {
+  Program(u64 seed, NameSync names, u16 shards)
+      : random_(seed), names_(names), cluster_(cluster_with(shards)) {
     cluster_.raise_level();
     first_.chunks->chunks_of = second_.chunks.get();
     second_.chunks->chunks_of = first_.chunks.get();
@@ -125,8 +133,8 @@ class Program {
     const RenameRequest rename{place.parent, place.name, to.parent, to.name, mode, false, caller_};
     if (links)
       co_await fs_->link(inode.id, to.parent, to.name, caller_);
-    else if (cluster_.logs.size() > 1)  // of two reasons against it, either shard may find one first
-      tell((co_await fs_->rename(rename).result()).has_value());
+    else if (cluster_.logs.size() > 1)
+      co_await with_either_reason(co_await fs_->rename(rename).result());
     else
       co_await fs_->rename(rename);
     co_return Result<void>();
@@ -236,17 +244,17 @@ class Program {
 };
 
 // CFS_PROGRAMS asks for more of them.
-TEST(SameAnswers, with_and_without_held_inodes) {
+void compare_programs(u16 shards) {
   const char* const wanted = std::getenv("CFS_PROGRAMS");
   const u64 programs = wanted != nullptr ? std::stoul(wanted) : 20;
   u64 steps = 0;
   for (u64 seed = 1; seed <= programs; ++seed) {
     std::vector<std::string> expected(300);
     {
-      Program waiting(seed, NameSync::sync);
+      Program waiting(seed, NameSync::sync, shards);
       for (std::string& line : expected) line = waiting.next();
     }
-    Program holding(seed, NameSync::fast);
+    Program holding(seed, NameSync::fast, shards);
     for (auto line = expected.begin(); line != expected.end(); ++line)
       ASSERT_EQ(holding.next(), *line)
           << fmt::format("{}\nseed {}", fmt::join(expected.begin(), line, "\n"), seed);
@@ -255,6 +263,9 @@ TEST(SameAnswers, with_and_without_held_inodes) {
   }
   EXPECT_GT(steps, 30 * programs);
 }
+
+TEST(SameAnswers, with_and_without_held_inodes) { compare_programs(1); }
+TEST(SameAnswers, in_split_directories) { compare_programs(4); }
 
 }  // namespace
 }  // namespace claudefs::client::testing
