@@ -65,27 +65,27 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
     Decide decide = begin(shard, txn.id);
     decide.reply = wire::encode(Nothing{});
     const std::size_t known = payers.size();
-    Result<void> prepared = co_await prepare_all(txn, steps, payers).result();
+    Result<void> prepared = co_await ask_for_promises(&txn, &steps, &payers).result();
     Result<Buffer> done = co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
     if (payers.size() == known || attempt == kPayerAttempts) co_return done;
   }
 }
 
-runtime::Task<Result<void>> Coordinator::prepare_all(Transaction& txn, const StepsByShard& steps,
-                                                     std::vector<NewPayer>& payers) {
+runtime::Task<Result<void>> Coordinator::ask_for_promises(Transaction* txn, const StepsByShard* steps,
+                                                          std::vector<NewPayer>* payers) {
   std::vector<runtime::Task<Result<PrepareSteps::Reply>>> asked;
-  for (const auto& [shard, its] : steps) {
-    txn.participants.insert(shard);
-    asked.push_back(service_.call_op(shard, PrepareSteps{txn.id, txn.shard, txn.session, its, payers}));
+  for (const auto& [shard, its] : *steps) {
+    txn->participants.insert(shard);
+    asked.push_back(service_.call_op(shard, PrepareSteps{txn->id, txn->shard, txn->session, its, *payers}));
   }
   const std::vector<Result<PrepareSteps::Reply>> replies =
       co_await runtime::join_all(service_.env().executor(), std::move(asked));
-  const std::size_t known = payers.size();
+  const std::size_t known = payers->size();
   for (const Result<PrepareSteps::Reply>& reply : replies) {
     if (!reply) co_return fail(reply.error());
-    payers.insert(payers.end(), reply->payers.begin(), reply->payers.end());
+    payers->insert(payers->end(), reply->payers.begin(), reply->payers.end());
   }
-  if (payers.size() != known) co_return fail(Errc::busy, "directories are being counted for a new quota");
+  if (payers->size() != known) co_return fail(Errc::busy, "directories are being counted for a new quota");
   co_return Result<void>();
 }
 
