@@ -136,8 +136,8 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
   co_return reply;
 }
 
-// The answer to a rename does not tell enough unless both directories are known. Else the ranges of a split
-// directory would be forgotten again and again, before all of them are held.
+// Asks the shards what the two names of a rename lead to now. That is cheaper than to forget a large
+// directory and list it again.
 Task<Result<std::vector<EntryChange>>> HeldInodes::ask_for_entries(u16 kind, Buffer body) {
   std::vector<EntryChange> out;
   for (const auto& [directory, name] : names_changed_by(kind, body)) {
@@ -220,7 +220,7 @@ void HeldInodes::forget_behind(u16 kind, const Result<Buffer>& reply) {
   }
 }
 
-// Also while others only look. With other changes under way, nobody knows which one is the last.
+// A read lease keeps the entries right. But while servers do other changes, nobody knows which is the last.
 bool HeldInodes::knows_entries(InodeId directory) const {
   const auto held = held_.find(directory);
   return held != held_.end() && !elsewhere_.contains(directory) &&

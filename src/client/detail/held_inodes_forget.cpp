@@ -51,7 +51,8 @@ void HeldInodes::forget_names(u64 bytes_left, runtime::Instant unused_since) {
     if (rows_.entry_bytes() > bytes_left && held_.at(inode).used <= unused_since) forget(inode);
 }
 
-// Else the ranges of a directory that is too large would push each other out, and be listed again and again.
+// Only idle directories make room for a range. Else the ranges of a directory that is too large would push
+// each other out, and be listed again and again.
 bool HeldInodes::has_room_for_range() {
   const u64 most = common_.options.held_names_bytes / 4 * 3;
   if (rows_.entry_bytes() > most) forget_names(most, common_.env.now() - kIdleAfter);

@@ -227,7 +227,7 @@ Task<Result<std::optional<u64>>> HeldInodes::load_range(Inode* now) {
                                                           wire::encode(meta::ReadFragments(inode)));
     range = co_await wire::decode<meta::ReadFragments::Reply>(body);
   }
-  if (range.first == range.end) {  // also from a leader of the first release
+  if (range.first == range.end) {  // there is no room, or the leader runs the first release
     worth_.leave_to_others(inode);
     co_return std::optional<u64>();
   }

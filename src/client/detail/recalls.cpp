@@ -101,8 +101,8 @@ Task<void> Recalls::give_back(meta::Recall recall) {
   // writes.
   if (!recall.keep_read) co_await promises_.take_back(inode);
   if (!recall.keep_read) co_await kernel_.forget_content_within(inode, kKernelWithin);
-  // This, too. The kernel needs the directory's lock for it, and a lookup that waited for the recall would
-  // keep that.
+  // Names must go while lookups are still answered. A lookup that waits holds the directory's lock, and the
+  // kernel needs that lock to drop a name.
   if (!recall.keep_read) co_await kernel_.forget_names(inode, leases_.knows_names(inode));
   if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
   co_await leases_.end_uses(inode);

@@ -154,7 +154,10 @@ Result<StepShare> share_of(const ApplyContext& context, const Step& step, std::v
   TRY_ASSIGN(const SpanningStep found, as_found_here(context, told, step.at, payers));
   if (wire::encode(found) != step.body &&
       !CFS_MUTANT(meta_span_believes_plan, "meta: a shard performs whatever a client has planned"))
-    return fail(Errc::invalid_argument, "the client's plan of a step over shards is not that of the shard");
+    return fail(Errc::invalid_argument,
+                fmt::format("shard {} and the client disagree on what a change of names does (kind {:#x}): "
+                            "mount with names=sync, and report this as a bug",
+                            context.shard(), told.kind));
   StepShare share;
   for (const Part& part : told.parts) {
     if (shard_of(part) != context.shard()) continue;
