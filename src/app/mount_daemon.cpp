@@ -11,8 +11,8 @@
 #include "app/mount_socket.h"
 #include "app/process.h"
 #include "app/process_groups.h"
-#include "app/process_signals.h"
 #include "app/signals.h"
+#include "app/thread_states.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
@@ -326,6 +326,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   mount.options.session.kernel_release = kernel_release();
   mount.options.session.groups_of = groups_of_thread;
   mount.options.session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
+  mount.options.session.state_of = state_of_thread;
   mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
                                                     mount.client->files(), mount.options.session);
   if (taken) {

@@ -11,7 +11,7 @@
 
 #include "app/mount_table.h"
 #include "app/process.h"
-#include "app/process_signals.h"
+#include "app/thread_states.h"
 #include "base/ids.h"
 
 namespace claudefs::app {

@@ -26,6 +26,18 @@ enum class Uring : u8 {
   off,
 };
 
+// What Linux says about a thread of a program.
+struct ThreadState {
+  enum class Does : u8 {
+    unknown,
+    run,    // or it waits for a processor
+    block,  // inside the kernel, as for a lock or a page
+    sleep,  // or it is stopped, or has ended
+  };
+  Does does = Does::unknown;
+  runtime::Duration ran{0};  // its processor time, if it runs
+};
+
 struct SessionOptions {
   // How long the kernel may trust names and attributes without a lease. With a lease, the lease decides.
   runtime::Duration entry_valid{0};
@@ -50,6 +62,8 @@ struct SessionOptions {
   // Returns true if a signal is ending the process of this thread. Must be quick. Empty: no program counts as
   // killed.
   std::function<bool(u32 thread)> is_being_killed;
+  // Must be quick. Empty: nothing is known.
+  std::function<ThreadState(u32 thread)> state_of;
 };
 
 struct SessionStats {  // totals

@@ -280,15 +280,17 @@ TEST_F(LeasesTest, after_a_write_past_its_pages_the_kernel_drops_those_from_ther
   OpenFlags flags = writing();
   flags.past_cache = true;
   const HandleId log = open(a, file.inode.id, flags);
-  const auto append = [&](const std::string& line) {
-    ASSERT_TRUE(cluster.run(a, a.fs->write(log, 0, Buffer::copy_of(as_bytes(line)), true)).has_value());
+  const auto append = [&](u64 kernels_size, const std::string& line) {
+    ASSERT_TRUE(
+        cluster.run(a, a.fs->write(log, kernels_size, Buffer::copy_of(as_bytes(line)), true)).has_value());
   };
-  append("one");
+  append(0, "one");
   EXPECT_TRUE(kernel.ends.empty());  // nobody has read it
   EXPECT_EQ(read(a, file.handle), "one");
-  append("two");
-  append("three");
-  EXPECT_EQ(kernel.ends, (std::vector<u64>{3, 6}));
+  append(3, "two");
+  append(6, "three");
+  append(2, "four");  // the kernel has not heard of all bytes
+  EXPECT_EQ(kernel.ends, (std::vector<u64>{3, 6, 2}));
   a.fs->set_kernel(nullptr);
 }
 

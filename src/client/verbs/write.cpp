@@ -52,6 +52,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     turn = co_await take_turn(&state, file, data.size(), past_cache);
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
   (void)co_await state.files.find_usable_handle(handle);
+  const u64 kernels_offset = offset;
   // Append right behind the bytes that were appended and are not committed yet, even if others have moved the
   // end meanwhile: the shard moves them all as one piece.
   if (append) offset = file->dirty.appended_from() ? file->dirty.end() : state.files.visible(*file).size;
@@ -66,10 +67,11 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (!CFS_MUTANT(write_voids_question,
                   "client: a write is answered while the kernel waits for the attributes of that file"))
     co_await state.kernel.no_open_questions(file->id());
-  // Other programs on this machine may have read the file, and their pages lack these bytes.
+  // Other programs on this machine may have read the file, and their pages lack these bytes. If other mounts
+  // have appended, the kernel's last page may lie before them.
   if (past_cache && !CFS_MUTANT(append_leaves_old_pages,
                                 "client: after a write past the kernel's pages these stay as they were"))
-    co_await state.kernel.forget_end(file->id(), offset);
+    co_await state.kernel.forget_end(file->id(), std::min(offset, kernels_offset));
   co_return Result<void>();
 }
 

@@ -47,8 +47,7 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
 
 // How long the kernel may keep the attributes.
 runtime::Duration give_attributes(const Context& context, const client::Inode& inode) {
-  // Each reader must ask, so that it waits for its turn.
-  if (context.growing.uncovers_zeros(inode)) return runtime::Duration(0);
+  if (context.growing.readers_must_ask(inode)) return runtime::Duration(0);
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
 }
 

@@ -32,7 +32,8 @@ struct Context {
   NameTrust name_trust{};
   u32 kernel_minor = 0;  // the version of the protocol that the kernel has offered
   DirectAppends direct_appends{env};
-  GrowingFiles growing{env};
+  ThreadsAtWork threads{env, options};
+  GrowingFiles growing{env, threads};
 };
 class LockRequest final : public client::LockWait {
  public:

@@ -7,114 +7,168 @@
 namespace claudefs::access::fuse::detail {
 namespace {
 
-// A thread that does not ask again counts as finished after this time. It is a few time slices of Linux.
-constexpr runtime::Duration kThreadFinishes = std::chrono::milliseconds(10);
+using Work = ThreadsAtWork::Work;
+
 // A notice may wait for a page whose write waits for the reader's question.
 constexpr runtime::Duration kDroppedWithin = std::chrono::milliseconds(100);
 // Linux does not say when it ignores an answer. Of that many it has believed one, and has dropped the page.
-constexpr u32 kLargerSizesMax = 8;
+constexpr u32 kAnswersUntilBelieved = 8;
 
 }  // namespace
 
+GrowingFiles::File* GrowingFiles::find(InodeId file) {
+  const auto found = files_.find(file);
+  return found == files_.end() ? nullptr : &found->second;
+}
+
+const GrowingFiles::File* GrowingFiles::find(InodeId file) const {
+  const auto found = files_.find(file);
+  return found == files_.end() ? nullptr : &found->second;
+}
+
+ThreadsAtWork::Read GrowingFiles::begin_read(InodeId file, u32 thread) {
+  if (is_read(file)) threads_.begin({.thread = thread, .file = file, .fetches = true});
+  return {threads_, file};
+}
+
 void GrowingFiles::read(InodeId file, u32 thread, u64 end, bool is_short) {
-  note(thread, {.file = file, .reads = true});
+  File* known = find(file);
+  if (known == nullptr && is_short) known = &(files_[file] = {.size = end});
+  if (known == nullptr) return;
   if (is_short)
-    pages_[file] = {.zeros_from = end};
-  else if (const auto page = pages_.find(file); page != pages_.end() && end > page->second.zeros_from)
-    pages_.erase(page);
-  changed_.notify_all();
+    known->last_page = {.zeros_from = end};
+  else if (known->last_page && end > known->last_page->zeros_from)
+    known->last_page.reset();
+  // The kernel reads ahead, so the thread may have got a size since it sent this request.
+  if (const Work* const work = threads_.of(thread); work == nullptr || !work->resizes || work->is_late)
+    threads_.begin({.thread = thread, .file = file, .size = known->size, .reads = true});
+  if (known->last_page) threads_.reach_end(file);
+}
+
+runtime::Task<void> GrowingFiles::may_grow(InodeId file) {
+  if (CFS_MUTANT(fuse_append_overtakes_size, "fuse: an append ends while a thread takes an older size"))
+    co_return;
+  // Whoever gets an answer from now on gets a size and pages that contain the write.
+  const ThreadsAtWork::Which older = [file, now = env_.now()](const Work& work) {
+    return work.file == file && work.since <= now && !work.is_late && (work.resizes || work.at_end);
+  };
+  co_await threads_.wait_for(older);
 }
 
 void GrowingFiles::written(InodeId file, u64 end) {
-  if (const auto page = pages_.find(file); page != pages_.end())
-    page->second.zeros_from = std::max(page->second.zeros_from, end);
-  if (const auto size = sizes_.find(file); size != sizes_.end()) size->second = std::max(size->second, end);
-}
-
-void GrowingFiles::forget(InodeId file) {
-  pages_.erase(file);
-  sizes_.erase(file);
+  File* const known = find(file);
+  if (known == nullptr) return;
+  known->size = std::max(known->size, end);
+  if (known->last_page) known->last_page->zeros_from = std::max(known->last_page->zeros_from, end);
+  if (known->readers_size) known->readers_size = std::max(*known->readers_size, end);
 }
 
 void GrowingFiles::begin_drop(InodeId file) {
-  if (const auto page = pages_.find(file); page != pages_.end()) page->second.leaving = true;
+  if (File* const known = find(file); known != nullptr && known->last_page) known->last_page->leaving = true;
 }
 
 // A page that was read meanwhile may still be there.
 void GrowingFiles::end_drop(InodeId file) {
-  if (const auto page = pages_.find(file); page != pages_.end() && page->second.leaving) pages_.erase(page);
+  File* const known = find(file);
+  if (known != nullptr && known->last_page && known->last_page->leaving) known->last_page.reset();
 }
 
 bool GrowingFiles::has_zeros_before(InodeId file, u64 size) const {
-  const auto page = pages_.find(file);
-  return page != pages_.end() && page->second.zeros_from < size;
-}
-
-bool GrowingFiles::uncovers_zeros(const client::Inode& file) const {
-  return file.type == client::FileType::regular && has_zeros_before(file.id, file.size) &&
+  const File* const known = find(file);
+  return known != nullptr && known->last_page && known->last_page->zeros_from < size &&
          !CFS_MUTANT(fuse_size_overtakes_page,
                      "fuse: one thread gets a larger size while another reads the old last page");
 }
 
-void GrowingFiles::asks(u32 thread) {
-  if (threads_.erase(thread) != 0) changed_.notify_all();
+bool GrowingFiles::may_resize(InodeId file, u64 size) const {
+  const File* const known = find(file);
+  return known != nullptr && (known->size != size || known->doubts != 0 || has_zeros_before(file, size));
 }
 
-runtime::Instant GrowingFiles::hindered_until(InodeId file, Asker asker) const {
-  runtime::Instant until{};
-  for (const auto& [thread, work] : threads_) {
-    if (thread == asker.thread || work.file != file) continue;
-    if (work.reads) until = std::max(until, work.since + kThreadFinishes);
-    if (work.drops && asker.reads) until = std::max(until, work.since + kDroppedWithin);
-  }
-  return until;
+// Linux takes a larger size in the answer to a change for a hole at the end.
+bool GrowingFiles::may_clear(InodeId file, u64 size, Asker asker) const {
+  return asker.changes && may_resize(file, size);
+}
+
+bool GrowingFiles::readers_must_ask(const client::Inode& file) const {
+  const auto clears = [&](const Work& work) { return work.file == file.id && work.clears && !work.is_late; };
+  return is_read(file.id) && (uncovers_zeros(file) || threads_.any(clears));
+}
+
+bool GrowingFiles::uncovers_zeros(const client::Inode& file) const {
+  return has_zeros_before(file.id, file.size);
+}
+
+bool GrowingFiles::is_harmless(const client::Inode& file) const {
+  const File* const known = find(file.id);
+  return known == nullptr || (known->size == file.size && !uncovers_zeros(file));
+}
+
+ThreadsAtWork::Which GrowingFiles::hinders(const client::Inode& file, Asker asker) const {
+  return [this, id = file.id, size = file.size, asker](const Work& work) {
+    if (work.file != id || work.thread == asker.thread) return false;
+    if (work.drops && asker.reads && has_zeros_before(id, size))
+      return !work.is_late || env_.now() < work.since + kDroppedWithin;
+    if (work.is_late) return false;
+    if (work.reads && has_zeros_before(id, size)) return true;
+    if (((work.clears && asker.reads) || ((work.reads || work.fetches) && may_clear(id, size, asker))) &&
+        !CFS_MUTANT(fuse_change_clears_page, "fuse: a chmod brings a larger size while another thread reads"))
+      return true;
+    return work.size != size && (work.resizes || (work.at_end && may_resize(id, size))) &&
+           !CFS_MUTANT(fuse_two_sizes_at_once, "fuse: two threads work with different sizes of a file");
+  };
 }
 
 bool GrowingFiles::must_wait(const client::Inode& file, Asker asker) const {
-  if (!uncovers_zeros(file)) return false;
-  const auto queue = queues_.find(file.id);
-  return (queue != queues_.end() && !queue->second.expired()) || hindered_until(file.id, asker) > env_.now();
+  const File* const known = find(file.id);
+  if (known == nullptr) return false;
+  if (asker.changes && file.size < known->size) return true;
+  return (!known->queue.expired() && !is_harmless(file)) || threads_.any(hinders(file, asker));
 }
 
-runtime::Task<GrowingFiles::Turn> GrowingFiles::turn(InodeId file, u64 size, Asker asker) {
-  std::shared_ptr<runtime::Mutex> queue = queues_[file].lock();
-  if (queue == nullptr) queues_[file] = queue = std::make_shared<runtime::Mutex>(env_.executor());
+runtime::Task<GrowingFiles::Turn> GrowingFiles::turn(InodeId file) {
+  std::shared_ptr<runtime::Mutex> queue = files_.at(file).queue.lock();
+  if (queue == nullptr) files_.at(file).queue = queue = std::make_shared<runtime::Mutex>(env_.executor());
   runtime::Mutex::Guard first = co_await queue->lock();
-  // One long read brings new work all the time, so the end of this wait is fixed now.
-  const runtime::Instant latest = env_.now() + kDroppedWithin;
-  for (;;) {
-    const runtime::Instant until = std::min(latest, hindered_until(file, asker));
-    const bool is_alone = until <= env_.now();
-    if (is_alone || !has_zeros_before(file, size))
-      co_return Turn{std::move(queue), std::move(first), is_alone};
-    co_await changed_.wait_until(until);
-  }
+  co_return Turn{std::move(queue), std::move(first)};
 }
 
 void GrowingFiles::answered(const client::Inode& file, Asker asker) {
-  const bool drops = uncovers_zeros(file);
-  if (drops || asker.reads) note(asker.thread, {.file = file.id, .reads = asker.reads, .drops = drops});
-  if (drops && ++pages_.at(file.id).larger_sizes == kLargerSizesMax) pages_.erase(file.id);
+  if (file.type != client::FileType::regular || (!asker.reads && !is_read(file.id))) return;
+  File& known = files_[file.id];
+  const Work work{.thread = asker.thread,
+                  .file = file.id,
+                  .size = file.size,
+                  .reads = asker.reads,
+                  .at_end = asker.reads && known.last_page,
+                  .resizes = asker.changes || may_resize(file.id, file.size),
+                  .drops = uncovers_zeros(file),
+                  .clears = may_clear(file.id, file.size, asker)};
+  if (work.reads || work.resizes) threads_.begin(work);
+  if (std::exchange(known.size, file.size) != file.size) known.doubts = kAnswersUntilBelieved;
+  if (known.doubts != 0) --known.doubts;
+  if (!work.drops || ++known.last_page->larger_sizes < kAnswersUntilBelieved) return;
+  const auto still_drops = [&](const Work& other) {
+    return other.file == file.id && other.drops && other.thread != asker.thread;
+  };
+  if (!threads_.any(still_drops)) known.last_page.reset();
 }
 
 bool GrowingFiles::is_news(const client::Inode& file) {
-  return (std::exchange(sizes_[file.id], file.size) != file.size || uncovers_zeros(file)) &&
+  File* const known = find(file.id);
+  return known != nullptr &&
+         (std::exchange(known->readers_size, file.size) != file.size || uncovers_zeros(file)) &&
          !CFS_MUTANT(fuse_notice_voids_size, "fuse: a notice comes before a reader has taken a new size");
 }
 
 bool GrowingFiles::lags_behind(InodeId file, u64 end) const {
-  const auto size = sizes_.find(file);
-  return size != sizes_.end() && size->second < end;
-}
-
-bool GrowingFiles::is_at_work(u32 thread, runtime::Instant answered) const {
-  const auto work = threads_.find(thread);
-  return work != threads_.end() && work->second.since <= answered;
+  const File* const known = find(file);
+  return known != nullptr && known->readers_size.value_or(end) < end;
 }
 
 runtime::Task<void> GrowingFiles::finishes(u32 thread, runtime::Instant answered) {
-  const runtime::Instant until = answered + kThreadFinishes;
-  while (is_at_work(thread, answered) && env_.now() < until) co_await changed_.wait_until(until);
+  return threads_.wait_for(
+      [=](const Work& work) { return work.thread == thread && work.since <= answered && !work.is_late; });
 }
 
 runtime::Task<void> GrowingFiles::keep_until_taken(u32 thread, std::shared_ptr<void> question) {
@@ -123,27 +177,18 @@ runtime::Task<void> GrowingFiles::keep_until_taken(u32 thread, std::shared_ptr<v
 }
 
 bool GrowingFiles::drops(u32 thread) const {
-  const auto work = threads_.find(thread);
-  return work != threads_.end() && work->second.drops;
+  const Work* const work = threads_.of(thread);
+  return work != nullptr && work->drops;
 }
 
-// The thread may stand still between the size and the pages. Or it has ended long ago.
+// The thread may still be between the size and the last page, since a large file has many pages to drop.
 runtime::Task<void> GrowingFiles::drop_if_late(u32 thread, client::KernelCaches* kernel) {
   const runtime::Instant answered = env_.now();
+  const auto is_at_work = [&] { return drops(thread) && threads_.of(thread)->since <= answered; };
   co_await finishes(thread, answered);
-  if (!is_at_work(thread, answered)) co_return;
-  co_await kernel->forget_content(threads_.at(thread).file);
-  if (is_at_work(thread, answered)) asks(thread);
-}
-
-void GrowingFiles::note(u32 thread, Work work) {
-  const runtime::Instant now = env_.now();
-  work.since = now;
-  threads_[thread] = work;
-  if (now < next_tidy_) return;
-  next_tidy_ = now + kDroppedWithin;
-  std::erase_if(threads_, [&](const auto& other) { return other.second.since + kDroppedWithin <= now; });
-  std::erase_if(queues_, [](const auto& queue) { return queue.second.expired(); });
+  if (!is_at_work()) co_return;
+  co_await kernel->forget_content(threads_.of(thread)->file);
+  if (is_at_work()) threads_.end(thread);
 }
 
 }  // namespace claudefs::access::fuse::detail

@@ -166,7 +166,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
-  context_.growing.asks(request.header.pid);
+  context_.threads.end(request.header.pid);  // who asks again is done with the last answer
   Result<Reply> outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);

@@ -38,7 +38,7 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
   // Before a read Linux asks with the handle; for `fstat` it does not.
   const bool reads = (request.as<fuse_getattr_in>().getattr_flags & FUSE_GETATTR_FH) != 0;
   const auto ask = [&] { return attributes_now(context, request.node()); };
-  const client::Inode inode = co_await ask_in_turn(context, {request.header.pid, reads}, ask);
+  const client::Inode inode = co_await in_turn(context, {request.header.pid, reads}, co_await ask(), ask);
   Reply reply = attributes_reply(context, inode);
   if (reads && context.growing.is_news(inode)) reply.question = context.fs.kernel_waits_for(inode.id);
   co_return reply;
@@ -47,7 +47,7 @@ Task<Result<Reply>> getattr(Context& context, Request request) {
 // The kernel sends this instead of GETATTR if the caller wants the time of birth.
 Task<Result<Reply>> statx(Context& context, Request request) {
   const auto ask = [&] { return attributes_now(context, request.node()); };
-  const client::Inode inode = co_await ask_in_turn(context, {request.header.pid}, ask);
+  const client::Inode inode = co_await in_turn(context, {request.header.pid}, co_await ask(), ask);
   const fuse_attr_out basic = attr_out_of(context, inode);
   const auto time_of_inode = [](meta::Time at) { return detail::StatxTime{at.seconds, at.nanoseconds, 0}; };
   detail::StatxOut out{};
@@ -78,7 +78,8 @@ Task<Result<Reply>> statx(Context& context, Request request) {
 Task<Result<Reply>> setattr(Context& context, Request request) {
   client::AttributeChange change = change_of(request.as<fuse_setattr_in>());
   change.caller = caller_of(context, request);
-  const client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
+  client::Inode inode = co_await context.fs.set_attributes(request.node(), std::move(change));
+  if (context.growing.is_read(inode.id)) inode = co_await changed_in_turn(context, request.header.pid, inode);
   co_return attributes_reply(context, inode);
 }
 

@@ -27,6 +27,7 @@ Task<Result<Reply>> read(Context& context, Request request) {
   const auto in = request.as<fuse_read_in>();
   if (in.offset > kOffsetMax) co_return fail(Errc::invalid_argument, "read: offset beyond every file");
   const u64 length = std::min(in.size, context.options.io_bytes_max);
+  const auto under_way = context.growing.begin_read(request.node(), request.header.pid);
   client::ReadResult got = co_await context.fs.read(client::HandleId{in.fh}, in.offset, length);
   Reply reply;
   if (context.options.shared && (in.flags & O_DIRECT) == 0) {
@@ -65,6 +66,8 @@ Task<Result<Reply>> write(Context& context, Request request) {
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
   if ((in.flags & O_DSYNC) != 0 && context.fs.is_past_cache(client::HandleId{in.fh}))
     co_await context.fs.fsync(client::HandleId{in.fh});
+  if (context.growing.is_read(request.node()) && context.fs.is_past_cache(client::HandleId{in.fh}))
+    co_await context.growing.may_grow(request.node());
   context.growing.written(request.node(), in.offset + in.size);
   fuse_write_out out{};
   out.size = in.size;

@@ -18,7 +18,8 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
   const std::string& name = request.names[0];
   // To open a file handle (FUSE_EXPORT_SUPPORT), the kernel asks for the node itself and for its parents.
   if (name == ".") {
-    const client::Inode node = co_await context.fs.get_attributes(request.node());
+    const auto ask = [&] { return context.fs.get_attributes(request.node()); };
+    const client::Inode node = co_await in_turn(context, {request.header.pid}, co_await ask(), ask);
     if (node.nlink == 0) co_return fail(Errc::stale, "the handle's file has no name any more");
     co_return entry_reply(context, request.node(), name, node);
   }
@@ -28,7 +29,8 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
     co_return entry_reply(context, request.node(), name, co_await context.fs.get_attributes(parent));
   }
   const auto ask = [&] { return context.fs.lookup(request.node(), name, caller_of(context, request)); };
-  const Result<client::Inode> inode = co_await ask_in_turn(context, {request.header.pid}, ask).result();
+  Result<client::Inode> inode = co_await ask().result();
+  if (inode) inode = co_await in_turn(context, {request.header.pid}, std::move(*inode), ask).result();
   if (!inode || inode->type != client::FileType::directory) context.places.vacate({request.node(), name});
   if (inode) co_return entry_reply(context, request.node(), name, *inode);
   if (inode.error().code == Errc::not_found)

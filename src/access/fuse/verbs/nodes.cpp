@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include "access/fuse/detail/in_turn.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
@@ -72,7 +73,8 @@ Task<Result<Reply>> link(Context& context, Request request) {
   const InodeId target = context.inode_of(request.as<fuse_link_in>().oldnodeid);
   const client::Caller caller = caller_of(context, request);
   const client::Inode inode = co_await context.fs.link(target, request.node(), request.names[0], caller);
-  co_return entry_reply(context, request.node(), request.names[0], inode);
+  const client::Inode newest = co_await changed_in_turn(context, request.header.pid, inode);
+  co_return entry_reply(context, request.node(), request.names[0], newest);
 }
 
 }  // namespace claudefs::access::fuse::verbs

@@ -1,12 +1,13 @@
-// Tells whether a thread of this machine is about to end.
+// Tells what a thread of this machine does, and whether it is about to end.
 #pragma once
 
 #include <optional>
 
-#include "base/ids.h"
+#include "access/fuse/session.h"
 
 namespace claudefs::app {
 // Returns true from the moment when a signal arrives that ends the thread's process, even if the thread waits
 // in the kernel, and when the thread has ended. Returns nothing if /proc does not show the thread.
 std::optional<bool> is_ending(u32 thread);
+access::fuse::ThreadState state_of_thread(u32 thread);
 }  // namespace claudefs::app
