@@ -149,11 +149,11 @@ def free_ports(count):
 
     They and the ports a thousand above, where servers have their metrics, lie above those of playgrounds and below those that Linux
     gives to outgoing connections: one of these could take a port before the server that it is meant for. Each lane of
-    tests/cluster/run has its own, so that none takes the port of a server that the other one has stopped for a while.
+    tests/cluster/run has its own, so that none takes the port of a server that another one has stopped for a while.
     """
-    lowest = 28200 + 2000 * int(os.environ.get("TEST_LANE", "0"))
+    lowest = (28200, 28700, 30200)[int(os.environ.get("TEST_LANE", "0"))]
     for _ in range(100):
-        first = random.randrange(lowest, lowest + 1000 - count)
+        first = random.randrange(lowest, lowest + 500 - count)
         ports = list(range(first, first + count))
         if given_ports.intersection(ports):
             continue
