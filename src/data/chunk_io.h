@@ -68,6 +68,9 @@ class ChunkIo {
   // from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
 
+  // This chunk was stored, and may be read soon. A copy stays in memory, as if it had been read.
+  virtual void keep(const codec::ChunkHash& /*hash*/, ByteSpan /*plain*/) {}
+
   // How much of what was read it keeps in memory.
   virtual u64 cache_bytes() const { return Options().cache_bytes; }
 

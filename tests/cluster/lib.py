@@ -370,6 +370,7 @@ class Playground:
     # Mounts
 
     def remount(self):
+        """A mount keeps what it has read or written in memory. Only a new one shows what the nodes have."""
         must([claudefs(), "umount", self.mount], 60, env=clean_environment(self.work))
         check(not os.path.ismount(self.mount), "umount is done, but %s is still mounted" % self.mount)
         wait_for(lambda: self.client_pid() is None, 20, "end of the client after umount")

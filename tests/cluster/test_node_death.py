@@ -52,6 +52,7 @@ def run(context):
     count = trees.sample(source, context.pick(1200, 3000, 20000))
     pg = Playground(context.work).up()
     gaps, repairs = zip(*[one_death(pg, source, count, node) for node in range(1, pg.nodes + 1)])
+    pg.remount()
     for node in range(1, pg.nodes + 1):  # and all of it is still there when everybody is back
         trees.compare(source, os.path.join(pg.mount, "copy-%d" % node))
     pg.fsck()

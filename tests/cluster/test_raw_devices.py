@@ -124,6 +124,7 @@ def in_a_cluster(context):
         took.append(move(pg, node, lambda path: make_file(path, 2)))
         write(base, len(done))
         done.append(len(done))
+    pg.remount()
     compare(base, done)
     for node in pg.status()["nodes"]:
         data = node["devices"][0]
@@ -139,6 +140,7 @@ def in_a_cluster(context):
     check(told["found"] > 0 and told["unrepaired"] == 0, "scrub says %s" % told)
     note("damaged %d places; found %d copies" % (places, told["found"]))
     pg.wait_whole(60)
+    pg.remount()
     pg.kill(1)  # so that node 2 is needed
     compare(base, done)
     pg.start(1)

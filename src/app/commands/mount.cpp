@@ -314,7 +314,8 @@ void add_mount(Cli& cli) {
              "HOST:PORT of the Prometheus page, or off; another port when taken")
       ->capture_default_str();
   add_metrics_access(command, options->metrics);
-  add_option(command, "cache", options->cache, "memory for content that was read")->capture_default_str();
+  add_option(command, "cache", options->cache, "memory for content that was read or just written")
+      ->capture_default_str();
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");

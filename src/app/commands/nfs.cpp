@@ -76,7 +76,8 @@ void add_nfs(Cli& cli) {
              "HOST:PORT of the Prometheus page, or off; another port when taken")
       ->capture_default_str();
   add_metrics_access(command, flags->metrics);
-  add_option(command, "cache", flags->cache, "memory for content that was read")->capture_default_str();
+  add_option(command, "cache", flags->cache, "memory for content that was read or just written")
+      ->capture_default_str();
   add_option(command, "dirty", flags->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(command, "log-level", flags->log_level, "debug, info, warn or error")

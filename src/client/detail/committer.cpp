@@ -2,6 +2,7 @@
 // written meanwhile. This keeps disks, network and cores busy at the same time.
 #include "client/detail/committer.h"
 
+#include <algorithm>
 #include <limits>
 
 #include "base/log.h"
@@ -27,6 +28,7 @@ constexpr std::size_t kExtentsPerCommit = 512;
 constexpr u64 kInlinePerCommit = 256 << 10;
 constexpr u64 kOffloadAbove = 1 << 20;
 constexpr int kStoreAttempts = 3;
+constexpr u64 kCachePartOfFile = 8;
 
 struct PlanJob {
   std::vector<FlushRun> runs;
@@ -135,6 +137,17 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
   if (next != 0) commit.valid_until = stored.valid_until;
   commit.set_aside = file.quota.taken && !file.write_back.is_one_write;
   return commit;
+}
+
+// Programs often read what they have just written, and Linux drops the pages of a file when it changes. A
+// large file would push out what was fetched ahead for readers.
+void cache_if_small(data::ChunkIo& io, u64 file_size, const CommitPart& part,
+                    const data::StoredChunks& stored) {
+  if (file_size > io.cache_bytes() / kCachePartOfFile) return;
+  std::vector<Buffer> chunks = chunks_of(part);
+  if (CFS_MUTANT(client_caches_wrong_chunk, "client: a written chunk is cached under another one's hash"))
+    std::ranges::reverse(chunks);
+  for (std::size_t i = 0; i < chunks.size(); ++i) io.keep(stored.chunks[i].ref.hash, chunks[i]);
 }
 
 struct KeptCommit {
@@ -282,6 +295,8 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
     }
     meta::TimedWrite commit = commit_of(*file, part, stored, then);
     if (!files_.owns_flushing(*file)) co_return fail(lost_with_session());
+    if (!stored.chunks.empty())
+      cache_if_small(*session_.chunk_io(), files_.visible(*file).size, part, stored);
     if (CFS_MUTANT(client_part_forgotten_early,
                    "client: a part of a stream is forgotten before its commit has succeeded"))
       forget_part(*file, part);

@@ -46,6 +46,20 @@ TEST_F(ClosedFilesTest, a_close_does_not_wait_until_content_is_stored) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), large);
 }
 
+TEST_F(ClosedFilesTest, a_small_file_stays_in_the_cache) {
+  write_file(a, directory, "small", std::string(300'000, 'x'));
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_EQ(a.chunks->chunks.size(), 2u);
+  EXPECT_TRUE(a.chunks->kept == a.chunks->chunks);
+}
+
+TEST_F(ClosedFilesTest, a_large_file_pushes_nothing_out_of_the_cache) {
+  write_file(a, directory, "large", std::string(a.chunks->cache_bytes() / 8 + 1, 'x'));
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_FALSE(a.chunks->chunks.empty());
+  EXPECT_TRUE(a.chunks->kept.empty());
+}
+
 TEST_F(ClosedFilesTest, others_get_the_whole_file) {
   write_file(a, directory, "first", "a");
   a.chunks->delay = 1s;

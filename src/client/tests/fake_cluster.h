@@ -206,6 +206,7 @@ class FakeChunks final : public data::ChunkIo {
   void expect(std::vector<meta::ChunkRef> next) override {
     expected.insert(expected.end(), next.begin(), next.end());
   }
+  void keep(const codec::ChunkHash& hash, ByteSpan plain) override { kept[hash] = Buffer::copy_of(plain); }
   void set_codec(codec::ChunkCodecOptions how) override { options = how; }
   const data::ChunkIoStats& stats() const override { return stats_; }
 
@@ -214,7 +215,7 @@ class FakeChunks final : public data::ChunkIo {
 
   runtime::Duration delay{0};
   std::optional<Errc> store_failure;
-  std::map<codec::ChunkHash, Buffer> chunks;
+  std::map<codec::ChunkHash, Buffer> chunks, kept;
   const FakeChunks* chunks_of = this;  // another client's may be read, too
 
  private:

@@ -326,6 +326,21 @@ TEST(ChunkIo, ConcurrentReadsShareOneFetchAndTheCacheAnswersLater) {
   EXPECT_EQ(rig.io->stats().cache_hits, 1u);
 }
 
+TEST(ChunkIo, KeepsCopiesOfTheLatestChunksThatFit) {
+  Rig rig(3, 200'000);
+  const std::vector<Buffer> plain = noises(3, 90'000);
+  const StoredChunks stored = rig.store(plain);
+  for (std::size_t i = 0; i < plain.size(); ++i) {
+    Buffer reused = Buffer::copy_of(plain[i]);
+    rig.io->keep(stored.chunks[i].ref.hash, reused);
+    std::ranges::fill(reused.mutable_span(), std::byte{0});
+  }
+  rig.expect_reads({plain[1], plain[2]}, {{stored.chunks[1], stored.chunks[2]}, {}});
+  EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  rig.expect_reads({plain[0]}, {{stored.chunks[0]}, {}});
+  EXPECT_EQ(rig.io->stats().chunks_read, 1u);
+}
+
 TEST(ChunkIo, RefusesWhatIsNoChunk) {
   Rig rig(1);
   EXPECT_EQ(rig.store_error({Buffer()}), Errc::invalid_argument);

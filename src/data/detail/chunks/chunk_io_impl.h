@@ -19,6 +19,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
+  void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
   u64 cache_bytes() const override { return cache_bytes_; }
   void set_codec(codec::ChunkCodecOptions how) override { codec_ = how; }
   const ChunkIoStats& stats() const override {

@@ -61,6 +61,11 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
   }
 }
 
+// The caller's bytes may be part of a larger block, which the cache must not hold on to.
+void ChunkIoImpl::keep(const codec::ChunkHash& hash, ByteSpan plain) {
+  if (cache_.find(hash) == nullptr) cache_.put(hash, Buffer::copy_of(plain), plain.size());
+}
+
 void ChunkIoImpl::expect(std::vector<meta::ChunkRef> chunks) {
   if (direct_reader_.is_in_use()) scope_.spawn(expect_stored(std::move(chunks)));
 }
