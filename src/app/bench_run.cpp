@@ -1,6 +1,7 @@
 #include "app/bench_run.h"
 
 #include <fcntl.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -72,6 +73,14 @@ class File {
   std::string path_;
 };
 
+// Content must differ from that of earlier steps and runs too, which the cluster may still have.
+Result<std::vector<u64>> draw_seeds(unsigned threads) {
+  std::vector<u64> seeds(threads);
+  for (u64& seed : seeds)
+    if (::getrandom(&seed, sizeof seed, 0) != sizeof seed) return fail_errno(errno, "draw a random number");
+  return seeds;
+}
+
 // One step of the benchmark. `prepare` is not timed; `each(i)` is timed for i in [0, count).
 struct Step {
   std::string what, unit;
@@ -87,6 +96,7 @@ struct Timing {
 };
 
 Result<Timing> run_threads(const BenchOptions& options, const Step& step, unsigned threads, u64 count) {
+  TRY_ASSIGN(const std::vector<u64> seeds, draw_seeds(threads));
   std::mutex mutex;
   Result<void> outcome;
   std::vector<std::vector<double>> latencies(threads);
@@ -102,14 +112,14 @@ Result<Timing> run_threads(const BenchOptions& options, const Step& step, unsign
   };
   const auto dir_of = [&](unsigned t) { return fmt::format("{}/{}", options.directory, t); };
   in_parallel([&](unsigned t) {
-    if (step.prepare) keep(step.prepare(dir_of(t), t));
+    if (step.prepare) keep(step.prepare(dir_of(t), seeds[t]));
   });
   const double start = monotonic_seconds();
   in_parallel([&](unsigned t) {
     latencies[t].reserve(count);
     for (u64 i = 0; i < count; ++i) {
       const double before = monotonic_seconds();
-      if (!keep(step.each(dir_of(t), t, i))) return;
+      if (!keep(step.each(dir_of(t), seeds[t], i))) return;
       latencies[t].push_back(monotonic_seconds() - before);
     }
   });

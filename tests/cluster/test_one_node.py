@@ -2,7 +2,14 @@
 import os
 
 import trees
-from lib import Playground, check
+from lib import Playground, check, claudefs, must
+
+
+def bench_writes_new_content(pg):
+    for _ in range(2):
+        must([claudefs(), "bench", pg.mount, "--big-size", "8MiB", "--files", "2", "--small-files", "2"], 120)
+    known = pg.client_metrics()["claudefs_chunks_deduplicated_total"]
+    check(known == 0, "claudefs bench wrote %d chunks that the cluster had already" % known)
 
 
 def run(context, nodes=1):
@@ -21,6 +28,8 @@ def run(context, nodes=1):
     pg.up()
     trees.compare(source, os.path.join(pg.mount, "copy"))
     pg.wait_whole(60)
+    if nodes == 1:
+        bench_writes_new_content(pg)
     mount = pg.mount
     pg.destroy()
     check(not os.path.ismount(mount), "destroy left the mount")
