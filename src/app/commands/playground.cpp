@@ -59,6 +59,7 @@ void say_what_stays(const PlaygroundFlags& options, const PlaygroundOptions& wan
 }
 
 Result<void> up(const PlaygroundFlags& options) {
+  log::set_level(log::Level::error);  // nodes end their connections when they join the cluster
   PlaygroundOptions wanted;
   wanted.nodes = options.nodes;
   wanted.directory = absolute_path(options.directory);
