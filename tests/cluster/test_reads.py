@@ -1,10 +1,38 @@
 """Reads fetch little more than programs want, and a mount of an older release reads the same content."""
 import os
 
-from lib import Playground, check, claudefs, mount_metrics, note
+from lib import Playground, check, claudefs, mount_metrics, must, note
 from read_patterns import FILES, heads, make_files, merge, records, stream
 
 MEBIBYTES = 128
+
+
+def small_files_come_from_memory(pg):
+    contents = {os.path.join(pg.mount, "new%d" % size): os.urandom(size) for size in (20_000, 300_000, 3_000_000)}
+    for path, content in contents.items():
+        with open(path, "wb") as f:
+            f.write(content)
+            f.flush()
+            os.fsync(f.fileno())
+    for path, content in contents.items():
+        with open(path, "rb") as f:
+            check(f.read() == content, "%s has other bytes than were written" % path)
+    metrics = pg.client_metrics()
+    fetched = metrics["claudefs_chunks_read_total"] + metrics["claudefs_chunk_parts_read_total"]
+    check(fetched == 0, "the mount fetched %d chunks that it had just written" % fetched)
+
+
+def du_asks_for_few_names(pg):
+    count = 8000
+    large = os.path.join(pg.mount, "large")
+    os.mkdir(large)
+    for number in range(count):
+        os.mknod(os.path.join(large, str(number)))
+    pg.remount()
+    found = must(["du", "--inodes", large], 120).out.split()[0]
+    check(int(found) == count + 1, "du finds %s inodes" % found)
+    calls = pg.client_metrics()["claudefs_rpc_calls_total"]
+    check(calls < 0.75 * count, "du of %d files took %d calls" % (count, calls))
 
 
 def run(context):
@@ -14,6 +42,8 @@ def run(context):
     for place in (pg.mount, context.work):
         make_files(place, MEBIBYTES)
     stored = pg.client_metrics()["claudefs_chunks_stored_total"]
+    small_files_come_from_memory(pg)
+    du_asks_for_few_names(pg)
 
     def whole_chunks_for(pattern):
         where = pg.mount_again(pattern.__name__, options="cache=32MiB")

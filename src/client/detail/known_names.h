@@ -37,11 +37,13 @@ class KnownNames {
   void forget_all() {
     names_.clear();
     has_all_ = false;
-    lookups_ = 0;
+    lookups_ = expected_ = 0;
     was_due_ = false;
   }
   // Counts a lookup that went to the shard. True once, when there were so many.
   bool note_lookup(u64 enough) { return !has_all_ && ++lookups_ >= enough && !std::exchange(was_due_, true); }
+  // A listing will bring so many names, which must not push each other out.
+  void expect(u32 names) { expected_ = names; }
   // The directory is empty. While the lease lasts, only this client makes names in it. So those that it makes
   // are all that there are, and a program that fills the directory need not ask for each name first.
   void set_none() {
@@ -53,12 +55,13 @@ class KnownNames {
  private:
   static constexpr std::size_t kMost = 50'000;
   void make_room() {
-    if (names_.size() >= kMost) forget_all();
+    if (names_.size() >= kMost + expected_) forget_all();
   }
   std::map<std::string, std::optional<InodeId>> names_;  // none: it may have changed
   bool has_all_ = false;                                 // what is not in `names_` does not exist
   bool was_due_ = false;
   u32 lookups_ = 0;
+  u32 expected_ = 0;
 };
 
 }  // namespace claudefs::client

@@ -153,6 +153,11 @@ bool LeaseCache::has_lasted(InodeId inode, u64 write_since) const {
   return entry != nullptr && entry->write_since == write_since;
 }
 
+bool LeaseCache::is_unchanged_since(InodeId inode, u64 started) const {
+  const Entry* entry = find_valid(inode);
+  return entry != nullptr && may_learn(*entry, started);
+}
+
 void LeaseCache::made_here(InodeId inode) {
   Entry& entry = entries_[inode];
   entry.mode = LeaseMode::write;
@@ -257,7 +262,9 @@ void LeaseCache::learn_all_names(u64 started, InodeId directory, const meta::Rea
 
 bool LeaseCache::is_time_to_list(InodeId directory, u64 enough) {
   Entry* entry = find(directory);
-  return entry != nullptr && entry->names.note_lookup(enough);
+  if (entry == nullptr || !entry->attributes || !entry->names.note_lookup(enough)) return false;
+  entry->names.expect(static_cast<u32>(entry->attributes->size));
+  return true;
 }
 
 void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map) {

@@ -45,6 +45,7 @@ class LeaseCache {
   // True if that lease was not given back, though it may be a read lease now. Then no other client has
   // changed the inode.
   bool has_lasted(InodeId inode, u64 write_since) const;
+  bool is_unchanged_since(InodeId inode, u64 started) const;
   const meta::Inode* attributes(InodeId inode) const;  // not of a split directory
   // The attributes of a split directory merged with those of its fragments. None if any of them is not known.
   std::optional<meta::Inode> merged(InodeId directory) const;

@@ -2,25 +2,40 @@
 // question: docs/architecture/client.md#names-ahead.
 #pragma once
 
+#include "client/detail/files_ahead.h"
+#include "client/detail/fragments.h"
 #include "client/detail/open_files.h"
 
 namespace claudefs::client {
 
 class NamesAhead {
  public:
-  NamesAhead(Common common, ClusterSession& session, LeaseCache& leases, OpenFiles& files)
-      : common_(common), session_(session), leases_(leases), files_(files) {}
+  NamesAhead(Common common, ClusterSession& session, LeaseCache& leases, OpenFiles& files,
+             const Fragments& fragments, FilesAhead& files_ahead)
+      : common_(common),
+        session_(session),
+        leases_(leases),
+        files_(files),
+        fragments_(fragments),
+        files_ahead_(files_ahead),
+        paging_(common.env.executor()) {}
 
-  // A shard has told `caller` whether a name is in the directory.
-  void looked_up(InodeId directory, const Caller& caller);
+  // A shard has told `caller` whether a name is in `place`: the directory, or one of its fragments.
+  void looked_up(InodeId directory, InodeId place, bool found, const Caller& caller);
 
  private:
-  Task<void> list(InodeId directory, Caller caller);
+  Task<void> list_at_once(meta::ReadDirectory read);
+  Task<void> list_by_pages(meta::ReadDirectory read);
+  // Returns the entries whose attributes another shard has.
+  std::vector<InodeId> learn_page(u64 started, InodeId place, const meta::ReadDirectoryReply& page);
 
   Common common_;
   ClusterSession& session_;
   LeaseCache& leases_;
   OpenFiles& files_;
+  const Fragments& fragments_;
+  FilesAhead& files_ahead_;
+  runtime::Mutex paging_;  // all fragments may be due at once, and programs must still get their answers
 };
 
 }  // namespace claudefs::client

@@ -1,5 +1,6 @@
 // Goal: a program that looks up many names in a directory causes few questions, and never sees anything old
 // for that. Method: one client of a simulated cluster makes the files, and another one looks for them.
+#include "client/detail/known_names.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -28,6 +29,7 @@ struct NamesAheadTest : LeasesTest {
     size_of(a, directory);
     cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
   }
+  static constexpr int kLarge = 4200;  // more than one answer holds
   bool has(const std::string& name, const Caller& caller = {}) {
     const Result<Inode> found = cluster.run(a, a.fs->lookup(directory, name, caller));
     if (!found) EXPECT_EQ(found.error().code, Errc::not_found) << name;
@@ -79,6 +81,44 @@ TEST_F(NamesAheadTest, a_listing_that_a_new_name_has_overtaken_counts_for_nothin
   make(a, "new");
   cluster.world.run_for(200ms);
   EXPECT_TRUE(has("new"));
+}
+
+TEST_F(NamesAheadTest, a_large_directory_comes_page_by_page) {
+  fill(kLarge);
+  const u64 before = cluster.requests;
+  for (int i = 0; i < kLarge / 8; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
+  EXPECT_EQ(cluster.requests - before, kLarge / 8u) << "pages do not help with absent names";
+  EXPECT_EQ(requests_to_find(0, kLarge / 8 - 1), kLarge / 8u - 1);
+  EXPECT_LE(requests_to_find(kLarge / 8 - 1, kLarge), 10u);
+  ASSERT_TRUE(cluster.run(b, b.fs->unlink(directory, "4000", {})).has_value());
+  EXPECT_FALSE(has("4000"));
+}
+
+TEST_F(NamesAheadTest, a_page_that_a_rename_has_overtaken_counts_for_nothing) {
+  fill(kLarge);
+  const HandleId listing = *cluster.run(third, third.fs->open_directory(directory, {}));
+  RenameRequest rename;
+  rename.old_parent = rename.new_parent = directory;
+  rename.old_name = cluster.run(third, third.fs->read_directory(listing, 0, false))->entries.front().name;
+  rename.new_name = "new";
+  requests_to_find(1, kLarge / 8);
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(directory, "0")).has_value());
+  cluster.next_answer_after = 100ms;
+  cluster.world.run_for(10ms);
+  ASSERT_EQ(cluster.next_answer_after, 0ms) << "nothing is listed";
+  ASSERT_TRUE(cluster.run(a, a.fs->rename(rename)).has_value());
+  const u64 before = cluster.requests;
+  cluster.world.run_for(200ms);
+  EXPECT_EQ(cluster.requests, before) << "the listing goes on";
+  EXPECT_FALSE(has(rename.old_name));
+}
+
+TEST(KnownNames, keeps_all_names_of_a_listing) {
+  constexpr u32 kNames = 60'000;
+  KnownNames names;
+  names.expect(kNames);
+  for (u32 i = 1; i <= kNames; ++i) names.set(std::to_string(i), InodeId{i});
+  EXPECT_EQ(names.find("1"), InodeId{1});
 }
 
 TEST_F(NamesAheadTest, a_directory_that_may_not_be_read_is_tried_once) {

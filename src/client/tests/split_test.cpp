@@ -62,6 +62,36 @@ class SplitTest : public ::testing::Test {
   InodeId directory{};
 };
 
+struct WideRangesTest : SplitTest {
+  static meta::SplitPolicy wide() {
+    meta::SplitPolicy policy = small();
+    policy.split_at = policy.split_held_at = 150;
+    return policy;
+  }
+  WideRangesTest() : SplitTest(wide()) {}
+};
+
+TEST_F(WideRangesTest, names_of_all_ranges_come_ahead_of_their_lookups) {
+  fill(a, 0, 400);
+  cluster.world.run_for(10s);
+  Client& third = cluster.add_client("third");
+  for (int i = 0; i < 400; ++i) ASSERT_TRUE(is_there(third, fmt::format("f{}", i)));  // ends a's write leases
+  for (int round = 0; round < 2; ++round) {  // b trusts its leases after its next keep-alive
+    ASSERT_TRUE(is_split(attributes(b)));
+    cluster.world.run_for(1s);
+  }
+  cluster.requests = 0;
+  for (int i = 0; i < 400; ++i) {
+    EXPECT_TRUE(is_there(b, fmt::format("f{}", i)));
+    cluster.world.run_for(10ms);
+  }
+  EXPECT_LT(cluster.requests, 130u);
+  for (int i = 390; i < 400; ++i) {
+    ASSERT_TRUE(unlink(a, fmt::format("f{}", i)));
+    EXPECT_FALSE(is_there(b, fmt::format("f{}", i)));
+  }
+}
+
 TEST_F(SplitTest, a_stat_after_a_change_asks_only_the_changed_fragment) {
   fill(a, 0, 60);
   cluster.world.run_for(10s);

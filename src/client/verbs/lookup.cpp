@@ -23,7 +23,7 @@ Task<Result<Inode>> FileSystem::lookup(InodeId parent, std::string name, Caller 
     lookup.caller = state_->session.known_as(caller);
     const auto found = co_await state.names.ask(std::move(lookup), &meta::Lookup::parent, name);
     if (!found.reply && found.reply.error().code != Errc::not_found) co_return fail(found.reply.error());
-    state.names_ahead.looked_up(parent, caller);
+    state.names_ahead.looked_up(parent, found.place, found.reply.has_value(), caller);
     if (!found.reply) {
       state.leases.learn_name(found.started, found.place, name, InodeId{});
       co_return fail(found.reply.error());
