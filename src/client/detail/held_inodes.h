@@ -152,7 +152,7 @@ class HeldInodes final : public RequestFilter {
               const Result<Buffer>& reply, const std::vector<EntryChange>& entries);
   Task<Result<std::vector<EntryChange>>> ask_for_entries(u16 kind, Buffer body);
   bool follow_commit(const Buffer& reply);
-  void forget_behind(u16 kind, const Result<Buffer>& reply);
+  void forget_behind(u16 kind, const Buffer& body, const Result<Buffer>& reply);
   bool knows_entries(InodeId directory) const;
   std::optional<meta::Dentry> known_entry(InodeId directory, const std::string& name) const;
   bool follow_entry(const EntryChange& change);

@@ -170,7 +170,7 @@ void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::
   if (reply && kind == meta::CommitWrite::kKind && follow_commit(*reply)) return;
   if (changes_names(kind))
     for (const InodeId directory : claims->named) worth_.changed(directory);
-  if (changes_names(kind)) forget_behind(kind, reply);
+  if (changes_names(kind)) forget_behind(kind, body, reply);
   // To forget a directory would cost a listing of all of it.
   std::vector<InodeId> kept;
   for (const EntryChange& change : entries) {
@@ -204,8 +204,13 @@ bool HeldInodes::follow_commit(const Buffer& reply) {
 }
 
 // The inodes behind the names have changed, too. The claims lack them where the directory was not known.
-void HeldInodes::forget_behind(u16 kind, const Result<Buffer>& reply) {
-  if (!reply) {  // nobody knows which
+void HeldInodes::forget_behind(u16 kind, const Buffer& body, const Result<Buffer>& reply) {
+  // The answer to an exchange does not name the inode that had the new name.
+  const std::optional<InodeId> target = exchanges_into(kind, body);
+  const bool hides_inode =
+      target && !knows_entries(*target) &&
+      !CFS_MUTANT(client_exchange_leaves_old_inode, "client: it keeps an inode that an exchange has moved");
+  if (!reply || hides_inode) {  // nobody knows which
     std::vector<InodeId> all;
     for (const auto& [inode, held] : held_)
       if (!steps_.touches(inode)) all.push_back(inode);

@@ -83,6 +83,11 @@ bool needs_other_xattrs(u16 kind, const Buffer& body) {
   return !op || !meta::is_acl_name(op->name);
 }
 
+std::optional<InodeId> exchanges_into(u16 kind, const Buffer& body) {
+  const auto op = request_as<meta::Rename>(kind, body);
+  return op && op->mode == meta::RenameMode::exchange ? std::optional(op->new_parent) : std::nullopt;
+}
+
 bool leaves_whiteout(u16 kind, const Buffer& body) {
   const auto op = request_as<meta::Rename>(kind, body);
   return op && op->whiteout;

@@ -18,6 +18,7 @@ bool appends(u16 kind, const Buffer& body);
 // True if the inode and its access control lists are not enough for this request about extended attributes.
 bool needs_other_xattrs(u16 kind, const Buffer& body);
 bool leaves_whiteout(u16 kind, const Buffer& body);
+std::optional<InodeId> exchanges_into(u16 kind, const Buffer& body);  // the directory of the new name
 // The inode that such a change has removed, if nobody has it open; else 0.
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply);
 // The entries that an unlink, rmdir or rename changes: directory and name.

@@ -518,5 +518,21 @@ TEST_F(HeldInodesTest, a_client_that_dies_loses_the_end_only) {
     EXPECT_TRUE(std::ranges::find(left, fmt::format("f{}", i)) != left.end()) << i;
 }
 
+TEST_F(HeldInodesTest, an_exchange_in_a_shared_directory_moves_a_held_one) {
+  const InodeId shared = make_directory("shared");
+  make_directory("outer");
+  const InodeId held = cluster.run(a, a.fs->make_directory(in(shared, "held")))->id;
+  for (const char* name : {"one", "two"}) write_file(a, held, name, "x");
+  write_file(b, shared, "other", "x");
+  RenameRequest rename;
+  rename.old_parent = meta::kRootInode;
+  rename.old_name = "outer";
+  rename.new_parent = shared;
+  rename.new_name = "held";
+  rename.mode = meta::RenameMode::exchange;
+  ASSERT_TRUE(cluster.run(a, a.fs->rename(rename)).has_value());
+  EXPECT_EQ(cluster.run(a, a.fs->get_attributes(held))->parent, meta::kRootInode);
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -1,6 +1,21 @@
 #include "client/detail/state.h"
 
 namespace claudefs::client {
+namespace {
+
+// The answer to an exchange names only one of its inodes. If the other has left its new name since, that
+// change has ended what was known of it.
+Task<InodeId> exchanged_inode(State& state, InodeId directory, std::string name, Caller caller) {
+  meta::Lookup lookup;
+  lookup.parent = directory;
+  lookup.name = name;
+  lookup.caller = std::move(caller);
+  const auto found =
+      co_await state.names.ask(std::move(lookup), &meta::Lookup::parent, std::move(name)).result();
+  co_return found && found->reply ? found->reply->inode.id : InodeId{};
+}
+
+}  // namespace
 
 Task<Result<void>> FileSystem::rename(RenameRequest request) {
   if (request.new_name.size() > meta::kNameMax)
@@ -52,9 +67,12 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   if (request.mode != meta::RenameMode::exchange)
     state_->leases.now_named(new_place.place, request.new_name, reply.moved);
   state_->leases.touched(reply.moved);
-  if (reply.replaced.value != 0) state_->leases.touched(reply.replaced);
+  InodeId other = reply.replaced;
+  if (request.mode == meta::RenameMode::exchange)
+    other = co_await exchanged_inode(*state_, request.old_parent, request.old_name, rename.caller);
+  if (other != InodeId{}) state_->leases.touched(other);
   co_await state_->promises.take_back(reply.moved);
-  co_await state_->promises.take_back(reply.replaced);
+  co_await state_->promises.take_back(other);
   co_await state_->kernel.moved(&state_->leases, request.new_parent, request.new_name, old_trusted);
   if (request.mode == meta::RenameMode::exchange)
     co_await state_->kernel.moved(&state_->leases, request.old_parent, request.old_name, new_trusted);
