@@ -60,7 +60,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
     }
     if (!is_new && entry.term != grants.term) {  // the old lease is over, and what it covered is unknown
       entry.last_change = std::max(entry.last_change, started);
-      entry.sequence = entry.write_since = 0;
+      entry.sequence = entry.write_since = entry.version = 0;
       entry.attributes.reset();
       entry.fragments.reset();
       entry.names.forget_all();
@@ -156,6 +156,13 @@ bool LeaseCache::has_lasted(InodeId inode, u64 write_since) const {
 bool LeaseCache::is_unchanged_since(InodeId inode, u64 started) const {
   const Entry* entry = find_valid(inode);
   return entry != nullptr && may_learn(*entry, started);
+}
+
+std::optional<u64> LeaseCache::version_of(InodeId inode, u64 started) {
+  if (held(inode) != LeaseMode::read || !is_unchanged_since(inode, started)) return std::nullopt;
+  u64& version = find(inode)->version;
+  if (version == 0) version = ++last_version_;
+  return version;
 }
 
 void LeaseCache::made_here(InodeId inode) {
@@ -267,6 +274,16 @@ bool LeaseCache::is_time_to_list(InodeId directory, u64 enough) {
   return true;
 }
 
+// After another change nobody knows which of the two was the last, so the shard must be asked.
+void LeaseCache::learn_access_time(u64 started, InodeId inode, meta::Time accessed) {
+  Entry* entry = find(inode);
+  if (entry == nullptr || !entry->attributes) return;
+  if (may_learn(*entry, started))
+    entry->attributes->accessed = std::max(entry->attributes->accessed, accessed);
+  else
+    entry->attributes.reset();
+}
+
 void LeaseCache::learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map) {
   Entry* entry = find(directory);
   if (entry != nullptr && may_learn(*entry, started)) entry->fragments = map;
@@ -312,6 +329,9 @@ void LeaseCache::touched(InodeId inode, Of of) {
     // older.
     if (entry->own_changes != 0) entry->crossed = true;
     entry->attributes.reset();
+    if (!CFS_MUTANT(client_listing_misses_own_change,
+                    "client: a listing lacks what the client itself has changed"))
+      entry->version = 0;
     entry->no_capability = false;
     if (!CFS_MUTANT(client_misses_own_xattr,
                     "client: a file has no extended attributes though it has set one"))

@@ -46,6 +46,9 @@ class LeaseCache {
   // changed the inode.
   bool has_lasted(InodeId inode, u64 write_since) const;
   bool is_unchanged_since(InodeId inode, u64 started) const;
+  // A number that stays until the inode changes or its read lease ends, and never comes again. None: it may
+  // have changed since `started`.
+  std::optional<u64> version_of(InodeId inode, u64 started);
   const meta::Inode* attributes(InodeId inode) const;  // not of a split directory
   // The attributes of a split directory merged with those of its fragments. None if any of them is not known.
   std::optional<meta::Inode> merged(InodeId directory) const;
@@ -77,6 +80,7 @@ class LeaseCache {
   void learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode);
   void learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole);
   void learn_xattrs(u64 started, InodeId inode, const meta::KnownXattrs& known);
+  void learn_access_time(u64 started, InodeId inode, meta::Time accessed);
   void learn_fragments(u64 started, InodeId directory, const meta::FragmentMap& map);
 
   // --- Changes by this client.
@@ -171,6 +175,7 @@ class LeaseCache {
     u64 sequence = 0;
     u64 write_since = 0;  // on `clock_`
     u64 last_change = 0;  // by this client, on `clock_`
+    u64 version = 0;      // 0: nobody has asked for it since the last change
     u32 own_changes = 0;  // number of changes by this client under way
     // Own changes overlapped each other or a recall, so none of their answers is surely the newest.
     bool crossed = false;
@@ -226,6 +231,7 @@ class LeaseCache {
   std::multiset<u64> in_flight_;  // when each request began
   LeaseCounts counts_;
   u64 era_ = 0;  // of the session
+  u64 last_version_ = 0;
 };
 
 }  // namespace claudefs::client

@@ -1,3 +1,4 @@
+#include "base/mutant.h"
 #include "client/detail/open_files.h"
 
 namespace claudefs::client {
@@ -47,9 +48,14 @@ Task<void> ReadTimes::tell(OpenFiles* files) {
       part.reads.assign(op.reads.begin() + static_cast<std::ptrdiff_t>(from),
                         op.reads.begin() + static_cast<std::ptrdiff_t>(to));
       const std::vector<meta::NoteAccessed::Read> reads = part.reads;
+      const u64 started = leases_.now();
       const Result<meta::Nothing> done = co_await session_.command(shard, std::move(part)).result();
       if (!done) continue;
       for (const meta::NoteAccessed::Read& read : reads) {
+        // The shard recalls no lease for this change.
+        if (!CFS_MUTANT(client_access_time_goes_back,
+                        "client: it forgets an access time once the shard has it"))
+          leases_.learn_access_time(started, read.inode, read.at);
         if (FilePtr file = files->find(read.inode))
           file->attributes.accessed = std::max(file->attributes.accessed, read.at);
         if (const auto at = noted_.find(read.inode); at != noted_.end() && at->second == read.at)

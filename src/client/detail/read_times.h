@@ -11,7 +11,8 @@ class OpenFiles;
 
 class ReadTimes {
  public:
-  ReadTimes(Common common, ClusterSession& session) : common_(common), session_(session) {}
+  ReadTimes(Common common, ClusterSession& session, LeaseCache& leases)
+      : common_(common), session_(session), leases_(leases) {}
   bool is_due(const Inode& inode) const;  // a read now would change the access time
   void note(const Inode& inode);          // it is read now
   void forget(InodeId inode) { noted_.erase(inode); }
@@ -23,6 +24,7 @@ class ReadTimes {
 
   Common common_;
   ClusterSession& session_;
+  LeaseCache& leases_;
   IdMap<InodeId, meta::Time> noted_;  // the servers are not told yet
 };
 

@@ -6,6 +6,7 @@
 #include "client/detail/files_ahead.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/lease_session.h"
+#include "client/detail/listing_cache.h"
 #include "client/detail/names.h"
 #include "client/detail/names_ahead.h"
 #include "client/detail/open_directories.h"
@@ -33,6 +34,7 @@ class State {
   Allowances allowances;
   HeldInodes held;
   Names names;
+  ListingCache listings;
   ReadTimes read_times;
   OpenFiles files;
   OpenDirectories directories;

@@ -33,6 +33,26 @@ class TimesTest : public ::testing::Test {
   SharedCluster::Client& b = cluster.add_client("b");
 };
 
+TEST_F(TimesTest, an_access_time_stays_and_so_do_the_kernels_pages) {
+  for (SharedCluster::Client* reader : {&a, &b}) {
+    const Opened file = create(a, reader == &a ? "own" : "other");
+    write(a, file.handle, "x");
+    ASSERT_TRUE(cluster.run(a, a.fs->release(file.handle)).has_value());
+    const auto read_keeps_pages = [&] {
+      const Opened opened = *cluster.run(*reader, reader->fs->open(file.inode.id, {}));
+      EXPECT_TRUE(cluster.run(*reader, reader->fs->read(opened.handle, 0, 1)).has_value());
+      EXPECT_TRUE(cluster.run(*reader, reader->fs->release(opened.handle)).has_value());
+      return opened.keep_cache;
+    };
+    EXPECT_FALSE(read_keeps_pages());
+    const meta::Time accessed = stat(*reader, file.inode.id).accessed;
+    EXPECT_GT(accessed, file.inode.accessed);
+    cluster.world.run_for(2 * Options().access_times_after);
+    EXPECT_EQ(stat(*reader, file.inode.id).accessed, accessed);
+    EXPECT_TRUE(read_keeps_pages());
+  }
+}
+
 TEST_F(TimesTest, a_client_with_a_wrong_clock_gives_files_the_servers_time) {
   for (const runtime::Duration wrong : {3s, -3s, 3600s}) {
     a.node.jump_clock(wrong);
