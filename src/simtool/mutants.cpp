@@ -157,6 +157,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_lists_for_anybody", "test_client", "ListingCacheTest.each_user_*", true},
     {"client_access_time_goes_back", "test_client", "TimesTest.an_access_time_*", true},
     {"client_exchange_leaves_old_inode", "test_client", "HeldInodesTest.an_exchange_in_*", true},
+    {"client_lock_recalls_readers", "test_client", "HeldInodesTest.only_very_many_locks_*", true},
     {"client_believes_old_listing", "test_client", "NamesAheadTest.a_listing_that_*", true},
     {"overdue_leases_prolonged", "test_client",
      "LeasesTest.who_owes_a_lease_when_it_is_fenced_trusts_no_other_either"},

@@ -162,6 +162,7 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   meta::AcquireLease acquire;
   acquire.inode = inode;
   acquire.write = true;
+  acquire.only_if_free = also == Also::locks && !worth_.pays_to_recall(inode, leases_.attributes(inode));
   const Buffer reply =
       co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(acquire));
   Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
@@ -169,7 +170,8 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
   const auto is_unchanged = [&] { return !loading->disturbed && leases_.write_since(inode) == since; };
-  if (!can_be_held(now)) worth_.leave_to_others(inode);  // else each change would ask again
+  const bool is_shared = acquire.only_if_free && leases_.granted(inode) == LeaseMode::read;
+  if (!can_be_held(now) || is_shared) worth_.leave_to_others(inode);  // else each change would ask again
   if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
   Held held;
   if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {

@@ -12,6 +12,7 @@ using namespace std::chrono_literals;
 constexpr u64 kEntriesPerChange = 256;
 constexpr u64 kEntriesMost = 131'072;  // of a directory that is listed; larger ones are split
 constexpr u32 kAtOnce = 1 << 20;       // changes: enough for any directory
+constexpr u64 kSmallFile = 64_KiB;     // to read it again takes less than a commit
 constexpr runtime::Duration kAfterLook = 100ms;
 constexpr runtime::Duration kAfterChange = 2s;  // twice as long each time
 constexpr runtime::Duration kAfterChangeMost = 60s;
@@ -48,6 +49,17 @@ bool WorthHolding::pays_to_list(const meta::Inode& directory) {
   if (!CFS_MUTANT(client_lists_again_and_again,
                   "client: a directory is listed anew after each change by the servers"))
     known.changes = std::min(known.changes, 1u);
+  return true;
+}
+
+bool WorthHolding::pays_to_recall(InodeId file, const meta::Inode* attributes) {
+  if (attributes != nullptr && attributes->size <= kSmallFile) return true;
+  if (CFS_MUTANT(client_lock_recalls_readers, "client: each lock takes the file's pages from other clients"))
+    return true;
+  Past& known = past(file);
+  if (known.changes < known.recall_at) return false;
+  known.changes = 1;
+  known.recall_at = std::min(4 * known.recall_at, kAtOnce);
   return true;
 }
 

@@ -17,6 +17,10 @@ class WorthHolding {
   bool is_left_to_others(InodeId inode);  // because they wanted it lately
   // For a directory, all of whose entries must be read first. True uses up its changes.
   bool pays_to_list(const meta::Inode& directory);
+  // For a file whose locks this client wants to grant itself. Other clients would lose its cached pages. So
+  // unless it is small, this is true only after many locks, and each time after four times as many.
+  // `attributes` may be null.
+  bool pays_to_recall(InodeId file, const meta::Inode* attributes);
 
   // This client has changed the inode.
   void changed(InodeId inode, u32 times = 1);
@@ -32,6 +36,7 @@ class WorthHolding {
  private:
   struct Past {
     u32 changes = 0;
+    u32 recall_at = 256;  // changes
     u64 entries = 0;
     runtime::Instant not_before{};
     runtime::Duration pause{};  // how long it was left to others last time

@@ -518,6 +518,36 @@ TEST_F(HeldInodesTest, a_client_that_dies_loses_the_end_only) {
     EXPECT_TRUE(std::ranges::find(left, fmt::format("f{}", i)) != left.end()) << i;
 }
 
+TEST_F(HeldInodesTest, only_very_many_locks_take_a_file_from_its_other_readers) {
+  write_file(b, meta::kRootInode, "data", std::string(100_KiB, 'x'));
+  const InodeId file = cluster.run(a, a.fs->lookup(meta::kRootInode, "data"))->id;
+  const HandleId handle = cluster.run(a, a.fs->open(file, reading()))->handle;
+  const auto requests_to_lock = [&](int times) {
+    Lock lock;
+    lock.exclusive = false;
+    cluster.requests = 0;
+    for (int i = 0; i < times; ++i) {
+      EXPECT_TRUE(*cluster.run(a, a.fs->set_lock(handle, lock)));
+      EXPECT_TRUE(cluster.run(a, a.fs->unlock(handle, lock)).has_value());
+    }
+    const u64 requests = cluster.requests;
+    cluster.world.run_for(3s);
+    return requests;
+  };
+  const auto other_had_its_lease = [&] {
+    cluster.requests = 0;
+    EXPECT_TRUE(cluster.run(b, b.fs->get_attributes(file)).has_value());
+    return cluster.requests == 0;
+  };
+  for (const int half : {64, 256}) {
+    requests_to_lock(half);
+    requests_to_lock(half);
+    EXPECT_TRUE(other_had_its_lease());
+    EXPECT_LT(requests_to_lock(100), 10u);
+    EXPECT_FALSE(other_had_its_lease());
+  }
+}
+
 TEST_F(HeldInodesTest, an_exchange_in_a_shared_directory_moves_a_held_one) {
   const InodeId shared = make_directory("shared");
   make_directory("outer");
