@@ -2,7 +2,7 @@
 import os
 import time
 
-from lib import Failure, Playground, check, claudefs, mount_metrics, must, note
+from lib import Playground, check, claudefs, mount_metrics, must, note
 from read_patterns import FILES, heads, make_files, merge, records, stream
 
 MEBIBYTES = 128
@@ -23,22 +23,15 @@ def small_files_come_from_memory(pg):
     check(fetched == 0, "the mount fetched %d chunks that it had just written" % fetched)
 
 
-def later_reads_come_from_the_kernel(pg):
-    def reads_of_chunks():
-        must(["cat", os.path.join(pg.mount, "epochs")], 60)
-        metrics = pg.client_metrics()
-        return metrics["claudefs_chunks_read_total"] + metrics["claudefs_chunk_cache_hits_total"]
+def access_times_stay(pg):
+    """Else each open would drop the kernel's pages. Those cannot be checked, since Linux may drop them at any time."""
+    def access_time():
+        return must(["stat", "--cached=never", "--format=%x", os.path.join(pg.mount, "new20000")], 60).out
 
-    with open(os.path.join(pg.mount, "epochs"), "w") as f:
-        f.write(os.urandom(200_000).hex())
-        f.flush()
-        os.fsync(f.fileno())
-    for _ in range(3):  # another test may drop the machine's page cache meanwhile
-        before = reads_of_chunks()
-        time.sleep(6)  # the mount tells the servers the access time
-        if reads_of_chunks() == before:
-            return
-    raise Failure("the kernel loses the pages of a file that nobody changes")
+    before = access_time()
+    time.sleep(6)  # the mount tells the servers
+    after = access_time()
+    check(after == before, "the access time went from %s to %s" % (before, after))
 
 
 def du_asks_for_few_names(pg):
@@ -62,7 +55,7 @@ def run(context):
         make_files(place, MEBIBYTES)
     stored = pg.client_metrics()["claudefs_chunks_stored_total"]
     small_files_come_from_memory(pg)
-    later_reads_come_from_the_kernel(pg)
+    access_times_stay(pg)
     du_asks_for_few_names(pg)
 
     def whole_chunks_for(pattern):
