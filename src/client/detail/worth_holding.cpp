@@ -10,9 +10,9 @@ namespace {
 using namespace std::chrono_literals;
 // List a directory after one change for each so many entries. They take about half as long as a commit.
 constexpr u64 kEntriesPerChange = 256;
-constexpr u64 kEntriesMost = 131'072;  // of a directory that is listed; larger ones are split
-constexpr u32 kAtOnce = 1 << 20;       // changes: enough for any directory
-constexpr u64 kSmallFile = 64_KiB;     // to read it again takes less than a commit
+constexpr u64 kEntriesMost = 131'072;   // of a directory that is listed; larger ones are split
+constexpr u32 kAtOnce = 1 << 20;        // changes: enough for any directory
+constexpr u64 kSoonReadAgain = 64_KiB;  // to read it again takes less than a commit
 constexpr runtime::Duration kAfterLook = 100ms;
 constexpr runtime::Duration kAfterChange = 2s;  // twice as long each time
 constexpr runtime::Duration kAfterChangeMost = 60s;
@@ -53,7 +53,7 @@ bool WorthHolding::pays_to_list(const meta::Inode& directory) {
 }
 
 bool WorthHolding::pays_to_recall(InodeId file, const meta::Inode* attributes) {
-  if (attributes != nullptr && attributes->size <= kSmallFile) return true;
+  if (attributes != nullptr && attributes->size <= kSoonReadAgain) return true;
   if (CFS_MUTANT(client_lock_recalls_readers, "client: each lock takes the file's pages from other clients"))
     return true;
   Past& known = past(file);
