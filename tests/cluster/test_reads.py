@@ -2,7 +2,7 @@
 import os
 import time
 
-from lib import Playground, check, claudefs, mount_metrics, must, note
+from lib import Failure, Playground, check, claudefs, mount_metrics, must, note
 from read_patterns import FILES, heads, make_files, merge, records, stream
 
 MEBIBYTES = 128
@@ -34,6 +34,20 @@ def access_times_stay(pg):
     check(after == before, "the access time went from %s to %s" % (before, after))
 
 
+def leases_count_again_after_a_silence(pg):
+    """Nobody asks the shard, so its leases run out once. Until the next regular keep-alive, each stat would be a call."""
+    calls = []
+    for _ in range(2):  # a keep-alive that is under way just then holds up the next one
+        before, began = pg.client_metrics()["claudefs_rpc_calls_total"], time.monotonic()
+        while time.monotonic() - began < 13:
+            os.stat(os.path.join(pg.mount, "large", "0"))
+            time.sleep(0.002)
+        calls.append(pg.client_metrics()["claudefs_rpc_calls_total"] - before)
+        if calls[-1] < 250:  # some 80 are keep-alives
+            return
+    raise Failure("stat of one file for 13 s took %s calls" % calls)
+
+
 def du_asks_for_few_names(pg):
     count = 8000
     large = os.path.join(pg.mount, "large")
@@ -57,6 +71,7 @@ def run(context):
     small_files_come_from_memory(pg)
     access_times_stay(pg)
     du_asks_for_few_names(pg)
+    leases_count_again_after_a_silence(pg)
 
     def whole_chunks_for(pattern):
         where = pg.mount_again(pattern.__name__, options="cache=32MiB")

@@ -97,6 +97,7 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
   static const cluster::LeaseGrants kNone;
   leases_.end_request(started, reply && id.session == id_ ? reply->grants : kNone);
   if (!reply) co_return fail(std::move(reply.error()));
+  if (id.session == id_ && !reply->grants.leases.empty()) leaders_.has_granted(shard);
   if (reply->code != Errc::ok) co_return fail(reply->code, std::move(reply->text));
   co_return std::move(reply->body);
 }

@@ -15,8 +15,9 @@ class ShardLeaders {
     Term term{};
     runtime::Instant trusted_until{};
     runtime::Instant heard{};
-    bool attached = false;    // it knows our session
-    bool reclaiming = false;  // it is being told of the leases from its forerunner
+    runtime::Instant hurried_for{};  // the last `trusted_until` whose end has caused keep-alives
+    bool attached = false;           // it knows our session
+    bool reclaiming = false;         // it is being told of the leases from its forerunner
     meta::Hlc limited{};
   };
   explicit ShardLeaders(runtime::Env& env) : env_(env), hurried_(env.executor()) {}
@@ -53,6 +54,13 @@ class ShardLeaders {
   void hurry() {
     is_hurried_ = true;
     hurried_.notify_all();
+  }
+  // The shard has granted a lease. If it was silent until now, its leases count only after a keep-alive.
+  void has_granted(ShardId shard) {
+    Leader& leader = of(shard);
+    if (env_.now() < leader.trusted_until || leader.hurried_for == leader.trusted_until) return;
+    leader.hurried_for = leader.trusted_until;
+    hurry();
   }
   void begin_round() { is_hurried_ = false; }
   runtime::Task<void> wait_for_next_round(runtime::Instant latest) {
