@@ -21,6 +21,19 @@
 #include "app/signals.h"
 
 namespace claudefs::app {
+Result<void> sync_directory(const std::string& path) {
+  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  // A user may have write access without read access; then the directory cannot be synced.
+  if (fd < 0 && errno == EACCES) return {};
+  if (fd < 0) return fail_errno(errno, "open " + path);
+  const bool good = ::fsync(fd) == 0;
+  const int error = errno;
+  ::close(fd);
+  // Some file systems do not support this call for directories, and do not need it.
+  if (!good && error != EINVAL) return fail_errno(error, "sync " + path);
+  return {};
+}
+
 Result<std::string> read_file(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return fail_errno(errno, "read " + path);
@@ -43,20 +56,6 @@ bool write_all(int fd, std::string_view content) {
     content.remove_prefix(static_cast<std::size_t>(n));
   }
   return true;
-}
-
-// Makes new and renamed entries of a directory durable.
-Result<void> sync_directory(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  // A user may have write access without read access; then the directory cannot be synced.
-  if (fd < 0 && errno == EACCES) return {};
-  if (fd < 0) return fail_errno(errno, "open " + path);
-  const bool good = ::fsync(fd) == 0;
-  const int error = errno;
-  ::close(fd);
-  // Some file systems do not support this call for directories, and do not need it.
-  if (!good && error != EINVAL) return fail_errno(error, "sync " + path);
-  return {};
 }
 
 std::string parent_of(const std::string& path) {

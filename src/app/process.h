@@ -19,6 +19,8 @@ Result<void> write_file(const std::string& path, const std::string& content, uns
 Result<bool> make_directory(const std::string& path);
 // For what a command is about to write there: also checks that this user may.
 Result<void> make_writable_directory(const std::string& path);
+// Makes new and renamed entries of a directory durable.
+Result<void> sync_directory(const std::string& path);
 std::string own_executable();
 std::string kernel_release();  // such as "6.1.0-30-amd64"
 

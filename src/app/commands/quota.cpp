@@ -76,6 +76,8 @@ Result<Named> directory_of(const std::string& path, const std::string& volume) {
                 fmt::format("{} is in volume '{}': leave --volume out", path, mounted->volume));
   if (::stat(path.c_str(), &found) != 0)
     return fail(errc_of_errno(errno), fmt::format("{}: {}", path, std::strerror(errno)));
+  // With names=fast the servers may not know a new directory yet.
+  if (S_ISDIR(found.st_mode)) TRY(sync_directory(path));
   return Named{{QuotaKind::directory, {}, found.st_ino}, mounted->volume};
 }
 
