@@ -10,7 +10,7 @@ import re
 import shutil
 import time
 
-from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, drop_caches, wait_for
+from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, wait_for
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
@@ -179,7 +179,6 @@ def lose_an_object(pg, store, lost):
     for node in (1, 2, 3):
         pg.start(node)
     pg.remount()
-    drop_caches()
     done = call([claudefs(), "fsck", "--store", "--json", "--cluster", pg.cluster_file], 180, env=clean_environment(pg.work))
     check(done.code == 3, "fsck: exit %d\n%s%s" % (done.code, done.out, done.err))
     findings = json.loads(done.out)["findings"]

@@ -66,22 +66,20 @@ def cached(directory, other, log, names):
             check(not os.path.exists(os.path.join(directory, name)), "%s is there" % name)
 
     time.sleep(6)  # nobody contends for the names any more
+    os.statvfs(directory)  # wakes all shards: the leases of a silent one could run out during the count
     use()
     use()
-    for _ in range(3):  # the leases of a silent shard may run out just then
-        time.sleep(1.1)  # a name is trusted for a second
+    time.sleep(1.1)  # a name is trusted for a second
+    use()
+    before, began, rounds = mount_metrics(log), time.monotonic(), 0
+    while time.monotonic() - began < 0.5:
         use()
-        before, began, rounds = mount_metrics(log), time.monotonic(), 0
-        while time.monotonic() - began < 0.5:
-            use()
-            rounds += 1
-        took = time.monotonic() - began
-        after = mount_metrics(log)
-        asked = after["claudefs_fuse_requests_total"] - before["claudefs_fuse_requests_total"]
-        sent = after["claudefs_rpc_calls_total"] - before["claudefs_rpc_calls_total"]
-        expected = 0 if KEEPS_ABSENT_NAMES else rounds * len(absent)
-        if asked <= expected + 4:
-            break
+        rounds += 1
+    took = time.monotonic() - began
+    after = mount_metrics(log)
+    asked = after["claudefs_fuse_requests_total"] - before["claudefs_fuse_requests_total"]
+    sent = after["claudefs_rpc_calls_total"] - before["claudefs_rpc_calls_total"]
+    expected = 0 if KEEPS_ABSENT_NAMES else rounds * len(absent)
     check(rounds > 2 and asked <= expected + 4, "%d names looked at %d times were %d requests to the daemon" % (len(names + absent), rounds, asked))
     check(sent <= 3 * 2 * (took + 1) + 6, "%d names looked at %d times were %d messages" % (len(names + absent), rounds, sent))
     entries = os.stat(directory).st_size
