@@ -8,11 +8,11 @@ namespace {
 
 constexpr u64 kNoCookie = u64{1} << 63;  // larger than any cookie
 
-Task<Result<meta::ReadDirectoryReply>> find_or_ask(State& state, meta::ReadDirectory read) {
-  if (std::optional<meta::ReadDirectoryReply> known = state.listings.find(read)) co_return std::move(*known);
-  const u64 started = state.leases.now();
-  meta::ReadDirectoryReply reply = co_await state.session.ask(read.directory.shard(), read);
-  state.listings.learn(started, read, reply);
+Task<Result<meta::ReadDirectoryReply>> find_or_ask(State* state, meta::ReadDirectory read) {
+  if (std::optional<meta::ReadDirectoryReply> known = state->listings.find(read)) co_return std::move(*known);
+  const u64 started = state->leases.now();
+  meta::ReadDirectoryReply reply = co_await state->session.ask(read.directory.shard(), read);
+  state->listings.learn(started, read, reply);
   co_return reply;
 }
 
@@ -25,7 +25,7 @@ Task<Result<meta::ReadDirectoryReply>> ask_page(State& state, meta::ReadDirector
   for (int attempt = 1;; ++attempt) {
     const Names::Asked asked{directory, state.names.fragments().place_at(directory, *from), *from};
     read.directory = *place = asked.place;
-    Result<meta::ReadDirectoryReply> reply = co_await find_or_ask(state, read).result();
+    Result<meta::ReadDirectoryReply> reply = co_await find_or_ask(&state, read).result();
     if (!reply) {
       const bool again = co_await state.names.look_again(reply.error(), attempt, asked);
       if (!again) co_return fail(std::move(reply.error()));

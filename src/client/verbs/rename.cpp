@@ -5,13 +5,13 @@ namespace {
 
 // The answer to an exchange names only one of its inodes. If the other has left its new name since, that
 // change has ended what was known of it.
-Task<InodeId> exchanged_inode(State& state, InodeId directory, std::string name, Caller caller) {
+Task<InodeId> exchanged_inode(State* state, InodeId directory, std::string name, Caller caller) {
   meta::Lookup lookup;
   lookup.parent = directory;
   lookup.name = name;
   lookup.caller = std::move(caller);
   const auto found =
-      co_await state.names.ask(std::move(lookup), &meta::Lookup::parent, std::move(name)).result();
+      co_await state->names.ask(std::move(lookup), &meta::Lookup::parent, std::move(name)).result();
   co_return found && found->reply ? found->reply->inode.id : InodeId{};
 }
 
@@ -69,7 +69,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   state_->leases.touched(reply.moved);
   InodeId other = reply.replaced;
   if (request.mode == meta::RenameMode::exchange)
-    other = co_await exchanged_inode(*state_, request.old_parent, request.old_name, rename.caller);
+    other = co_await exchanged_inode(state_.get(), request.old_parent, request.old_name, rename.caller);
   if (other != InodeId{}) state_->leases.touched(other);
   co_await state_->promises.take_back(reply.moved);
   co_await state_->promises.take_back(other);
