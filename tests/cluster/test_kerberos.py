@@ -18,6 +18,16 @@ echo "10.0.2.2 server.test" > $h/tmp/hosts; mount --bind $h/tmp/hosts $h/etc/hos
 export KRB5_CONFIG=/tmp/krb5.conf PATH=$PATH:/usr/sbin:/usr/bin:/sbin:/bin
 there() { chroot $h /usr/bin/env "$@"; }
 as_user() { there setpriv --reuid USER --regid USER --clear-groups env HOME=/tmp sh -ec "$1"; }
+# Linux makes two pipes for a mount. If both appear between two looks of rpc.gssd, it takes the old one, and then knows only DES.
+# That mount fails before the server sees a ticket. Only this failure gets a second try.
+mount_nfs() {
+  local before=$(grep -sc 'error in gss_set_allowable_enctypes' /tmp/gssd.log)
+  there mount -t nfs -o "$@" /mnt/nfs && return
+  [ "$(grep -sc 'error in gss_set_allowable_enctypes' /tmp/gssd.log)" != "$before" ] || return 1
+  echo "rpc.gssd knows no encryption type of this kernel; trying again"
+  sleep 2  # the pipes go away
+  there mount -t nfs -o "$@" /mnt/nfs
+}
 """
 WITH_TICKETS = r"""
 cp /lab/krb5.conf /lab/client.keytab $h/tmp; chmod 644 $h/tmp/krb5.conf
@@ -29,10 +39,10 @@ as_user 'echo secret | kinit USER > /dev/null'
 SCRIPT = HOST_PROGRAMS + WITH_TICKETS + r"""
 refused() { if "$@" 2>/dev/null; then echo "this was to be refused: $*" >&2; exit 1; fi; }
 try() {  # version, security, more options
-  there mount -t nfs -o vers=$1,proto=tcp,port=PORT,retry=0,sec=$2$3 server.test:/default/$2 /mnt/nfs
+  mount_nfs vers=$1,proto=tcp,port=PORT,retry=0,sec=$2$3 server.test:/default/$2
   as_user "cd /mnt/nfs; head -c 3000000 /dev/urandom > big-$1; sha256sum big-$1 > sum-$1; [ \$(stat -c %U big-$1) = USER ]"
   there umount /mnt/nfs
-  there mount -t nfs -o vers=$1,proto=tcp,port=PORT,retry=0,sec=$2$3 server.test:/default/$2 /mnt/nfs
+  mount_nfs vers=$1,proto=tcp,port=PORT,retry=0,sec=$2$3 server.test:/default/$2
   as_user "cd /mnt/nfs; sha256sum -c --quiet sum-$1"
   refused there sh -c 'echo x >> /mnt/nfs/sum-'$1
   there umount /mnt/nfs
@@ -43,7 +53,7 @@ for security in krb5 krb5i krb5p; do
   try 3 $security ,mountproto=tcp,mountport=PORT,nolock
 done
 there rpc.idmapd -C -p /run/rpc_pipefs  # from now on Linux says "USER@DOMAIN", not a number
-there mount -t nfs -o vers=4.2,proto=tcp,port=PORT,retry=0 server.test:/default/krb5p /mnt/nfs
+mount_nfs vers=4.2,proto=tcp,port=PORT,retry=0 server.test:/default/krb5p
 as_user 'cd /mnt/nfs; chown USER:USER big-4.2; [ $(stat -c %U:%G big-4.2) = USER:USER ]'
 grep -q 'server.test:/default/krb5p .*sec=krb5p' /proc/mounts
 there umount /mnt/nfs

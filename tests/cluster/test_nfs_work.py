@@ -19,7 +19,7 @@ OPTIONS = {"3": "vers=3,mountproto=tcp,mountport=PORT,nolock", "4.1": "vers=4.1"
            "krb5p": "vers=4.2,sec=krb5p"}
 WORK = r"""
 mkdir $h/mnt/marks; mount --bind /marks $h/mnt/marks; cp /lab/nfs_work.sh $h/tmp
-there mount -t nfs -o proto=tcp,port=PORT,retry=0,OPTIONS server.test:/default/PLACE /mnt/nfs
+mount_nfs proto=tcp,port=PORT,retry=0,OPTIONS server.test:/default/PLACE
 as_user 'cd /mnt/nfs; sh /tmp/nfs_work.sh /mnt/marks KINDS'
 there umount /mnt/nfs
 """
