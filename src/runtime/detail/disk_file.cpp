@@ -20,8 +20,11 @@
 namespace claudefs::runtime::detail {
 
 namespace {
-// A write that bypasses the page cache needs offset, length and memory aligned to this, on any device.
+// A call that bypasses the page cache needs offset, length and memory aligned to this, on any device.
 constexpr std::size_t kAlignment = 4096;
+// Below this the cache costs no more, and helps readers that come soon.
+constexpr std::size_t kPastCacheLeast = 256 << 10;
+constexpr std::size_t kMostPerCall = 1u << 30;
 
 struct AlignedPart {
   std::vector<iovec> vectors;
@@ -59,8 +62,9 @@ Task<Result<void>> UringFile::go_direct() { return do_go_direct(state_); }
 Task<Result<void>> UringFile::discard(u64 offset, u64 length) { return do_discard(state_, offset, length); }
 
 Task<Result<std::size_t>> UringFile::do_read(Shared state, u64 offset, MutableByteSpan into) {
-  constexpr std::size_t kMostPerCall = 1u << 30;
   std::size_t done = 0;
+  if (state->reads_past_cache && into.size() >= kPastCacheLeast)
+    done = co_await read_past_cache(state, offset, into);
   while (done < into.size()) {
     const unsigned ask = static_cast<unsigned>(std::min(into.size() - done, kMostPerCall));
     const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
@@ -74,6 +78,22 @@ Task<Result<std::size_t>> UringFile::do_read(Shared state, u64 offset, MutableBy
   co_return done;
 }
 
+// Spares new pages and a copy. Returns how many bytes at the beginning are read; 0 if this is not possible.
+Task<Result<std::size_t>> UringFile::read_past_cache(Shared state, u64 offset, MutableByteSpan into) {
+  if (offset % kAlignment != 0 || reinterpret_cast<std::uintptr_t>(into.data()) % kAlignment != 0)
+    co_return std::size_t{0};
+  const int opened = co_await reopen_direct(state, O_RDONLY);
+  if (opened == -EINVAL) state->reads_past_cache = false;
+  if (opened < 0) co_return std::size_t{0};
+  const Descriptor direct(opened);  // not kept, because a server has thousands of files open
+  const auto ask = static_cast<unsigned>(std::min(into.size(), kMostPerCall) / kAlignment * kAlignment);
+  const int got = co_await state->loop.submit(
+      [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, direct.get(), into.data(), ask, offset); });
+  if (got == -EINVAL || got == -EINTR || got == -EAGAIN) co_return std::size_t{0};
+  if (got < 0) co_return fail_errno(-got, "read " + state->path);
+  co_return static_cast<std::size_t>(got);
+}
+
 Task<Result<void>> UringFile::write_plainly(Shared state, u64 offset, std::vector<Buffer> pieces) {
   const std::size_t begun = co_await write_past_cache(state, offset, pieces);
   co_return co_await do_write(std::move(state), offset, std::move(pieces), 0, begun).result();
@@ -83,10 +103,8 @@ Task<Result<void>> UringFile::write_plainly(Shared state, u64 offset, std::vecto
 // that a server does with them. Returns how many bytes at the beginning are written; 0 if this is not
 // possible.
 Task<Result<std::size_t>> UringFile::write_past_cache(Shared state, u64 offset, std::vector<Buffer> pieces) {
-  // Below this the cache costs no more, and helps readers that come soon.
-  constexpr std::size_t kLeast = 256 << 10;
   AlignedPart part = aligned_part(pieces);
-  if (offset % kAlignment != 0 || part.bytes < kLeast) co_return std::size_t{0};
+  if (offset % kAlignment != 0 || part.bytes < kPastCacheLeast) co_return std::size_t{0};
   if (!state->direct_tried) co_await open_direct(state);
   if (!state->direct) co_return std::size_t{0};
   const int put = co_await state->loop.submit([&](io_uring_sqe* sqe) {
@@ -144,12 +162,16 @@ Task<Result<void>> UringFile::write_durably(Shared state, u64 offset, std::vecto
   co_return Result<void>();
 }
 
+Task<int> UringFile::reopen_direct(Shared state, int access) {
+  const std::string self = fmt::format("/proc/self/fd/{}", state->file.get());
+  co_return co_await state->loop.submit([&](io_uring_sqe* sqe) {
+    io_uring_prep_openat(sqe, AT_FDCWD, self.c_str(), access | O_DIRECT | O_CLOEXEC, 0);
+  });
+}
+
 // Not every file system offers this. Without it, the page cache is used.
 Task<void> UringFile::open_direct(Shared state) {
-  const std::string self = fmt::format("/proc/self/fd/{}", state->file.get());
-  const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_openat(sqe, AT_FDCWD, self.c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC, 0);
-  });
+  const int got = co_await reopen_direct(state, O_WRONLY);
   if (state->direct_tried) {
     if (got >= 0) ::close(got);
     co_return;
@@ -199,13 +221,11 @@ Task<Result<u64>> UringFile::do_size(Shared state) {
 
 // Replaces the descriptor itself by a direct one, so that nothing uses the cache any more.
 Task<Result<void>> UringFile::do_go_direct(Shared state) {
-  const std::string self = fmt::format("/proc/self/fd/{}", state->file.get());
-  const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_openat(sqe, AT_FDCWD, self.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC, 0);
-  });
+  const int got = co_await reopen_direct(state, O_RDWR);
   if (got == -EINVAL) co_return Result<void>();  // a file system that cannot do it, such as tmpfs
   if (got < 0) co_return fail_errno(-got, "open " + state->path);
   state->file = Descriptor(got);
+  state->reads_past_cache = false;
   state->direct_tried = true;
   co_return Result<void>();
 }

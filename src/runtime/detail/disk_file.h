@@ -31,15 +31,19 @@ class UringFile final : public File, public DirectFile {
     std::string path;
     Descriptor direct;  // the same file, opened to bypass the page cache
     bool direct_tried = false;
+    bool reads_past_cache = true;  // false if `file` itself does, or if the file system cannot
   };
   using Shared = std::shared_ptr<State>;
   static Task<Result<std::size_t>> do_read(Shared state, u64 offset, MutableByteSpan into);
+  static Task<Result<std::size_t>> read_past_cache(Shared state, u64 offset, MutableByteSpan into);
   static Task<Result<void>> write_plainly(Shared state, u64 offset, std::vector<Buffer> pieces);
   static Task<Result<std::size_t>> write_past_cache(Shared state, u64 offset, std::vector<Buffer> pieces);
   // The first `begun` bytes are written already.
   static Task<Result<void>> do_write(Shared state, u64 offset, std::vector<Buffer> pieces, int flags,
                                      std::size_t begun = 0);
   static Task<Result<void>> write_durably(Shared state, u64 offset, std::vector<Buffer> pieces);
+  // Returns another descriptor of the file that bypasses the page cache, or a negative errno.
+  static Task<int> reopen_direct(Shared state, int access);
   static Task<void> open_direct(Shared state);
   static Task<Result<void>> do_flush(Shared state);
   static Task<Result<void>> do_allocate(Shared state, u64 size);

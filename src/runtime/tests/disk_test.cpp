@@ -150,6 +150,11 @@ Task<Result<void>> large_writes(Env& env, std::string path) {
     const std::size_t got = co_await file->read_at(0, all.mutable_span());
     EXPECT_EQ(got, model.size());
     EXPECT_TRUE(all.text() == model) << "round " << round;
+    // A large aligned read bypasses the page cache. It must see what is only there, and where the file ends.
+    const std::size_t from = 4096 * random.between(0, model.size() / 4096);
+    Buffer part = Buffer::allocate(random.between(256_KiB, 2_MiB), 4096);
+    const std::size_t there = co_await file->read_at(from, part.mutable_span());
+    EXPECT_TRUE(part.text().substr(0, there) == model.substr(from, part.size())) << "round " << round;
   }
   co_return Result<void>();
 }
