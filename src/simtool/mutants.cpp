@@ -28,6 +28,7 @@ struct UnitTest {
   bool fails_with_it = false;
 };
 constexpr UnitTest kUnitTests[] = {
+    {"data_joins_without_gap", "test_data", "JoinedReads.*", true},
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},
     {"data_rewrites_unseen", "test_data", "Tier.AnObjectStaysWhenTheOneForItsRestIsLost", true},
     {"data_one_loss_at_a_time", "test_data", "Tier.AStoreThatLostAllGetsAllAgain", true},

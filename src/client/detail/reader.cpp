@@ -9,6 +9,7 @@ constexpr int kAttempts = 64;
 constexpr u64 kLookBack = 4_MiB;
 // The cache also keeps what was just read, and that is as much as what is ahead.
 constexpr u64 kCachePartAhead = 3;
+constexpr u64 kStepsAhead = 4;
 constexpr u64 kToldAhead = 64_MiB;  // for all streams together
 constexpr u64 kToldAtOnce = 16_MiB;
 }  // namespace
@@ -121,6 +122,8 @@ bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
   tell_what_follows(file, sequence);
   const u64 until = known_ahead(file, sequence.until, sequence.next + sequence.ahead);
   if (sequence.until >= until) return true;
+  // Chunks that are fetched at the same time share calls.
+  if (sequence.until > sequence.next + sequence.ahead - sequence.ahead / kStepsAhead) return true;
   for (const meta::Extent& extent : file->extents.in(sequence.until, until)) {
     if (extent.offset < sequence.until) continue;
     sequence.until = extent.offset + extent.length;

@@ -292,6 +292,11 @@ TEST_F(FileSystemTest, ChunksAreFetchedAheadOfReadsInOrderOnly) {
   for (const meta::ChunkRef& ref : announced) EXPECT_EQ(std::ranges::count(announced, ref), 1);
   EXPECT_GE(announced.size() * chunk, 12_MiB);
   EXPECT_LE(announced.size() * chunk, 20_MiB);
+  // Small reads fetch ahead in large steps, so that the chunks can share calls.
+  int steps = 0;
+  for (u64 offset = 8_MiB; offset < 13_MiB; offset += 128_KiB)
+    if (fetched(offset, 128_KiB) * chunk >= 1_MiB) ++steps;
+  EXPECT_GE(steps, 2);
 }
 
 TEST_F(FileSystemTest, WhatAnotherClientClosedIsSeenByWhoOpensLater) {

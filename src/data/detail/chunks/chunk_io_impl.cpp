@@ -22,6 +22,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       writing_(parts.env.executor(), kSegmentsAtOnce),
       nodes_(parts.env, parts.client, parts.router),
       direct_reader_({parts.env, nodes_, scope_, parts.session, options.signed_gets}),
+      joined_reads_(nodes_, scope_),
       reader_(parts.env, nodes_),
       pool_(parts.env, parts.router, parts.session),
       direct_(parts.env, nodes_, pool_),
@@ -35,6 +36,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       fetching_bases_(scope_),
       scope_(parts.env.executor()) {
   reader_.use_direct(direct_reader_);
+  reader_.use_joined(joined_reads_);
   reader_.on_bad_copy([this](const ReportBadCopy& bad) { report(bad); });
 }
 

@@ -88,6 +88,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Semaphore writing_;
   Nodes nodes_;
   DirectReader direct_reader_;
+  JoinedReads joined_reads_;
   SegmentReader reader_;
   SegmentPool pool_;
   DirectWriter direct_;

@@ -188,6 +188,10 @@ Task<Result<Buffer>> ChunkIoImpl::open_around_lies(meta::ChunkRef ref, SegmentPt
   co_return fail(std::move(last));
 }
 
+static bool lies_in(ByteSpan part, ByteSpan whole) {
+  return !std::less()(part.data(), whole.data()) && std::less()(part.data(), whole.data() + whole.size());
+}
+
 Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer base,
                                        std::optional<Location> pieces_at) {
   struct Work {
@@ -204,6 +208,8 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
   co_await runtime::compute(
       env_, 1, std::max<u64>(work->stored.size(), ref.chunk_length), [work](std::size_t) {
         work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span());
+        // The stored form may be part of a larger answer, which the cache must not hold on to.
+        if (work->plain && lies_in(*work->plain, work->stored)) work->plain = Buffer::copy_of(*work->plain);
         if (work->plain && work->wants_pieces)
           work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->plain);
       });

@@ -151,10 +151,11 @@ Task<Result<Buffer>> SegmentReader::read_journal(SegmentPtr record, SegmentRange
 Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, ShardMask without) {
   const bool can_rebuild = record->layout.parity_shards != 0;
   const bool trusted = !has(without, place.shard);
-  if (trusted && (!can_rebuild || nodes_.usable(record->nodes[place.shard]))) {
-    Result<Buffer> direct =
-        co_await ask_holder(record, place, can_rebuild ? patience() : kReadTimeout).result();
-    if (direct || !can_rebuild) co_return direct;
+  if (trusted && !can_rebuild) co_return co_await ask_holder(record, place, kReadTimeout).result();
+  if (trusted && nodes_.usable(record->nodes[place.shard])) {
+    // Only this first try is joined with others, so that the damage of a neighbour cannot fail the read.
+    Result<Buffer> direct = co_await ask_holder(record, place, patience(), joined_).result();
+    if (direct) co_return direct;
   }
   CFS_PROBE(data_degraded_read, "bytes are rebuilt from other shards");
   ++degraded_;
@@ -174,23 +175,24 @@ Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, S
   co_return rebuilt;
 }
 
-Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Duration timeout) {
+Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Duration timeout,
+                                               JoinedReads* joined) {
   ShardRead message;
   message.key = record->key_of(place.shard);
   message.offset = static_cast<u32>(place.offset);
   message.length = static_cast<u32>(place.length);
   const NodeId node = record->nodes[place.shard];
   const runtime::Instant began = env_.now();
-  auto reply = co_await nodes_.call(node, message, timeout).result();
+  Task<Result<Buffer>> call = joined != nullptr ? joined->read(node, message, timeout)
+                                                : read_from_holder(&nodes_, node, message, timeout);
+  Result<Buffer> reply = co_await std::move(call).result();
   if (!reply) {
     if (is_lost(reply.error()) && tell_)
       tell_({record->id, message.key.generation, message.key.index, false});
     co_return fail(std::move(reply.error()));
   }
-  if (reply->payload.size() != place.length)
-    co_return fail(Errc::corrupt, fmt::format("node {} answered with another length", node));
   usual_ns_ += ((env_.now() - began).count() - usual_ns_) / 8;
-  co_return std::move(reply->payload);
+  co_return reply;
 }
 
 struct SegmentReader::Gathered {

@@ -8,6 +8,7 @@
 
 #include "codec/erasure.h"
 #include "codec/stripe_layout.h"
+#include "data/detail/segments/joined_reads.h"
 #include "data/detail/segments/nodes.h"
 #include "data/detail/segments/segment_directory.h"
 #include "data/detail/tier/direct_reader.h"
@@ -28,6 +29,7 @@ class SegmentReader {
   using BadCopy = std::function<void(const ReportBadCopy&)>;
   void on_bad_copy(BadCopy tell) { tell_ = std::move(tell); }
   void use_direct(DirectReader& direct) { direct_ = &direct; }  // outlives this
+  void use_joined(JoinedReads& joined) { joined_ = &joined; }   // outlives this
 
   // `without`: shards that must not be used, because their bytes are wrong. Errors: stale (the segment is
   // gone), unavailable (enough shards may come back), corrupt (too few good copies exist, or the record is
@@ -52,7 +54,8 @@ class SegmentReader {
                                                          ShardMask without);
   runtime::Task<Result<Buffer>> read_stored(SegmentId segment, SegmentRange range);
   runtime::Task<Result<Buffer>> read_place(SegmentPtr record, Place place, ShardMask without);
-  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, runtime::Duration timeout);
+  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, runtime::Duration timeout,
+                                           JoinedReads* joined = nullptr);
   runtime::Task<Result<Buffer>> rebuild(SegmentPtr record, Place place, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> reconstruct(SegmentPtr record, Place stretch,
                                                          std::vector<unsigned> wanted, ShardMask without);
@@ -66,6 +69,7 @@ class SegmentReader {
   Nodes& nodes_;
   BadCopy tell_;
   DirectReader* direct_ = nullptr;  // clients have one
+  JoinedReads* joined_ = nullptr;   // the same
   i64 usual_ns_ = 0;                // smoothed time of a good read
   u64 degraded_ = 0;
 };

@@ -1,0 +1,59 @@
+#include "data/detail/segments/joined_reads.h"
+
+#include "base/mutant.h"
+#include "base/probe.h"
+
+namespace claudefs::data {
+
+using runtime::Task;
+
+constexpr u64 kJoinedMost = 1_MiB;  // other answers on the connection wait behind it
+constexpr u64 kGapMost = 4_KiB;     // a chunk's proof lies between it and the next one
+
+Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead read,
+                                      runtime::Duration timeout) {
+  auto reply = co_await nodes->call(holder, read, timeout);
+  if (reply.payload.size() != read.length)
+    co_return fail(Errc::corrupt, fmt::format("node {} answered with another length", holder));
+  co_return std::move(reply.payload);
+}
+
+struct JoinedReads::Call {
+  Call(runtime::Executor& executor, NodeId to, const ShardRead& first)
+      : holder(to), read(first), answered(executor) {}
+  bool is_continued_by(NodeId to, const ShardRead& next) const {
+    const u64 end = u64{read.offset} + read.length;
+    return to == holder && next.offset >= end && next.offset - end <= kGapMost &&
+           u64{next.offset} + next.length - read.offset <= kJoinedMost;
+  }
+
+  NodeId holder;
+  ShardRead read;
+  runtime::Event answered;
+  Result<Buffer> bytes;
+};
+
+Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, runtime::Duration timeout) {
+  std::shared_ptr<Call> call = unsent_[read.key];
+  if (call != nullptr && call->is_continued_by(holder, read)) {
+    CFS_PROBE(data_reads_joined, "reads of neighbouring chunks share a call");
+    if (CFS_MUTANT(data_joins_without_gap, "data: joined reads forget the bytes between two chunks"))
+      read.offset = call->read.offset + call->read.length;
+    call->read.length = read.offset + read.length - call->read.offset;
+  } else {
+    unsent_[read.key] = call = std::make_shared<Call>(scope_.executor(), holder, read);
+    scope_.spawn(send(call, timeout));
+  }
+  co_await call->answered.wait();
+  if (!call->bytes) co_return call->bytes;
+  co_return call->bytes->slice(read.offset - call->read.offset, read.length);
+}
+
+Task<void> JoinedReads::send(std::shared_ptr<Call> call, runtime::Duration timeout) {
+  co_await scope_.executor().yield();
+  unsent_.erase(call->read.key);
+  call->bytes = co_await read_from_holder(&nodes_, call->holder, call->read, timeout).result();
+  call->answered.set();
+}
+
+}  // namespace claudefs::data

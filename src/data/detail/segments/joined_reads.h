@@ -1,0 +1,33 @@
+// Joins reads of neighbouring bytes of a shard into one call. A stream asks for many chunks at once, and each
+// call costs a message, a request to the disk and wake-ups on both sides.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "data/detail/segments/nodes.h"
+#include "data/messages.h"
+
+namespace claudefs::data {
+
+// Makes one call, and returns exactly the bytes that it asks for.
+runtime::Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead read,
+                                               runtime::Duration timeout);
+
+class JoinedReads {
+ public:
+  JoinedReads(Nodes& nodes, runtime::Scope& scope) : nodes_(nodes), scope_(scope) {}
+  // Waits only for the tasks that are ready to run. All reads of a call share its error and its memory. So a
+  // damaged block also fails its neighbours.
+  runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, runtime::Duration timeout);
+
+ private:
+  struct Call;
+  runtime::Task<void> send(std::shared_ptr<Call> call, runtime::Duration timeout);
+
+  Nodes& nodes_;
+  runtime::Scope& scope_;
+  std::map<store::ShardKey, std::shared_ptr<Call>> unsent_;  // the latest of each shard
+};
+
+}  // namespace claudefs::data
