@@ -46,7 +46,14 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
     return make_rocks(env, std::move(directory), rocks);
   };
   out.open_http = runtime::Http::create;
-  out.resident_bytes = resident_bytes;
+  // Every heartbeat asks, and to read the figure costs as much as the rest of it.
+  out.resident_bytes = [bytes = u64{0}, valid_until = 0.0]() mutable {
+    if (const double now = monotonic_seconds(); now >= valid_until) {
+      bytes = resident_bytes();
+      valid_until = now + 2;
+    }
+    return bytes;
+  };
   out.register_methods = [io_uring](node::Node& node, net::MethodTable& methods) {
     node::Node* at = &node;
     admin::register_describe(

@@ -39,7 +39,7 @@ std::string Node::address_of(NodeId node) const { return nodes_ ? nodes_->addres
 std::string Node::address() const { return server_->address(); }
 std::size_t Node::connections() const { return server_->connections(); }
 
-u64 Node::log_bytes() const { return journal_->disk_bytes() + kv_->stats().disk_bytes + raft_->log_bytes(); }
+u64 Node::log_bytes() const { return journal_->disk_bytes() + kv_->disk_bytes() + raft_->log_bytes(); }
 
 u64 Node::log_bytes_wanted() const {
   const u64 most = journal_bytes_ + kRaftFilesMost * raft_file_bytes_;
@@ -77,7 +77,7 @@ cluster::NodeStats Node::stats() const {
   out.journal_bytes = journal_->live_bytes();
   out.shard_bytes = data_disks_->shards()->used_bytes();
   out.shard_bytes_max = data_disks_->shards()->capacity_bytes();
-  out.metadata_bytes = kv_->stats().disk_bytes;
+  out.metadata_bytes = kv_->disk_bytes();
   out.raw_used = out.shard_bytes + log_bytes();
   out.resident_bytes = options_.resident_bytes ? options_.resident_bytes() : 0;
   out.groups_led = static_cast<u32>(service_->led().size());

@@ -59,11 +59,6 @@ class KvIterator {
 // The first key behind all keys that begin with `prefix`: the end of a scan of these.
 std::string end_of_prefix(std::string_view prefix);
 
-struct KvStats {
-  u64 disk_bytes = 0;
-  u64 memory_bytes = 0;
-};
-
 struct KvFile {
   std::string name;
   u64 bytes = 0;
@@ -77,7 +72,7 @@ class Kv {
   virtual std::unique_ptr<KvIterator> iterate() const = 0;
   // When this ends, everything that was written before the call is durable.
   virtual runtime::Task<Result<void>> flush() = 0;
-  virtual KvStats stats() const = 0;
+  virtual u64 disk_bytes() const = 0;
   // How much must be free on its disk, so that it can flush however many rows it has in memory.
   virtual u64 room_to_flush() const { return 0; }
   // The files with the durable content, for a scrub, and a full check of one of them. Errors: corrupt,

@@ -67,12 +67,6 @@ runtime::Task<Result<void>> MemoryKv::flush() {
   co_return Result<void>();
 }
 
-KvStats MemoryKv::stats() const {
-  KvStats stats;
-  for (const auto& [key, value] : *now_) stats.memory_bytes += key.size() + value.size();
-  return stats;
-}
-
 void MemoryKv::crash(runtime::Random& random) {
   const std::size_t kept = random.between(0, since_.size());
   for (std::size_t i = 0; i < kept; ++i) apply(durable_, since_[i]);

@@ -17,7 +17,7 @@ class MemoryKv final : public Kv {
   // The iterator shares the map. The next write then copies the map first.
   std::unique_ptr<KvIterator> iterate() const override;
   runtime::Task<Result<void>> flush() override;
-  KvStats stats() const override;
+  u64 disk_bytes() const override { return 0; }
 
   // Keeps what is left after a power loss: the last flush, and a random number of the batches after it, as a
   // prefix. What is left counts as durable.

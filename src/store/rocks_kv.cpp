@@ -240,16 +240,10 @@ class RocksKv final : public Kv {
     co_return fail(error_of(*status, directory_ + file));
   }
 
-  KvStats stats() const override {
-    KvStats stats;
-    u64 tables = 0, pinned = 0, memory = 0, cache = 0;
+  u64 disk_bytes() const override {
+    u64 tables = 0;
     db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &tables);
-    db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &memory);
-    db_->GetIntProperty(rocksdb::DB::Properties::kEstimateTableReadersMem, &pinned);
-    db_->GetIntProperty(rocksdb::DB::Properties::kBlockCacheUsage, &cache);
-    stats.disk_bytes = tables;
-    stats.memory_bytes = memory + pinned + cache + rows_.bytes() + recent_.bytes();
-    return stats;
+    return tables;
   }
   u64 room_to_flush() const override { return room_for(std::max(unflushed_bytes(), memory_most_)); }
 

@@ -95,7 +95,7 @@ class SearchedKv final : public store::Kv {
     return rows_.iterate();
   }
   runtime::Task<Result<void>> flush() override { return rows_.flush(); }
-  store::KvStats stats() const override { return rows_.stats(); }
+  u64 disk_bytes() const override { return rows_.disk_bytes(); }
   mutable std::set<std::string> missed;
   mutable int scans = 0;
 

@@ -14,7 +14,7 @@ class HalfReadKv final : public store::Kv {
   Result<std::optional<std::string>> get(std::string_view key) const override { return below.get(key); }
   Result<void> write(const store::KvBatch& batch) override { return below.write(batch); }
   runtime::Task<Result<void>> flush() override { return below.flush(); }
-  store::KvStats stats() const override { return below.stats(); }
+  u64 disk_bytes() const override { return below.disk_bytes(); }
   std::unique_ptr<store::KvIterator> iterate() const override {
     return std::make_unique<Iterator>(below.iterate(), rows_read);
   }

@@ -18,7 +18,7 @@ struct RoomyKv final : store::Kv {
   Result<void> write(const store::KvBatch& batch) override { return memory.write(batch); }
   std::unique_ptr<store::KvIterator> iterate() const override { return memory.iterate(); }
   runtime::Task<Result<void>> flush() override { return memory.flush(); }
-  store::KvStats stats() const override { return memory.stats(); }
+  u64 disk_bytes() const override { return memory.disk_bytes(); }
   u64 room_to_flush() const override { return room; }
   store::MemoryKv memory;
   u64 room = 0;

@@ -100,10 +100,4 @@ runtime::Task<Result<void>> ImageKv::write_image() {
   co_return Result<void>();
 }
 
-store::KvStats ImageKv::stats() const {
-  store::KvStats out;
-  out.disk_bytes = image_bytes_;
-  return out;
-}
-
 }  // namespace claudefs::simulator

@@ -25,7 +25,7 @@ class ImageKv final : public store::Kv {
   Result<void> write(const store::KvBatch& batch) override;
   std::unique_ptr<store::KvIterator> iterate() const override { return memory_.iterate(); }
   runtime::Task<Result<void>> flush() override;
-  store::KvStats stats() const override;
+  u64 disk_bytes() const override { return image_bytes_; }
 
  private:
   runtime::Task<Result<void>> load();

@@ -227,7 +227,7 @@ TEST(RocksKv, FlushedBatchesSurviveAProcessThatDies) {
   auto revived = open_rocks(reactor->env(), copy);
   ASSERT_TRUE(revived.has_value()) << revived.error().to_string();
   EXPECT_EQ(contents(**revived), model);
-  EXPECT_GT((*revived)->stats().disk_bytes, 0u);
+  EXPECT_GT((*revived)->disk_bytes(), 0u);
 }
 
 // A disk that other programs have filled. Functions that the store does not need are unsupported.
@@ -284,7 +284,7 @@ TEST(RocksKv, IsAskedToWriteNothingWhileItsDiskIsFull) {
     EXPECT_FALSE(watching->valid()) << "it shows what came later";
     EXPECT_EQ(contents(**kv), model);
     EXPECT_EQ(run(*reactor, (*kv)->flush()).error().code, Errc::no_space);
-    EXPECT_EQ((*kv)->stats().disk_bytes, 0u);
+    EXPECT_EQ((*kv)->disk_bytes(), 0u);
     env.shared.free = 1_GiB;
     ASSERT_TRUE(run(*reactor, (*kv)->flush()).has_value());
   }
