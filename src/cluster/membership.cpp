@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "cluster/detail/heard.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::cluster {
 
@@ -217,7 +218,10 @@ class MembershipImpl final : public Membership {
         const Duration until = shared_->options.interval * (i + 1) / next.size();
         if (co_await stopped_.wait_until(began + until)) co_return;
       }
-      if (is_first || next.empty()) co_await stopped_.wait_until(began + shared_->options.interval);
+      if (is_first)
+        co_await stopped_.wait_until(began + shared_->options.interval);
+      else if (next.empty())
+        co_await stopped_.wait_until(runtime::next_round(began, shared_->options.interval));
     }
   }
   Task<void> beat(NodeId to, Listeners group) {
@@ -275,7 +279,7 @@ class MembershipImpl final : public Membership {
           log::warn("cluster", "node is down: it does not answer; start it again, or see its log",
                     {log::kv("node", member.node), log::kv("address", address)});
       }
-    } while (!co_await stopped_.wait_until(env_.now() + shared_->options.interval));
+    } while (!co_await stopped_.wait_until(runtime::next_round(env_.now(), shared_->options.interval)));
   }
 
   runtime::Env& env_;

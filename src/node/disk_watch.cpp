@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -48,7 +49,7 @@ Task<void> DiskWatch::stop() {
 }
 
 Task<void> DiskWatch::look_every_second() {
-  while (!co_await stopped_.wait_until(env_.now() + kLookEvery)) {
+  while (!co_await stopped_.wait_until(runtime::next_round(env_.now(), kLookEvery))) {
     for (auto& [device, disk] : disks_) {
       const Result<runtime::DiskSpace> space = co_await env_.disk().space(disk.directory).result();
       if (space) take(device, disk, *space);  // if a disk does not answer, those who write to it will notice

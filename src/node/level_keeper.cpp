@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -57,7 +58,7 @@ Task<void> LevelKeeper::follow() {
       log::warn("server", "the superblock cannot be written, trying again",
                 {log::kv("error", done.error().to_string())});
     if (done && wanted == parts_.reads && level_ == parts_.reads) co_return;  // none of them ever falls
-  } while (!co_await stopped_.wait_until(parts_.env.now() + kFollowEvery));
+  } while (!co_await stopped_.wait_until(runtime::next_round(parts_.env.now(), kFollowEvery)));
 }
 
 bool LevelKeeper::is_due(const cluster::Formats& formats) const {
@@ -70,7 +71,7 @@ Task<void> LevelKeeper::lead(ShardId shard) {
   if (shard != ShardId{0}) co_return;
   for (;;) {
     (void)co_await lead_once(shard).result();
-    co_await parts_.env.executor().sleep(kFollowEvery);
+    co_await runtime::sleep_until_round(parts_.env.executor(), kFollowEvery);
   }
 }
 

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -53,7 +54,7 @@ Task<void> MetadataCopier::lead(ShardId shard) {
   error_.clear();
   runtime::Instant next = parts_.env.now();
   for (;;) {
-    co_await parts_.env.executor().sleep(kCopyRound);
+    co_await runtime::sleep_until_round(parts_.env.executor(), kCopyRound);
     if (parts_.env.now() < next || !parts_.store || parts_.store() == nullptr) continue;
     const meta::ReadContext& state = parts_.service.machine(shard)->reader();
     if (meta::level_of(state) < 2) continue;

@@ -11,6 +11,7 @@
 #include "meta/level.h"
 #include "meta/nodes.h"
 #include "meta/remove_node.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -49,7 +50,7 @@ Task<void> NodeKeeper::keep(ShardId shard) {
       (void)co_await take_off_empty(shard).result();
       look_at = service_.env().now() + kLookAtEmptyEvery;
     }
-    co_await service_.env().executor().sleep(kKeepEvery);
+    co_await runtime::sleep_until_round(service_.env().executor(), kKeepEvery);
   }
 }
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::node {
 
@@ -69,7 +70,7 @@ bool ShardSpreader::is_given_up(NodeId node) const {
 
 Task<void> ShardSpreader::run(ShardId shard) {
   for (;;) {
-    co_await parts_.env.executor().sleep(kSpreadEvery);
+    co_await runtime::sleep_until_round(parts_.env.executor(), kSpreadEvery);
     const Result<void> done = co_await step(shard).result();
     if (!done)
       log::debug("cluster", "a metadata shard cannot move now; it will be tried again",

@@ -22,6 +22,7 @@
 #include "data/detail/tier/uploader.h"
 #include "data/detail/tier/warmer.h"
 #include "data/ops/ops.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 namespace {
@@ -256,7 +257,7 @@ class NodeServiceImpl final : public NodeService {
  private:
   // Returns false when the service stops.
   Task<bool> pause(runtime::Duration time) {
-    const runtime::Instant until = env_.now() + time;
+    const runtime::Instant until = runtime::next_round(env_.now(), time);
     while (!core_->background.stopping && env_.now() < until) (void)co_await stopped_.wait_until(until);
     co_return !core_->background.stopping;
   }

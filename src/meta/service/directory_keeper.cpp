@@ -9,6 +9,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/hlc.h"
 #include "meta/names.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 namespace {
@@ -74,7 +75,7 @@ void DirectoryKeeper::note_changes(ShardId shard, const std::vector<InodeId>& in
 Task<void> DirectoryKeeper::tend(ShardId shard, Term) {
   changed_.erase(shard);
   for (;;) {
-    co_await service_.env().executor().sleep(kEvery);
+    co_await runtime::sleep_until_round(service_.env().executor(), kEvery);
     const Changes changes = std::exchange(changed_[shard], {});
     co_await split_some(shard, changes);
     co_await merge_some(shard, changes);

@@ -6,6 +6,7 @@
 #include "meta/detail/records.h"
 #include "meta/detail/trash.h"
 #include "meta/service/namespace_service.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 namespace {
@@ -37,10 +38,10 @@ runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
 runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
   runtime::Env& env = service_.env();
   OrphanSearch search{.not_before = env.now() + kHoldOpenFor};
-  runtime::Instant next = env.now() + 1s;
+  runtime::Instant next = runtime::next_round(env.now(), 1s);
   for (u32 round = 1;; ++round) {
     co_await env.executor().sleep_until(next);
-    next = env.now() + 1s;
+    next = runtime::next_round(env.now(), 1s);
     bool orphans = true, trash = true;
     while (env.now() < next) {
       const runtime::Instant began = env.now();
@@ -155,7 +156,7 @@ runtime::Task<Result<void>> NamespaceService::expire(ShardId shard) {
 runtime::Task<void> NamespaceService::resolve_prepared(ShardId shard, Term) {
   std::map<TxnId, runtime::Instant> seen;
   for (;;) {
-    co_await service_.env().executor().sleep(500ms);
+    co_await runtime::sleep_until_round(service_.env().executor(), 500ms);
     const runtime::Instant now = service_.env().now();
     const Hlc late = hlc_before(hlc_of(service_.env().wall_now()), kPreparedAge / 1ms);
     std::map<TxnId, runtime::Instant> still;

@@ -9,6 +9,7 @@
 #include "meta/nodes.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/session_volume.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 namespace {
@@ -71,7 +72,7 @@ runtime::Task<void> LeaseKeeper::fence(LedPtr led, SessionId session, std::strin
 runtime::Task<void> LeaseKeeper::watch_sessions() {
   runtime::Instant last = env_.now();
   for (;;) {
-    co_await env_.executor().sleep(kWatchEvery);
+    co_await runtime::sleep_until_round(env_.executor(), kWatchEvery);
     const runtime::Instant now = env_.now();
     if (now - last > kStoodStill) awake_since_ = now;
     last = now;

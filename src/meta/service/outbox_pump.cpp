@@ -5,6 +5,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/outbox.h"
 #include "meta/service/service.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 namespace {
@@ -27,7 +28,8 @@ class Pump {
       shard_.outbox_dirty = shard_.outbox_urgent = false;
       for (const ShardId to : waiting())
         if (sending_.insert(to).second) scope_.spawn(send(to));
-      if (!shard_.outbox_dirty) co_await shard_.outbox_grew.wait_until(executor().now() + 1s);
+      if (!shard_.outbox_dirty)
+        co_await shard_.outbox_grew.wait_until(runtime::next_round(executor().now(), 1s));
       const runtime::Instant gathered = executor().now() + kGather;
       while (!shard_.outbox_urgent && shard_.outbox_dirty && executor().now() < gathered)
         co_await shard_.outbox_grew.wait_until(gathered);

@@ -6,6 +6,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/service/namespace_service.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 
@@ -85,7 +86,7 @@ bool removed_directories_of(const ReadContext& state, std::string& from, PurgeVo
 // Not a part of clean_up(), because a large volume takes minutes.
 runtime::Task<void> NamespaceService::empty_volumes(ShardId shard, Term) {
   for (;;) {
-    co_await service_.env().executor().sleep(1s);
+    co_await runtime::sleep_until_round(service_.env().executor(), 1s);
     (void)co_await purge_volumes(shard).result();
   }
 }

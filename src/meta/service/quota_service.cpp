@@ -6,6 +6,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
 #include "meta/ops/ops.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta {
 namespace {
@@ -179,7 +180,7 @@ Task<Result<Buffer>> QuotaService::charge_trees(Asked<ChargeTrees> asked) {
 
 Task<void> QuotaService::go_on_charging(ShardId shard, Term) {
   for (;;) {
-    co_await service_.env().executor().sleep(1s);
+    co_await runtime::sleep_until_round(service_.env().executor(), 1s);
     while (load_charging(service_.machine(shard)->reader()).waiting != 0) {
       (void)co_await service_.propose_op(shard, ChargeTrees()).result();
       co_await service_.env().executor().sleep(5ms);  // gives other requests their turn
@@ -262,7 +263,7 @@ Task<Result<Buffer>> QuotaService::reserve_quota(Asked<ReserveQuota> asked) {
 
 Task<void> QuotaService::watch_soft_limits(ShardId shard, Term) {
   for (;;) {
-    co_await service_.env().executor().sleep(kQuotaWatchEvery);
+    co_await runtime::sleep_until_round(service_.env().executor(), kQuotaWatchEvery);
     const ListLimitsReply limits = *read_limits(service_.machine(shard)->reader(), ListLimits{});
     for (const ListLimitsReply::Row& row : limits.rows)
       if (!row.limits.soft.is_nothing()) (void)co_await watch(shard, row).result();

@@ -10,6 +10,7 @@
 #include "meta/inline_content.h"
 #include "meta/redundancy.h"
 #include "meta/tier_policy.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -31,7 +32,7 @@ Task<void> Consolidator::run(ShardId shard) {
   runtime::Duration pause = kConsolidateRound;
   runtime::Instant caught_up = env.now();
   while (!background_.stopping) {
-    co_await env.executor().sleep(std::exchange(pause, kConsolidateRound));
+    co_await runtime::sleep_until_round(env.executor(), std::exchange(pause, kConsolidateRound));
     background_.forget_past(skips);
     // Look into the state and do not ask the leader, though it is here: that would keep the shard's Raft
     // group awake.

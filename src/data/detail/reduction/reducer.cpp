@@ -7,6 +7,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -26,7 +27,7 @@ constexpr int kRounds = 3;               // rounds of asking for bases
 Task<void> Reducer::run(ShardId shard) {
   RetryTimes<SegmentId> retry;
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(std::min(kReduceRound, after_));
+    co_await runtime::sleep_until_round(background_.env.executor(), std::min(kReduceRound, after_));
     background_.forget_past(retry);
     std::vector<SegmentRecord> chosen = co_await choose(shard, retry);
     for (SegmentBatch& batch :

@@ -11,6 +11,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -67,7 +68,7 @@ Task<void> Repairer::run(ShardId shard) {
   while (!background_.stopping) {
     co_await look_at_reported(led);
     co_await pass(led);
-    const runtime::Instant next = background_.env.now() + kBetweenPasses;
+    const runtime::Instant next = runtime::next_round(background_.env.now(), kBetweenPasses);
     while (led.reported.empty() && background_.env.now() < next && !background_.stopping)
       (void)co_await led.wake.wait_until(next);
   }

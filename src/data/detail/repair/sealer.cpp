@@ -8,6 +8,7 @@
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -25,7 +26,7 @@ Task<void> Sealer::run(ShardId shard) {
   Times retry, seen;
   std::optional<u64> returns_seen;
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kSealRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kSealRound);
     // A node that has started anew may have lost its journal. A new leader does not know who did.
     const bool at_once =
         std::exchange(returns_seen, background_.watch.returns()) != background_.watch.returns();

@@ -8,6 +8,7 @@
 #include "codec/stripe_layout.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/promises.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -24,7 +25,7 @@ constexpr std::size_t kMovesMost = 1024;  // in one round
 Task<void> Balancer::run(ShardId shard) {
   led_.insert_or_assign(shard, LedShard(background_.env));
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kBalanceRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kBalanceRound);
     std::vector<Move> moves = co_await choose(shard);
     const runtime::Instant until = background_.env.now() + kWorkTime;
     for (std::size_t at = 0; at < moves.size() && background_.env.now() < until && !background_.stopping;) {

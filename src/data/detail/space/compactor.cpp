@@ -8,6 +8,7 @@
 #include "cluster/ask_shards.h"
 #include "codec/chunk_proof.h"
 #include "data/detail/tier/cold_store.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -35,7 +36,7 @@ Task<void> Compactor::run(ShardId shard) {
   RetryTimes<SegmentId> retry;
   moved_of_[shard] = 0;
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kCompactRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kCompactRound);
     background_.forget_past(retry);
     std::vector<SegmentRecord> chosen = co_await choose(shard, retry);
     for (SegmentBatch& batch :

@@ -7,6 +7,7 @@
 #include "cluster/ask_shards.h"
 #include "data/detail/index/promises.h"
 #include "meta/operations.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -40,7 +41,7 @@ Task<void> Reclaimer::run(ShardId shard) {
   RateMeter& rate = rates_.insert_or_assign(shard, RateMeter(background_.env)).first->second;
   runtime::Instant next{};
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kReclaimRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kReclaimRound);
     if (background_.env.now() >= next && has_old_chunks(shard) && !co_await reclaim_chunks(shard))
       next = background_.env.now() + kWhilePinned;
     co_await remove_segments(shard, rate);

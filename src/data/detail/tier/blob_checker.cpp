@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -23,7 +24,7 @@ Task<void> BlobChecker::run(ShardId shard) {
   u64 done = round_now();
   std::weak_ptr<objects::ObjectStore> checked_in;
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kCheckLook);
+    co_await runtime::sleep_until_round(background_.env.executor(), kCheckLook);
     const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
     const u64 round = round_now();
     if (objects == nullptr || (round == done && checked_in.lock() == objects)) continue;

@@ -5,6 +5,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/blob_format.h"
 #include "meta/restore.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -17,7 +18,7 @@ constexpr runtime::Duration kWritingMost = 15min;
 
 Task<void> BlobKeeper::run(ShardId shard) {
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kTidyRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kTidyRound);
     if (store_.of(background_, shard) == nullptr) continue;
     const Result<void> done = co_await tidy(shard).result();
     if (!done)

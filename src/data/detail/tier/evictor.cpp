@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/tier/flash_rules.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -22,7 +23,7 @@ Task<void> Evictor::run(ShardId shard) {
   bool evicting = false;
   runtime::Instant next_look = background_.env.now();
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kEvictRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kEvictRound);
     if (store_.of(background_, shard) == nullptr) continue;
     const double part = part_to_free();
     evicting = part > 0 && (evicting || store_.is_room_short(background_));

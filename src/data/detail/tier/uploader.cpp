@@ -9,6 +9,7 @@
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/detail/tier/flash_rules.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -21,7 +22,7 @@ constexpr runtime::Duration kWaitMost = 5min;  // after failures, between two tr
 Task<void> Uploader::run(ShardId shard) {
   runtime::Duration wait = kStoreRound;
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(wait);
+    co_await runtime::sleep_until_round(background_.env.executor(), wait);
     const runtime::Duration longer =
         std::min<runtime::Duration>(std::max<runtime::Duration>(wait, 5s) * 2, kWaitMost);
     wait = kStoreRound;

@@ -5,6 +5,7 @@
 #include "base/probe.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -24,7 +25,7 @@ bool Warmer::ask(ShardId shard, const WarmSegments& op) {
 
 Task<void> Warmer::run(ShardId shard) {
   while (!background_.stopping) {
-    co_await background_.env.executor().sleep(kWarmRound);
+    co_await runtime::sleep_until_round(background_.env.executor(), kWarmRound);
     for (const auto& [segment, wanted] : std::exchange(asked_[shard], {})) {
       if (!has_room(wanted) || background_.stopping) continue;
       if (co_await warm(shard, segment) && wanted) co_await keep(shard, segment);
