@@ -5,6 +5,7 @@ Nothing here waits without a limit. A test that fails raises Failure; one that c
 import contextlib
 import glob
 import http.client
+import itertools
 import json
 import os
 import random
@@ -272,6 +273,7 @@ def print_outcome(outcome):
 class Playground:
     """A cluster of its own: servers, loopback sockets, a FUSE mount, all below one directory."""
 
+    fresh_mounts = itertools.count()
     made = []
 
     # No trash unless asked for: scenarios expect space back at once.
@@ -389,6 +391,13 @@ class Playground:
 
     def umount(self, where):
         must([claudefs(), "umount", where], 60, env=clean_environment(self.work))
+
+    @contextlib.contextmanager
+    def fresh_mount(self, node=1, volume="default"):
+        """A mount with nothing in memory, to read what the nodes have while other mounts stay."""
+        where = self.mount_again("fresh-%d" % next(self.fresh_mounts), node, volume)
+        yield where
+        self.umount(where)
 
     # Health
 

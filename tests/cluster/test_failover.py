@@ -42,7 +42,7 @@ def start_writers(base, work, turn):
     return jobs
 
 
-def end_writers(jobs):
+def end_writers(pg, jobs):
     """All they were told to be durable is there. Gives how many steps that were."""
     ended = [seed for process, _, _, seed in jobs if process.poll() is not None]
     for process, *_ in jobs:
@@ -50,11 +50,13 @@ def end_writers(jobs):
         process.wait(20)
     check(not ended, "writers failed: %s" % ended)
     errors, total = [], 0
-    for _, directory, journal, seed in jobs:
-        found, acknowledged = crash_writer.check_directory(directory, journal, seed)
-        errors += found
-        total += acknowledged
-        os.unlink(journal)
+    with pg.fresh_mount() as fresh:
+        for _, directory, journal, seed in jobs:
+            there = os.path.join(fresh, os.path.relpath(directory, pg.mount))
+            found, acknowledged = crash_writer.check_directory(there, journal, seed)
+            errors += found
+            total += acknowledged
+            os.unlink(journal)
     check(not errors, "of %d acknowledged steps:\n%s" % (total, "\n".join(errors[:10])))
     return total
 
@@ -71,7 +73,7 @@ def one_kill(pg, work, turn):
     time.sleep(1.5)
     probed = prober.stop()
     pg.start(node)
-    steps = end_writers(jobs)
+    steps = end_writers(pg, jobs)
     check(not probed["errors"], "operations failed when node %d died: %s" % (node, probed["errors"][:5]))
     check(probed["operations"] > 20, "only %d operations were probed" % probed["operations"])
     check(probed["longest_gap"] <= LONGEST_GAP, "node %d, leader of %d shards, was killed: %.2f s without an operation; at most %.0f s is allowed" % (

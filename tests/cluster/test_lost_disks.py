@@ -25,8 +25,11 @@ def content(number):
 class Load:
     """Writes and fsyncs files and reads back what was written, until told to stop. Every error counts."""
 
-    def __init__(self, base):
-        self.base = base
+    def __init__(self, pg):
+        self.pg = pg
+        # The usual cache would keep all that was written, and no read would reach a node.
+        self.mount = pg.mount_again("load", options="cache=1MiB")
+        self.base = os.path.join(self.mount, "load")
         self.done = []  # acknowledged
         self.errors = []
         self.reads = 0
@@ -35,7 +38,7 @@ class Load:
         self.going = threading.Event()
         self.going.set()
         self.threads = [threading.Thread(target=self.guard, args=(work,)) for work in (self.write, self.read)]
-        os.makedirs(base)
+        os.makedirs(self.base)
         for thread in self.threads:
             thread.start()
 
@@ -91,14 +94,13 @@ class Load:
         for thread in self.threads:
             thread.join(120)
             check(not thread.is_alive(), "an operation hangs for more than 120 s")
+        self.pg.umount(self.mount)
 
 
-def read_all(pg, load, node, name):
-    """Through a client that has nothing cached."""
-    fresh = pg.mount_again(name, node=node)
-    for number in list(load.done):
-        load.compare(number, os.path.join(fresh, os.path.basename(load.base)))
-    pg.umount(fresh)
+def read_all(pg, load, node):
+    with pg.fresh_mount(node) as fresh:
+        for number in list(load.done):
+            load.compare(number, os.path.join(fresh, os.path.basename(load.base)))
 
 
 def lose(pg, load, node, while_it_runs):
@@ -109,7 +111,7 @@ def lose(pg, load, node, while_it_runs):
     if os.path.exists(pg.data(node)):  # also what it has made again since
         shutil.rmtree(pg.data(node))
     before = len(load.done)
-    read_all(pg, load, node % pg.nodes + 1, "degraded-%d" % node)
+    read_all(pg, load, node % pg.nodes + 1)
     pg.start(node)
     seconds, status = pg.wait_whole(90)
     load.check("with the disk of node %d lost" % node)
@@ -150,13 +152,13 @@ def not_whole_without_metadata(pg):
 
 def run(context):
     pg = Playground(context.work).up()
-    load = Load(os.path.join(pg.mount, "load"))
+    load = Load(pg)
     time.sleep(context.pick(1.5, 5, 20))
     order = list(range(1, pg.nodes + 1)) * context.pick(1, 1, 3)
     took = [lose(pg, load, node, while_it_runs=turn % 2 == 1) for turn, node in enumerate(order)]
     load.stop()
     load.check("at the end")
-    read_all(pg, load, 1, "end")  # and of what was written first no disk is left
+    read_all(pg, load, 1)  # and of what was written first no disk is left
     in_quick_turns(pg, context.pick(6, 15, 60))
     not_whole_without_metadata(pg)
     pg.fsck()

@@ -99,6 +99,7 @@ def run(context):
     wait_for(has_sunk, 60, "the space of what was deleted is reclaimed", 3)
     check(space_is_back(base, len(freed) // 2), "half of what was deleted cannot be written again")
     took = time.monotonic() - started
+    pg.remount()
     for n in range(len(freed) // 2):
         with open(os.path.join(base, "again-%d" % n), "rb") as f:
             check(f.read() == content(10000 + n), "what was written after the deletion reads otherwise")

@@ -53,7 +53,7 @@ def all_is_there(pg):
 
 def run(context):
     pg = Playground(context.work, size="1GiB").up()
-    load = Load(os.path.join(pg.mount, "load"))
+    load = Load(pg)
     pg.kill(1)
     node = Node(pg)
     node.start()
@@ -93,7 +93,7 @@ def run(context):
     pg.wait_whole(90)
     load.stop()
     load.check("at the end")
-    read_all(pg, load, 2, "end")
+    read_all(pg, load, 2)
     pg.fsck()
     check(load.slowest < HELD_UP, "a file took %.1f s: a lost disk holds up those who write" % load.slowest)
     pg.destroy()

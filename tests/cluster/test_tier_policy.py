@@ -41,8 +41,9 @@ def policies(context, pg):
         where = pg.mount_again(name, volume=name)
         names = ["%s-%d" % (name, n) for n in range(2)]
         write(where, names)
-        compare(where, names)
         pg.umount(where)
+        with pg.fresh_mount(volume=name) as fresh:
+            compare(fresh, names)
     write(pg.mount, ["default"])
     # It is written last, so the others had the time to get there as well.
     wait_for(lambda: status_of(pg)["stored"] >= SIZE, 150, "content in the store", 2)

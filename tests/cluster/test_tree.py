@@ -48,6 +48,7 @@ def run(context):
     check(logical >= 0.5 * held, "the second copy added only %s to space.logical" % mib(logical))
     check(stored < 0.15 * logical, "the second copy of the same tree took %s of %s" % (mib(stored), mib(logical)))
     shutil.rmtree(first)
+    pg.remount()
     trees.compare(source, os.path.join(pg.mount, "second"))  # what both shared is still there
     return "%d entries in %.1f s and %.1f s; reduction %.2f x; second copy +%.1f %%" % (
         count, seconds, again, after["logical"] / max(1, after["stored"]), 100.0 * stored / max(1, logical))

@@ -45,7 +45,7 @@ def follow_policies(context, pg, where):
             f.write(content)
             os.fsync(f.fileno())
         grown[name] = pg.wait_settled()["space"]["stored"] - before
-        contents[path] = content
+        contents[name] = content
     grown, contents = {}, {}
     for policy in ("zstd:9", "off", "lz4"):
         volume(pg, "set", "other", "compression=" + policy)
@@ -53,9 +53,12 @@ def follow_policies(context, pg, where):
         grow_by(policy)
     note(", ".join("%s: %s" % (name, mib(size)) for name, size in grown.items()))
     check(grown["zstd:9"] * 1.2 < grown["lz4"] and grown["lz4"] * 1.2 < grown["off"] and grown["off"] >= 3 << 20, "%s" % grown)
-    for path, content in contents.items():
-        check(open(path, "rb").read() == content, "%s reads back as something else" % path)
-        os.unlink(path)  # and does not go to the trash
+    with pg.fresh_mount(volume="other") as fresh:
+        for name, content in contents.items():
+            with open(os.path.join(fresh, name), "rb") as f:
+                check(f.read() == content, "what was stored with %s reads back as something else" % name)
+    for name in contents:
+        os.unlink(os.path.join(where, name))  # and does not go to the trash
 
 
 def run(context):
