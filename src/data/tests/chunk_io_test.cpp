@@ -143,6 +143,22 @@ TEST(ChunkIo, AHungNodeIsReadAround) {
   EXPECT_LT(rig.env.now() - began, 3s);
 }
 
+TEST(ChunkIo, SlowReadsDoNotHoldUpWrites) {
+  Rig rig(3);
+  const std::vector<Buffer> plain = noises(6, 90'000);
+  const StoredChunks stored = rig.store(plain);
+  const SegmentRecord record = rig.shards.segment(stored.chunks[0].ref.hint.segment);
+  for (const std::size_t shard : {0, 1}) {
+    rig.node(record.nodes[shard].value).hung = true;
+    ASSERT_TRUE(rig.wait(rig.io->read(stored.chunks[5 * shard].ref)));
+    rig.node(record.nodes[shard].value).hung = false;
+  }
+  const runtime::Instant began = rig.env.now();
+  rig.store(noises(6, 90'000, 200));
+  rig.store(noises(1, 5000, 300));
+  EXPECT_LT(rig.env.now() - began, 100ms);
+}
+
 TEST(ChunkIo, DamagedShardsAreRebuiltAndLyingOnesFoundOut) {
   Rig rig(6);
   const std::vector<Buffer> plain = noises(12, 90'000);

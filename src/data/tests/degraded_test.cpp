@@ -246,6 +246,19 @@ TEST(Degraded, AJournalWhoseTwinDiedIsSealedAtOnce) {
   EXPECT_EQ(sealed.nodes.size(), 2u);
 }
 
+TEST(Degraded, AJournalIsNotAvoidedForAnotherNodesFailure) {
+  Rig rig(3);
+  const SegmentRecord open = rig.segment_of(rig.store(noises(4, 6000, 1)));
+  rig.node(open.journals[1].value).down = true;
+  SealFromJournal seal;
+  seal.segment = open.id;
+  seal.generation = seal.data_shards = seal.parity_shards = 1;
+  seal.nodes = open.journals;
+  Nodes nodes(rig.env, rig.between_servers, rig.router);
+  EXPECT_FALSE(rig.wait(nodes.call(open.journals[0], seal, 30s)));
+  EXPECT_TRUE(nodes.usable(open.journals[0]));
+}
+
 TEST(Degraded, ADiskThatFailsIsTakenOutAndItsDataMadeAnew) {
   // not_found: somebody has removed the directory while the server runs.
   for (const Errc write_error : {Errc::ok, Errc::io_error, Errc::not_found}) {

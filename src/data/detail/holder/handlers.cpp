@@ -126,8 +126,10 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
     std::vector<HeldShard> leftovers;
     list_shards(target, leftovers);
     co_await remove_shards(env_, nodes_, std::move(leftovers));
-    co_return fail(Errc::unavailable, fmt::format("write to node {}: {}", failures.front().node,
-                                                  failures.front().error.to_string()));
+    // The caller avoids a node that says `unavailable`.
+    const Errc code = failures.front().node == self_ ? Errc::unavailable : Errc::busy;
+    co_return fail(
+        code, fmt::format("write to node {}: {}", failures.front().node, failures.front().error.to_string()));
   }
   co_return reply_of<SealFromJournal>({held.length});
 }

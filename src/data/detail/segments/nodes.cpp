@@ -1,14 +1,23 @@
 #include "data/detail/segments/nodes.h"
 
+#include "base/mutant.h"
+
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAvoidTime = 3s;
 constexpr runtime::Duration kRefreshEvery = 1s;
 
+bool Nodes::is_in(const AvoidedUntil& avoided, NodeId node) const {
+  const auto at = avoided.find(node);
+  return at != avoided.end() && env_.now() < at->second;
+}
+
 bool Nodes::usable(NodeId node) const {
-  const auto avoided = avoid_until_.find(node);
-  if (avoided != avoid_until_.end() && env_.now() < avoided->second) return false;
+  if (is_in(avoided_, node)) return false;
+  if (CFS_MUTANT(data_node_blamed_for_store, "data: a node is avoided because the object store fails") &&
+      is_in(avoided_for_store_, node))
+    return false;
   for (const cluster::NodeView& view : router_.map().nodes)
     if (view.id == node) return view.state == cluster::NodeState::up;
   return false;
@@ -19,6 +28,11 @@ std::vector<NodeId> Nodes::usable() const {
     if (usable(node)) out.push_back(node);
   return out;
 }
+std::vector<NodeId> Nodes::usable_for_store() const {
+  std::vector<NodeId> out = usable();
+  std::erase_if(out, [this](NodeId node) { return is_in(avoided_for_store_, node); });
+  return out;
+}
 bool Nodes::writable(NodeId node) const {
   const cluster::NodeView* view = router_.map().find(node);
   return view != nullptr && view->stats.disk_fault.empty() && usable(node);
@@ -27,6 +41,11 @@ std::vector<NodeId> Nodes::writable() const {
   std::vector<NodeId> out;
   for (const NodeId node : up())
     if (writable(node)) out.push_back(node);
+  return out;
+}
+std::vector<NodeId> Nodes::writable_by_map() const {
+  std::vector<NodeId> out = up();
+  std::erase_if(out, [this](NodeId node) { return !router_.map().find(node)->stats.disk_fault.empty(); });
   return out;
 }
 std::vector<NodeId> Nodes::up() const {
@@ -49,13 +68,13 @@ runtime::Task<void> Nodes::refresh() {
   (void)co_await router_.refresh().result();
 }
 
-void Nodes::note(NodeId node, const Error& error) {
+void Nodes::note(AvoidedUntil& avoided, NodeId node, const Error& error) {
   switch (error.code) {
     case Errc::unavailable:
     case Errc::connection_lost:
     case Errc::timed_out:
     case Errc::io_error:
-      avoid_until_[node] = env_.now() + kAvoidTime;
+      avoided[node] = env_.now() + kAvoidTime;
       break;
     default:  // the node answered, so it is up
       break;

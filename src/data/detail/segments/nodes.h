@@ -19,39 +19,54 @@ class Nodes {
       : env_(env), client_(client), router_(router) {}
 
   template <class M>
-  runtime::Task<Result<net::TypedReply<typename M::Reply>>> call(NodeId node, M message,
-                                                                 runtime::Duration timeout,
-                                                                 Buffer payload = {}) {
-    // The node may have been added since the last refresh.
-    if (router_.address_of(node).empty()) co_await refresh();
-    const std::string address = router_.address_of(node);
-    if (address.empty()) co_return fail(Errc::unavailable, fmt::format("node {} has no known address", node));
-    auto reply =
-        co_await net::call(client_, address, std::move(message), timeout, std::move(payload)).result();
-    if (!reply) note(node, reply.error());
-    co_return reply;
+  using Answer = runtime::Task<Result<net::TypedReply<typename M::Reply>>>;
+  template <class M>
+  Answer<M> call(NodeId node, M message, runtime::Duration timeout, Buffer payload = {}) {
+    return call_and_note(&avoided_, node, std::move(message), timeout, std::move(payload));
+  }
+  // For what the node needs the object store for. A failure may be the store's, so the node stays usable for
+  // all else.
+  template <class M>
+  Answer<M> call_for_store(NodeId node, M message, runtime::Duration timeout) {
+    return call_and_note(&avoided_for_store_, node, std::move(message), timeout, {});
   }
 
   // True if the map says that the node is up, and it has not just failed.
   bool usable(NodeId node) const;
-  std::vector<NodeId> usable() const;  // sorted
+  std::vector<NodeId> usable() const;            // sorted
+  std::vector<NodeId> usable_for_store() const;  // sorted
   // True if the node is usable and its disk takes data: new shards and journals may go there.
   bool writable(NodeId node) const;
-  std::vector<NodeId> writable() const;  // sorted
-  std::vector<NodeId> up() const;        // as the map says
-  std::map<NodeId, u64> sizes() const;   // how many bytes of shards each may hold
+  std::vector<NodeId> writable() const;         // sorted
+  std::vector<NodeId> writable_by_map() const;  // also those that have just failed
+  std::vector<NodeId> up() const;               // as the map says
+  std::map<NodeId, u64> sizes() const;          // how many bytes of shards each may hold
   cluster::Racks racks() const { return router_.map().racks_of_nodes(); }
   std::size_t total() const { return router_.map().nodes.size(); }
   // Fetches the map again, unless that was done within the last second.
   runtime::Task<void> refresh();
 
  private:
-  void note(NodeId node, const Error& error);
+  using AvoidedUntil = std::map<NodeId, runtime::Instant>;
+  template <class M>
+  Answer<M> call_and_note(AvoidedUntil* avoided, NodeId node, M message, runtime::Duration timeout,
+                          Buffer payload) {
+    // The node may have been added since the last refresh.
+    if (router_.address_of(node).empty()) co_await refresh();
+    const std::string address = router_.address_of(node);
+    if (address.empty()) co_return fail(Errc::unavailable, fmt::format("node {} has no known address", node));
+    auto reply =
+        co_await net::call(client_, address, std::move(message), timeout, std::move(payload)).result();
+    if (!reply) note(*avoided, node, reply.error());
+    co_return reply;
+  }
+  void note(AvoidedUntil& avoided, NodeId node, const Error& error);
+  bool is_in(const AvoidedUntil& avoided, NodeId node) const;
 
   runtime::Env& env_;
   net::Client& client_;
   cluster::Router& router_;
-  std::map<NodeId, runtime::Instant> avoid_until_;
+  AvoidedUntil avoided_, avoided_for_store_;
   runtime::Instant refreshed_{INT64_MIN / 2};
 };
 

@@ -120,7 +120,7 @@ Task<Result<Buffer>> SegmentReader::read_stored(SegmentId segment, SegmentRange 
   const SessionId reader = direct_ == nullptr ? SessionId{} : direct_->session();
   for (const NodeId node : store_readers(nodes_, segment)) {
     StoredRead message{segment, range.offset, range.length, reader};
-    auto reply = co_await nodes_.call(node, message, kStoreTimeout).result();
+    auto reply = co_await nodes_.call_for_store(node, message, kStoreTimeout).result();
     if (reply && reply->payload.size() == range.length) co_return std::move(reply->payload);
     last = reply ? Error{Errc::corrupt, fmt::format("node {} answered with another length", node)}
                  : std::move(reply.error());

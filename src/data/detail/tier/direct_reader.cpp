@@ -21,7 +21,7 @@ constexpr runtime::Duration kTryAgainAfter = 5min;
 
 std::vector<NodeId> store_readers(const Nodes& nodes, SegmentId segment) {
   const SegmentId first{segment.value - segment.value % kSegmentsTogether};
-  const std::vector<NodeId> usable = nodes.usable();
+  const std::vector<NodeId> usable = nodes.usable_for_store();
   return choose_nodes(first, usable, std::min(usable.size(), kStoreReadersMost));
 }
 
@@ -66,7 +66,8 @@ Task<std::optional<Buffer>> DirectReader::read(SegmentId segment, u32 offset, u3
 Task<void> DirectReader::let_node_fetch(SegmentId first, u32 count) {
   const std::vector<NodeId> nodes = store_readers(parts_.nodes, first);
   if (nodes.empty()) co_return;
-  (void)co_await parts_.nodes.call(nodes.front(), StoredExpect{first, count}, kLeaveWithin).result();
+  (void)co_await parts_.nodes.call_for_store(nodes.front(), StoredExpect{first, count}, kLeaveWithin)
+      .result();
 }
 
 // What has come of an answer.
@@ -110,9 +111,9 @@ Task<Result<u32>> DirectReader::fetch(DirectReader* self, SegmentId first, u32 c
   const Parts& parts = self->parts_;
   const std::vector<NodeId> nodes = store_readers(parts.nodes, first);
   if (nodes.empty()) co_return fail(Errc::unavailable, "no node answers that could ask the object store");
-  auto leave =
-      co_await parts.nodes.call(nodes.front(), StoredLeave{first, count, parts.session}, kLeaveWithin)
-          .result();
+  auto leave = co_await parts.nodes
+                   .call_for_store(nodes.front(), StoredLeave{first, count, parts.session}, kLeaveWithin)
+                   .result();
   if (!leave) {
     if (leave.error().code == Errc::unsupported)
       self->give_up(leave.error());  // a node of an earlier release, or a store that signs nothing
