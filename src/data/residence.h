@@ -25,6 +25,8 @@ runtime::Task<Result<Residence>> find_residence(runtime::Env& env, cluster::Rout
 // room. Returns false if there is none all the same.
 runtime::Task<Result<bool>> warm_segments(runtime::Env& env, cluster::Router& router,
                                           std::vector<SegmentId> segments);
+// The same for all that a user wants. What is on flash already then stays there as long as the rest.
+runtime::Task<Result<bool>> warm_content(runtime::Env* env, cluster::Router* router, Residence content);
 // Keeps segments on flash until then, unless they are away.
 runtime::Task<Result<void>> keep_segments(runtime::Env& env, cluster::Router& router,
                                           std::vector<SegmentId> segments, meta::Hlc until);

@@ -29,6 +29,9 @@ struct UnitTest {
 };
 constexpr UnitTest kUnitTests[] = {
     {"data_joins_without_gap", "test_data", "JoinedReads.*", true},
+    {"data_node_blamed_for_store", "test_data", "Tier.ReadersOfAStoreThatIsAway*", true},
+    {"data_slow_read_stops_writes", "test_data", "ChunkIo.SlowReads*", true},
+    {"data_warm_forgets_flash", "test_data", "Tier.WantedContentStays*", true},
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},
     {"data_rewrites_unseen", "test_data", "Tier.AnObjectStaysWhenTheOneForItsRestIsLost", true},
     {"data_one_loss_at_a_time", "test_data", "Tier.AStoreThatLostAllGetsAllAgain", true},

@@ -1,5 +1,6 @@
 #include "data/residence.h"
 #include "client/detail/state.h"
+#include "cluster/formats.h"
 
 namespace claudefs::client {
 
@@ -29,9 +30,10 @@ Task<Result<FileResidence>> FileSystem::residence(InodeId inode, bool warm) {
     data::Residence there = co_await data::find_residence(state.env, router, std::move(chunks));
     out.on_flash += there.on_flash;
     out.only_stored += there.only_stored;
-    if (warm && !there.away.empty())
+    // Nodes of the first release do not know the request, and with them nothing leaves flash.
+    if (warm && (!there.away.empty() || cluster::formats_of(router.map()).level >= 2))
       out.flash_is_full =
-          !co_await data::warm_segments(state.env, router, std::move(there.away)) || out.flash_is_full;
+          !co_await data::warm_content(&state.env, &router, std::move(there)) || out.flash_is_full;
   } while (page.truncated);
   co_return out;
 }

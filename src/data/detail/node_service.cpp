@@ -1,6 +1,7 @@
 #include "data/node_service.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
@@ -155,9 +156,11 @@ Task<Result<Buffer>> keep_segments(meta::ShardService* service, ShardId shard, c
   KeepSegments op = co_await wire::decode<KeepSegments>(body);
   co_await service->barrier(shard);
   const meta::ReadContext& state = service->machine(shard)->reader();
+  const u64 now = std::min(meta::hlc_of(service->env().wall_now()), op.until).value;
+  const Hlc half_way{std::midpoint(now, op.until.value)};  // for promises that are shorter than the slack
   std::erase_if(op.segments, [&](SegmentId segment) {
     const auto kept = state.load<KeptRecord>(kept_key(segment));
-    return kept && later(kept->until, kKeepSlack) > op.until;
+    return kept && kept->until >= half_way && later(kept->until, kKeepSlack) > op.until;
   });
   if (op.segments.empty()) co_return wire::encode(meta::Nothing{});
   co_return co_await service->propose(shard, KeepSegments::kKind, id, wire::encode(op)).result();
@@ -256,11 +259,11 @@ class NodeServiceImpl final : public NodeService {
 
  private:
   // Returns false when the service stops.
-  Task<bool> pause(runtime::Duration time) {
-    const runtime::Instant until = runtime::next_round(env_.now(), time);
+  Task<bool> pause_until(runtime::Instant until) {
     while (!core_->background.stopping && env_.now() < until) (void)co_await stopped_.wait_until(until);
     co_return !core_->background.stopping;
   }
+  Task<bool> pause(runtime::Duration time) { return pause_until(runtime::next_round(env_.now(), time)); }
   Task<void> watch() {
     do {
       if (co_await router_.refresh().result()) core_->watch.observe(router_.map(), env_.now());
@@ -270,7 +273,8 @@ class NodeServiceImpl final : public NodeService {
     while (co_await pause(kSweepJournalEvery)) co_await sweeper_.sweep_journal();
   }
   Task<void> sweep_shards() {
-    for (auto wait = kSweepShardsFirst; co_await pause(wait); wait = kSweepShardsEvery)
+    // After a shorter pause, the suspects of the last sweep would be too young to go.
+    for (auto wait = kSweepShardsFirst; co_await pause_until(env_.now() + wait); wait = kSweepShardsEvery)
       co_await sweeper_.sweep_shards();
   }
   Task<void> report() {

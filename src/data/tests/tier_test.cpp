@@ -159,7 +159,7 @@ struct Rig : ServiceRig {
   }
   u64 bytes_away(const StoredChunks& stored) { return residence_of(stored).only_stored; }
   void want(const StoredChunks& stored) {
-    EXPECT_TRUE(wait(warm_segments(env, router, residence_of(stored).away)).value());
+    EXPECT_TRUE(wait(warm_content(&env, &router, residence_of(stored))).value());
   }
   // Every second chunk, so that compaction moves the others.
   void drop_half(const std::vector<Buffer>& plain, const StoredChunks& stored, std::vector<Buffer>& left,
@@ -203,6 +203,27 @@ TEST(Tier, ColdSegmentsLeaveFlashAndAreReadFromTheStore) {
   EXPECT_LT(status.away_bytes, status.stored_bytes);
   EXPECT_EQ(status.unstored_bytes, 0u);
   EXPECT_TRUE(rig.healthy());
+}
+
+TEST(Tier, ReadersOfAStoreThatIsAwayDoNotHoldUpFlash) {
+  Rig rig;
+  const StoredChunks cold = rig.store_cold(noises(200, 90'000, 1));
+  for (auto& [id, node] : rig.nodes) node->shards.capacity *= 4;
+  const std::vector<Buffer> plain = noises(10, 90'000, 1000);
+  const StoredChunks warm = rig.store(plain);
+  rig.store_->away = true;
+  const auto away = std::ranges::find_if(cold.chunks, [&](const StoredChunk& chunk) {
+    return rig.shards.segment(chunk.ref.hint.segment).state == SegmentState::away;
+  });
+  ASSERT_NE(away, cold.chunks.end());
+  ASSERT_FALSE(rig.wait(rig.io->read(away->ref)));
+
+  const runtime::Instant began = rig.env.now();
+  const u64 degraded = rig.io->stats().degraded_reads;
+  rig.expect_reads(plain, warm);
+  EXPECT_EQ(rig.io->stats().degraded_reads, degraded);
+  EXPECT_EQ(rig.segment_of(rig.store(noises(10, 90'000, 2000))).nodes.size(), 3u);
+  EXPECT_LT(rig.env.now() - began, 100ms);
 }
 
 TEST(Tier, UploadsGiveWayToClientsForAWhile) {
@@ -677,15 +698,18 @@ TEST(Tier, PinnedFilesStayOnFlashAndComeBackThere) {
   const InodeId other = rig.write_file("second", noises(300, 90'000, 1000), second);
   rig.world.run_for(90s);
   rig.make_room_short();
-  rig.world.run_for(60s);
-  EXPECT_EQ(rig.bytes_away(first), 0u);
+  for (int seconds = 0; seconds < 60; ++seconds) {  // it must not leave and come back
+    rig.world.run_for(1s);
+    ASSERT_EQ(rig.bytes_away(first), 0u);
+  }
   EXPECT_GT(rig.bytes_away(second), 20u * 90'000);
 
   rig.make_room_short();
+  for (auto& [id, node] : rig.nodes) node->shards.capacity /= 4;  // the first file alone fills that
   rig.pin(other);
   rig.world.run_for(60s);
   EXPECT_GT(rig.bytes_away(second), 0u);  // there is no room
-  for (auto& [id, node] : rig.nodes) node->shards.capacity *= 4;
+  for (auto& [id, node] : rig.nodes) node->shards.capacity *= 16;
   rig.world.run_for(5min);
   EXPECT_EQ(rig.bytes_away(second), 0u);
 }
@@ -708,6 +732,21 @@ TEST(Tier, WantedContentMakesOthersLeave) {
   StoredChunks more;
   rig.write_file("more", noises(60, 90'000, 2000), more);
   rig.world.run_for(5min);
+  EXPECT_EQ(rig.bytes_away(wanted), 0u);
+  EXPECT_GT(rig.bytes_away(others), 0u);
+}
+
+TEST(Tier, WantedContentStaysThoughItWasOnFlashAndWantedBefore) {
+  Rig rig;
+  StoredChunks wanted, others;
+  rig.write_file("wanted", noises(100, 90'000, 1), wanted);
+  rig.want(wanted);
+  rig.world.run_for(61min);
+  rig.write_file("others", noises(300, 90'000, 1000), others);
+  rig.want(wanted);
+  rig.world.run_for(90s);
+  rig.make_room_short();
+  rig.world.run_for(60s);
   EXPECT_EQ(rig.bytes_away(wanted), 0u);
   EXPECT_GT(rig.bytes_away(others), 0u);
 }

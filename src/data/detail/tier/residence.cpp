@@ -3,6 +3,7 @@
 #include <set>
 #include <utility>
 
+#include "base/mutant.h"
 #include "cluster/ask_shards.h"
 #include "data/detail/tier/records.h"
 
@@ -85,6 +86,12 @@ Task<Result<bool>> warm_segments(runtime::Env& env, cluster::Router& router,
   for (const auto& [shard, reply] : co_await cluster::ask_shards(env, router, std::move(asks)))
     all_have_room = all_have_room && reply.has_room;
   co_return all_have_room;
+}
+
+Task<Result<bool>> warm_content(runtime::Env* env, cluster::Router* router, Residence content) {
+  if (!CFS_MUTANT(data_warm_forgets_flash, "data: a warmed file loses the parts that were on flash already"))
+    co_await warm_segments(*env, *router, std::move(content.flash));
+  co_return co_await warm_segments(*env, *router, std::move(content.away));
 }
 
 Task<Result<void>> keep_segments(runtime::Env& env, cluster::Router& router, std::vector<SegmentId> segments,

@@ -18,17 +18,25 @@ constexpr std::size_t kAskedMost = 4096;  // of one shard; readers ask again
 
 bool Warmer::ask(ShardId shard, const WarmSegments& op) {
   std::map<SegmentId, bool>& asked = asked_[shard];
-  for (const SegmentId segment : op.segments)
-    if (asked.size() < kAskedMost || asked.contains(segment)) asked[segment] |= op.wanted;
+  const meta::ReadContext* state = background_.state(shard);
+  for (const SegmentId segment : op.segments) {
+    const auto record = state != nullptr ? state->load<SegmentRecord>(segment_key(segment)) : std::nullopt;
+    if (op.wanted && record && record->state != SegmentState::away)
+      wanted_on_flash_[shard].insert(segment);
+    else if (asked.size() < kAskedMost || asked.contains(segment))
+      asked[segment] |= op.wanted;
+  }
   return has_room(op.wanted);
 }
 
 Task<void> Warmer::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kWarmRound);
+    co_await keep_wanted(shard);
     for (const auto& [segment, wanted] : std::exchange(asked_[shard], {})) {
       if (!has_room(wanted) || background_.stopping) continue;
-      if (co_await warm(shard, segment) && wanted) co_await keep(shard, segment);
+      if (co_await warm(shard, segment) && wanted) wanted_on_flash_[shard].insert(segment);
+      co_await keep_wanted(shard);
     }
   }
 }
@@ -62,11 +70,13 @@ Task<bool> Warmer::warm(ShardId shard, SegmentId segment) {
   co_return true;
 }
 
-// Else it would be among the first to leave again: its content is old.
-Task<void> Warmer::keep(ShardId shard, SegmentId segment) {
+// Else they would be among the first to leave: their content is old.
+Task<void> Warmer::keep_wanted(ShardId shard) {
+  const std::set<SegmentId> segments = std::exchange(wanted_on_flash_[shard], {});
+  if (segments.empty()) co_return;
   KeepSegments op;
   op.until = later(background_.wall(), kWantedFor);
-  op.segments.push_back(segment);
+  op.segments.assign(segments.begin(), segments.end());
   (void)co_await background_.router.call(shard, std::move(op)).result();
 }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "data/detail/repair/rebuilder.h"
 #include "data/detail/tier/cold_store.h"
@@ -20,12 +21,13 @@ class Warmer {
  private:
   bool has_room(bool wanted) const;
   runtime::Task<bool> warm(ShardId shard, SegmentId segment);  // whether it is back
-  runtime::Task<void> keep(ShardId shard, SegmentId segment);
+  runtime::Task<void> keep_wanted(ShardId shard);
 
   Background& background_;
   const ColdStore& store_;
   Rebuilder& rebuilder_;
-  std::map<ShardId, std::map<SegmentId, bool>> asked_;  // whether it is wanted
+  std::map<ShardId, std::map<SegmentId, bool>> asked_;      // whether it is wanted
+  std::map<ShardId, std::set<SegmentId>> wanted_on_flash_;  // not kept yet
 };
 
 }  // namespace claudefs::data
