@@ -771,16 +771,14 @@ TEST(Tier, PinnedContentIsKeptWhereItMoves) {
   StoredChunks stored;
   const std::vector<Buffer> plain = noises(200, 90'000, 1);
   const InodeId file = rig.write_file("file", plain, stored);
-  rig.pin(file);
-  rig.world.run_for(30s);
-  meta::CommitWrite punch;  // every second chunk, so that compaction moves the others
-  punch.inode = file;
+  std::vector<Buffer> shared;  // every second chunk, so that compaction moves them when the others are gone
+  for (std::size_t i = 0; i < plain.size(); i += 2) shared.push_back(plain[i]);
   StoredChunks left;
-  for (u64 i = 0; i < plain.size(); ++i)
-    if (i % 2 == 0)
-      punch.punch.push_back({i * 90'000, 90'000});
-    else
-      left.chunks.push_back(stored.chunks[i]);
+  rig.pin(rig.write_file("pinned", shared, left));
+  rig.world.run_for(5min);  // from now on, the leader does not look at the pinned file for an hour
+  meta::CommitWrite punch;
+  punch.inode = file;
+  punch.punch.push_back({0, plain.size() * 90'000});
   rig.call(file.shard(), punch);
   rig.world.run_for(15min);
   EXPECT_GT(rig.status().moved_bytes, 0u);

@@ -6,7 +6,6 @@
 #include "data/residence.h"
 #include "meta/pin.h"
 #include "meta/tier_policy.h"
-#include "runtime/rounds.h"
 
 namespace claudefs::data {
 
@@ -30,7 +29,8 @@ Task<void> FlashKeeper::run(ShardId shard) {
   Files files;
   runtime::Instant next_used = background_.env.now() + kPinRound;
   while (!background_.stopping) {
-    co_await runtime::sleep_until_round(background_.env.executor(), kPinRound);
+    // With shorter pauses, kLookSoon would take a third round and reach kPinsKnownAfter.
+    co_await background_.env.executor().sleep(kPinRound);
     if (store_.of(background_, shard) == nullptr) continue;
     co_await keep_pinned(shard, files);
     if (background_.env.now() < next_used) continue;
