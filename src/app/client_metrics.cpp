@@ -39,8 +39,8 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   const client::LeaseStats leases = client.files().lease_stats();
   gauge("claudefs_leases_held", "Inodes on which this client holds a lease.", leases.held);
   counter("claudefs_lease_recalls_total", "Leases that others asked back.", leases.recalls);
-  counter("claudefs_lease_answers_total",
-          "Lookups, listings, attributes and opens answered without a message.", leases.answered_here);
+  counter("claudefs_lease_answers_total", "Lookups, listings, attributes and opens that needed no message.",
+          leases.answered_here);
   counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
   counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.",
           client.rpc().stats().calls_made);

@@ -46,7 +46,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
     return make_rocks(env, std::move(directory), rocks);
   };
   out.open_http = runtime::Http::create;
-  // Every heartbeat asks, and to read the figure costs as much as the rest of it.
+  // Every heartbeat asks, and a new figure takes four system calls.
   out.resident_bytes = [bytes = u64{0}, valid_until = 0.0]() mutable {
     if (const double now = monotonic_seconds(); now >= valid_until) {
       bytes = resident_bytes();

@@ -24,7 +24,7 @@ class Nodes {
   Answer<M> call(NodeId node, M message, runtime::Duration timeout, Buffer payload = {}) {
     return call_and_note(&avoided_, node, std::move(message), timeout, std::move(payload));
   }
-  // For what the node needs the object store for. A failure may be the store's, so the node stays usable for
+  // Use this for calls that need the object store. A failure may be the store's, so the node stays usable for
   // all else.
   template <class M>
   Answer<M> call_for_store(NodeId node, M message, runtime::Duration timeout) {

@@ -70,7 +70,7 @@ Task<bool> Warmer::warm(ShardId shard, SegmentId segment) {
   co_return true;
 }
 
-// Else they would be among the first to leave: their content is old.
+// Else wanted segments would be among the first to leave: their content is old.
 Task<void> Warmer::keep_wanted(ShardId shard) {
   const std::set<SegmentId> segments = std::exchange(wanted_on_flash_[shard], {});
   if (segments.empty()) co_return;
