@@ -1,34 +1,23 @@
 # claudefs_units(OUT NAME sources...): what the compiler is given for these sources.
 #
-# With CLAUDEFS_UNIT=N, up to N files of one folder are compiled as one unit. A file of some hundred lines reads 120,000 lines of
-# headers, so a build from nothing takes a third of the time. A unit names its files relative to src/, so that every clone
-# shares one compiler cache. Daily work (preset `dev`) compiles each file alone, with a precompiled header.
-set(CLAUDEFS_UNIT 1 CACHE STRING "How many files of a folder are compiled together")
+# With CLAUDEFS_UNITY, all files of a module are compiled as one unit, and its tests as another. A file of some hundred
+# lines reads 120,000 lines of headers, and instantiates the same templates as its neighbours. A unit does both once. So
+# private names must be unique in their module. A unit names its files relative to src/, so that every clone shares one
+# compiler cache. Daily work (preset `dev`) compiles each file alone, with a precompiled header.
+option(CLAUDEFS_UNITY "Compile the files of a module together: for builds from nothing" ON)
 function(claudefs_units out name)
-  if(CLAUDEFS_UNIT LESS_EQUAL 1)
+  if(NOT CLAUDEFS_UNITY)
     set(${out} ${ARGN} PARENT_SCOPE)
     return()
   endif()
-  set(units "")
   set(text "")
-  set(count 0)
-  set(folder "")
-  foreach(source ${ARGN} end)
-    cmake_path(GET source PARENT_PATH its_folder)
-    if(count AND (source STREQUAL end OR count EQUAL CLAUDEFS_UNIT OR NOT its_folder STREQUAL folder))
-      list(LENGTH units number)
-      set(unit ${CMAKE_BINARY_DIR}/units/${name}_${number}.cpp)
-      file(CONFIGURE OUTPUT ${unit} CONTENT "${text}" @ONLY)
-      list(APPEND units ${unit})
-      set(text "")
-      set(count 0)
-    endif()
+  foreach(source ${ARGN})
     cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_SOURCE_DIR}/src OUTPUT_VARIABLE path)
     string(APPEND text "#include \"${path}\"\n")
-    math(EXPR count "${count} + 1")
-    set(folder ${its_folder})
   endforeach()
-  set(${out} ${units} PARENT_SCOPE)
+  set(unit ${CMAKE_BINARY_DIR}/units/${name}.cpp)
+  file(CONFIGURE OUTPUT ${unit} CONTENT "${text}" @ONLY)
+  set(${out} ${unit} PARENT_SCOPE)
 endfunction()
 
 # claudefs_precompile(TARGET): with CLAUDEFS_PRECOMPILE, TARGET reads what nearly every file includes from one precompiled

@@ -12,7 +12,7 @@
 namespace claudefs::app {
 namespace {
 
-u64 seconds_of(meta::Hlc at) { return static_cast<u64>(meta::time_of(at).seconds); }
+u64 unix_seconds(meta::Hlc at) { return static_cast<u64>(meta::time_of(at).seconds); }
 
 }  // namespace
 
@@ -65,7 +65,7 @@ std::string newest_copy_text(const node::AskCopiesReply& copies, u64 now) {
   const std::vector<node::KeptCopy>& kept = copies.copies.kept;
   std::string out = kept.empty() ? "no copy of the metadata yet"
                                  : "newest copy of the metadata: " +
-                                       span_text(now - std::min(now, seconds_of(kept.back().at))) + " old";
+                                       span_text(now - std::min(now, unix_seconds(kept.back().at))) + " old";
   if (!copies.error.empty()) out += "; the last try failed: " + copies.error;
   return out + "\n";
 }
@@ -77,8 +77,8 @@ std::string copies_text(const node::AskCopiesReply& copies, u64 now) {
   } else {
     std::vector<std::vector<std::string>> rows = {{"time", "age", "rows"}};
     for (const node::KeptCopy& copy : copies.copies.kept)
-      rows.push_back(
-          {copy_time(copy.at), span_text(now - std::min(now, seconds_of(copy.at))), format_size(copy.bytes)});
+      rows.push_back({copy_time(copy.at), span_text(now - std::min(now, unix_seconds(copy.at))),
+                      format_size(copy.bytes)});
     out = format_table(rows);
   }
   if (copies.keep != 0) out += fmt::format("Copies are kept for {}.\n", span_text(copies.keep));
@@ -89,7 +89,7 @@ std::string copies_text(const node::AskCopiesReply& copies, u64 now) {
 nlohmann::json copies_json(const node::AskCopiesReply& copies) {
   nlohmann::json list = nlohmann::json::array();
   for (const node::KeptCopy& copy : copies.copies.kept)
-    list.push_back({{"time", copy_time(copy.at)}, {"seconds", seconds_of(copy.at)}, {"bytes", copy.bytes}});
+    list.push_back({{"time", copy_time(copy.at)}, {"seconds", unix_seconds(copy.at)}, {"bytes", copy.bytes}});
   return {{"copies", list}, {"keep", copies.keep}, {"last_error", copies.error}};
 }
 

@@ -135,6 +135,8 @@ struct Extent {
 // The part of an extent in [begin, end), which it must overlap.
 Extent part_of(const Extent& extent, u64 begin, u64 end);
 
+inline constexpr u16 kSetUser = 04000, kSetGroup = 02000, kGroupExecute = 010;  // bits of a mode
+
 inline constexpr u64 kInlineMax = 8 << 10;  // bytes of one inline extent
 inline constexpr u64 kNameMax = 255;        // bytes
 inline constexpr u64 kSymlinkMax = 4095;    // bytes

@@ -9,7 +9,7 @@ namespace {
 
 constexpr u64 kPiece = 1_MiB;  // how much to copy at a time through this client's buffers
 constexpr u64 kSmallSource = 64_KiB;
-constexpr u32 kExtentsPerCommit = 128;  // at most 1 MiB of content if all are inline
+constexpr u32 kExtentsPerCopy = 128;  // at most 1 MiB of content if all are inline
 constexpr meta::Hlc kNoBound{UINT64_MAX};
 
 // The part of `extent` in [begin, end), moved from `from` to `to`.
@@ -69,7 +69,7 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   get.inode = source->id();
   get.offset = from;
   get.length = end - from;
-  get.extents_max = kExtentsPerCommit;
+  get.extents_max = kExtentsPerCopy;
   const meta::GetExtentsReply got = co_await state.session.ask(source->id().shard(), std::move(get));
   if (got.truncated) end = got.extents.back().offset + got.extents.back().length;
   meta::TimedWrite commit;

@@ -9,8 +9,6 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr u16 kSetGroup = 02000, kGroupExecute = 010;
-
 void inherit_acl(const ReadContext& context, Newborn& newborn, const Inode& parent) {
   Inode& inode = newborn.inode;
   const std::optional<std::string> stored = context.get(xattr_key(parent.id, kDefaultAcl));

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t kAskersMost = 1024;
 constexpr std::size_t kWantedMost = 256;  // by one process
-constexpr std::size_t kNameMost = 300;
+constexpr std::size_t kTextMost = 300;
 constexpr runtime::Duration kStillThere{1'200'000'000};     // who asked so lately is expected to ask again
 constexpr runtime::Duration kBalanceAfter{60'000'000'000};  // of calm
 
@@ -40,11 +40,11 @@ void add_clients(const ReadContext& context, const AskForAddresses& op, AskForAd
 }
 
 runtime::Task<Result<Buffer>> ask_for_addresses(NamespaceService& leader, Asked<AskForAddresses> asked) {
-  const auto is_too_long = [](const WantedAddress& one) { return one.address.size() > kNameMost; };
+  const auto is_too_long = [](const WantedAddress& one) { return one.address.size() > kTextMost; };
   const auto has_too_many = [](const AddressClients& one) {
     return one.clients.size() > kAddressClientsMost;
   };
-  if (asked.op.process == 0 || asked.op.wanted.size() > kWantedMost || asked.op.host.size() > kNameMost ||
+  if (asked.op.process == 0 || asked.op.wanted.size() > kWantedMost || asked.op.host.size() > kTextMost ||
       std::ranges::any_of(asked.op.wanted, is_too_long) ||
       std::ranges::any_of(asked.op.clients, has_too_many))
     co_return fail(Errc::invalid_argument, fmt::format("one process has {} addresses at most", kWantedMost));

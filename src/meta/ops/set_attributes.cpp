@@ -12,8 +12,6 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr u16 kSetUser = 04000, kSetGroup = 02000, kGroupExecute = 010;
-
 Result<void> check_times(const ReadContext& context, const SetAttributes& op, const Inode& inode) {
   const bool exact = (op.accessed && !op.accessed_now) || (op.modified && !op.modified_now);
   if ((!op.accessed && !op.modified) || is_owner(op.caller, inode)) return {};

@@ -14,7 +14,7 @@ using runtime::Task;
 constexpr runtime::Duration kAfterStart = 10min;  // let others come up first
 constexpr u64 kScrubIdleRate = 16_MiB;            // bytes a second of a pass that nobody asked for
 constexpr u64 kScrubBusyRate = 4_MiB;             // while a client moves data through this node
-constexpr runtime::Duration kReportAgain = 20s;
+constexpr runtime::Duration kReportDamageAgain = 20s;
 constexpr runtime::Duration kLookAgain = 30s;
 
 Task<void> Scrubber::run() {
@@ -162,7 +162,7 @@ Task<void> Scrubber::report() {
   for (auto& [key, bad] : bad_shards_)
     if (bad.report_at <= background_.env.now()) {
       due.push_back(key);
-      bad.report_at = background_.env.now() + kReportAgain;
+      bad.report_at = background_.env.now() + kReportDamageAgain;
     }
   for (const store::ShardKey& key : due) {
     const ReportBadCopy bad{key.segment, key.generation, key.index, false};

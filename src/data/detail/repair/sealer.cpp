@@ -20,7 +20,7 @@ constexpr runtime::Duration kOpenTimeMax = 3s;  // writers begin a new segment b
 constexpr runtime::Duration kSealRetryAfter = 3s;
 constexpr runtime::Duration kSealTimeout = 30s;
 constexpr std::size_t kAtOnce = 32;
-constexpr std::size_t kScanMax = 4096;
+constexpr std::size_t kSealScanMax = 4096;
 
 Task<void> Sealer::run(ShardId shard) {
   Times retry, seen;
@@ -53,7 +53,7 @@ std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times&
     const auto known = before.find(*id);
     seen.emplace(*id, at_once ? now - kOpenTimeMax : known == before.end() ? now : known->second);
     if (!retry.contains(*id)) open.push_back(*id);
-    return open.size() < kScanMax;
+    return open.size() < kSealScanMax;
   });
   for (const SegmentId id : open) {
     std::optional<SegmentRecord> record = state->load<SegmentRecord>(segment_key(id));

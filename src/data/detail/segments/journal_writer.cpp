@@ -12,7 +12,7 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-constexpr u32 kBatchBytes = 1u << 20;
+constexpr u32 kAppendBytes = 1u << 20;
 constexpr runtime::Duration kOpenTime = 2s;  // after that the shard's leader seals the segment
 constexpr runtime::Duration kAppendTimeout = 5s;
 
@@ -47,7 +47,7 @@ Task<void> JournalWriter::lane() {
 JournalWriter::Batch JournalWriter::take_batch() {
   Batch batch;
   u32 bytes = 0;
-  while (!queue_.empty() && (batch.empty() || bytes + queue_.front()->bytes <= kBatchBytes)) {
+  while (!queue_.empty() && (batch.empty() || bytes + queue_.front()->bytes <= kAppendBytes)) {
     bytes += queue_.front()->bytes;
     batch.push_back(std::move(queue_.front()));
     queue_.pop_front();

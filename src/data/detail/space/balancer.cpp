@@ -17,8 +17,8 @@ using runtime::Task;
 
 // Longer than it takes until all nodes know how full a node has become.
 constexpr runtime::Duration kBalanceRound = 3s;
-constexpr runtime::Duration kWorkTime = 10s;  // then it plans anew
-constexpr u64 kSettled = 30'000;              // milliseconds; much of what is new is deleted soon
+constexpr runtime::Duration kBalanceTime = 10s;  // then it plans anew
+constexpr u64 kSettled = 30'000;                 // milliseconds; much of what is new is deleted soon
 constexpr std::size_t kMovesAtOnce = 8;
 constexpr std::size_t kMovesMost = 1024;  // in one round
 
@@ -27,7 +27,7 @@ Task<void> Balancer::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kBalanceRound);
     std::vector<Move> moves = co_await choose(shard);
-    const runtime::Instant until = background_.env.now() + kWorkTime;
+    const runtime::Instant until = background_.env.now() + kBalanceTime;
     for (std::size_t at = 0; at < moves.size() && background_.env.now() < until && !background_.stopping;) {
       std::vector<Task<bool>> batch;
       while (at < moves.size() && batch.size() < kMovesAtOnce)

@@ -21,7 +21,7 @@ constexpr runtime::Duration kSafeFor = 1500ms;
 constexpr runtime::Duration kProvedFor = 3s;
 constexpr int kRoundsOfProof = 4;  // the first two finish what an earlier proof began
 constexpr int kBatchesARound = 64;
-constexpr std::size_t kSegmentsAStep = 512;
+constexpr std::size_t kReclaimedAStep = 512;
 
 void SafePoints::observe(Hlc least, Hlc greatest) {
   if (ceiling_ && least >= *ceiling_) {
@@ -96,7 +96,7 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
   for (const SegmentId id : dead) {
     const std::optional<SegmentRecord> record = state->load<SegmentRecord>(segment_key(id));
     if (record && removable(*record, safe, background_.wall())) out.push_back(id);
-    if (out.size() == kSegmentsAStep) break;
+    if (out.size() == kReclaimedAStep) break;
   }
   return out;
 }
@@ -111,7 +111,7 @@ Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
     op.safe = *safe;
     op.segments = removable_of(shard, *safe);
     if (op.segments.empty()) co_return;
-    const bool more = op.segments.size() == kSegmentsAStep;
+    const bool more = op.segments.size() == kReclaimedAStep;
     const auto removed = co_await background_.router.call(shard, std::move(op)).result();
     if (!removed) co_return;
     std::vector<HeldShard> shards;

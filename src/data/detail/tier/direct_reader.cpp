@@ -12,7 +12,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr std::size_t kStoreReadersMost = 2;  // nodes that are asked, one after the other
-constexpr u64 kGapMost = 3;                   // from one segment to the next in one request; 1: no gap
+constexpr u64 kStrideMost = 3;                // from one segment to the next in one request; 1: no gap
 constexpr u64 kMemory = 80_MiB;
 constexpr runtime::Duration kLeaveWithin = 5s;
 constexpr runtime::Duration kKeptFor = 10s;  // what was read, after the last read
@@ -39,7 +39,7 @@ void DirectReader::expect(std::vector<SegmentId> segments) {
     const SegmentId first = segments[i++];
     SegmentId last = first;
     for (; i < segments.size(); last = segments[i++])
-      if (segments[i].value - last.value > kGapMost ||
+      if (segments[i].value - last.value > kStrideMost ||
           segments[i].value - first.value >= StoredSegments::kAtOnce)
         break;
     expect_run(first, static_cast<u32>(last.value - first.value + 1));

@@ -14,7 +14,7 @@ using runtime::Task;
 
 constexpr runtime::Duration kPinRound = 5s;  // a third of kPinsKnownAfter (flash_rules.h)
 // Content that moves to other segments is kept there until the next time (background/repack.cpp).
-constexpr runtime::Duration kLookAgain = 1h;
+constexpr runtime::Duration kKeepAgain = 1h;
 // Content that is just moving at a look is kept only where it was. Where it comes to it stays for
 // kPinsKnownAfter, so the first looks follow each other sooner. A move takes less than a minute.
 constexpr runtime::Duration kLookSoon = 10s;
@@ -58,7 +58,7 @@ Task<void> FlashKeeper::keep_pinned(ShardId shard, Files& files) {
           co_await keep(shard, file.inode, later(background_.wall(), kKeepFor), true).result();
       const bool is_known = before != files.end() && before->second.changed == file.changed;
       const u32 looks = (is_known ? before->second.looks : 0) + (kept ? 1 : 0);
-      const runtime::Duration after = !kept ? kTryAgain : looks < kSoonLooks ? kLookSoon : kLookAgain;
+      const runtime::Duration after = !kept ? kTryAgain : looks < kSoonLooks ? kLookSoon : kKeepAgain;
       seen[file.inode] = {file.changed, background_.env.now() + after, looks};
       if (kept) continue;
       log::debug("tier", "a pinned file cannot be looked after now; it will be tried again",
