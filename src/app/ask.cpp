@@ -60,7 +60,7 @@ Result<std::optional<std::string>> given_passphrase(const std::string& file) {
 
 bool has_terminal() { return ::isatty(STDIN_FILENO) != 0 && ::isatty(STDERR_FILENO) != 0; }
 
-std::string ask(const char* question) {
+std::string ask_line(const char* question) {
   fmt::print(stderr, "{}: ", question);
   std::string line;
   std::getline(std::cin, line);
@@ -71,7 +71,7 @@ std::string ask_unseen(const char* question) {
   std::string line;
   {
     const Unseen unseen;
-    line = ask(question);
+    line = ask_line(question);
   }
   fmt::print(stderr, "\n");
   return line.find('\x03') == std::string::npos ? line : "";

@@ -8,7 +8,7 @@
 namespace claudefs::app {
 
 bool has_terminal();
-std::string ask(const char* question);  // without spaces around the answer
+std::string ask_line(const char* question);  // without spaces around the answer
 // The terminal does not show what is typed. Ctrl-C counts as an empty answer.
 std::string ask_unseen(const char* question);
 

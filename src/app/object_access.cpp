@@ -26,7 +26,7 @@ bool is_whole(const objects::S3Credentials& keys) { return !keys.key.empty() && 
 
 Result<objects::S3Credentials> ask_for_credentials() {
   objects::S3Credentials out;
-  out.key = ask("Access key");
+  out.key = ask_line("Access key");
   out.secret = ask_unseen("Secret key");
   if (out.key.empty() || out.secret.empty())
     return fail(Errc::not_configured, "the store needs an access key and its secret key");

@@ -30,7 +30,7 @@ runtime::Task<Result<void>> read_store(runtime::Reactor& reactor, const cluster:
   co_return Result<void>();
 }
 
-Result<node::AskCopiesReply> ask_for_copies(const CopiesFlags& options, const cluster::ClusterSpec& spec) {
+Result<node::AskCopiesReply> ask(const CopiesFlags& options, const cluster::ClusterSpec& spec) {
   if (options.store.store.endpoint.empty() && options.store.store.bucket.empty())
     return call_cluster(spec, node::AskCopies());
   TRY_ASSIGN(const StoreAccess access, find_access(options.store));
@@ -49,7 +49,7 @@ Result<void> run_copies(const CopiesFlags& options) {
     fmt::print("Copies are kept for {} from now on.\n", span_text(seconds));
     return {};
   }
-  const Result<node::AskCopiesReply> copies = ask_for_copies(options, spec);
+  const Result<node::AskCopiesReply> copies = ask(options, spec);
   if (!copies) return fail(explained(copies.error(), options.file));
   const std::string text = options.json ? copies_json(*copies).dump(2) + "\n"
                                         : copies_text(*copies, static_cast<u64>(std::time(nullptr)));

@@ -88,7 +88,7 @@ runtime::Task<Result<void>> answer_here(client::FileSystem* files, TrashQuestion
 }
 
 // Whoever may not read the cluster file asks the process behind the mount, which knows who asks.
-Result<TrashAnswer> answer_to(const TrashFlags& options, const TrashQuestion& question) {
+Result<TrashAnswer> ask(const TrashFlags& options, const TrashQuestion& question) {
   const std::optional<MountedPath> mounted = path_in_mount(options.asked);
   if (!may_read_cluster_file(options.file) && mounted &&
       (options.volume.empty() || options.volume == mounted->volume)) {
@@ -119,7 +119,7 @@ runtime::Task<Result<void>> empty(runtime::Env& env, client::Trash& trash, doubl
 Result<void> run_list(TrashFlags options) {
   if (options.path != "/") options.asked = absolute_path(options.path);
   TRY_ASSIGN(options.path, path_of(options.path, options.volume));
-  TRY_ASSIGN(const TrashAnswer answer, answer_to(options, {.path = options.path, .json = options.json}));
+  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.path = options.path, .json = options.json}));
   std::fputs(answer.text.c_str(), stdout);
   return {};
 }
@@ -131,11 +131,11 @@ Result<void> run_restore(TrashFlags options, Cli& cli) {
     TRY_ASSIGN(options.to, path_of(options.to, options.volume));
   }
   TRY_ASSIGN(const InodeId id, id_of(options.id));
-  TRY_ASSIGN(const TrashAnswer answer, answer_to(options, {.restore = true,
-                                                           .path = options.path,
-                                                           .to = options.to,
-                                                           .id = id,
-                                                           .recursive = options.recursive}));
+  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.restore = true,
+                                                     .path = options.path,
+                                                     .to = options.to,
+                                                     .id = id,
+                                                     .recursive = options.recursive}));
   for (const std::string& failure : answer.failures) fmt::print(stderr, "claudefs: {}\n", failure);
   if (!answer.failures.empty()) cli.exit_code = kLeftWrong;
   std::fputs(answer.text.c_str(), stdout);
