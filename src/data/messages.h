@@ -26,7 +26,7 @@ struct JournalRead {  // reply payload: the bytes
   static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length); }
 };
 // Closes an open segment at one journal, encodes what the journal holds as k+m shards, and writes these to
-// `nodes`.
+// `nodes`. Errors: `unavailable` if this node cannot write its shard, `busy` if another node cannot.
 struct SealFromJournalReply {
   u32 length = 0;  // 0: the journal held nothing
   static auto fields(auto& self) { return std::tie(self.length); }

@@ -1,6 +1,5 @@
 #include "data/residence.h"
 #include "client/detail/state.h"
-#include "cluster/formats.h"
 
 namespace claudefs::client {
 
@@ -30,8 +29,7 @@ Task<Result<FileResidence>> FileSystem::residence(InodeId inode, bool warm) {
     data::Residence there = co_await data::find_residence(state.env, router, std::move(chunks));
     out.on_flash += there.on_flash;
     out.only_stored += there.only_stored;
-    // Nodes of the first release do not know the request, and with them nothing leaves flash.
-    if (warm && (!there.away.empty() || cluster::formats_of(router.map()).level >= 2))
+    if (warm)
       out.flash_is_full =
           !co_await data::warm_content(&state.env, &router, std::move(there)) || out.flash_is_full;
   } while (page.truncated);

@@ -33,10 +33,11 @@ std::vector<NodeId> Nodes::usable_for_store() const {
   std::erase_if(out, [this](NodeId node) { return is_in(avoided_for_store_, node); });
   return out;
 }
-bool Nodes::writable(NodeId node) const {
+bool Nodes::has_sound_disks(NodeId node) const {
   const cluster::NodeView* view = router_.map().find(node);
-  return view != nullptr && view->stats.disk_fault.empty() && usable(node);
+  return view != nullptr && view->stats.disk_fault.empty();
 }
+bool Nodes::writable(NodeId node) const { return has_sound_disks(node) && usable(node); }
 std::vector<NodeId> Nodes::writable() const {
   std::vector<NodeId> out;
   for (const NodeId node : up())
@@ -45,7 +46,7 @@ std::vector<NodeId> Nodes::writable() const {
 }
 std::vector<NodeId> Nodes::writable_by_map() const {
   std::vector<NodeId> out = up();
-  std::erase_if(out, [this](NodeId node) { return !router_.map().find(node)->stats.disk_fault.empty(); });
+  std::erase_if(out, [this](NodeId node) { return !has_sound_disks(node); });
   return out;
 }
 std::vector<NodeId> Nodes::up() const {

@@ -61,6 +61,7 @@ class Nodes {
     co_return reply;
   }
   void note(AvoidedUntil& avoided, NodeId node, const Error& error);
+  bool has_sound_disks(NodeId node) const;
   bool is_in(const AvoidedUntil& avoided, NodeId node) const;
 
   runtime::Env& env_;
