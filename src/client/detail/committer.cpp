@@ -12,20 +12,8 @@
 
 namespace claudefs::client {
 
-struct CommitPart {
-  std::vector<PlannedExtent> extents;
-  u64 bytes = 0;  // in chunks
-  u64 inline_bytes = 0;
-  bool is_awaited = false;
-  // The result of storing the part's chunks ahead of its commit. Null: not begun; empty: not finished.
-  using Stored = std::optional<Result<data::StoredChunks>>;
-  std::shared_ptr<Stored> stored;
-};
-
 namespace {
 
-constexpr std::size_t kExtentsPerCommit = 512;
-constexpr u64 kInlinePerCommit = 256 << 10;
 constexpr u64 kOffloadAbove = 1 << 20;
 constexpr int kStoreAttempts = 3;
 constexpr u64 kCachePartOfFile = 8;
@@ -85,13 +73,6 @@ std::vector<FlushRun> runs_of(const DirtySet& dirty, FlushMode mode, std::option
   return out;
 }
 
-std::vector<Buffer> chunks_of(const CommitPart& part) {
-  std::vector<Buffer> chunks;
-  for (const PlannedExtent& planned : part.extents)
-    if (!planned.in_metadata) chunks.push_back(planned.bytes);
-  return chunks;
-}
-
 // By default just under two segments of chunks, so that a part never takes three. A write without a lease is
 // one part, because other clients could change the file between two.
 u64 part_bytes(const Options& options, const OpenFile& file) {
@@ -99,23 +80,6 @@ u64 part_bytes(const Options& options, const OpenFile& file) {
       file.write_back.is_one_write &&
       !CFS_MUTANT(client_write_in_parts, "client: a long write without a lease takes several commits");
   return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 15;
-}
-
-bool has_room(const CommitPart& part, const PlannedExtent& extent, u64 part_bytes) {
-  if (part.stored != nullptr || part.extents.size() >= kExtentsPerCommit) return false;
-  const u64 size = extent.bytes.size();
-  return extent.in_metadata ? part.inline_bytes + size <= kInlinePerCommit : part.bytes + size <= part_bytes;
-}
-
-// Adds planned extents to `parts`, each of which takes up to `part_bytes` of chunks. Fills the last part
-// first.
-void add_parts(std::vector<PlannedExtent> extents, u64 part_bytes, CommitParts& parts) {
-  for (PlannedExtent& extent : extents) {
-    if (parts.empty() || !has_room(parts.back(), extent, part_bytes)) parts.emplace_back();
-    CommitPart& part = parts.back();
-    (extent.in_metadata ? part.inline_bytes : part.bytes) += extent.bytes.size();
-    part.extents.push_back(std::move(extent));
-  }
 }
 
 meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const data::StoredChunks& stored,
@@ -198,8 +162,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
       co_await file->write_back.moved.wait();
       continue;
     }
-    CommitPart part = std::move(parts.front());
-    parts.pop_front();
+    CommitPart part = take_for_commit(parts);
     part.is_awaited = mode == FlushMode::awaited && parts.empty();
     const bool rides = parts.empty() && !changes.empty();
     Result<void> done =
@@ -250,9 +213,9 @@ Task<Result<bool>> Committer::take_more(FilePtr file, CommitParts& parts) {
   std::vector<FlushRun> runs = runs_of(taken, FlushMode::keep_stream, file->flushing.appended_from());
   taken.absorb_below(std::exchange(file->flushing, {}));
   file->flushing = std::move(taken);
-  const std::size_t before = parts.size();
+  const std::size_t before = extents_in(parts);
   co_await plan_parts(file, std::move(runs), parts);
-  co_return parts.size() > before;
+  co_return extents_in(parts) > before;
 }
 
 // While a stream goes on, its last part waits for more bytes, so that segments and commits are full.

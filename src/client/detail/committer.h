@@ -1,9 +1,7 @@
 // Commits what a file has buffered: plans parts, stores their chunks, and commits one part after another.
 #pragma once
 
-#include <deque>
-
-#include "client/detail/flush_plan.h"
+#include "client/detail/commit_parts.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/open_files.h"
 #include "client/detail/quota_reserve.h"
@@ -16,9 +14,6 @@ enum class FlushMode : u8 {
   // The tail of a stream that is still being written may stay; it is cut later with what follows.
   keep_stream,
 };
-
-struct CommitPart;  // the content of one commit
-using CommitParts = std::deque<CommitPart>;
 
 class Committer {
  public:

@@ -175,9 +175,13 @@ class FakeChunks final : public data::ChunkIo {
  public:
   explicit FakeChunks(runtime::Env& env) : env_(env) {}
   Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain) override {
+    const int number = ++stores;
+    if (storing_++ == 0) ++stores_after_pause;
     if (delay.count() != 0) co_await env_.executor().sleep(delay);
+    --storing_;
     if (store_failure) co_return fail(*store_failure, "the fake store refuses");
     data::StoredChunks out;
+    if (late_store) out.valid_until = meta::Hlc{number == *late_store ? 1 : UINT64_MAX};
     for (const Buffer& chunk : plain) {
       EXPECT_GE(chunk.size(), 4_KiB);
       EXPECT_LE(chunk.size(), 1_MiB);
@@ -215,12 +219,16 @@ class FakeChunks final : public data::ChunkIo {
 
   runtime::Duration delay{0};
   std::optional<Errc> store_failure;
+  int stores = 0;
+  int stores_after_pause = 0;     // they began while no other was under way
+  std::optional<int> late_store;  // the pins of the store with this number have ended when it returns
   std::map<codec::ChunkHash, Buffer> chunks, kept;
   const FakeChunks* chunks_of = this;  // another client's may be read, too
 
  private:
   runtime::Env& env_;
   data::ChunkIoStats stats_;
+  int storing_ = 0;
 };
 
 // Any number of clients of this cluster; call start() of each first.

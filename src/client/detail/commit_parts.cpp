@@ -1,0 +1,74 @@
+#include "client/detail/commit_parts.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+#include "base/probe.h"
+
+namespace claudefs::client {
+namespace {
+
+constexpr std::size_t kExtentsPerCommit = 512;
+constexpr u64 kInlinePerCommit = 256 << 10;
+
+bool has_room(const CommitPart& part, const PlannedExtent& extent, u64 part_bytes) {
+  if (part.stored != nullptr || part.extents.size() >= kExtentsPerCommit) return false;
+  const u64 size = extent.bytes.size();
+  return extent.in_metadata ? part.inline_bytes + size <= kInlinePerCommit : part.bytes + size <= part_bytes;
+}
+
+bool is_stored(const CommitPart& part) { return part.stored && *part.stored && **part.stored; }
+
+bool can_join(const CommitPart& part, const CommitPart& next) {
+  return is_stored(part) && is_stored(next) &&
+         part.extents.size() + next.extents.size() <= kExtentsPerCommit &&
+         part.inline_bytes + next.inline_bytes <= kInlinePerCommit;
+}
+
+void join_parts(CommitPart& part, CommitPart next) {
+  CFS_PROBE(client_parts_joined, "several parts of a write-back share one commit");
+  data::StoredChunks& stored = part.stored->value().value();
+  const data::StoredChunks& more = next.stored->value().value();
+  std::ranges::move(next.extents, std::back_inserter(part.extents));
+  std::ranges::copy(more.chunks, std::back_inserter(stored.chunks));
+  if (!CFS_MUTANT(client_joined_part_outlives_pins, "client: a commit heeds only the pins of its first part"))
+    stored.valid_until = std::min(stored.valid_until, more.valid_until);
+  part.bytes += next.bytes;
+  part.inline_bytes += next.inline_bytes;
+}
+
+}  // namespace
+
+std::vector<Buffer> chunks_of(const CommitPart& part) {
+  std::vector<Buffer> chunks;
+  for (const PlannedExtent& planned : part.extents)
+    if (!planned.in_metadata) chunks.push_back(planned.bytes);
+  return chunks;
+}
+
+void add_parts(std::vector<PlannedExtent> extents, u64 part_bytes, CommitParts& parts) {
+  for (PlannedExtent& extent : extents) {
+    if (parts.empty() || !has_room(parts.back(), extent, part_bytes)) parts.emplace_back();
+    CommitPart& part = parts.back();
+    (extent.in_metadata ? part.inline_bytes : part.bytes) += extent.bytes.size();
+    part.extents.push_back(std::move(extent));
+  }
+}
+
+std::size_t extents_in(const CommitParts& parts) {
+  std::size_t count = 0;
+  for (const CommitPart& part : parts) count += part.extents.size();
+  return count;
+}
+
+CommitPart take_for_commit(CommitParts& parts) {
+  CommitPart part = std::move(parts.front());
+  parts.pop_front();
+  while (!parts.empty() && can_join(part, parts.front())) {
+    join_parts(part, std::move(parts.front()));
+    parts.pop_front();
+  }
+  return part;
+}
+
+}  // namespace claudefs::client
