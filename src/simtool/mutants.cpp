@@ -148,7 +148,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_misses_own_xattr", "test_client", "FilesAheadTest.*", true},
     {"meta_files_of_any_volume", "test_meta", "Volumes.*", true},
     {"client_caches_wrong_chunk", "test_client", "ClosedFilesTest.*cache*", true},
-    {"client_joined_part_outlives_pins", "test_client", "StreamTest.*", true},
+    {"client_joined_part_outlives_pins", "test_client", "LatePartTest.*", true},
     {"client_steps_overtake_content", "test_client", "ClosedFilesTest.*", true},
     {"client_stream_overtakes_itself", "test_client", "FileSystemTest.AStreamIsWrittenBackWhileItGoesOn",
      true},

@@ -69,10 +69,14 @@ TEST_F(StreamTest, parts_share_a_commit_when_commits_are_slow) {
   EXPECT_EQ(stored_twice_, 0u);
 }
 
-TEST_F(StreamTest, a_commit_heeds_the_pins_of_each_of_its_parts) {
+// The parameter is the number of the part whose pins have ended.
+struct LatePartTest : StreamTest, ::testing::WithParamInterface<int> {};
+INSTANTIATE_TEST_SUITE_P(, LatePartTest, ::testing::Range(1, 8));
+
+TEST_P(LatePartTest, a_commit_heeds_the_pins_of_each_of_its_parts) {
   cluster_.chunks->delay = 1ms;
   cluster_.router.delay = 50ms;
-  cluster_.chunks->late_store = 6;
+  cluster_.chunks->late_store = GetParam();
   stream(8_MiB, 100us);
   EXPECT_GT(stored_twice_, 0u);
 }
