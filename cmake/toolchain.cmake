@@ -34,6 +34,13 @@ option(CLAUDEFS_FUZZ "Build the fuzz targets (clang only); best with CLAUDEFS_SA
 if(CLAUDEFS_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
+set(CLAUDEFS_PROFILE "" CACHE STRING "For tools/tune: `collect`, or the file with the profile that guides the optimiser")
+if(CLAUDEFS_PROFILE STREQUAL "collect")
+  add_compile_options(-fprofile-generate)
+  add_link_options(-fprofile-generate)
+elseif(CLAUDEFS_PROFILE)
+  add_compile_options(-fprofile-use=${CLAUDEFS_PROFILE})
+endif()
 # The compiler is faster with jemalloc and huge pages, and makes the same code.
 set(compiler_heap LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_ms:-1)
 find_program(CCACHE ccache)
@@ -44,6 +51,6 @@ if(CCACHE)
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})  # which a precompiled header needs
 endif()
 find_program(MOLD mold)
-if(MOLD)
+if(MOLD AND NOT CLAUDEFS_PROFILE STREQUAL "collect")  # mold 1.10 crashes on the counters
   add_link_options(-fuse-ld=mold)
 endif()
