@@ -20,6 +20,9 @@ using namespace std::chrono_literals;
 
 constexpr u64 kGroupBytes = 8_MiB;
 constexpr auto kIdleBeforeMark = 1s;
+constexpr u64 kSmallGroupBytes = 32_KiB;
+constexpr u64 kSmallGroupsBeforeZeros = 8;
+constexpr u64 kWithZerosBytes = 256_KiB;
 
 struct Pending {
   explicit Pending(runtime::Executor& executor) : done(executor) {}
@@ -179,6 +182,7 @@ class GroupLog final : public Log {
   Task<Result<void>> commit(LogGroup group) {
     // Everything before this group has been made durable in the same way.
     std::vector<Buffer> blocks = group.finish();
+    add_zeros(group, blocks);
     Result<void> written;
     if (CFS_MUTANT(store_log_skips_flush, "store: the log answers before its bytes are durable"))
       written = co_await file_.file->write_at(group.start(), std::move(blocks)).result();
@@ -193,6 +197,16 @@ class GroupLog final : public Log {
     end_.previous = group.previous();
     files_.extend(current_file(), offset_, end_.next_sequence);
     co_return written;
+  }
+
+  // The first write into a reserved block changes the file's extents, so the file system below commits its
+  // own journal too. That takes longer than a small group does. So one group pays it for the next ones.
+  void add_zeros(const LogGroup& group, std::vector<Buffer>& blocks) {
+    small_groups_ = group.end() - group.start() <= kSmallGroupBytes ? small_groups_ + 1 : 0;
+    if (small_groups_ <= kSmallGroupsBeforeZeros || group.end() <= file_.filled) return;
+    file_.filled = std::min(group.start() + kWithZerosBytes, options_.file_bytes);
+    if (file_.filled > group.end())
+      blocks.push_back(Buffer::adopt(std::vector<std::byte>(file_.filled - group.end())));
   }
 
   bool rolls() const { return roll_ && file_.file != nullptr && offset_ != kLogHeaderArea; }
@@ -233,6 +247,7 @@ class GroupLog final : public Log {
   LogEnd end_;
   LogFile file_;  // the file that is being written; none until the first append
   u64 offset_ = 0;
+  u64 small_groups_ = 0;  // in a row
   bool roll_ = false;
   bool marked_ = true;  // a mark follows everything that was written
   bool stopping_ = false;

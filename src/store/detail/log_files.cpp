@@ -37,7 +37,7 @@ runtime::Task<Result<std::vector<u32>>> LogFiles::list() {
       const std::unique_ptr<runtime::File> file = co_await disk.open(whole, runtime::OpenMode::read_only);
       const u64 size = co_await file->size();
       if (size == file_bytes_ && spares_.size() < kSparesMost)
-        spares_.push_back(whole);
+        spares_.push_back({whole});
       else
         co_await disk.remove(whole);
     } else if (name == "next.tmp") {
@@ -51,8 +51,10 @@ runtime::Task<Result<LogFile>> LogFiles::create(LogFileHeader header) {
   runtime::Disk& disk = env_.disk();
   std::string working = directory_ + "/next.tmp";
   std::unique_ptr<runtime::File> file;
+  u64 filled = 0;
   if (!spares_.empty()) {
-    working = spares_.back();
+    working = spares_.back().path;
+    filled = spares_.back().filled;
     spares_.pop_back();
     file = co_await disk.open(working, runtime::OpenMode::read_write);
   } else {
@@ -69,7 +71,7 @@ runtime::Task<Result<LogFile>> LogFiles::create(LogFileHeader header) {
   // Open it again, so that errors name the final path.
   file = co_await disk.open(path(header.number), runtime::OpenMode::read_write);
   Known& known = known_[header.number];
-  known = {file_bytes_, {std::move(file), header, kLogHeaderArea, header.first_sequence}};
+  known = {file_bytes_, {std::move(file), header, kLogHeaderArea, header.first_sequence, filled}};
   const LogFile out = known.what;
   close_some();
   co_return out;
@@ -107,13 +109,14 @@ runtime::Task<Result<void>> LogFiles::remove(u32 number) {
   const auto at = known_.find(number);
   if (at == known_.end()) co_return Result<void>();
   const bool keep = at->second.size == file_bytes_ && spares_.size() < kSparesMost;
+  const u64 filled = std::max(at->second.what.filled, at->second.what.end);
   known_.erase(at);
   const std::string from = path(number);
   if (keep) {
     const std::string to = fmt::format("{}/spare.{:08x}", directory_, number);
     co_await env_.disk().rename(from, to);
     co_await env_.disk().sync_directory(directory_);
-    spares_.push_back(to);
+    spares_.push_back({to, filled});
   } else {
     co_await env_.disk().remove(from);
     co_await env_.disk().sync_directory(directory_);

@@ -19,6 +19,7 @@ struct LogFile {
   std::optional<LogFileHeader> header;
   u64 end = kLogHeaderArea;  // of the part that is known to be written
   u64 end_sequence = 0;      // of the record that would come at `end`
+  u64 filled = 0;  // the disk has written the blocks up to here, also for an earlier use of the file
 };
 
 class LogFiles {
@@ -51,14 +52,18 @@ class LogFiles {
     u64 size = 0;
     LogFile what;  // its `file` may be null
   };
+  struct Spare {
+    std::string path;
+    u64 filled = 0;  // as far as this process knows
+  };
   void close_some();
 
   runtime::Env& env_;
   std::string directory_;
   u64 file_bytes_;
   std::map<u32, Known> known_;
-  // Paths of full-sized files that are not needed any more and can be reused.
-  std::vector<std::string> spares_;
+  // Full-sized files that are not needed any more and can be reused.
+  std::vector<Spare> spares_;
 };
 
 }  // namespace claudefs::store::detail

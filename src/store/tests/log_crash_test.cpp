@@ -4,6 +4,7 @@
 // several crashes per seed. A replay is compared with the list of records in the order of the appends. It
 // must give the records of the previous replay, then a prefix of the last session with all acknowledged
 // records.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include "sim/run.h"
@@ -70,8 +71,9 @@ Task<void> live(sim::Node& node, sim::RandomStream& draw, History& history) {
   history.failed = false;
   Log& log = **opened;
   runtime::Scope scope(node.executor());
+  const bool is_calm = draw.chance(250'000);  // then groups are small, and the log writes zeros ahead
   while (!history.failed) {
-    const u64 together = draw.between(1, 12);
+    const u64 together = is_calm ? 1 : draw.between(1, 12);
     for (u64 i = 0; i < together; ++i) {
       const u64 n = history.next++;
       history.session.push_back(n);
@@ -115,6 +117,45 @@ TEST(LogCrash, NothingIsAcknowledgedAfterAFailedFlush) {
   std::size_t opened = 0;
   for (u64 seed = 1; seed <= 80 && !::testing::Test::HasFailure(); ++seed) crash_often(seed, true, opened);
   EXPECT_GT(opened, 300u);
+}
+
+// Returns the numbers of the appends that have written behind their own group. A marker there shows it.
+Task<Result<std::vector<u64>>> appends_with_zeros(sim::Node* node, Log* log, u64 count, u64 size) {
+  const Buffer marker = Buffer::copy_of("x");
+  std::vector<u64> out;
+  for (u64 n = 0; n < count; ++n) {
+    const LogFileInfo last = log->files().back();
+    const std::string path = fmt::format("log/{:08x}.log", last.number);
+    const u64 behind = last.bytes + size + 8_KiB;
+    node->damage_file(path, behind, marker);
+    co_await log->append(std::vector<Buffer>(1, record_of(n, size)));
+    if (node->file_content(path, behind, 1)->text() != marker.text()) out.push_back(n);
+  }
+  co_return out;
+}
+
+TEST(LogZeros, ComeSeldomAndOnlyBeforeSmallGroupsInNewBlocks) {
+  using Numbers = std::vector<u64>;
+  sim::World world(1);
+  sim::Node& node = world.add_node("a");
+  const LogOptions options{.file_bytes = 4_MiB, .record_bytes_max = 1_MiB};
+  const std::unique_ptr<Log> log =
+      sim::run(world, node, Log::open(node, "log", kMagic, options, {})).value().value();
+  const auto next_file = [&] {
+    log->roll();
+    return sim::run(world, node, log->append(std::vector<Buffer>(1, record_of(0, 0))))->value().file;
+  };
+  const auto zeros = [&](u64 count, u64 size) {
+    return sim::run(world, node, appends_with_zeros(&node, log.get(), count, size))->value();
+  };
+  const u32 first = next_file();
+  EXPECT_EQ(zeros(12, 100_KiB), Numbers());
+  EXPECT_EQ(zeros(140, 100), (Numbers{8, 72, 136}));
+  next_file();
+  ASSERT_TRUE(sim::run(world, node, log->remove_file(first))->has_value());
+  next_file();  // this is the first file again
+  EXPECT_EQ(zeros(140, 100), Numbers());
+  (void)sim::run(world, node, log->stop());
 }
 
 }  // namespace log_crash_test
