@@ -1,3 +1,6 @@
+# Ninja compiles targets in the order in which they are declared. This large one would else be compiled last and alone.
+add_library(cfs_app STATIC)
+
 # In reading order. A folder uses only folders above it: DEPS says which.
 claudefs_module(base LIBS fmt::fmt PkgConfig::isal)
 claudefs_module(runtime DEPS base LIBS PkgConfig::uring Threads::Threads)

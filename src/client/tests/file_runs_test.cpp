@@ -12,14 +12,14 @@
 namespace claudefs::client {
 namespace {
 
-struct Outcome {
+struct RunsOutcome {
   std::size_t useful = 0;  // were told before they were read
   std::size_t told = 0;
 };
-Outcome read_files(const std::vector<u64>& ids) {
+RunsOutcome read_files(const std::vector<u64>& ids) {
   FileRuns runs;
   std::set<u64> ahead;
-  Outcome out;
+  RunsOutcome out;
   for (const u64 id : ids) {
     out.useful += ahead.erase(id);
     for (const InodeId next : runs.note_read(InodeId{id})) {
@@ -38,7 +38,7 @@ std::vector<u64> every(u64 step, u64 count) {
 }
 
 TEST(FilesAheadById, all_but_the_first_three_come_ahead_and_each_once) {
-  const Outcome outcome = read_files(every(1, 1000));
+  const RunsOutcome outcome = read_files(every(1, 1000));
   EXPECT_EQ(outcome.useful, 997u);
   EXPECT_LE(outcome.told, 997 + kWindowMost);
 }

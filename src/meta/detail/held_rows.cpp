@@ -36,8 +36,7 @@ bool is_kept(std::string_view key) {
 }
 
 bool is_of_entries(std::string_view key) { return key.starts_with(static_cast<char>(Table::dentry)); }
-// These two take the key of an entry, or the prefix of a directory's entries.
-InodeId directory_in(std::string_view key) { return InodeId{SearchedKey::number(key, 1)}; }
+// Takes the key of an entry, or the prefix of a directory's entries.
 u64 cookie_in(std::string_view key) { return SearchedKey::number(key, 9); }
 
 // Operations differ by the cluster's level, and shards take steps only from level 2 on.
@@ -58,7 +57,7 @@ class HeldRows::Reader final : public ReadContext {
   std::optional<std::string> get(std::string_view key) const override {
     if (!is_kept(key)) return row_of_other_table(key);
     if (is_of_entries(key)) {
-      const auto entry = rows_.entries_.first_from(directory_in(key), cookie_in(key));
+      const auto entry = rows_.entries_.first_from(directory_in_key(key), cookie_in(key));
       return entry && entry->cookie == cookie_in(key) ? std::optional<std::string>(entry->value)
                                                       : std::nullopt;
     }
@@ -68,7 +67,7 @@ class HeldRows::Reader final : public ReadContext {
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const override {
     if (is_of_entries(prefix)) {
-      const InodeId directory = directory_in(prefix);
+      const InodeId directory = directory_in_key(prefix);
       auto entry = rows_.entries_.first_from(directory, cookie_in(first));
       while (entry && visit(dentry_key(directory, entry->cookie), std::string(entry->value)))
         entry = rows_.entries_.first_from(directory, entry->cookie + 1);
@@ -159,7 +158,7 @@ static std::size_t cost_of_row(std::string_view key, std::string_view value) {
 }
 
 std::optional<std::string> HeldRows::set(std::string_view key, std::optional<std::string> value) {
-  if (is_of_entries(key)) return entries_.set(directory_in(key), cookie_in(key), value);
+  if (is_of_entries(key)) return entries_.set(directory_in_key(key), cookie_in(key), value);
   const SearchedKey searched(key);
   const auto at = rows_.lower_bound(searched);
   if (value) bytes_ += cost_of_row(key, *value);

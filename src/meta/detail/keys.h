@@ -73,6 +73,7 @@ inline u64 number_in(std::string_view key, std::size_t at, std::size_t bytes = 8
   for (std::size_t i = 0; i < bytes; ++i) v = v << 8 | static_cast<u8>(key[at + i]);
   return v;
 }
+inline InodeId directory_in_key(std::string_view dentry_key) { return InodeId{number_in(dentry_key, 1)}; }
 
 inline std::string key_of_table(Table table) { return Key(table).take(); }
 inline std::string applied_key() { return Key(Table::machine).text("a").take(); }

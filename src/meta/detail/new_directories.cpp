@@ -14,7 +14,6 @@ constexpr std::size_t kDirectoriesMost = 1024;
 constexpr std::size_t kEntryBits = std::size_t{1} << 17;
 constexpr std::size_t kEntriesMost = kEntryBits / 8;  // so at most one search in 8 is made in vain
 
-InodeId parent_in(std::string_view dentry_key) { return InodeId{number_in(dentry_key, 1)}; }
 std::size_t bit_of(std::string_view key) { return std::hash<std::string_view>()(key) % kEntryBits; }
 
 }  // namespace
@@ -31,7 +30,7 @@ void NewDirectories::add(InodeId directory) {
 }
 
 void NewDirectories::note_entry(std::string_view key) {
-  if (!contains(parent_in(key)) ||
+  if (!contains(directory_in_key(key)) ||
       CFS_MUTANT(meta_new_name_not_noted, "meta: names in a new directory are not found"))
     return;
   if (++entries_noted_ > kEntriesMost)
@@ -41,7 +40,7 @@ void NewDirectories::note_entry(std::string_view key) {
 }
 
 bool NewDirectories::lacks(std::string_view key) const {
-  return contains(parent_in(key)) && !entries_[bit_of(key)];
+  return contains(directory_in_key(key)) && !entries_[bit_of(key)];
 }
 
 }  // namespace claudefs::meta
