@@ -81,7 +81,7 @@ struct DirectoryEntry {
   InodeId inode{};
   FileType type = FileType::none;
   u64 cookie = 0;                   // continue after this entry
-  std::optional<Inode> attributes;  // if they came with the listing
+  std::optional<Inode> attributes;  // if they came with the listing, and the name is still there
 };
 struct DirectoryPage {
   std::vector<DirectoryEntry> entries;  // empty: the end

@@ -104,6 +104,7 @@ runtime::Task<void> Workload::one(Lane lane, u32 index) {
   Random apart(plan_.seed, "edition", (u64{client->number} << 40) | (u64{lane.number} << 32) | index);
   if (apart.chance(60'000)) co_return co_await write_edition(client, &apart);
   if (cluster_.has_fast_names(*client) && apart.chance(60'000)) co_return co_await sync_names(client, &apart);
+  if (apart.chance(10'000)) co_return co_await walk(client);
   if (kind < 16)
     co_await write_file(client, &random);
   else if (kind < 20)
@@ -179,6 +180,20 @@ runtime::Task<void> Workload::namespace_operation(Client* client, Random* random
     (void)co_await list(client, std::move(op));
   else
     (void)co_await perform(client, std::move(op));
+}
+
+// Goes from directory to directory as find does, so that the client lists ahead while others make changes.
+runtime::Task<void> Workload::walk(Client* client) {
+  constexpr int kWalkedMost = 10;
+  std::vector<InodeId> next{root_};
+  for (int walked = 0; walked < kWalkedMost && !next.empty(); ++walked) {
+    Operation read = make(client, Verb::read_directory);
+    read.inode = next.back();
+    next.pop_back();
+    const Outcome page = co_await list(client, std::move(read));
+    for (const auto& [name, entry] : page.entries)
+      if (const auto& [inode, type] = entry; type == FileType::directory) next.push_back(inode);
+  }
 }
 
 // Each page shows a range of the directory at one moment.
@@ -324,7 +339,7 @@ runtime::Task<Outcome> Workload::call(Client* client, const Operation* op) {
     case Verb::read_directory: {
       const client::HandleId handle = *co_await files.open_directory(op->inode).result();
       const Result<client::DirectoryPage> page =
-          co_await files.read_directory(handle, op->after_cookie, false).result();
+          co_await files.read_directory(handle, op->after_cookie, op->number % 2 == 0).result();
       files.release_directory(handle);
       if (!page) co_return failure_of(page);
       Outcome out;

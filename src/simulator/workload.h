@@ -91,6 +91,7 @@ class Workload {
   Task<Outcome> perform(Client* client, Operation operation);
   // Reads a whole directory page by page. Each page is one operation of the history.
   Task<Outcome> list(Client* client, Operation read);
+  Task<void> walk(Client* client);
   Task<Outcome> call(Client* client, const Operation* operation);
   Operation make(Client* client, Verb verb);
   void learn(const Operation& operation, const Outcome& outcome);

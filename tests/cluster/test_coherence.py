@@ -48,6 +48,31 @@ def names(rounds, mounts):
     return "%.0f rounds a second" % (rounds / (time.monotonic() - began))
 
 
+def open_listing(mounts):
+    """A listing that began before a rename may still show the old names. It must not make them exist again."""
+    getdents, room = ctypes.CDLL(None).getdents64, ctypes.create_string_buffer(4096)
+    all_names = ["f%d" % i for i in range(250)]
+    pairs = [[os.path.join(m, "listed-%d" % n) for m in (mounts[0], mounts[n])] for n in range(2)]
+    for here, _ in pairs:
+        os.mkdir(here)
+        for name in all_names:
+            open(os.path.join(here, name), "w").close()
+    listings = [os.open(here, os.O_RDONLY) for here, _ in pairs]
+    for fd, (_, there) in zip(listings, pairs):
+        check(getdents(fd, room, 200) > 0, "the listing does not begin")
+        for name in all_names:
+            os.rename(os.path.join(there, name), os.path.join(there, name + "x"))
+    time.sleep(6)  # the kernel gets no names of a contended directory
+    back = []
+    for fd, (here, _) in zip(listings, pairs):
+        for name in all_names:  # after lookups Linux lists with attributes
+            os.stat(os.path.join(here, name + "x"))
+        check(getdents(fd, room, len(room)) > 0, "the listing does not go on")
+        back.append(sum(os.path.exists(os.path.join(here, name)) for name in all_names))
+        os.close(fd)
+    check(back == [0, 0], "old names exist again: %d renamed by this mount, %d by the other" % tuple(back))
+
+
 def moved_directories(mounts, rounds):
     """A directory that the other mount has moved is moved on at once, though this kernel has it, and what is in it, where it was. What a
     program here has in use this kernel cannot take in while it renames: it looks first (docs/limits.md)."""
@@ -542,6 +567,7 @@ def run(context):
     step("swap", swap, rounds, mounts)
     step("names", names, context.pick(30, 150, 1000), mounts)
     step("moved_directories", moved_directories, mounts, context.pick(3, 10, 100))
+    step("open_listing", open_listing, mounts)
     step("mapped", mapped, mounts)
     step("appends", appends, mounts, 200, context.pick(8, 30, 200))
     step("shared_writers", shared_writers, mounts, context.pick(40, 100, 1000))

@@ -9,7 +9,7 @@
 namespace claudefs::client {
 namespace {
 
-constexpr std::size_t kPagesMost = 512;
+constexpr std::size_t kCreditForFile = 3, kCreditMost = 256;
 // One file ahead in each of so many pages takes half of the cache of chunks at most.
 constexpr std::size_t kSortedPagesMost = 64;
 constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
@@ -18,16 +18,29 @@ constexpr runtime::Duration kPatience = std::chrono::milliseconds(200);
 }  // namespace
 
 void FilesAhead::listed(HandleId listing, const std::vector<DirectoryEntry>& entries) {
-  if (entries.empty()) return;
-  pages_.emplace_front(listing, entries);
-  if (pages_.size() > kPagesMost) pages_.pop_back();
+  if (!entries.empty()) pages_.add(ListedPage(listing, entries, FileType::regular));
 }
 
-ListedPage* FilesAhead::find_page(InodeId inode) {
-  const auto page = std::ranges::find_if(pages_, [inode](const ListedPage& each) { return each.has(inode); });
-  if (page == pages_.end()) return nullptr;
-  std::rotate(pages_.begin(), page, std::next(page));
-  return &pages_.front();
+void FilesAhead::listed_ahead(const meta::ReadDirectoryReply& page) {
+  std::vector<InodeId> to_read, others;
+  u64 bytes = 0;
+  for (const meta::ReadDirectoryReply::Entry& entry : page.entries) {
+    if (!entry.inode) continue;
+    const Inode& inode = *entry.inode;
+    const bool has_content =
+        inode.type == FileType::regular && inode.size != 0 && !files_.pages().of(inode.id);
+    if (has_content && to_read.size() < std::min(content_credit_, kWindowMost) &&
+        inode.size <= kSmallFile - bytes) {
+      to_read.push_back(inode.id);
+      bytes += inode.size;
+    } else if (others.size() < xattr_credit_) {
+      others.push_back(inode.id);
+    }
+  }
+  content_credit_ -= to_read.size();
+  xattr_credit_ -= others.size();
+  ask(to_read, kSmallFile);
+  ask(others, 0);
 }
 
 // The window doubles with each file that follows its neighbour, and shrinks faster with each that does not.
@@ -41,10 +54,8 @@ std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
   }
   // A program that sorts a large directory goes through all its pages at once. These share the window.
   const ListedPage::Order order = page->come_to(file);
-  const std::size_t pages =
-      order == ListedPage::Order::listed
-          ? 1
-          : static_cast<std::size_t>(std::ranges::count(pages_, page->listing(), &ListedPage::listing));
+  const std::size_t pages = order == ListedPage::Order::listed ? 1 : pages_.count_of(page->listing());
+  if (page->has(before)) content_credit_ = std::min(content_credit_ + kCreditForFile, kCreditMost);
   const bool follows = last_was_ahead_ || page->has(before) || pages > 1;
   window_ = follows ? std::clamp<std::size_t>(2 * window_, 2, kWindowMost) : window_ / 4;
   last_was_ahead_ = page->note_read(file);
@@ -55,7 +66,7 @@ std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
 
 void FilesAhead::begins_to_read(const OpenFile& file) {
   if (file.id() == last_read_) return;
-  ListedPage* const page = find_page(file.id());
+  ListedPage* const page = pages_.find(file.id());
   std::vector<InodeId> wanted;
   for (const InodeId next : next_in(page, file.id())) {
     // The kernel may have the pages of a file that was open here. Then no read of it will come. But if it has
@@ -81,9 +92,10 @@ bool FilesAhead::fetch_known(InodeId file) {
 }
 
 Task<void> FilesAhead::asks_for_xattrs(InodeId inode) {
+  xattr_credit_ = std::min(xattr_credit_ + kCreditForFile, kCreditMost);
   if (leases_.lists(inode) != nullptr) co_return;
   // With the write lease the answer may be known here.
-  ListedPage* const page = leases_.held(inode) == LeaseMode::write ? nullptr : find_page(inode);
+  ListedPage* const page = leases_.held(inode) == LeaseMode::write ? nullptr : pages_.find(inode);
   if (page != nullptr) co_await get_attributes(page->note_xattr_question(inode));
 }
 
@@ -92,7 +104,7 @@ Task<bool> FilesAhead::misses_attributes(InodeId inode) {
   const auto is_own = [this](InodeId file) {
     return held_.needs(file) || leases_.held(file) != LeaseMode::none;
   };
-  ListedPage* const page = is_own(inode) || !common_.scope.accepting() ? nullptr : find_page(inode);
+  ListedPage* const page = is_own(inode) || !common_.scope.accepting() ? nullptr : pages_.find(inode);
   if (page == nullptr) co_return false;
   std::vector<InodeId> wanted = page->take_next_without_attributes(inode);
   std::erase_if(wanted, is_own);

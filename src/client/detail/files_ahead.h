@@ -3,7 +3,6 @@
 // again for what is missing.
 #pragma once
 
-#include <deque>
 #include <vector>
 
 #include "client/detail/file_runs.h"
@@ -20,6 +19,8 @@ class FilesAhead {
       : common_(common), session_(session), leases_(leases), files_(files), held_(held), reader_(reader) {}
 
   void listed(HandleId listing, const std::vector<DirectoryEntry>& entries);
+  // A program will probably list this page soon. Fetches what it has wanted of the files in earlier pages.
+  void listed_ahead(const meta::ReadDirectoryReply& page);
   // A program begins to read the file. If it has read others beside it, the next ones are fetched.
   void begins_to_read(const OpenFile& file);
   // A program asks for extended attributes. From the second file of a page on, the lease cache learns the
@@ -32,7 +33,6 @@ class FilesAhead {
   Task<void> get_attributes(std::vector<InodeId> inodes);
 
  private:
-  ListedPage* find_page(InodeId inode);
   std::vector<InodeId> next_in(ListedPage* page, InodeId file);
   bool fetch_known(InodeId file);
   struct Asking {
@@ -52,11 +52,14 @@ class FilesAhead {
   OpenFiles& files_;
   const HeldInodes& held_;
   Reader& reader_;
-  std::deque<ListedPage> pages_;  // the one that was used last comes first
-  FileRuns runs_;                 // for files that are in no page
+  ListedPages pages_;
+  FileRuns runs_;  // for files that are in no page
   InodeId last_read_{};
   bool last_was_ahead_ = false;
   std::size_t window_ = 0;  // so many files of a page may be fetched and not read yet
+  // For so many files listed_ahead() may fetch the content, and the extended attributes. Programs earn this
+  // by asking for such things, so a program that only lists causes next to nothing.
+  std::size_t content_credit_ = 0, xattr_credit_ = 0;
 };
 
 }  // namespace claudefs::client

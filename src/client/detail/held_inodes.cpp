@@ -260,7 +260,7 @@ std::optional<Result<Buffer>> HeldInodes::answer(ShardId shard, u16 kind, const 
     return rows_.query(shard, meta::GetAttributes::kKind, wire::encode(get));
   }
   Result<Buffer> reply = rows_.query(shard, kind, body);
-  if (kind == meta::ReadDirectory::kKind && reply && !knows_all_inodes(body, *reply)) return std::nullopt;
+  if (kind == meta::ReadDirectory::kKind && reply) return with_known_inodes(body, *reply);
   if (kind != meta::Lookup::kKind) return reply;
   // The name is known, and of the inode perhaps only the id. Then the caller asks its shard.
   if (!reply && reply.error().code != Errc::stale) return reply;
@@ -274,15 +274,21 @@ std::optional<Result<Buffer>> HeldInodes::answer(ShardId shard, u16 kind, const 
   return wire::encode(only_id);
 }
 
-// Else one listing by the shard is cheaper than a question for each inode.
-bool HeldInodes::knows_all_inodes(const Buffer& read, const Buffer& listing) const {
+// Where inodes are not known, the shard's listing is the cheapest way to get them. But that would wait for
+// the steps in the directory. Then the caller gets the names, and asks for these inodes together.
+std::optional<Buffer> HeldInodes::with_known_inodes(const Buffer& read, const Buffer& listing) const {
   const meta::ReadDirectory op = *wire::decode<meta::ReadDirectory>(read);
-  if (!op.with_inodes) return true;
-  return std::ranges::all_of(
-      wire::decode<meta::ReadDirectoryReply>(listing)->entries, [&](const auto& entry) {
-        const Held* held = find(entry.dentry.inode);
-        return entry.dentry.inode.shard() != op.directory.shard() || (held != nullptr && held->current);
-      });
+  if (!op.with_inodes) return listing;
+  meta::ReadDirectoryReply page = *wire::decode<meta::ReadDirectoryReply>(listing);
+  bool knows_all = true;
+  for (meta::ReadDirectoryReply::Entry& entry : page.entries) {
+    const Held* held = find(entry.dentry.inode);
+    if (entry.dentry.inode.shard() != op.directory.shard() || (held != nullptr && held->current)) continue;
+    knows_all = false;
+    entry.inode.reset();
+  }
+  if (knows_all) return listing;
+  return steps_.touches(op.directory) ? std::optional(wire::encode(page)) : std::nullopt;
 }
 
 meta::HeldRows::Pays HeldInodes::payer(ShardId shard, u16 kind, const Buffer& body, Lacking& lacking) {

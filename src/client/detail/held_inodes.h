@@ -131,7 +131,7 @@ class HeldInodes final : public RequestFilter {
   std::optional<ShardId> lacks_ids(ShardId shard, const meta::Claims& claims);
   // Nothing: the servers must answer.
   std::optional<Result<Buffer>> answer(ShardId shard, u16 kind, const Buffer& body) const;
-  bool knows_all_inodes(const Buffer& read, const Buffer& listing) const;
+  std::optional<Buffer> with_known_inodes(const Buffer& read, const Buffer& listing) const;
   // Then `lacking` is set if an allowance would help.
   using Lacking = std::optional<std::pair<meta::Payers, meta::QuotaUse>>;
   std::optional<Result<Buffer>> change(ShardId shard, u16 kind, const Buffer& body,

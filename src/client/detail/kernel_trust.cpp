@@ -48,10 +48,11 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   const InodeId place = fragments_.place_of(parent, name);
   const std::optional<runtime::Duration> left = leases.may_promise_for(place);
   if (!left) return runtime::Duration(0);
-  // Give only a name that our own cache confirms now. In a split directory the name may have moved to another
-  // fragment since the answer. And an absent name has no inode whose lease would be recalled.
-  const bool needs_proof = inode == InodeId{} || fragments_.is_split(parent);
-  if (needs_proof && !leases.confirms(place, name, inode)) return runtime::Duration(0);
+  // Give only a name that our own cache confirms now. The answer may have waited, and this lease may be newer
+  // than it.
+  if (!leases.confirms(place, name, inode) &&
+      !CFS_MUTANT(client_gives_old_name, "client: the kernel keeps a name from an answer that has waited"))
+    return runtime::Duration(0);
   const runtime::Instant now = common_.env.now();
   if (const auto contended = contended_.find(place); contended != contended_.end()) {
     if (contended->second > now) return runtime::Duration(0);

@@ -7,15 +7,15 @@ namespace claudefs::client {
 namespace {
 constexpr std::size_t kNextRanks = 4;  // directories and links lie between the files
 constexpr std::size_t kAttributesAheadMost = 128;
+constexpr std::size_t kPagesMost = 512;
 }  // namespace
 
-ListedPage::ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries)
+ListedPage::ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries, FileType taken)
     : listing_(listing), by_id_(entries.size()) {
   listed_.reserve(entries.size());
   for (const DirectoryEntry& entry : entries) {
-    const bool is_empty = entry.attributes && entry.attributes->size == 0;
-    listed_.push_back({entry.inode,
-                       entry.type == FileType::regular && !is_empty ? Content::unread : Content::done,
+    const bool is_empty = taken == FileType::regular && entry.attributes && entry.attributes->size == 0;
+    listed_.push_back({entry.inode, entry.type == taken && !is_empty ? Content::unread : Content::done,
                        entry.type == FileType::regular && !entry.attributes});
   }
   std::iota(by_id_.begin(), by_id_.end(), 0u);
@@ -81,6 +81,17 @@ std::vector<InodeId> ListedPage::take_next(InodeId file, Order order, std::size_
   return out;
 }
 
+std::vector<InodeId> ListedPage::take_all() {
+  std::vector<InodeId> out;
+  for (Listed& each : listed_) {
+    if (each.content != Content::unread) continue;
+    each.content = Content::ahead;
+    out.push_back(each.inode);
+  }
+  ahead_ += out.size();
+  return out;
+}
+
 // Each of these questions may cost a writer its lease. So their number doubles only as the program goes on,
 // and a program that looks at a single file causes none.
 std::vector<InodeId> ListedPage::take_next_without_attributes(InodeId file) {
@@ -101,6 +112,22 @@ std::vector<InodeId> ListedPage::note_xattr_question(InodeId inode) {
   if (first_with_xattr_question_ == InodeId{}) first_with_xattr_question_ = inode;
   if (inode == first_with_xattr_question_) return {};
   return std::exchange(xattrs_asked_, true) ? std::exchange(taken_since_xattrs_, {}) : inodes();
+}
+
+ListedPage& ListedPages::add(ListedPage page) {
+  if (pages_.size() == kPagesMost) pages_.pop_back();
+  return pages_.emplace_front(std::move(page));
+}
+
+ListedPage* ListedPages::find(InodeId inode) {
+  const auto page = std::ranges::find_if(pages_, [inode](const ListedPage& each) { return each.has(inode); });
+  if (page == pages_.end()) return nullptr;
+  std::rotate(pages_.begin(), page, std::next(page));
+  return &pages_.front();
+}
+
+std::size_t ListedPages::count_of(HandleId listing) const {
+  return static_cast<std::size_t>(std::ranges::count(pages_, listing, &ListedPage::listing));
 }
 
 }  // namespace claudefs::client

@@ -1,6 +1,7 @@
 // The inodes of one page of a listing, and how far a program has come with them.
 #pragma once
 
+#include <deque>
 #include <vector>
 
 #include "client/types.h"
@@ -9,8 +10,8 @@ namespace claudefs::client {
 
 class ListedPage {
  public:
-  // `listing` is the handle by which the page was read.
-  ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries);
+  // `listing` is the handle by which the page was read. Only entries of the type `taken` are taken ahead.
+  ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries, FileType taken);
   HandleId listing() const { return listing_; }
 
   bool has(InodeId inode) const {
@@ -20,6 +21,7 @@ class ListedPage {
 
   // A program reads this file of the page. True if it was taken ahead.
   bool note_read(InodeId file);
+  bool was_read(InodeId file) const { return listed_[by_id_[rank_of(file)]].content == Content::done; }
   std::size_t ahead() const { return ahead_; }  // files that were taken, and not read yet
   enum class Order : u8 { listed, by_id, by_name };
   // A program comes to this file. Returns the order in which it follows the page's file before; else
@@ -27,6 +29,7 @@ class ListedPage {
   Order come_to(InodeId file);
   // The files that follow `file`. Each is taken only once.
   std::vector<InodeId> take_next(InodeId file, Order order, std::size_t most);
+  std::vector<InodeId> take_all();
 
   // A program wants the attributes of this file, which the listing lacked. Returns the next such files, as
   // many as it is likely to want. Each is taken only once.
@@ -57,6 +60,17 @@ class ListedPage {
   InodeId first_with_xattr_question_{};
   bool xattrs_asked_ = false;
   std::vector<InodeId> taken_since_xattrs_;
+};
+
+// The pages that were used last.
+class ListedPages {
+ public:
+  ListedPage& add(ListedPage page);
+  ListedPage* find(InodeId inode);  // the page that has it; valid until the next add() or find()
+  std::size_t count_of(HandleId listing) const;
+
+ private:
+  std::deque<ListedPage> pages_;  // the one that was used last comes first
 };
 
 }  // namespace claudefs::client

@@ -27,6 +27,11 @@ std::optional<meta::ReadDirectoryReply> ListingCache::find(const meta::ReadDirec
   return reply;
 }
 
+bool ListingCache::has_first_page(InodeId directory) {
+  const std::optional<u64> version = leases_.version_of(directory, leases_.now());
+  return version && pages_.peek({*version, 0}) != nullptr;
+}
+
 void ListingCache::learn(u64 started, const meta::ReadDirectory& read,
                          const meta::ReadDirectoryReply& reply) {
   const std::optional<u64> version = leases_.version_of(read.directory, started);

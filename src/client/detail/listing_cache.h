@@ -13,6 +13,7 @@ class ListingCache {
 
   // What the shard would answer, if that is known.
   std::optional<meta::ReadDirectoryReply> find(const meta::ReadDirectory& read);
+  bool has_first_page(InodeId directory);
   // `started` is the time at which the shard was asked.
   void learn(u64 started, const meta::ReadDirectory& read, const meta::ReadDirectoryReply& reply);
 

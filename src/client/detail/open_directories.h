@@ -15,6 +15,7 @@ struct DirectoryHandle {
   bool keep_access_time = false;
   std::vector<DirectoryEntry> page;  // the entries that follow `page_after`
   u64 page_after = 0;
+  InodeId page_place{};  // the directory or fragment that it came from
   bool page_valid = false;
   bool page_has_attributes = false;
   bool page_is_last = false;

@@ -28,6 +28,7 @@ State::State(FileSystem::Parts parts, Options given)
       reader(common, session, files, leases, write_leases),
       ahead(common, session, leases, files, held, reader),
       names_ahead(common, session, leases, files, fragments, ahead),
+      directories_ahead(common, session, leases, files, listings, ahead),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client/detail/chunk_store.h"
+#include "client/detail/directories_ahead.h"
 #include "client/detail/file_locks.h"
 #include "client/detail/files_ahead.h"
 #include "client/detail/held_inodes.h"
@@ -44,6 +45,7 @@ class State {
   Reader reader;
   FilesAhead ahead;
   NamesAhead names_ahead;
+  DirectoriesAhead directories_ahead;
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;

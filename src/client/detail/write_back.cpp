@@ -119,8 +119,10 @@ void WriteBack::flush_soon(FilePtr file) {
 
 Task<void> WriteBack::run_later(FilePtr file) {
   const bool is_first = file->failures.count == 0;
-  co_await common_.env.executor().sleep(is_first ? common_.options.write_back_after
-                                                 : common_.options.retry_after);
+  if (is_first)
+    (void)co_await common_.stopping.wait_until(common_.env.now() + common_.options.write_back_after);
+  else
+    co_await common_.env.executor().sleep(common_.options.retry_after);
   file->write_back.scheduled = false;
   // A write-back that is under way takes along what a stream adds, so do not begin another.
   if (!file->write_back.running) (void)co_await flush(file, mode_of(*file)).result();

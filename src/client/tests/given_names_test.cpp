@@ -23,13 +23,12 @@ struct GivenNamesTest : LeasesTest, KernelCaches {
     co_await a.node.executor().sleep(notice_takes);
     trusted.erase(name);
   }
-  // How long a change by b takes after the kernel of a was given so many names.
+  // How long a change by b takes after the kernel of a was given so many absent names.
   runtime::Duration change_after(std::size_t names) {
-    const InodeId file = create(a, "file").inode.id;
     size_of(a, meta::kRootInode);
     cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
     for (std::size_t i = 0; i < names; ++i)
-      if (a.fs->give_name(meta::kRootInode, std::to_string(i), file) == 1s) trusted.insert(std::to_string(i));
+      if (a.fs->give_name(meta::kRootInode, std::to_string(i), {}) == 1s) trusted.insert(std::to_string(i));
     EXPECT_EQ(trusted.size(), names);
     const runtime::Instant began = a.node.now();
     create(b, "other");
@@ -43,6 +42,17 @@ struct GivenNamesTest : LeasesTest, KernelCaches {
 TEST_F(GivenNamesTest, thousands_are_taken_back_before_their_time_is_over) {
   EXPECT_LT(change_after(3000), 200ms);
   EXPECT_EQ(trusted.size(), 0u);
+}
+
+// A lookup may wait long for the attributes, after it has got the name.
+TEST_F(GivenNamesTest, one_that_has_gone_since_its_lookup_is_not_trusted) {
+  const InodeId file = create(b, "file").inode.id;
+  ASSERT_EQ(cluster.run(a, a.fs->lookup(meta::kRootInode, "file"))->id, file);
+  ASSERT_TRUE(cluster.run(b, b.fs->unlink(meta::kRootInode, "file", {})).has_value());
+  cluster.world.run_for(6s);
+  size_of(a, meta::kRootInode);  // another program gets the lease again
+  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "file", file), 0s);
+  EXPECT_EQ(a.fs->give_name(meta::kRootInode, "file", {}), 1s);
 }
 
 TEST_F(GivenNamesTest, too_many_to_note_are_waited_for) {

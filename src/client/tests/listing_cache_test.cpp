@@ -64,6 +64,26 @@ TEST_F(ListingCacheTest, changes_are_seen_at_once_whoever_makes_them) {
   }
 }
 
+TEST_F(ListingCacheTest, an_open_listing_shows_no_attributes_for_a_name_that_has_gone) {
+  make(b, directory, "second");
+  for (Client* at : {&a, &b}) {
+    const HandleId handle = *cluster.run(a, a.fs->open_directory(directory));
+    const u64 first = cluster.run(a, a.fs->read_directory(handle, 0, true))->entries.front().cookie;
+    const auto last = [&] {
+      return cluster.run(a, a.fs->read_directory(handle, first, true))->entries.at(0);
+    };
+    EXPECT_TRUE(last().attributes.has_value());
+    RenameRequest rename;
+    rename.old_parent = rename.new_parent = directory;
+    rename.old_name = last().name;
+    rename.new_name = rename.old_name + "x";
+    ASSERT_TRUE(cluster.run(*at, at->fs->rename(rename)).has_value());
+    ASSERT_TRUE(cluster.run(a, a.fs->lookup(directory, rename.new_name)).has_value());
+    EXPECT_FALSE(last().attributes.has_value());
+    a.fs->release_directory(handle);
+  }
+}
+
 TEST_F(ListingCacheTest, each_user_needs_the_right_to_read) {
   const Caller user{4711, 4711, {}};
   EXPECT_TRUE(list(directory, user).has_value());

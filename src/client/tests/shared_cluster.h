@@ -106,9 +106,10 @@ class SharedCluster {
   Term term{};
   std::vector<std::vector<raft::Committed>> logs;  // by shard
   const std::vector<raft::Committed>& log = logs.front();
-  u64 requests = 0;                        // sent by clients to shards
-  std::map<u16, u64> requests_of;          // the same by kind
-  runtime::Duration next_answer_after{0};  // delay of the answer to the next request
+  u64 requests = 0;                                // sent by clients to shards
+  std::map<u16, u64> requests_of;                  // the same by kind
+  runtime::Duration next_answer_after{0};          // delay of the answer to the next request
+  std::map<u16, runtime::Duration> answers_after;  // delay of all answers, by kind
   bool pins_find_chunks = true;
   meta::Hlc pins_end{UINT64_MAX - 1};
   bool loses_keep_alives = false;
@@ -193,15 +194,16 @@ class SharedCluster {
     for (u16 shard = 0; shard < shard_count(); ++shard)
       EXPECT_TRUE(server.service->add_shard(ShardId{shard}, {NodeId{1}, NodeId{2}}).has_value());
     const net::MethodTable::Handler serve = server.methods.find(cluster::ShardRequest::kMethod)->handler;
-    server.counted.add(
-        cluster::ShardRequest::kMethod, [this, at = &server.node, serve](net::Request request) {
-          ++requests;
-          const u16 kind = wire::decode<cluster::ShardRequest>(request.body)->kind;
-          ++requests_of[kind];
-          if (kind == loses_requests_of) return refuse();
-          if (kind == loses_answers_to) return lose_answer(serve(std::move(request)));
-          return answer_later(at, serve(std::move(request)), std::exchange(next_answer_after, {}));
-        });
+    server.counted.add(cluster::ShardRequest::kMethod,
+                       [this, at = &server.node, serve](net::Request request) {
+                         ++requests;
+                         const u16 kind = wire::decode<cluster::ShardRequest>(request.body)->kind;
+                         ++requests_of[kind];
+                         if (kind == loses_requests_of) return refuse();
+                         if (kind == loses_answers_to) return lose_answer(serve(std::move(request)));
+                         return answer_later(at, serve(std::move(request)),
+                                             std::exchange(next_answer_after, {}) + answers_after[kind]);
+                       });
     const net::MethodTable::Handler hear = server.methods.find(meta::KeepAlive::kMethod)->handler;
     server.counted.add(meta::KeepAlive::kMethod, [this, hear](net::Request request) {
       return loses_keep_alives ? refuse() : hear(std::move(request));

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -47,25 +48,31 @@ Task<Result<InodeId>> parent_of(State& state, InodeId directory) {
   co_return parent == InodeId{} ? directory : parent;
 }
 
-// The attributes came with the page, perhaps a while ago, and others may have changed them since.
-void refresh(State& state, std::vector<DirectoryEntry>& entries) {
+// The attributes came with the page, perhaps a while ago, and others may have changed them since. A
+// listing may still show a name that has gone since. But it must not show its attributes, because the kernel
+// takes such an entry for the answer to a lookup.
+void refresh(State& state, InodeId place, std::vector<DirectoryEntry>& entries) {
   for (DirectoryEntry& entry : entries) {
-    const Inode* known = state.leases.attributes(entry.inode);
+    const bool is_there = state.leases.name(place, entry.name) == entry.inode ||
+                          CFS_MUTANT(client_open_listing_revives_name,
+                                     "client: an open listing brings back a name that has gone");
+    const Inode* known = is_there ? state.leases.attributes(entry.inode) : nullptr;
     entry.attributes = known == nullptr ? std::nullopt : std::optional(state.files.present(*known));
   }
 }
 
-// The names of a split directory are given to the kernel only if the lease cache confirms them. And a split
-// leaves files in the shards in which they were made, so their attributes do not come with the page.
-Task<void> complete_fragment(State& state, u64 started, InodeId place, const meta::ReadDirectoryReply* page) {
-  std::vector<InodeId> elsewhere;
+// A split leaves files in the shards in which they were made, so their attributes do not come with the page.
+// Nor do they where this client has listed the directory itself, because steps wait there.
+Task<void> complete_page(State& state, InodeId place, const meta::ReadDirectoryReply* page) {
+  const bool is_own = state.held.needs(place);
+  std::vector<InodeId> wanted;
   for (const meta::ReadDirectoryReply::Entry& entry : page->entries) {
     const InodeId inode = entry.dentry.inode;
-    state.leases.learn_name(started, place, entry.dentry.name, inode);
-    if (inode.shard() != place.shard() && state.leases.attributes(inode) == nullptr)
-      elsewhere.push_back(inode);
+    if (!entry.inode && (is_own || inode.shard() != place.shard()) &&
+        state.leases.attributes(inode) == nullptr)
+      wanted.push_back(inode);
   }
-  co_await state.ahead.get_attributes(std::move(elsewhere));
+  co_await state.ahead.get_attributes(std::move(wanted));
 }
 
 // Fills the handle's page with the entries that follow `after`.
@@ -82,11 +89,18 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
       from = std::max(from, directory.page_to);
   }
   const InodeId inode = read.directory;
+  if (read.opener && after == 0) co_await state.directories_ahead.begins_to_list(read);
   const u64 started = state.leases.now();
   InodeId place{};
-  meta::ReadDirectoryReply reply = co_await ask_page(state, std::move(read), &from, &place);
-  const bool completes = with_attributes && (place != inode || state.names.fragments().is_split(inode));
-  if (completes) co_await complete_fragment(state, started, place, &reply);
+  meta::ReadDirectoryReply reply = co_await ask_page(state, read, &from, &place);
+  if (with_attributes)  // the kernel may keep only names that the lease cache confirms
+    for (const meta::ReadDirectoryReply::Entry& entry : reply.entries)
+      state.leases.learn_name(started, place, entry.dentry.name, entry.dentry.inode);
+  const auto lacks_inode = [](const meta::ReadDirectoryReply::Entry& entry) { return !entry.inode; };
+  const bool completes =
+      with_attributes && (place != inode || state.names.fragments().is_split(inode) ||
+                          (state.held.needs(place) && std::ranges::any_of(reply.entries, lacks_inode)));
+  if (completes) co_await complete_page(state, place, &reply);
   if (reply.parent == InodeId{}) reply.parent = co_await parent_of(state, inode);
   auto found = state.directories.handles.find(handle);
   if (found == state.directories.handles.end())
@@ -95,6 +109,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   directory.opener.reset();
   directory.page.clear();
   directory.page_after = after;
+  directory.page_place = place;
   directory.page_valid = true;
   directory.page_has_attributes = with_attributes;
   directory.page_is_last = reply.end && reply.range_end == 0;
@@ -109,15 +124,13 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
     out.cookie = entry.cookie;
     if (entry.inode && !is_split(*entry.inode) && !state.kernel.asked_since(out.inode, started))
       out.attributes = state.files.learn(started, *entry.inode);
-    // The kernel will look this name up, and then only the attributes are missing.
-    if (with_attributes && !entry.inode)
-      state.leases.learn_name(started, place, entry.dentry.name, out.inode);
     out.name = std::move(entry.dentry.name);
     directory.page.push_back(std::move(out));
   }
   // Time has passed, so only what a lease covers is sure to be right.
-  if (completes) refresh(state, directory.page);
+  if (completes) refresh(state, place, directory.page);
   state.ahead.listed(handle, directory.page);
+  state.directories_ahead.listed(handle, read, directory.page);
   co_return Result<void>();
 }
 
@@ -154,8 +167,9 @@ Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 afte
   // A read from the start (after rewinddir) must show the directory as it is now.
   std::optional<std::vector<DirectoryEntry>> entries;
   if (after_cookie != 0) {
-    entries = rest_of(state.directories.handles.at(handle), after_cookie, with_attributes);
-    if (entries && with_attributes) refresh(state, *entries);
+    const DirectoryHandle& kept = state.directories.handles.at(handle);
+    entries = rest_of(kept, after_cookie, with_attributes);
+    if (entries && with_attributes) refresh(state, kept.page_place, *entries);
   }
   if (!entries) {
     co_await fetch_page(state, handle, after_cookie, with_attributes);

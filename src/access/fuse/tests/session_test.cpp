@@ -71,6 +71,19 @@ TEST_F(FuseSessionTest, AFileFromCreationToUnlink) {
   EXPECT_EQ(session_->stats().known_inodes, 0u);
 }
 
+TEST_F(FuseSessionTest, AttributesDoNotWaitInAnAnswerForTheNextPage) {
+  const std::size_t page = meta::ReadDirectory().entries_max;
+  for (std::size_t i = 0; i < page + 10; ++i) create(std::to_string(i));
+  fuse_read_in in{};
+  in.fh = ask(FUSE_OPENDIR, FUSE_ROOT_ID, bytes_of(fuse_open_in{})).as<fuse_open_out>().fh;
+  in.size = 64 << 10;
+  const std::size_t entry = FUSE_DIRENT_ALIGN(FUSE_NAME_OFFSET_DIRENTPLUS + 1);
+  const Answer first = ask(FUSE_READDIRPLUS, FUSE_ROOT_ID, bytes_of(in));
+  ASSERT_EQ(first.body.size(), (2 + page) * entry);
+  in.offset = first.as<fuse_dirent>(first.body.size() - entry + sizeof(fuse_entry_out)).off;
+  EXPECT_EQ(ask(FUSE_READDIRPLUS, FUSE_ROOT_ID, bytes_of(in)).body.size(), 10 * entry);
+}
+
 // Reads a listing as the kernel does: with a small buffer, each time from the position of the last entry on.
 TEST_F(FuseSessionTest, DirectoriesListEachEntryOnce) {
   std::set<std::string> expected = {".", ".."};

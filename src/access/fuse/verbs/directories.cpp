@@ -105,7 +105,9 @@ Task<Result<Reply>> list(Context& context, Request request, bool plus) {
       fits = listing.add(entry, entry.cookie + kFirstCookie);
       if (!fits) break;
     }
-    if (!fits) break;
+    // A recall during a wait here could not take back the attributes above, because the kernel lacks them
+    // yet.
+    if (!fits || plus) break;
     page = co_await context.fs.read_directory(handle, page.entries.back().cookie, plus);
   }
   co_return std::move(listing).finish();
