@@ -163,6 +163,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_believes_old_guess", "test_client", "DirectoriesAheadTest.a_guess_that_*", true},
     {"client_guess_recalls_directory", "test_client", "DirectoriesAheadTest.a_guess_leaves_*", true},
     {"client_gives_old_name", "test_client", "GivenNamesTest.one_that_has_gone_*", true},
+    {"client_answers_for_closed_file", "test_client", "ClosedFilesTest.a_change_that_waits_*", true},
     {"client_lists_for_anybody", "test_client", "ListingCacheTest.each_user_*", true},
     {"client_access_time_goes_back", "test_client", "TimesTest.an_access_time_*", true},
     {"client_exchange_leaves_old_inode", "test_client", "HeldInodesTest.an_exchange_in_*", true},

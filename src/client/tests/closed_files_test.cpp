@@ -46,6 +46,21 @@ TEST_F(ClosedFilesTest, a_close_does_not_wait_until_content_is_stored) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), large);
 }
 
+TEST_F(ClosedFilesTest, a_change_that_waits_for_the_content_is_in_its_answer) {
+  write_file(a, directory, "first", "a");
+  a.chunks->delay = 1s;
+  write_file(a, directory, "f", large);
+  AttributeChange change;
+  change.size = 7;
+  change.uid = 5;
+  change.modified = kTime;
+  const InodeId file = cluster.run(a, a.fs->lookup(directory, "f"))->id;
+  const Inode answer = cluster.run(a, a.fs->set_attributes(file, change)).value();
+  EXPECT_EQ(answer.size, 7u);
+  EXPECT_EQ(answer.uid, 5u);
+  EXPECT_EQ(answer.modified, kTime);
+}
+
 TEST_F(ClosedFilesTest, a_small_file_stays_in_the_cache) {
   write_file(a, directory, "small", std::string(300'000, 'x'));
   EXPECT_TRUE(fsync_directory(a, directory));

@@ -53,7 +53,12 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
   if (change.modified || (change.size && file->dirty.appended_from()) || change.uid || change.gid ||
       !file->changes.empty())
     co_await state.write_back.flush_locked(file);
-  co_await apply(state, file->id(), change);
+  const Inode changed = co_await apply(state, file->id(), change);
+  // A closed file leaves the table with its last write-back, and hears of no change after that.
+  if (state.files.find(file->id()) != file &&
+      !CFS_MUTANT(client_answers_for_closed_file,
+                  "client: a change that waits for a closed file is answered with the old attributes"))
+    co_return changed;
   if (change.uid || change.gid) file->quota.bytes = 0;
   if (change.size) {
     if (!CFS_MUTANT(client_truncate_keeps_dirty, "client: buffered bytes survive a truncation"))
