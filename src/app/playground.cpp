@@ -111,8 +111,8 @@ Result<Playground> Playground::open_or_create(const PlaygroundOptions& options) 
   fs::create_directories(options.directory, error);
   if (error) return fail(Errc::io_error, fmt::format("make {}: {}", options.directory, error.message()));
   // The nodes get consecutive ports; the ports after these are for their metrics pages.
-  TRY_ASSIGN(const int port,
-             find_free_ports(static_cast<int>(options.nodes) * 2, first_port(options.directory)));
+  TRY_ASSIGN(const int port, find_free_ports(static_cast<int>(options.nodes) * 2,
+                                             options.first_port.value_or(first_port(options.directory))));
   std::vector<cluster::NodeSpec> nodes;
   for (unsigned n = 1; n <= options.nodes; ++n)
     nodes.push_back(

@@ -17,12 +17,13 @@ namespace claudefs::app {
 
 struct PlaygroundOptions {
   unsigned nodes = 3;
-  std::string directory;         // absolute
-  std::string mount;             // absolute; "" for no mount
-  u64 size_bytes = 0;            // per node
-  u64 fast_bytes = 0;            // size of the fast device of each node; 0: there is none
-  unsigned trash_hours = 24;     // used only at creation, when it is written to the cluster file
-  unsigned reduce_minutes = 60;  // of its servers
+  std::string directory;          // absolute
+  std::string mount;              // absolute; "" for no mount
+  u64 size_bytes = 0;             // per node
+  u64 fast_bytes = 0;             // size of the fast device of each node; 0: there is none
+  unsigned trash_hours = 24;      // used only at creation, when it is written to the cluster file
+  unsigned reduce_minutes = 60;   // of its servers
+  std::optional<int> first_port;  // used only at creation; none: the directory's name decides
 };
 
 class Playground {

@@ -142,6 +142,7 @@ def wait_for(predicate, limit, what, every=0.2):
 
 # --- metrics ----------------------------------------------------------------------------------------------------------
 
+LANE = int(os.environ.get("TEST_LANE", "0"))
 given_ports = set()
 
 
@@ -152,7 +153,7 @@ def free_ports(count):
     gives to outgoing connections: one of these could take a port before the server that it is meant for. Each lane of
     tests/cluster/run has its own, so that none takes the port of a server that another one has stopped for a while.
     """
-    lowest = (28200, 28700, 30200)[int(os.environ.get("TEST_LANE", "0"))]
+    lowest = (28200, 28700, 30200)[LANE]
     for _ in range(100):
         first = random.randrange(lowest, lowest + 500 - count)
         ports = list(range(first, first + count))
@@ -275,6 +276,8 @@ class Playground:
 
     fresh_mounts = itertools.count()
     made = []
+    # Each lane has its own, for the same reason as in free_ports().
+    first_ports = itertools.cycle(random.sample(range(17700 + 3300 * LANE, 21000 + 3300 * LANE, 20), 100))
 
     # No trash unless asked for: scenarios expect space back at once.
     def __init__(self, work, name="pg", nodes=3, size=None, mount=True, trash_hours=0, fast_size=None, reduce_minutes=None):
@@ -286,11 +289,12 @@ class Playground:
         self.trash_hours = trash_hours
         self.reduce_minutes = reduce_minutes
         self.work = work
+        self.first_port = next(Playground.first_ports)
         Playground.made.append(self)
 
     def verb(self, *arguments, limit=120):
         return must([claudefs(), "playground", arguments[0], "--dir", self.directory] + list(arguments[1:]), limit,
-                    env=clean_environment(self.work))
+                    env=dict(clean_environment(self.work), CLAUDEFS_FIRST_PORT=str(self.first_port)))  # older releases lack the flag
 
     def up(self):
         more = ["--nodes", str(self.nodes), "--mount", self.mount or "none", "--trash-hours", str(self.trash_hours)]

@@ -16,6 +16,8 @@ def run(context, nodes=1):
     source = os.path.join(context.work, "source")
     count = trees.sample(source, context.pick(200, 1500, 10000))
     pg = Playground(context.work, nodes=nodes).up()
+    port = int(pg.address(1).rsplit(":", 1)[1])
+    check(0 <= port - pg.first_port < 20, "it should look for ports from %d on, and has %d" % (pg.first_port, port))
     copied = trees.copy(source, os.path.join(pg.mount, "copy"))
     trees.compare(source, os.path.join(pg.mount, "copy"))
     pg.wait_whole(60)  # what a node that just started holds is looked at first

@@ -22,6 +22,7 @@ struct PlaygroundFlags {
   std::string fast_size = "0";
   unsigned trash_hours = 24;
   unsigned reduce_minutes = PlaygroundOptions().reduce_minutes;
+  int first_port = 0;
   unsigned node = 0;
   StatusOptions status;
   int* exit_code = nullptr;
@@ -66,6 +67,7 @@ Result<void> up(const PlaygroundFlags& options) {
   wanted.mount = options.mount == "none" ? "" : absolute_path(options.mount);
   wanted.trash_hours = options.trash_hours;
   wanted.reduce_minutes = options.reduce_minutes;
+  if (options.first_port != 0) wanted.first_port = options.first_port;
   TRY_ASSIGN(wanted.size_bytes, node_size(options, wanted.directory));
   if (wanted.size_bytes < 256_MiB)
     return fail(
@@ -148,6 +150,10 @@ void add_playground(Cli& cli) {
                    "reduce what has not changed for so many minutes (when it is made)")
       ->check(CLI::Range(1, 525'600))
       ->capture_default_str();
+  verb->add_option("--first-port", options->first_port,
+                   "look for free ports from this one on (when it is made)")
+      ->check(CLI::Range(1024, 31'000))
+      ->envname("CLAUDEFS_FIRST_PORT");
   options->up = verb;
   verb = add_verb(cli, group, options, "status", "show its health", status);
   verb->add_flag("--json", options->status.json, "for scripts");
