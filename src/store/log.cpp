@@ -205,8 +205,7 @@ class GroupLog final : public Log {
     small_groups_ = group.end() - group.start() <= kSmallGroupBytes ? small_groups_ + 1 : 0;
     if (small_groups_ <= kSmallGroupsBeforeZeros || group.end() <= file_.filled) return;
     file_.filled = std::min(group.start() + kWithZerosBytes, options_.file_bytes);
-    if (file_.filled > group.end())
-      blocks.push_back(Buffer::adopt(std::vector<std::byte>(file_.filled - group.end())));
+    if (file_.filled > group.end()) blocks.push_back(Buffer::zeros(file_.filled - group.end()));
   }
 
   bool rolls() const { return roll_ && file_.file != nullptr && offset_ != kLogHeaderArea; }

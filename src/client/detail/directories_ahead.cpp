@@ -44,27 +44,29 @@ void DirectoriesAhead::listed(HandleId listing, const meta::ReadDirectory& read,
     if (entry.type == FileType::directory) directories.push_back(entry);
   if (directories.empty()) return;
   ListedPage& page = pages_.add(ListedPage(listing, directories, FileType::directory));
-  // With more of them, the program must first show in which order it goes.
+  // If all fit into the window, the program's order does not matter.
   if (read.opener && window_ == kDirectoriesAheadMost && directories.size() <= window_)
     start(page.take_all(), read);
 }
 
-void DirectoriesAhead::start(std::vector<InodeId> directories, const meta::ReadDirectory& like) {
+void DirectoriesAhead::start(const std::vector<InodeId>& directories, const meta::ReadDirectory& like) {
   if (!common_.scope.accepting() || under_way_.size() >= kListingsAtOnce) return;
-  std::erase_if(directories, [this](InodeId directory) {
-    return under_way_.contains(directory) || leases_.held(directory) == LeaseMode::write ||
-           listings_.has_first_page(directory);
-  });
-  if (directories.empty()) return;
-  for (const InodeId directory : directories)
+  std::vector<InodeId> wanted;
+  for (const InodeId directory : directories) {
+    if (under_way_.contains(directory) || leases_.held(directory) == LeaseMode::write ||
+        listings_.has_first_page(directory))
+      continue;
     under_way_[directory] = std::make_shared<runtime::Event>(common_.env.executor());
-  common_.scope.spawn(list_all(std::move(directories), like));
+    wanted.push_back(directory);
+  }
+  if (!wanted.empty()) common_.scope.spawn(list_all(std::move(wanted), like));
 }
 
 Task<void> DirectoriesAhead::list_all(std::vector<InodeId> directories, meta::ReadDirectory like) {
   // The program's own question leaves first.
   co_await common_.env.executor().yield();
-  std::vector<InodeId> unknown = directories;  // as those in other shards are
+  // A listing brings no lease on a directory that lies in another shard.
+  std::vector<InodeId> unknown = directories;
   std::erase_if(unknown, [this](InodeId directory) { return leases_.own_attributes(directory) != nullptr; });
   co_await files_ahead_.get_attributes(std::move(unknown));
   std::vector<Task<void>> listings;
@@ -88,8 +90,7 @@ Task<void> DirectoriesAhead::list_one(meta::ReadDirectory read) {
       const bool is_careless =
           CFS_MUTANT(client_believes_old_guess, "client: a page that it got ahead hides a later change");
       listings_.learn(is_careless ? leases_.now() : started, read, *page);
-      for (const meta::ReadDirectoryReply::Entry& entry : page->entries)
-        if (entry.inode && !is_split(*entry.inode)) (void)files_.learn(started, *entry.inode);
+      files_.learn_listed(started, *page);
       files_ahead_.listed_ahead(*page);
     }
   }

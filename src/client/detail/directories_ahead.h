@@ -29,7 +29,7 @@ class DirectoriesAhead {
  private:
   void come_to(const meta::ReadDirectory& read);
   // These list for the same user as `like`, and with attributes if that has them.
-  void start(std::vector<InodeId> directories, const meta::ReadDirectory& like);
+  void start(const std::vector<InodeId>& directories, const meta::ReadDirectory& like);
   Task<void> list_all(std::vector<InodeId> directories, meta::ReadDirectory like);
   Task<void> list_one(meta::ReadDirectory read);
 

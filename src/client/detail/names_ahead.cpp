@@ -42,8 +42,7 @@ Task<void> NamesAhead::list_at_once(meta::ReadDirectory read) {
   if (!reply || !reply->end || reply->range_end != 0) co_return;
   CFS_PROBE(client_names_ahead, "a client lists a directory because names in it are looked up");
   leases_.learn_all_names(started, directory, *reply);
-  for (const meta::ReadDirectoryReply::Entry& entry : reply->entries)
-    if (entry.inode && !is_split(*entry.inode)) (void)files_.learn(started, *entry.inode);
+  files_.learn_listed(started, *reply);
 }
 
 Task<void> NamesAhead::list_by_pages(meta::ReadDirectory read) {
@@ -68,11 +67,11 @@ std::vector<InodeId> NamesAhead::learn_page(u64 started, InodeId place,
                                             const meta::ReadDirectoryReply& page) {
   if (CFS_MUTANT(client_believes_old_page, "client: a page that is older than a change brings a name back"))
     started = leases_.now();
+  files_.learn_listed(started, page);
   std::vector<InodeId> elsewhere;
   for (const meta::ReadDirectoryReply::Entry& entry : page.entries) {
     const InodeId inode = entry.dentry.inode;
     leases_.learn_name(started, place, entry.dentry.name, inode);
-    if (entry.inode && !is_split(*entry.inode)) (void)files_.learn(started, *entry.inode);
     if (inode.shard() != place.shard() && leases_.attributes(inode) == nullptr) elsewhere.push_back(inode);
   }
   return elsewhere;

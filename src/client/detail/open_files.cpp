@@ -157,6 +157,11 @@ Inode OpenFiles::learn(u64 started, const Inode& inode) {
   return present(known != nullptr ? *known : inode);
 }
 
+void OpenFiles::learn_listed(u64 started, const meta::ReadDirectoryReply& page) {
+  for (const meta::ReadDirectoryReply::Entry& entry : page.entries)
+    if (entry.inode && !is_split(*entry.inode)) (void)learn(started, *entry.inode);
+}
+
 Inode OpenFiles::present(const Inode& inode) {
   const FilePtr file = find(inode.id);
   if (file == nullptr) return read_times_.shown(inode);

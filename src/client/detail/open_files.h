@@ -43,6 +43,7 @@ class OpenFiles {
   // Takes an inode from the answer to a question asked at `started`. Returns it as this client shows it, or a
   // newer one.
   Inode learn(u64 started, const Inode& inode);
+  void learn_listed(u64 started, const meta::ReadDirectoryReply& page);
   Inode present(const Inode& inode);  // the same without a lease
   Inode visible(const OpenFile& file) const;
   // `inode` is the answer to a change of content by this client, `before` the data version known until then.

@@ -62,17 +62,17 @@ void refresh(State& state, InodeId place, std::vector<DirectoryEntry>& entries) 
 }
 
 // A split leaves files in the shards in which they were made, so their attributes do not come with the page.
-// Nor do they where this client has listed the directory itself, because steps wait there.
-Task<void> complete_page(State& state, InodeId place, const meta::ReadDirectoryReply* page) {
-  const bool is_own = state.held.needs(place);
+// A page that this client has answered itself may lack attributes, too.
+Task<void> complete_page(State* state, InodeId place, const meta::ReadDirectoryReply* page) {
+  const bool is_own = state->held.needs(place);
   std::vector<InodeId> wanted;
   for (const meta::ReadDirectoryReply::Entry& entry : page->entries) {
     const InodeId inode = entry.dentry.inode;
     if (!entry.inode && (is_own || inode.shard() != place.shard()) &&
-        state.leases.attributes(inode) == nullptr)
+        state->leases.attributes(inode) == nullptr)
       wanted.push_back(inode);
   }
-  co_await state.ahead.get_attributes(std::move(wanted));
+  co_await state->ahead.get_attributes(std::move(wanted));
 }
 
 // Fills the handle's page with the entries that follow `after`.
@@ -100,7 +100,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   const bool completes =
       with_attributes && (place != inode || state.names.fragments().is_split(inode) ||
                           (state.held.needs(place) && std::ranges::any_of(reply.entries, lacks_inode)));
-  if (completes) co_await complete_page(state, place, &reply);
+  if (completes) co_await complete_page(&state, place, &reply);
   if (reply.parent == InodeId{}) reply.parent = co_await parent_of(state, inode);
   auto found = state.directories.handles.find(handle);
   if (found == state.directories.handles.end())
