@@ -73,6 +73,27 @@ def open_listing(mounts):
     check(back == [0, 0], "old names exist again: %d renamed by this mount, %d by the other" % tuple(back))
 
 
+def listed_after_move(mounts, rounds):
+    """A listing finds a directory that the other mount has moved, while another program here holds Linux's lock for renames."""
+    here, there = (os.path.join(m, "relisted") for m in mounts[:2])
+    for folder in ("a", "b"):
+        os.makedirs(os.path.join(here, folder))
+    open(here + "/a/f", "w").close()
+    renamer = subprocess.Popen([sys.executable, "-c", "import os\nwhile True: os.rename('a/f', 'b/f'); os.rename('b/f', 'a/f')"], cwd=here)
+    try:
+        for n in range(rounds):
+            old, new = "/old%d" % n, "/new%d" % n
+            os.makedirs(here + old + "/d")
+            os.mkdir(here + new)
+            moved = os.stat(here + old + "/d").st_ino
+            os.rename(there + old + "/d", there + new + "/d")
+            check(os.listdir(here + new) == ["d"], "round %d: the moved directory is not listed" % n)
+            check(os.stat(here + new + "/d").st_ino == moved, "round %d: it is another directory" % n)
+    finally:
+        renamer.kill()
+        renamer.wait()
+
+
 def moved_directories(mounts, rounds):
     """A directory that the other mount has moved is moved on at once, though this kernel has it, and what is in it, where it was. What a
     program here has in use this kernel cannot take in while it renames: it looks first (docs/limits.md)."""
@@ -568,6 +589,7 @@ def run(context):
     step("names", names, context.pick(30, 150, 1000), mounts)
     step("moved_directories", moved_directories, mounts, context.pick(3, 10, 100))
     step("open_listing", open_listing, mounts)
+    step("listed_after_move", listed_after_move, mounts, context.pick(30, 100, 1000))
     step("mapped", mapped, mounts)
     step("appends", appends, mounts, 200, context.pick(8, 30, 200))
     step("shared_writers", shared_writers, mounts, context.pick(40, 100, 1000))

@@ -172,8 +172,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
     const Errc why = co_await why_stale(context_, request);
     outcome = fail(why, std::move(outcome.error().text));
   }
-  // This is needed only for LOOKUP. The kernel itself moves directories that a listing contains, because no
-  // rename is under way then.
+  // This is needed only for LOOKUP, because a listing gives the kernel no directory that has moved.
   if (outcome && request.opcode() == FUSE_LOOKUP && !outcome->directories.empty()) {
     const auto [directory, place] = outcome->directories.front();
     const bool took_time = co_await unhook(directory, place);

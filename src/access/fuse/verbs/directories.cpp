@@ -48,7 +48,7 @@ class Listing {
     if (plus_) {
       // Node id 0 tells the kernel that the entry has no attributes.
       fuse_entry_out attributes{};
-      if (entry.attributes && context_.growing.is_harmless(*entry.attributes)) {
+      if (entry.attributes && !has_moved(entry) && context_.growing.is_harmless(*entry.attributes)) {
         attributes = entry_of(context_, directory_, entry.name, *entry.attributes);
         reply_.looked_up.push_back(entry.inode);
         reply_.tells(*entry.attributes);
@@ -73,6 +73,13 @@ class Listing {
   }
 
  private:
+  // Linux cannot move a directory to its new place while any program renames. A lookup has the old place
+  // dropped first.
+  bool has_moved(const client::DirectoryEntry& entry) const {
+    if (entry.type != client::FileType::directory) return false;
+    const std::optional<detail::Place> known = context_.places.of(entry.inode);
+    return known && known->parent != directory_;
+  }
   void append(const void* bytes, std::size_t size) { out_.append(static_cast<const char*>(bytes), size); }
   const Context& context_;
   InodeId directory_;
