@@ -137,8 +137,13 @@ try() {  # version, its options
   dd if=/dev/urandom of=big bs=1M count=8 conv=fsync; truncate -s 5000000 big
   chmod 640 big; touch -d '2001-02-03 04:05:06' big; [ $(stat -c %a:%s:%Y big) = 640:5000000:981173106 ]
   sha256sum big > sum
+  echo precious > protected; chown 1000 protected; chmod 444 protected; touch -d '2001-02-03 04:05:06' stamp
   cd /; umount /mnt; mount -t nfs -o vers=$1,proto=tcp,port=PORT,retry=0$2 10.0.2.2:/default/tree /mnt
   cd /mnt; sha256sum -c --quiet sum; [ $(stat -c %h made/one) = 2 ]
+  # The kernel does not know these names yet, so it leaves the checks to the server.
+  /lab/bin/setpriv --reuid 1000 --regid 1000 --clear-groups sh -c 'echo x > protected' 2>&1 | grep -q denied
+  [ "$(cat protected)" = precious ] || { echo "NFS $1: a refused open has emptied the file"; false; }
+  : > stamp; [ $(stat -c %Y stamp) != 981173106 ]
   ls -lR . > /dev/null; df . > /dev/null
   if [ $1 != 3 ]; then
     flock -n big true
@@ -172,7 +177,8 @@ def kernel_client(pg, gateway):
                 out.write(content)
             f.write("%s  file %d\n" % (hashlib.sha256(content).hexdigest(), i))
     export(pg, "add", "default/tree", "--to", "127.0.0.1", "--squash", "none")
-    done = call(guest_command("--bring", sums + ":/lab/sums", "--bring", "setfattr", "--bring", "getfattr", "--", "sh", "-c", SCRIPT.replace("PORT", str(gateway.port))), 300)
+    done = call(guest_command("--bring", sums + ":/lab/sums", "--bring", "setfattr", "--bring", "getfattr",
+                              "--bring", "setpriv", "--", "sh", "-c", SCRIPT.replace("PORT", str(gateway.port))), 300)
     note(done.out.strip())
     check(done.code == 0, "a stock kernel: exit %d\n%s%s" % (done.code, tail(done.out), tail(done.err)))
     check(os.stat(os.path.join(tree, "big")).st_size == 5_000_000 and not os.path.exists(os.path.join(tree, "made")),

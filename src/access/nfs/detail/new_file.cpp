@@ -7,7 +7,7 @@ namespace {
 
 constexpr int kAttempts = 4;  // others may make and remove the name meanwhile
 
-Task<Result<client::Inode>> take_existing(Context* context, const Target* directory, const NewFile* file) {
+Task<Result<client::Inode>> take_existing(const Target* directory, const NewFile* file) {
   client::Inode there =
       co_await directory->files().lookup(directory->inode.id, file->name, directory->caller);
   if (file->how == NewFile::How::guarded) co_return fail(Errc::exists);
@@ -15,12 +15,7 @@ Task<Result<client::Inode>> take_existing(Context* context, const Target* direct
     if (std::pair(there.accessed, there.modified) == times_of(file->verifier)) co_return there;
     co_return fail(Errc::exists);
   }
-  const std::optional<u64> size = file->attributes.size;
-  if (there.type != client::FileType::regular || !size || there.size == *size) co_return there;
-  client::AttributeChange only_size;
-  only_size.size = size;
-  const Target target{directory->share, std::move(there), directory->caller};
-  co_return co_await change_attributes(*context, target, std::move(only_size)).result();
+  co_return there;
 }
 
 Task<Result<client::Inode>> make_new(Context* context, const Target* directory, const NewFile* file) {
@@ -45,7 +40,7 @@ Task<Result<client::Inode>> make_new(Context* context, const Target* directory, 
 
 Task<Result<FileMade>> make_file(Context& context, Target directory, NewFile file) {
   for (int attempt = 1;; ++attempt) {
-    Result<client::Inode> there = co_await take_existing(&context, &directory, &file).result();
+    Result<client::Inode> there = co_await take_existing(&directory, &file).result();
     if (there) co_return FileMade{std::move(*there), false};
     if (there.error().code != Errc::not_found) co_return fail(there.error());
     there = co_await make_new(&context, &directory, &file).result();

@@ -8,7 +8,8 @@ namespace claudefs::access::nfs::detail {
 
 struct NewFile {
   enum class How : u8 {
-    unchecked,  // a file that is there is taken, with its size changed
+    unchecked,  // a file that is there is taken as it is; the caller sets its size when all checks have
+                // passed
     guarded,    // nothing may be there
     exclusive,  // only a file that the same call has made: it came twice, and its first answer was lost
   };

@@ -31,9 +31,9 @@ class Nfs3Test : public testing::NfsServer {
   static Status status(XdrReader& in) { return static_cast<Status>(in.number()); }
 
   // An unchecked creation with a mode.
-  XdrReader create(const std::string& name, u32 mode = 0644) {
+  XdrReader create(const std::string& name, u32 mode = 0644, std::optional<u64> size = {}) {
     return ask(kCreate, root(), name, u32{0}, std::optional<u32>(mode), std::optional<u32>(),
-               std::optional<u32>(), std::optional<u64>(), u32{0}, u32{0});
+               std::optional<u32>(), size, u32{0}, u32{0});
   }
   Buffer created(const std::string& name, u32 mode = 0644) {
     XdrReader in = create(name, mode);
@@ -78,6 +78,32 @@ TEST_F(Nfs3Test, a_file_is_made_written_and_read) {
   XdrReader found = ask(kLookup, root(), std::string("a"));
   EXPECT_EQ(status(found), Status::ok);
   EXPECT_EQ(read_xdr<Buffer>(found), file) << "a handle is always the same";
+}
+
+TEST_F(Nfs3Test, a_creation_that_truncates_an_empty_file_gives_it_a_new_time) {
+  const Buffer file = created("a");
+  const std::optional<u32> unset;
+  const u32 given = 2, long_ago = 1000;
+  XdrReader set =
+      ask(kSetAttributes, file, unset, unset, unset, unset, u32{0}, given, long_ago, u32{0}, unset);
+  ASSERT_EQ(status(set), Status::ok);
+  created("a");
+  ASSERT_EQ(attributes(file).modified.seconds, long_ago);
+  XdrReader emptied = create("a", 0644, 0);
+  ASSERT_EQ(status(emptied), Status::ok);
+  EXPECT_NE(attributes(file).modified.seconds, long_ago);
+}
+
+TEST_F(Nfs3Test, a_creation_does_not_empty_a_file_that_its_owner_has_protected) {
+  ASSERT_TRUE(sim::run(world, node, fs->set_attributes(meta::kRootInode, {.mode = 0777})).value());
+  who.uid = 1000;
+  const Buffer file = created("a", 0444);
+  XdrReader repeated = create("a", 0444, 0);
+  EXPECT_EQ(status(repeated), Status::ok);
+  ASSERT_EQ(write(file, 0, "precious"), Status::ok);
+  XdrReader refused = create("a", 0644, 0);
+  EXPECT_NE(status(refused), Status::ok);
+  EXPECT_EQ(content(file), "precious");
 }
 
 TEST_F(Nfs3Test, a_commit_has_the_verifier_of_the_writes) {

@@ -145,6 +145,34 @@ TEST_F(Nfs4Test, opens_and_locks_keep_others_out) {
   EXPECT_EQ(status, Status::ok) << "a client that is silent for long is in nobody's way";
 }
 
+TEST_F(Nfs4Test, an_open_that_is_refused_does_not_empty_the_file) {
+  const Stateid alone = open_file("a", 3, 2);
+  write(alone, "precious");
+  const auto look = [&] { return *sim::run(world, node, fs->lookup(meta::kRootInode, "a")).value(); };
+  const auto size_after_open = [&](u32 access) {
+    v4::Values no_size;
+    v4::add(no_size.which, v4::kSize);
+    no_size.bytes = Buffer::copy_of(std::string(sizeof(u64), '\0'));
+    Operations all = with_session();
+    all.then(Op::put_handle, root());
+    all.then(Op::open, u32{0}, access, u32{0}, u64{0}, std::string("other"), u32{1}, u32{0}, no_size, u32{0},
+             std::string("a"));
+    ask(std::move(all));
+    return look().size;
+  };
+  for (const u32 access : {1u, 2u}) {
+    EXPECT_EQ(size_after_open(access), 8u);
+    EXPECT_EQ(status, Status::share_denied);
+  }
+  ASSERT_EQ(close(alone), Status::ok);
+  who.uid = 1000;
+  for (const u16 mode : std::array<u16, 3>{0400, 0200, 0600}) {
+    ASSERT_TRUE(sim::run(world, node, fs->set_attributes(look().id, {.mode = mode, .uid = 1000})).value());
+    EXPECT_EQ(size_after_open(3), mode == 0600 ? 0u : 8u);
+    EXPECT_EQ(status == Status::ok, mode == 0600);
+  }
+}
+
 TEST_F(Nfs4Test, a_gateway_that_stood_still_does_not_blame_its_clients) {
   wait(nfs4.look_after());
   open_file("a", 3, 2);

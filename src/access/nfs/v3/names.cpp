@@ -59,8 +59,16 @@ Told create(Context& context, Asked<Create> asked) {
   file.how = static_cast<detail::NewFile::How>(asked.args.how);
   file.attributes = change_of(asked.args.attributes);
   file.verifier = asked.args.verifier;
+  const client::AttributeChange only_size{.size = file.attributes.size};
   detail::FileMade made = co_await detail::make_file(context, asked.target, std::move(file));
   if (made.inode.type != client::FileType::regular) co_return fail(Errc::exists);
+  if (!made.is_new && only_size.size) {
+    const Target there{asked.target.share, made.inode, asked.target.caller};
+    // This call opens the file, so the mode counts for the owner, too. But a repeated call must find the
+    // empty file that it has made, whatever its mode.
+    if (there.inode.size != only_size.size) co_await context.check(there, meta::kMayWrite);
+    made.inode = co_await detail::change_attributes(context, there, only_size);
+  }
   co_return co_await tell_new(&context, std::move(asked.target), std::move(made.inode)).result();
 }
 

@@ -1,4 +1,5 @@
 // OPEN, CLOSE, and what belongs to them.
+#include "access/nfs/detail/changes.h"
 #include "access/nfs/detail/new_file.h"
 #include "access/nfs/v4/compound.h"
 #include "base/mutant.h"
@@ -110,6 +111,31 @@ Task<Result<std::shared_ptr<Open>>> take_open(Compound* c, Target file, const Op
   co_return open;
 }
 
+// The content goes last, so that an open which is refused leaves it. An empty file gets a new time, too.
+Task<Result<std::shared_ptr<Open>>> open_and_empty(Compound* c, Target* file, const OpenArgs* args,
+                                                   u32 access) {
+  const ClientPtr client = c->session->client;
+  const std::shared_ptr<Open> before = client->opens.find(args->owner.name, {&file->files(), file->inode.id});
+  const Mode mode_before = before == nullptr ? Mode() : before->mode;
+  const std::shared_ptr<Open> taken = co_await take_open(c, *file, args, access);
+  const u32 sequence = taken->id.sequence;
+  Result<client::Inode> emptied = co_await detail::change_attributes(c->context, *file, {.size = 0}).result();
+  if (emptied) {
+    file->inode = std::move(*emptied);
+    co_return taken;
+  }
+  // The client will not close what it has not got. But another of its calls may have used the open since.
+  if (client->opens.find(taken->id).open == taken && taken->id.sequence == sequence) {
+    if (sequence == 1) {
+      co_await client->opens.close(taken);
+    } else if (taken == before) {
+      client->opens.change(*taken, mode_before);
+      --taken->id.sequence;
+    }
+  }
+  co_return fail(emptied.error());
+}
+
 void put_delegation(Compound& c, const DelegationPtr& given, u32 wish) {
   enum Kind : u32 { kNoneGiven = 0, kReadGiven = 1, kNoneBecause = 3 };
   enum Why : u32 { kUnwanted = 0, kOthersInTheWay = 1 };
@@ -187,9 +213,13 @@ Done open(Compound& c) {
   } else {
     co_return c.refuse(Status::unsupported);  // no delegation outlives its client
   }
+  const bool empties =
+      claim == Claim::name && !made && args.creation.how == How::unchecked && wanted.change.size == 0;
+  const u32 needed = empties ? access | kWrite : access;
   // Who makes a file may open it whatever its mode.
-  if (!made) co_await check_rights(&c, &file, access);
-  const std::shared_ptr<Open> taken = co_await take_open(&c, file, &args, access);
+  if (!made) co_await check_rights(&c, &file, needed);
+  auto opening = empties ? open_and_empty(&c, &file, &args, needed) : take_open(&c, file, &args, needed);
+  const std::shared_ptr<Open> taken = co_await std::move(opening);
   const Stateid id = taken->id;
   const u32 wish = args.access & kWishes;
   const bool wants = wish == kNothing || wish == kForReading || wish == kForAnything;
