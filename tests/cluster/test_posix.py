@@ -2,6 +2,8 @@
 import os
 import re
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from lib import ROOT, Playground, check, must, note, tail, call
 
@@ -14,6 +16,12 @@ def suite(*arguments, limit):
     return done.out.strip().splitlines()[-1]
 
 
+def fuzz(context, *arguments):
+    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), *arguments, "--operations", str(context.pick(2800, 8000, 400000)),
+                 "--seconds", str(context.pick(60, 200, 7200))], context.pick(200, 400, 9000))
+    return re.search(r"\d+ operations.*", done.out).group(0)
+
+
 def run(context):
     local = os.path.join(context.work, "local")
     os.mkdir(local)
@@ -23,7 +31,9 @@ def run(context):
     passed = suite(pg.mount, second, limit=300)
     note("on two mounts, the second with names=sync: " + passed)
     note("the other way round: " + suite(second, pg.mount, limit=300))
-    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), pg.mount, local, "--second", second, "--operations", str(context.pick(8000, 20000, 1000000)),
-                 "--seconds", str(context.pick(60, 200, 7200))], context.pick(200, 400, 9000))
-    figures = re.search(r"\d+ operations.*", done.out).group(0)
-    return "%s; fuzzer: %s" % (passed, figures)
+    # One fuzzer has folders of its own, and two share theirs.
+    with ThreadPoolExecutor() as pool:
+        runs = [pool.submit(fuzz, context, os.path.join(pg.mount, folder), os.path.join(local, folder), "--second", os.path.join(second, folder),
+                            "--seed", str(int(time.time()) + 100_000 * number), *(["--shared"] if folder == "shared" else []))
+                for number, folder in enumerate(("own", "shared", "shared"))]
+    return "%s; fuzzers: %s" % (passed, "; ".join(each.result() for each in runs))
