@@ -62,7 +62,7 @@ Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
   if (random.coin()) settings.files.overtaken_after = client::Options().overtaken_after;
   self.mount = co_await mount_at(self.node, std::move(settings));
   JobProgram program{number, *self.node, self.mount->files(), job->directory, random};
-  const std::array<std::string_view, 4> kinds{"log", "results", "moves", "series"};
+  const std::array<std::string_view, 5> kinds{"log", "results", "moves", "tree", "series"};
   std::string_view kind;
   for (u32 turn = 0; turn < kTurnsOfProgram; ++turn) {
     if (turn == 0 || program.one_in(6)) kind = kinds[program.random.between(0, kinds.size() - 1)];
@@ -74,6 +74,7 @@ Task<void> Jobs::run(JobPtr job, u64 number, sim::RandomStream random) {
     Task<Result<void>> work = kind == "log"       ? job->log.turn(&program)
                               : kind == "results" ? job->results.turn(&program)
                               : kind == "moves"   ? job->moves.turn(&program)
+                              : kind == "tree"    ? job->tree.turn(&program)
                                                   : job->series.turn(&program);
     const Result<void> done = co_await std::move(work).result();
     workload_.note(

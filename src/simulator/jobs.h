@@ -6,6 +6,7 @@
 
 #include "simulator/extra_mount.h"
 #include "simulator/job_series.h"
+#include "simulator/job_tree.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -24,11 +25,12 @@ class Jobs {
  private:
   struct Job {
     explicit Job(const Complain& complain)
-        : log(complain), results(complain), moves(complain), series(complain, moves) {}
+        : log(complain), results(complain), moves(complain), series(complain, moves), tree(complain) {}
     JobLog log;
     JobResults results;
     JobMoves moves;
     JobSeries series;
+    JobTree tree;
     InodeId directory{};
     std::deque<ExtraMachine> machines;
   };

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "client/detail/request_kinds.h"
+#include "meta/move_directory.h"
 
 namespace claudefs::client {
 namespace {
@@ -32,19 +33,6 @@ bool spans_shards(ShardId shard, const meta::Claims& claims) {
 }
 
 }  // namespace
-
-// A change that servers execute while names=sync. Its inodes are not looked up, to save the work. So if the
-// volume changes to names=fast, nothing is held until it has ended.
-class HeldInodes::ChangeUnseen {
- public:
-  explicit ChangeUnseen(HeldInodes& held) : held_(held) { ++held_.unseen_; }
-  ChangeUnseen(const ChangeUnseen&) = delete;
-  ChangeUnseen& operator=(const ChangeUnseen&) = delete;
-  ~ChangeUnseen() { --held_.unseen_; }
-
- private:
-  HeldInodes& held_;
-};
 
 HeldInodes::HeldInodes(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
                        Allowances& allowances)
@@ -151,8 +139,10 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   if (kind == meta::TakeAllowance::kKind)
     co_return co_await session_.send_to_servers(shard, kind, id, std::move(body)).result();
   if (turn_off()) {
-    std::optional<ChangeUnseen> unseen;
-    if (id.sequence != 0) unseen.emplace(*this);
+    // The inodes of this change are not looked up, to save the work. So if the volume changes to names=fast,
+    // nothing is held until it has ended.
+    std::optional<Counted> unseen;
+    if (id.sequence != 0) unseen.emplace(unseen_);
     co_return co_await session_.send_to_servers(shard, kind, id, std::move(body)).result();
   }
   follow_limits(shard);
@@ -213,6 +203,17 @@ bool HeldInodes::moves_directory(const meta::Rename& rename) const {
   return !from || !to || directory_of(*from) != directory_of(*to);
 }
 
+std::vector<InodeId> HeldInodes::path_of(const meta::Rename& move) {
+  if (renames_elsewhere_ != 0 &&
+      !CFS_MUTANT(client_moves_beside_servers, "client: a step relies on a parent that servers are changing"))
+    return {};
+  return meta::path_of_move(move, [this](InodeId directory) -> std::optional<Inode> {
+    if (find(directory) != nullptr) return rows_.find_inode(directory);
+    const Inode* known = worth_.is_left_to_others(directory) ? nullptr : leases_.attributes(directory);
+    return known == nullptr ? std::nullopt : std::optional(*known);
+  });
+}
+
 bool HeldInodes::may_span(u16 kind, const Buffer& body, const meta::Claims& claims) {
   if (steps_.is_any_silent()) return false;  // more shards would have to wait for that one
   if (kind == meta::Rename::kKind && moves_directory(*wire::decode<meta::Rename>(body))) return false;
@@ -228,21 +229,25 @@ std::optional<ShardId> HeldInodes::lacks_ids(ShardId shard, const meta::Claims& 
   return std::nullopt;
 }
 
-// A shard claims only its own inodes, but a step needs all.
-std::optional<meta::Claims> HeldInodes::claims_in_all_shards(ShardId shard, u16 kind,
-                                                             const Buffer& body) const {
+// A shard claims only its own inodes, but a step needs all. The move of a directory reads its path.
+std::optional<meta::Claims> HeldInodes::claims_in_all_shards(ShardId shard, u16 kind, const Buffer& body) {
   const auto names = names_changed_by(kind, body);
   std::optional<meta::Claims> claims = names.empty() ? rows_.claims(shard, kind, body) : meta::Claims();
   if (!claims) return claims;
   for (const auto& [directory, name] : names) claims->named.push_back(directory);
   claims->changes = claims->named;
+  bool of_directory = false;
   for (const auto& [directory, name] : names)
-    if (const auto entry = name.empty() ? std::nullopt : rows_.find_entry(directory, name))
+    if (const auto entry = name.empty() ? std::nullopt : rows_.find_entry(directory, name)) {
       claims->changes.push_back(entry->inode);
+      of_directory |= entry->type == FileType::directory;
+    }
+  if (kind == meta::Rename::kKind && of_directory && !spans_shards(shard, *claims))
+    claims->reads = path_of(*wire::decode<meta::Rename>(body));
   return claims;
 }
 
-std::optional<meta::Claims> HeldInodes::claims_of(ShardId shard, u16 kind, const Buffer& body) const {
+std::optional<meta::Claims> HeldInodes::claims_of(ShardId shard, u16 kind, const Buffer& body) {
   if (changes_names(kind) && !meta::makes_inode(kind)) return claims_in_all_shards(shard, kind, body);
   if (kind != meta::AcquireLease::kKind) return rows_.claims(shard, kind, body);
   const Result<meta::AcquireLease> acquire = wire::decode<meta::AcquireLease>(body);
@@ -351,6 +356,10 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   if (directory && goes_elsewhere(granted)) return std::nullopt;
   meta::Step step{kind, body, session_.stamp(), {}};
   if (makes) step.made = directory ? meta::as_directory(granted.next) : granted.next;
+  if (kind == meta::Rename::kKind && !claims.reads.empty()) {
+    step.kind = meta::MoveDirectory::kKind;
+    step.body = wire::encode(meta::MoveDirectory{*wire::decode<meta::Rename>(body), claims.reads});
+  }
   const bool spans = spans_shards(shard, claims);
   meta::Step spanning;
   Result<Buffer> reply =
@@ -360,6 +369,9 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())
       return reply;
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
+  if (step.kind == meta::MoveDirectory::kKind &&
+      !CFS_MUTANT(client_gives_path_back_early, "client: the path of a move goes to others before the step"))
+    inodes.insert(inodes.end(), claims.reads.begin(), claims.reads.end());
   if (empties_file(kind, body)) held_.at(inodes.front()).whole = true;
   // A file that grows without a pause is never settled, and its extents would fill the memory.
   if (kind == meta::CommitWrite::kKind && rows_.bytes() > kRowBytesMost) {

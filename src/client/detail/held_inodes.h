@@ -79,7 +79,16 @@ class HeldInodes final : public RequestFilter {
     runtime::Event done;
   };
   class ChangeElsewhere;
-  class ChangeUnseen;
+  class Counted {  // while it lives
+   public:
+    explicit Counted(u32& count) : count_(count) { ++count_; }
+    Counted(const Counted&) = delete;
+    Counted& operator=(const Counted&) = delete;
+    ~Counted() { --count_; }
+
+   private:
+    u32& count_;
+  };
 
   // True if the program changes the attributes of one file after the other, or appends again and again. Then
   // it is cheaper to get each file.
@@ -123,9 +132,10 @@ class HeldInodes final : public RequestFilter {
   bool has_room_for_range();
   void settled(InodeId inode);
 
-  std::optional<meta::Claims> claims_of(ShardId shard, u16 kind, const Buffer& body) const;
-  std::optional<meta::Claims> claims_in_all_shards(ShardId shard, u16 kind, const Buffer& body) const;
+  std::optional<meta::Claims> claims_of(ShardId shard, u16 kind, const Buffer& body);
+  std::optional<meta::Claims> claims_in_all_shards(ShardId shard, u16 kind, const Buffer& body);
   bool moves_directory(const meta::Rename& rename) const;  // into another one, or perhaps so
+  std::vector<InodeId> path_of(const meta::Rename& move);  // empty if it cannot be a step
   // False if no step can do it, so that it would be of no use to get what it changes.
   bool may_span(u16 kind, const Buffer& body, const meta::Claims& claims);
   std::optional<ShardId> lacks_ids(ShardId shard, const meta::Claims& claims);
@@ -187,6 +197,7 @@ class HeldInodes final : public RequestFilter {
   } removed_;
   std::map<ShardId, meta::Hlc> limits_seen_;  // ShardLeaders::limited_at()
   u32 unseen_ = 0;                            // changes under way of which nobody looked up the inodes
+  u32 renames_elsewhere_ = 0;                 // each may give a held directory another parent
   std::map<InodeId, std::shared_ptr<Loading>> loading_;
   std::set<InodeId> lost_;      // their last changes went with a session, and no fsync has said so yet
   std::set<InodeId> unlinked_;  // their leases can go when the shards have heard of it

@@ -103,6 +103,8 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
   if (changes && claims) claim_fragments(kind, *claims);
   std::optional<ChangeElsewhere> elsewhere;
   if (changes && claims) elsewhere.emplace(*this, *claims);
+  std::optional<Counted> renaming;
+  if (kind == meta::Rename::kKind) renaming.emplace(renames_elsewhere_);
   std::vector<InodeId> overtaken;  // the answer may show these as they were before the steps
   if (comes_behind(kind, changes, claims)) {
     auto ahead = has_place(kind, claims)             ? steps_.flush_before_place(claims->changes.front())
@@ -212,8 +214,11 @@ void HeldInodes::forget_behind(u16 kind, const Buffer& body, const Result<Buffer
       !CFS_MUTANT(client_exchange_leaves_old_inode, "client: it keeps an inode that an exchange has moved");
   if (!reply || hides_inode) {  // nobody knows which
     std::vector<InodeId> all;
-    for (const auto& [inode, held] : held_)
+    for (auto& [inode, held] : held_) {
       if (!steps_.touches(inode)) all.push_back(inode);
+      if (held.directory) held.current = false;  // it may have another parent
+    }
+    for (const auto& [inode, loading] : loading_) loading->disturbed = true;
     for (const InodeId inode : all) forget(inode);
   } else if (kind == meta::Rename::kKind) {
     if (const Result<meta::RenameReply> done = wire::decode<meta::RenameReply>(*reply)) {

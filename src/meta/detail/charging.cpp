@@ -149,7 +149,7 @@ void charge_to(ApplyContext& context, InodeId inode, InodeId directory) {
 void charge_moved(ApplyContext& context, InodeId inode, InodeId payer) {
   const Result<Inode> moved = load_inode(context, inode);
   if (!moved || moved->quota_directory == payer) return;
-  // A directory stays in its parent. It must go on the list, or its content would never be counted.
+  // A directory crosses no border of a quota. It must go on the list, or its content would never be counted.
   if (moved->type != FileType::directory ||
       CFS_MUTANT(meta_renamed_directory_not_counted,
                  "meta: a directory that a step renames is left out of a new quota"))

@@ -1,10 +1,13 @@
 #include "base/mutant.h"
+#include "base/probe.h"
 #include "meta/detail/charging.h"
+#include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/volumes.h"
+#include "meta/move_directory.h"
 #include "meta/names.h"
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
@@ -136,22 +139,49 @@ Result<FindDentryReply> find_target(const ReadContext& context, const Rename& op
   return read_dentry(context, FindDentry{op.new_parent, op.new_name, op.caller});
 }
 
-Result<RenameReply> apply_rename(ApplyContext& context, const Rename& op) {
+Result<void> check_move(const ReadContext& context, const Rename&, const Plan<RenameReply>::Move& move) {
+  // In a cluster with several shards others may change the ancestors meanwhile, so this needs the rename
+  // lock.
+  if (context.shard_count() > 1) return fail(Errc::cross_device);
+  for (InodeId at = move.below; at != InodeId{};) {
+    if (at == move.directory) return fail(Errc::would_loop);
+    TRY_ASSIGN(const Inode ancestor, load_inode(context, at));
+    at = ancestor.parent == at ? InodeId{} : ancestor.parent;
+  }
+  return {};
+}
+
+Result<void> check_move(const ReadContext& context, const MoveDirectory& op,
+                        const Plan<RenameReply>::Move& move) {
+  const auto is_on_path = [&](InodeId inode) { return std::ranges::find(op.path, inode) != op.path.end(); };
+  // Other directories may change between a promise of this step and its commit, so they must not matter.
+  const auto find = [&](InodeId inode) {
+    return is_on_path(inode) ? context.load<Inode>(inode_key(inode)) : std::nullopt;
+  };
+  if (op.path.empty() || path_of_move(op, find) != op.path)
+    return fail(Errc::cross_device, "the move has another path than the one that it names");
+  TRY(check_unlocked(context, op.path));
+  if (is_on_path(move.directory) &&
+      !CFS_MUTANT(meta_step_moves_into_itself, "meta: a step moves a directory below itself"))
+    return fail(Errc::would_loop);
+  CFS_PROBE(meta_directory_moved_by_step, "a step moves a directory into another one");
+  return {};
+}
+
+Result<FindParent::Reply> read_parent(const ReadContext& context, const FindParent& op) {
+  TRY(check_free(context, inode_lock(op.directory), false));  // a decided move may not have arrived yet
+  TRY_ASSIGN(const Inode directory, load_inode(context, op.directory));
+  return FindParent::Reply{directory.parent};
+}
+
+template <class Op>
+Result<RenameReply> apply_rename(ApplyContext& context, const Op& op) {
   if (!is_local(context, op.new_parent)) return fail(Errc::cross_device);
   TRY(check_free(context, inode_lock(op.old_parent), false));  // a transaction may be making it
   TRY(load_directory(context, op.old_parent));
   TRY_ASSIGN(const FindDentryReply there_is, find_target(context, op));
   TRY_ASSIGN(const Plan<RenameReply> plan, plan_rename(context, op, there_is, context.now()));
-  // In a cluster with several shards others may change the ancestors meanwhile, so this needs the rename
-  // lock.
-  if (!plan.moves.empty() && context.shard_count() > 1) return fail(Errc::cross_device);
-  for (const auto& move : plan.moves) {
-    for (InodeId at = move.below; at != InodeId{};) {
-      if (at == move.directory) return fail(Errc::would_loop);
-      TRY_ASSIGN(const Inode ancestor, load_inode(context, at));
-      at = ancestor.parent == at ? InodeId{} : ancestor.parent;
-    }
-  }
+  for (const auto& move : plan.moves) TRY(check_move(context, op, move));
   TRY_ASSIGN(const RenameReply reply, run_plan(context, plan));
   if (context.is_answered()) charge_moved(context, reply.moved, there_is.directory.quota_directory);
   return reply;
@@ -198,6 +228,11 @@ void claim_both_entries(ClaimCollector& out, const Rename& op) {
   out.change_name(op.new_parent, op.new_name);
 }
 
+void claim_entries_and_path(ClaimCollector& out, const MoveDirectory& op) {
+  claim_both_entries(out, op);
+  for (const InodeId directory : op.path) out.change(directory);
+}
+
 std::vector<InodeId> shown_by_rename(const Rename& op, const RenameReply*) {
   std::vector<InodeId> out{op.old_parent};
   if (op.new_parent != op.old_parent) out.push_back(op.new_parent);
@@ -213,8 +248,10 @@ std::vector<InodeId> changed_by_rename(const RenameReply& reply) {
 }  // namespace
 
 void register_rename(OperationTable& table) {
-  table.command<Rename>(apply_rename, claim_both_entries,
+  table.command<Rename>(apply_rename<Rename>, claim_both_entries,
                         {.procedure = run_rename, .shows = shown_by_rename, .changed = changed_by_rename});
+  table.command<MoveDirectory>(apply_rename<MoveDirectory>, claim_entries_and_path);
+  table.query<FindParent>(read_parent, claims_nothing);
 }
 
 }  // namespace claudefs::meta

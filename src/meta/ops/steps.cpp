@@ -9,6 +9,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
 #include "meta/level.h"
+#include "meta/move_directory.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/ops/step_batch.h"
@@ -146,6 +147,7 @@ bool can_be_step(u16 kind) {
     case Unlink::kKind:
     case RemoveDirectory::kKind:
     case Rename::kKind:
+    case MoveDirectory::kKind:
     case Link::kKind:
     case SetAttributes::kKind:
     case SetXattr::kKind:

@@ -2,8 +2,11 @@
 
 #include <set>
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/hlc.h"
+#include "meta/level.h"
+#include "meta/move_directory.h"
 
 namespace claudefs::meta {
 namespace {
@@ -38,8 +41,14 @@ TxnId Coordinator::next_txn(ShardId shard) {
 runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId id, Work work) {
   Transaction txn{next_txn(shard), shard, id.session, 0, {}, {}, {}};
   Decide decide = begin(shard, txn.id);
-  std::map<ShardId, std::vector<Part>> remote;
+  std::map<ShardId, std::vector<Part>> remote, moved;
   for (Part& part : work.parts) {
+    if (std::holds_alternative<SetParent>(part) &&
+        !CFS_MUTANT(meta_moved_directory_not_locked,
+                    "meta: steps go on below a directory that servers move")) {
+      moved[shard_of(part)].push_back(std::move(part));
+      continue;
+    }
     if (shard_of(part) != shard || is_of_fragment(part)) {
       remote[shard_of(part)].push_back(std::move(part));
       continue;
@@ -51,7 +60,7 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
     decide.parts.push_back(std::move(part));
   }
   Result<void> prepared;
-  if (!work.moves.empty()) prepared = co_await hold_rename_lock(txn, work).result();
+  if (!work.moves.empty()) prepared = co_await prepare_moves(txn, work, std::move(moved)).result();
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
   co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
@@ -126,21 +135,32 @@ runtime::Task<Result<Buffer>> Coordinator::finish(Transaction& txn, cluster::Req
   co_return std::move(outcome);
 }
 
-// Only the holder of this lock moves directories to other parents, so the path above stays the same during
-// the check.
-runtime::Task<Result<void>> Coordinator::hold_rename_lock(Transaction& txn, const Work& work) {
-  std::map<ShardId, std::vector<Part>> lock;
-  lock[ShardId{0}].push_back(HoldRenameLock{});
-  co_await prepare_all(txn, std::move(lock));
-  for (const auto& [directory, below] : work.moves) co_await check_no_loop(directory, below);
+// Under these locks, no other transaction and no step changes what is below the moved directories. So the
+// check stays true: docs/architecture/directory-moves.md.
+runtime::Task<Result<void>> Coordinator::prepare_moves(Transaction& txn, const Work& work,
+                                                       std::map<ShardId, std::vector<Part>> moved) {
+  moved[ShardId{0}].push_back(HoldRenameLock{});
+  co_await prepare_all(txn, std::move(moved));
+  for (const auto& [directory, below] : work.moves) co_await check_no_loop(txn.shard, directory, below);
   co_return Result<void>();
 }
 
-runtime::Task<Result<void>> Coordinator::check_no_loop(InodeId directory, InodeId below) {
+runtime::Task<Result<void>> Coordinator::check_no_loop(ShardId shard, InodeId directory, InodeId below) {
+  const ShardMachine* machine = service_.machine(shard);
+  const bool has_old_nodes = machine == nullptr || level_of(machine->reader()) < 2;
+  std::set<InodeId> seen;  // without it, damaged metadata could keep this node walking for ever
   for (InodeId at = below; at != InodeId{};) {
     if (at == directory) co_return fail(Errc::would_loop);
-    const InodeReply reply = co_await service_.call_op(at.shard(), GetAttributes(at));
-    at = reply.inode.parent == at ? InodeId{} : reply.inode.parent;
+    if (!seen.insert(at).second)
+      co_return fail(Errc::busy, fmt::format("directory {:#x} was met twice on the way to the root; if this "
+                                             "lasts, run `claudefs fsck`",
+                                             at));
+    InodeId parent;
+    if (has_old_nodes)
+      parent = (co_await service_.call_op(at.shard(), GetAttributes(at))).inode.parent;
+    else
+      parent = (co_await service_.call_op(at.shard(), FindParent(at))).parent;
+    at = parent == at ? InodeId{} : parent;
   }
   co_return Result<void>();
 }

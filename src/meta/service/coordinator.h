@@ -44,12 +44,13 @@ class Coordinator {
 
  private:
   struct Transaction;
-  runtime::Task<Result<void>> hold_rename_lock(Transaction& txn, const Work& work);
+  runtime::Task<Result<void>> prepare_moves(Transaction& txn, const Work& work,
+                                            std::map<ShardId, std::vector<Part>> moved);
   runtime::Task<Result<void>> prepare_all(Transaction& txn, std::map<ShardId, std::vector<Part>> remote);
   // Adds to `payers` what shards answer in place of a promise; then it fails with busy.
   runtime::Task<Result<void>> ask_for_promises(Transaction* txn, const StepsByShard* steps,
                                                std::vector<NewPayer>* payers);
-  runtime::Task<Result<void>> check_no_loop(InodeId directory, InodeId below);
+  runtime::Task<Result<void>> check_no_loop(ShardId shard, InodeId directory, InodeId below);
   Decide begin(ShardId shard, TxnId txn);
   runtime::Task<Result<Buffer>> finish(Transaction& txn, cluster::RequestId id, Decide decide,
                                        Result<void> prepared);

@@ -15,6 +15,7 @@
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
+#include "meta/move_directory.h"
 #include "meta/nodes.h"
 #include "meta/operations.h"
 #include "meta/ops/spanning_steps.h"
@@ -49,7 +50,7 @@
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \
   X(DeleteVolume) X(VolumeGone) X(TellVolume) X(PurgeVolume) X(AddNode) X(RemoveNode) X(DrainNode) X(MaintainNode) X(PutNodes) \
   X(MakeToken) X(UseToken) X(ListClients) X(RevokeClient) X(RequireTls) X(AskSessions) X(SetTier) X(SwitchTier) X(SetTierPrices) X(FindTier) X(OpenTier) X(SetExport) X(RemoveExport) X(ListExports) X(MeetGateways) X(AskForAddresses) X(ListAddresses) X(NoteAddressUsers) X(ListAddressUsers) \
-  X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(GrantInodes) \
+  X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(RestoreFile) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)

@@ -2,7 +2,6 @@
 // Method: a simulated server with four shards. Mounts work on it, or the test sends the steps itself.
 #include <gtest/gtest.h>
 
-#include "base/log.h"
 #include "meta/commands.h"
 #include "meta/held_rows.h"
 #include "meta/hlc.h"
@@ -10,56 +9,26 @@
 #include "meta/quota.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
-#include "sim/run.h"
-#include "simulator/extra_mount.h"
+#include "simulator/tests/four_shards.h"
 
 namespace claudefs::simulator {
 namespace {
 
 using namespace std::chrono_literals;
 
-struct SpanningSteps : ::testing::Test {
+struct SpanningSteps : FourShards {
   void SetUp() override {
-    log::set_sink([](log::Level, std::string_view) {});
-    cluster.start_server(server());
-    cluster.world().run_for(10s);
-    for (ExtraMachine* each : {&fast, &other}) {
-      each->start(cluster.world(), each == &fast ? "fast" : "other");
-      const auto names = each == &fast ? client::NameSync::fast : client::NameSync::sync;
-      each->mount = on(*each, mount_at(each->node, cluster.mount_settings(meta::kDefaultVolumeName, names)));
-    }
+    FourShards::SetUp();
     for (int i = 0; from == InodeId{} || to.shard() == from.shard(); ++i) {
       const client::NewNode node{.parent = meta::kRootInode, .name = std::to_string(i), .mode = 0755};
       from = std::exchange(to, on(other, other.mount->files().make_directory(node)).value().id);
     }
   }
-  void TearDown() override {
-    fast.crash();
-    other.crash();
-  }
-  template <class T>
-  T on(ExtraMachine& machine, runtime::Task<T> task) {
-    return sim::run(cluster.world(), *machine.node, std::move(task)).value();
-  }
-  Server& server() { return *cluster.servers().front(); }
   InodeId make(const std::string& name) {
     return on(fast, fast.mount->files().make_node({.parent = from, .name = name})).value().id;
   }
-  client::Inode seen_by(ExtraMachine& machine, InodeId inode) {
-    return on(machine, machine.mount->files().get_attributes(inode)).value();
-  }
   u64 commands() { return cluster.machine(server(), from.shard())->applied().value; }
 
-  template <class Op>
-  cluster::ShardReply ask(ShardId shard, const Op& op, cluster::RequestId id = {}) {
-    cluster::ShardRequest request;
-    request.shard = shard;
-    request.kind = Op::kKind;
-    request.id = id;
-    request.body = wire::encode(op);
-    return sim::run(cluster.world(), *server().machine, server().node->service().execute(request)).value();
-  }
-  Errc send(ShardId shard, const auto& op, cluster::RequestId id = {}) { return ask(shard, op, id).code; }
   // The step of a client that has answered the move of the file "a".
   meta::Step move_of(InodeId file) {
     meta::HeldRows rows;
@@ -73,21 +42,6 @@ struct SpanningSteps : ::testing::Test {
   Errc send_step(const meta::Step& step, SessionId session = kSession) {
     return send(from.shard(), meta::ApplySteps{{step}, {from.shard()}}, {session, 1, 1});
   }
-  void set_quota(InodeId directory) {
-    const meta::QuotaSubject subject{meta::QuotaKind::directory, meta::kDefaultVolume, directory.value};
-    ASSERT_EQ(send(meta::home_of(subject, 4), meta::SetQuota{subject, {{1'000'000, 10}, {}, 60}}), Errc::ok);
-    cluster.world().run_for(10s);
-  }
-  static ClusterOptions options() {
-    ClusterOptions out;
-    out.servers = 1;
-    out.shards = 4;
-    return out;
-  }
-
-  static constexpr SessionId kSession{777}, kSquashed{778 | meta::kSquashedSession};
-  Cluster cluster{options()};
-  ExtraMachine fast, other;
   InodeId from{}, to{};
 };
 
