@@ -39,6 +39,9 @@ class HeldRows {
                                            const std::function<bool(InodeId)>& is_known);
   std::optional<Inode> find_inode(InodeId inode) const;
   void forget(InodeId inode);  // with its entries, extents and extended attributes
+  // Puts one extent without content over the whole file. That is enough for a step to count the bytes of a
+  // file without holes. It must be forgotten after the step.
+  void sketch_extents(InodeId file);
   void forget_extents(InodeId file);
   void clear();
 

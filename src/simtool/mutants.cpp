@@ -136,6 +136,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_emptied_file_without_xattrs", "test_client", "OlderFilesTest.*", true},
     {"meta_held_at_first_level", "test_client", "SameAnswers.*", true},
     {"meta_held_without_lists", "test_client", "SameAnswers.*", true},
+    {"client_overlooks_holes", "test_client", "SameAnswers.*", true},
     {"client_overwrites_unknown_extents", "test_client", "SameAnswers.*", true},
     {"client_copy_keeps_old_pins", "test_client", "LateCopyTest.*", true},
     {"client_steps_overtake_copy", "test_client", "StepQueueTest.nothing*", true},

@@ -28,6 +28,12 @@ bool contains(const std::vector<InodeId>& inodes, InodeId inode) {
   return std::ranges::find(inodes, inode) != inodes.end();
 }
 
+// What a write adds to such a file depends on where its holes are.
+bool has_holes(const Inode& file) {
+  return file.allocated_bytes != file.size &&
+         !CFS_MUTANT(client_overlooks_holes, "client: bytes in the holes of an older file are not counted");
+}
+
 bool spans_shards(ShardId shard, const meta::Claims& claims) {
   return std::ranges::any_of(claims.changes, [shard](InodeId inode) { return inode.shard() != shard; });
 }
@@ -79,9 +85,18 @@ bool HeldInodes::suffices(InodeId inode, u16 kind, const Buffer& body) const {
   if (kind == meta::Lookup::kKind || kind == meta::GetExtents::kKind) return held->whole;
   if (!held->current) return false;
   if (is_of_xattrs(kind)) return held->xattrs || !needs_other_xattrs(kind, body);
-  if (held->whole || (kind != meta::CommitWrite::kKind && kind != meta::SetAttributes::kKind)) return true;
+  if (!lacks_extents(inode, kind, body)) return true;
+  // Other clients may wait for the quota that becomes free.
+  if (leaders_.limited_at(inode.shard()) != meta::Hlc{} && !only_writes(kind, body)) return false;
   const std::optional<Inode> now = rows_.find_inode(inode);
-  return now && !needs_extents(kind, body, now->size);
+  return now && !has_holes(*now);
+}
+
+bool HeldInodes::lacks_extents(InodeId file, u16 kind, const Buffer& body) const {
+  if (kind != meta::CommitWrite::kKind && kind != meta::SetAttributes::kKind) return false;
+  if (find(file)->whole) return false;
+  const std::optional<Inode> now = rows_.find_inode(file);
+  return !now || needs_extents(kind, body, now->size);
 }
 
 InodeId HeldInodes::missing(const meta::Claims& claims, u16 kind, const Buffer& body) const {
@@ -97,7 +112,7 @@ bool HeldInodes::keep_place(InodeId file, u64 from, u64 bytes) {
   const Held* held = find(file);
   if (held == nullptr || !held->current || held->directory || !is_on(file.shard())) return false;
   const std::optional<Inode> now = rows_.find_inode(file);
-  if (!now || has_unlinked(file) || (!held->whole && from < now->size)) return false;
+  if (!now || has_unlinked(file) || (!held->whole && from < now->size && has_holes(*now))) return false;
   if (bytes > kKeptMost || steps_.is_full() || steps_.has_place(file)) return false;
   // During an upgrade a shard takes no steps. Only its first ids tell that it does.
   if (granted_[file.shard()].next == InodeId{} &&
@@ -362,8 +377,11 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   }
   const bool spans = spans_shards(shard, claims);
   meta::Step spanning;
+  const bool sketched = !claims.changes.empty() && lacks_extents(claims.changes.front(), kind, body);
+  if (sketched) rows_.sketch_extents(claims.changes.front());
   Result<Buffer> reply =
       rows_.run(shard, session_.id(), step, payer(shard, kind, body, lacking), spans ? &spanning : nullptr);
+  if (sketched) rows_.forget_extents(claims.changes.front());
   if (!reply) return is_for_servers(reply.error().code) ? std::nullopt : std::optional(std::move(reply));
   if (kind == meta::SetLock::kKind)
     if (const auto lock = wire::decode<meta::SetLockReply>(*reply); lock && !lock->in_the_way.empty())

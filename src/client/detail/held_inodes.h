@@ -90,7 +90,7 @@ class HeldInodes final : public RequestFilter {
     u32& count_;
   };
 
-  // True if the program changes the attributes of one file after the other, or appends again and again. Then
+  // True if the program changes the attributes of one file after the other, or writes again and again. Then
   // it is cheaper to get each file.
   bool goes_on_with_small_changes(InodeId file, u16 kind, const Buffer& body);
   // True if the program changes a tree, and comes to a directory that nobody else is known to use.
@@ -101,6 +101,7 @@ class HeldInodes final : public RequestFilter {
   bool turn_off();
   const Held* find(InodeId inode) const;
   bool suffices(InodeId inode, u16 kind, const Buffer& body) const;
+  bool lacks_extents(InodeId file, u16 kind, const Buffer& body) const;  // of a file that is held
   // The first inode that the request needs and that is not held; 0: none.
   InodeId missing(const meta::Claims& claims, u16 kind, const Buffer& body) const;
   // held_inodes_load.cpp

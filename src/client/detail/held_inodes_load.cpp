@@ -72,8 +72,9 @@ bool HeldInodes::comes_to_next_directory(u16 kind, InodeId directory) {
 bool HeldInodes::goes_on_with_small_changes(InodeId file, u16 kind, const Buffer& body) {
   // Clients that write to one file together do so without its lease.
   const bool writes_alone = leases_.write_since(file) != 0 && !leases_.is_leaving(file);
-  if (!sets_only_attributes(kind, body) && !(writes_alone && find(file) == nullptr && appends(kind, body)))
-    return false;
+  const bool writes = kind == meta::CommitWrite::kKind || kind == meta::SetAttributes::kKind;
+  const bool lacks_file = writes && writes_alone && find(file) == nullptr && !worth_.is_left_to_others(file);
+  if (!lacks_file && !sets_only_attributes(kind, body)) return false;
   small_changes_.go_on(common_.env.now());
   return small_changes_.length >= kStreakOfSmallChanges;
 }

@@ -69,9 +69,9 @@ bool needs_extents(u16 kind, const Buffer& body, u64 size) {
                              [&](const meta::Extent& extent) { return extent.offset < added_from; });
 }
 
-bool appends(u16 kind, const Buffer& body) {
+bool only_writes(u16 kind, const Buffer& body) {
   const auto op = request_as<meta::TimedWrite>(kind, body);
-  return op && op->appended_from;
+  return op && op->punch.empty();
 }
 
 // An inode that has a capability is held only with all its extended attributes.

@@ -14,7 +14,7 @@ bool sets_only_attributes(u16 kind, const Buffer& body);  // or an access contro
 bool empties_file(u16 kind, const Buffer& body);
 // True if such a commit or change of attributes depends on the extents of a file of this size.
 bool needs_extents(u16 kind, const Buffer& body, u64 size);
-bool appends(u16 kind, const Buffer& body);
+bool only_writes(u16 kind, const Buffer& body);  // a commit that punches no hole
 // True if the inode and its access control lists are not enough for this request about extended attributes.
 bool needs_other_xattrs(u16 kind, const Buffer& body);
 bool leaves_whiteout(u16 kind, const Buffer& body);

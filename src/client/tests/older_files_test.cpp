@@ -58,6 +58,21 @@ TEST_F(OlderFilesTest, are_written_anew_without_a_commit_each) {
   for (int i = 0; i < 30; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), expected);
 }
 
+TEST_F(OlderFilesTest, are_patched_and_cut_without_a_commit_each) {
+  const std::vector<InodeId> files = files_seen(30);
+  const std::size_t log = cluster.log.size();
+  for (const InodeId file : files) {
+    const HandleId handle = cluster.run(a, a.fs->open(file, writing())).value().handle;
+    EXPECT_TRUE(cluster.run(a, a.fs->write(handle, 5, Buffer::copy_of(std::string("is?")))));
+    EXPECT_TRUE(cluster.run(a, a.fs->release(handle)));
+    EXPECT_EQ(cluster.run(a, a.fs->set_attributes(file, {.size = 14})).value().allocated_bytes, 14u);
+  }
+  EXPECT_EQ(content_of(a, directory, "f29"), "what is? there");
+  EXPECT_TRUE(fsync_directory(a, directory));
+  EXPECT_LT(cluster.log.size() - log, 15u);
+  for (int i = 0; i < 30; ++i) EXPECT_EQ(content_of(b, directory, fmt::format("f{}", i)), "what is? there");
+}
+
 // A kernel forgets files when it needs memory, and their leases go back.
 TEST_F(OlderFilesTest, that_were_made_here_and_forgotten_are_got_together) {
   std::vector<InodeId> files;

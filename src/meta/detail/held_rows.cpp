@@ -276,6 +276,14 @@ void HeldRows::forget(InodeId inode) {
   forget_extents(inode);
 }
 
+void HeldRows::sketch_extents(InodeId file) {
+  forget_extents(file);
+  const Inode inode = find_inode(file).value_or(Inode());
+  if (inode.size == 0) return;
+  set(extent_key(file, inode.extent_generation, inode.size),
+      wire::encode_text(Extent{0, inode.size, ChunkRef()}));
+}
+
 void HeldRows::forget_extents(InodeId file) { remove_all(Key(Table::extent).be64(file.value).take()); }
 
 void HeldRows::clear() {
