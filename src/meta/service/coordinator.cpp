@@ -13,6 +13,8 @@ namespace {
 
 constexpr u64 kDecideWithin = 60'000;  // milliseconds; less than the life of a tombstone
 constexpr int kPayerAttempts = 3;      // a new quota reaches one directory after the other
+// The move before may wait for a shard that this one does not need.
+constexpr runtime::Duration kMoveWaitsMost = std::chrono::milliseconds(500);
 
 // Errors after which a proposal may still be applied.
 bool is_ambiguous(Errc code) {
@@ -60,10 +62,19 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
     decide.parts.push_back(std::move(part));
   }
   Result<void> prepared;
-  if (!work.moves.empty()) prepared = co_await prepare_moves(txn, work, std::move(moved)).result();
+  std::shared_ptr<runtime::Event> ended;
+  if (!work.moves.empty()) {
+    // Moves take turns on this node, because each try for a taken rename lock costs several commits.
+    ended = std::make_shared<runtime::Event>(service_.env().executor());
+    if (const auto before = std::exchange(last_move_, ended))
+      (void)co_await before->wait_until(service_.env().now() + kMoveWaitsMost);
+    prepared = co_await prepare_moves(txn, work, std::move(moved)).result();
+  }
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
-  co_return co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
+  Result<Buffer> done = co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
+  if (ended != nullptr) ended->set();
+  co_return done;
 }
 
 runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId id, StepsByShard steps) {

@@ -5,6 +5,7 @@
 #include "meta/shard_service.h"
 #include "meta/steps.h"
 #include "runtime/scope.h"
+#include "runtime/sync.h"
 
 namespace claudefs::meta {
 
@@ -59,6 +60,7 @@ class Coordinator {
 
   ShardService& service_;
   u64 count_ = 0;
+  std::shared_ptr<runtime::Event> last_move_;  // set when the latest move of a directory has ended
   runtime::Scope scope_;
 };
 
