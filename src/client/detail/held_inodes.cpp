@@ -94,7 +94,8 @@ bool HeldInodes::suffices(InodeId inode, u16 kind, const Buffer& body) const {
 
 bool HeldInodes::lacks_extents(InodeId file, u16 kind, const Buffer& body) const {
   if (kind != meta::CommitWrite::kKind && kind != meta::SetAttributes::kKind) return false;
-  if (find(file)->whole) return false;
+  // Not find(): the lease may have run out since the caller has asked.
+  if (const auto held = held_.find(file); held != held_.end() && held->second.whole) return false;
   const std::optional<Inode> now = rows_.find_inode(file);
   return !now || needs_extents(kind, body, now->size);
 }
