@@ -6,7 +6,9 @@ namespace claudefs::meta {
 
 std::vector<InodeId> path_of_move(const Rename& move,
                                   const std::function<std::optional<Inode>(InodeId)>& find) {
-  // A move cannot cross the last of these, but both lines may meet there.
+  if (move.old_parent == move.new_parent) return {};
+  // The list ends with the first directory that cannot be on a path. That one may still be the common
+  // ancestor.
   const auto with_ancestors = [&](InodeId directory) {
     std::vector<InodeId> out{directory};
     while (out.size() <= kMovePathMost && out.back().shard() == move.old_parent.shard()) {

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "meta/level.h"
+#include "meta/move_directory.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/service/namespace_service.h"
@@ -157,6 +158,12 @@ class DecodedSteps final : public DecodedRequest {
     if (!can_be_step(step.kind))
       return fail(Errc::invalid_argument,
                   fmt::format("an operation of kind {:#x} cannot be a step", step.kind));
+    if (step.kind == MoveDirectory::kKind) {  // checked here, before the leader recalls the whole path
+      TRY_ASSIGN(const MoveDirectory move, wire::decode<MoveDirectory>(step.body));
+      if (move.path.size() > kMovePathMost)
+        return fail(Errc::too_big,
+                    fmt::format("the path of a move has at most {} directories", kMovePathMost));
+    }
     TRY_ASSIGN(out.operation, namespace_operations().decode(step.kind, step.body));
     return {};
   }

@@ -68,7 +68,7 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
     ended = std::make_shared<runtime::Event>(service_.env().executor());
     if (const auto before = std::exchange(last_move_, ended))
       (void)co_await before->wait_until(service_.env().now() + kMoveWaitsMost);
-    prepared = co_await prepare_moves(txn, work, std::move(moved)).result();
+    prepared = co_await prepare_moves(&txn, &work, std::move(moved)).result();
   }
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
@@ -148,11 +148,11 @@ runtime::Task<Result<Buffer>> Coordinator::finish(Transaction& txn, cluster::Req
 
 // Under these locks, no other transaction and no step changes what is below the moved directories. So the
 // check stays true: docs/architecture/directory-moves.md.
-runtime::Task<Result<void>> Coordinator::prepare_moves(Transaction& txn, const Work& work,
+runtime::Task<Result<void>> Coordinator::prepare_moves(Transaction* txn, const Work* work,
                                                        std::map<ShardId, std::vector<Part>> moved) {
   moved[ShardId{0}].push_back(HoldRenameLock{});
-  co_await prepare_all(txn, std::move(moved));
-  for (const auto& [directory, below] : work.moves) co_await check_no_loop(txn.shard, directory, below);
+  co_await prepare_all(*txn, std::move(moved));
+  for (const auto& [directory, below] : work->moves) co_await check_no_loop(txn->shard, directory, below);
   co_return Result<void>();
 }
 

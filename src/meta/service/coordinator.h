@@ -45,7 +45,7 @@ class Coordinator {
 
  private:
   struct Transaction;
-  runtime::Task<Result<void>> prepare_moves(Transaction& txn, const Work& work,
+  runtime::Task<Result<void>> prepare_moves(Transaction* txn, const Work* work,
                                             std::map<ShardId, std::vector<Part>> moved);
   runtime::Task<Result<void>> prepare_all(Transaction& txn, std::map<ShardId, std::vector<Part>> remote);
   // Adds to `payers` what shards answer in place of a promise; then it fails with busy.

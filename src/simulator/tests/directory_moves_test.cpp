@@ -102,6 +102,7 @@ TEST_F(DirectoryMoves, stay_within_their_quota) {
 TEST_F(DirectoryMoves, are_checked_by_the_shard) {
   EXPECT_EQ(send_step(step(inner, {inner, moved})), Errc::would_loop);
   EXPECT_EQ(send_step(step(inner, {inner})), Errc::cross_device);
+  EXPECT_EQ(send_step(step(inner, std::vector(meta::kMovePathMost + 1, inner))), Errc::too_big);
   EXPECT_EQ(send_step(step(inner, {})), Errc::cross_device);
   EXPECT_EQ(send_step(step(target, {left, target})), Errc::cross_device);
   EXPECT_EQ(send_step(step(target, {left, target, right}), kSquashed), Errc::access_denied);

@@ -111,7 +111,7 @@ Task<Result<std::shared_ptr<Open>>> take_open(Compound* c, Target file, const Op
   co_return open;
 }
 
-// The content goes last, so that an open which is refused leaves it. An empty file gets a new time, too.
+// Truncates last, so that a refused open does not change the file. An empty file gets a new time, too.
 Task<Result<std::shared_ptr<Open>>> open_and_empty(Compound* c, Target* file, const OpenArgs* args,
                                                    u32 access) {
   const ClientPtr client = c->session->client;
