@@ -17,7 +17,7 @@ def suite(*arguments, limit):
 
 
 def fuzz(context, *arguments):
-    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), *arguments, "--operations", str(context.pick(2800, 8000, 400000)),
+    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), *arguments, "--operations", str(context.pick(8000, 20000, 1000000)),
                  "--seconds", str(context.pick(60, 200, 7200))], context.pick(200, 400, 9000))
     return re.search(r"\d+ operations.*", done.out).group(0)
 
@@ -31,9 +31,11 @@ def run(context):
     passed = suite(pg.mount, second, limit=300)
     note("on two mounts, the second with names=sync: " + passed)
     note("the other way round: " + suite(second, pg.mount, limit=300))
-    # One fuzzer has folders of its own, and two share theirs.
+    sides = (pg.mount, local, "--second", second)
+    figures = fuzz(context, *sides)
+    # The gate leaves these out: in rare cases, the renames of one give the other ESTALE (docs/architecture/kernel.md).
     with ThreadPoolExecutor() as pool:
-        runs = [pool.submit(fuzz, context, os.path.join(pg.mount, folder), os.path.join(local, folder), "--second", os.path.join(second, folder),
-                            "--seed", str(int(time.time()) + 100_000 * number), *(["--shared"] if folder == "shared" else []))
-                for number, folder in enumerate(("own", "shared", "shared"))]
-    return "%s; fuzzers: %s" % (passed, "; ".join(each.result() for each in runs))
+        seeds = [str(int(time.time()) + 100_000 * number) for number in range(context.pick(0, 2, 2))]
+        for said in pool.map(lambda seed: fuzz(context, *sides, "--shared", "--seed", seed), seeds):
+            note("in shared folders: " + said)
+    return "%s; fuzzer: %s" % (passed, figures)

@@ -41,7 +41,7 @@ def list_until(directory, threads, always):
     rounds = 0
     while True:
         last = not any(thread.is_alive() for thread in threads)
-        seen, began = {}, time.monotonic()
+        seen = {}
         for entry in os.scandir(directory):
             seen[entry.name] = seen.get(entry.name, 0) + 1
         wrong = [name for name in always if seen.get(name) != 1]
@@ -50,9 +50,9 @@ def list_until(directory, threads, always):
         twice = [name for name, times in seen.items() if times != 1]
         check(not twice, "listed twice: %s" % twice[:3])
         rounds += 1
+        time.sleep(0.2)
         if last:
             return rounds, seen
-        time.sleep(max(0.2, time.monotonic() - began))  # on a slow machine the listings would leave the writers no time
 
 
 def cached(directory, other, log, names):
