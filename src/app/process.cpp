@@ -241,6 +241,15 @@ Result<int> find_free_ports(int count, int from) {
               fmt::format("no {} neighbouring free ports on 127.0.0.1 from {}", count, from));
 }
 
+Result<void> give_up_descriptors() {
+  sigset_t all;
+  ::sigfillset(&all);
+  ::pthread_sigmask(SIG_BLOCK, &all, nullptr);
+  if (::close_range(0, ~0U, CLOSE_RANGE_UNSHARE) != 0)
+    return fail_errno(errno, "close_range (needs Linux 5.9)");
+  return {};
+}
+
 Result<void> prepare_process(const std::string& log_file, const std::string& level) {
   rlimit files{};
   if (::getrlimit(RLIMIT_NOFILE, &files) == 0) {

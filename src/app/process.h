@@ -38,6 +38,10 @@ double cpu_seconds();  // user and system time of this process
 void sleep_seconds(double seconds);
 double monotonic_seconds();
 
+// The calling thread goes on with an empty table of descriptors, which other threads do not see. So it must
+// not log, and it handles no signals.
+Result<void> give_up_descriptors();
+
 bool accepts_connections(int port);  // on 127.0.0.1
 // Finds `count` consecutive free TCP ports on 127.0.0.1 and returns the first.
 Result<int> find_free_ports(int count, int from);

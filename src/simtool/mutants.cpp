@@ -253,6 +253,7 @@ constexpr UnitTest kUnitTests[] = {
      "FuseSessionTest.ANoticeAboutAnInodeThatTheKernelDoesNotKnowYetComesAgain", true},
     {"fuse_directory_in_two_places", "test_access_fuse",
      "FuseSessionTest.ADirectoryThatAnotherHasMovedIsDroppedWhereItWas", true},
+    {"fuse_second_try_at_once", "test_access_fuse", "MovedDirectoryTest.TheSecondTryWaitsForTheWalk", true},
     {"fuse_direct_append_in_any_order", "test_access_fuse", "FuseSessionTest.ADirectAppendIsStoredInOrder",
      true},
     {"client_promise_", "test_access_nfs", "DelegationTest.*", true},

@@ -95,8 +95,7 @@ def listed_after_move(mounts, rounds):
 
 
 def moved_directories(mounts, rounds):
-    """A directory that the other mount has moved is moved on at once, though this kernel has it, and what is in it, where it was. What a
-    program here has in use this kernel cannot take in while it renames: it looks first (docs/limits.md)."""
+    """A directory that the other mount has moved is moved on at once, though this kernel has it, and what is in it, where it was."""
     tried = 0
     for n in range(rounds):
         for kind, (new, to) in enumerate((("two", "three"), ("two", "one"), ("two/deep", "two"), ("two/deep", ""), ("two", "two"))):
@@ -114,7 +113,6 @@ def moved_directories(mounts, rounds):
             tried += 1
             used = os.open(os.path.join(here, to, "f/in/file"), os.O_RDONLY)
             os.rename(os.path.join(there, to, "f"), os.path.join(there, "one/g"))
-            os.stat(os.path.join(here, "one/g"))
             os.rename(os.path.join(here, "one/g"), os.path.join(here, "three/g"))
             check(os.fstat(used).st_ino == os.stat(os.path.join(there, "three/g/in/file")).st_ino, "another file is open")
             os.close(used)

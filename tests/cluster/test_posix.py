@@ -33,7 +33,6 @@ def run(context):
     note("the other way round: " + suite(second, pg.mount, limit=300))
     sides = (pg.mount, local, "--second", second)
     figures = fuzz(context, *sides)
-    # The gate leaves these out: in rare cases, the renames of one give the other ESTALE (docs/architecture/kernel.md).
     with ThreadPoolExecutor() as pool:
         seeds = [str(int(time.time()) + 100_000 * number) for number in range(context.pick(0, 2, 2))]
         for said in pool.map(lambda seed: fuzz(context, *sides, "--shared", "--seed", seed), seeds):

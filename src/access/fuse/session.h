@@ -38,6 +38,15 @@ struct ThreadState {
   runtime::Duration ran{0};  // its processor time, if it runs
 };
 
+// A thread that looks up a path through the mount, as a program does. It repeats a lookup that gets ESTALE,
+// until this object is destroyed.
+class PathWalker {
+ public:
+  virtual ~PathWalker() = default;
+  virtual u32 thread() const = 0;  // 0 until it runs
+  virtual bool has_ended() const = 0;
+};
+
 struct SessionOptions {
   // How long the kernel may trust names and attributes without a lease. With a lease, the lease decides.
   runtime::Duration entry_valid{0};
@@ -64,6 +73,8 @@ struct SessionOptions {
   std::function<bool(u32 thread)> is_being_killed;
   // Must be quick. Empty: nothing is known.
   std::function<ThreadState(u32 thread)> state_of;
+  // Starts a walk from the mount's root. Empty: a directory that another mount has moved may give ESTALE.
+  std::function<std::unique_ptr<PathWalker>(std::vector<std::string> names)> walk_to;
 };
 
 struct SessionStats {  // totals

@@ -7,6 +7,7 @@
 #include "access/fuse/detail/growing_files.h"
 #include "access/fuse/detail/held_directories.h"
 #include "access/fuse/detail/lookup_table.h"
+#include "access/fuse/detail/moved_directories.h"
 #include "access/fuse/detail/name_trust.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
@@ -34,6 +35,12 @@ struct Context {
   DirectAppends direct_appends{env};
   ThreadsAtWork threads{env, options};
   GrowingFiles growing{env, threads};
+  MovedDirectories moved{env, options, places};
+  // The kernel holds the directory, and perhaps not in `parent`.
+  bool may_be_elsewhere(InodeId directory, InodeId parent) const {
+    const std::optional<Place> known = places.of(directory);
+    return known ? known->parent != parent : lookups.count_of(directory) != 0;
+  }
 };
 class LockRequest final : public client::LockWait {
  public:

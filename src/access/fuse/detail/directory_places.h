@@ -2,9 +2,11 @@
 // has only one place for a directory, and cannot move it to another one while it renames (Session::unhook).
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/ids.h"
 
@@ -22,6 +24,19 @@ class DirectoryPlaces {
   std::optional<Place> of(InodeId directory) const {
     const auto at = places_.find(directory);
     return at == places_.end() ? std::nullopt : std::optional(at->second);
+  }
+  // The names that lead from `root` to the directory, if all are known.
+  std::optional<std::vector<std::string>> path_of(InodeId directory, InodeId root) const {
+    std::vector<std::string> names;
+    while (directory != root) {
+      const auto at = places_.find(directory);
+      // Places of different ages may form a loop.
+      if (at == places_.end() || names.size() == places_.size()) return std::nullopt;
+      names.push_back(at->second.name);
+      directory = at->second.parent;
+    }
+    std::ranges::reverse(names);
+    return names;
   }
   void note(InodeId directory, const Place& place) {
     vacate(place);

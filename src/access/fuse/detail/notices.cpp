@@ -131,4 +131,10 @@ Task<void> Session::drop_old_place(InodeId directory, Place old) {
   under_way.mapped().done->set();
 }
 
+Task<void> Session::prepare_second_try(u32 thread, InodeId directory, Place now) {
+  if (context_.may_be_elsewhere(directory, now.parent)) context_.moved.add(directory);
+  if (context_.moved.note_lookup(thread, directory, now))
+    co_await notify(inode_notice(context_.node_of(now.parent), -1));
+}
+
 }  // namespace claudefs::access::fuse::detail

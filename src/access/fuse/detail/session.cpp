@@ -167,6 +167,8 @@ Task<void> Session::serve(Request request, Buffer packet) {
   } registration{*this, unique};
   pending_[unique] = &pending;
   context_.threads.end(request.header.pid);  // who asks again is done with the last answer
+  if (const std::optional<InodeId> moved = context_.moved.take_second_try(request))
+    co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
   Result<Reply> outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
@@ -178,6 +180,8 @@ Task<void> Session::serve(Request request, Buffer packet) {
     const bool took_time = co_await unhook(directory, place);
     // Ask again, because meanwhile other leases may be valid.
     if (took_time) outcome = co_await dispatch(request).result();
+    if (outcome && !outcome->directories.empty())
+      co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
   if (pending.answered) {
     if (outcome) co_await discard(std::move(*outcome));
@@ -191,10 +195,17 @@ Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
   const fuse_in_header header = request.header;
-  if (header.uid == 0) co_return co_await handler(context_, std::move(request));
+  const std::optional<fuse_in_header> program = context_.moved.program_of(header.pid);
+  if (header.uid == 0 && !program) co_return co_await handler(context_, std::move(request));
   Result<Reply> outcome = co_await handler(context_, request).result();
   const bool refused = !outcome && (outcome.error().code == Errc::access_denied ||
                                     outcome.error().code == Errc::not_permitted);
+  if (refused && program) {  // root may be squashed, so the walk takes the rights of the program that waits
+    request.header.uid = program->uid;
+    request.header.gid = program->gid;
+    request.header.pid = program->pid;
+    co_return co_await handler(context_, std::move(request));
+  }
   // The caller may have joined another group since we asked for its groups.
   if (refused && context_.callers.forget(header.pid, header.uid, header.gid))
     outcome = co_await handler(context_, std::move(request)).result();

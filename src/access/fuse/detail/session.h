@@ -62,6 +62,8 @@ class Session final : public FuseSession, public client::KernelCaches {
   // kernel may still have it at its old place: makes it drop that. Returns false if there was nothing to do.
   Task<bool> unhook(InodeId directory, Place now);
   Task<void> drop_old_place(InodeId directory, Place old);
+  // Call this last before a lookup is answered with a directory: see MovedDirectories.
+  Task<void> prepare_second_try(u32 thread, InodeId directory, Place now);
 
   runtime::Env& env_;
   std::unique_ptr<runtime::PacketDevice> device_;

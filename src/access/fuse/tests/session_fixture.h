@@ -35,6 +35,7 @@ class FuseSessionTest : public ::testing::Test {
     };
     options.is_being_killed = [this](u32 thread) { return killed_ == thread; };
     options.state_of = [this](u32 thread) { return states_[thread]; };
+    options.walk_to = walk_to_;
     session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
     scope_.spawn(serve());
     initialise();
@@ -134,6 +135,7 @@ class FuseSessionTest : public ::testing::Test {
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
   std::map<u32, ThreadState> states_;
+  decltype(SessionOptions::walk_to) walk_to_;
   Result<void> outcome_;
   bool ended_ = false;
 };

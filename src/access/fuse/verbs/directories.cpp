@@ -76,9 +76,7 @@ class Listing {
   // Linux cannot move a directory to its new place while any program renames. A lookup has the old place
   // dropped first.
   bool has_moved(const client::DirectoryEntry& entry) const {
-    if (entry.type != client::FileType::directory) return false;
-    const std::optional<detail::Place> known = context_.places.of(entry.inode);
-    return known && known->parent != directory_;
+    return entry.type == client::FileType::directory && context_.may_be_elsewhere(entry.inode, directory_);
   }
   void append(const void* bytes, std::size_t size) { out_.append(static_cast<const char*>(bytes), size); }
   const Context& context_;

@@ -7,6 +7,7 @@ namespace {
 void forget_one(Context& context, InodeId inode, u64 count) {
   if (!context.lookups.forget(inode, count)) return;
   context.places.forget(inode);
+  context.moved.forget(inode);
   context.held.forget(inode);
   context.growing.forget(inode);
   context.fs.forget(inode);
