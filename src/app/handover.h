@@ -50,7 +50,8 @@ bool is_taken(int connection);  // false if the new process has given up
 // The new process:
 struct TakenMount {
   int connection = -1;
-  int device = -1;  // /dev/fuse
+  int device = -1;     // /dev/fuse
+  std::string number;  // the kernel's number of the file system, such as "0:57"
   MountHandover handover;
 };
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted);

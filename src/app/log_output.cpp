@@ -1,6 +1,8 @@
 #include "app/log_output.h"
 
 #include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -21,6 +23,7 @@ namespace {
 
 // A char array, because a signal handler must not use a std::string. Empty: the log goes to standard error.
 char log_path[PATH_MAX];
+const char* system_log = nullptr;  // its socket, if standard error goes there
 
 log::Level level_of(const std::string& name) {
   for (const log::Level level : {log::Level::debug, log::Level::warn, log::Level::error})
@@ -28,9 +31,33 @@ log::Level level_of(const std::string& name) {
   return log::Level::info;
 }
 
+// As RFC 3164 numbers them, for the facility "daemon".
+int priority_of(log::Level level) {
+  constexpr int kDaemon = 3 * 8;
+  if (level == log::Level::error) return kDaemon + 3;
+  if (level == log::Level::warn) return kDaemon + 4;
+  return kDaemon + (level == log::Level::info ? 6 : 7);
+}
+
+bool connect_system_log() {
+  sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+  std::strncpy(address.sun_path, system_log, sizeof address.sun_path - 1);
+  return ::connect(2, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+}
+
+void write_out(std::string_view line) {
+  if (::write(2, line.data(), line.size()) >= 0) return;
+  // The system log may have started since the last record.
+  if (system_log != nullptr && connect_system_log()) (void)!::write(2, line.data(), line.size());
+}
+
 // Writes "2026-12-20T13:55:01.123Z info ". It does not use gmtime_r(), which takes a lock that the
 // interrupted thread may hold.
 std::size_t write_head(char* out, std::size_t room, log::Level level) {
+  if (system_log != nullptr)  // it adds the time
+    return fmt::format_to_n(out, room, "<{}>claudefs[{}]: {} ", priority_of(level), ::getpid(),
+                            log::name_of(level))
+        .size;
   timespec now{};
   ::clock_gettime(CLOCK_REALTIME, &now);
   const std::chrono::seconds since{now.tv_sec};
@@ -48,7 +75,7 @@ void write_line(log::Level level, std::string_view body) {
   char head[64];
   std::string line(head, write_head(head, sizeof head, level));
   line.append(body).push_back('\n');
-  (void)!::write(2, line.data(), line.size());
+  write_out(line);
 }
 
 }  // namespace
@@ -70,7 +97,20 @@ void write_record(log::Level level, std::string_view body) {
   std::memcpy(line + size, body.data(), more);
   size += more;
   line[size++] = '\n';
-  (void)!::write(2, line, size);
+  write_out({line, size});
+}
+
+// syslog(3) would not do: it waits for a system log that stands still, perhaps because it writes to this
+// mount.
+void use_system_log(const char* socket) {
+  int out = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+  if (out < 0) out = ::open("/dev/null", O_WRONLY);
+  if (out != 2) {
+    ::dup2(out, 2);
+    ::close(out);
+  }
+  system_log = socket;
+  connect_system_log();
 }
 
 void set_log_level(const std::string& level) { log::set_level(level_of(level)); }

@@ -9,6 +9,8 @@
 #include "app/enrolment.h"
 #include "app/metrics_page.h"
 #include "app/mount_socket.h"
+#include "app/mount_watchdog.h"
+#include "app/path_walker.h"
 #include "app/process.h"
 #include "app/process_groups.h"
 #include "app/signals.h"
@@ -40,6 +42,7 @@ struct Mount {
   int fuse = -1;             // another descriptor of the same /dev/fuse, to hand over
   bool handed_over = false;  // another process serves the mount, with this session
   std::unique_ptr<MountSocket> socket;
+  std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
   runtime::Scope background;
   // The loop must go on until it has ended: see detach().
@@ -276,6 +279,17 @@ void open_socket(Mount& mount) {
   });
 }
 
+void start_watchdog(Mount& mount) {
+  Result<std::unique_ptr<MountWatchdog>> started = MountWatchdog::start(mount.device);
+  if (started)
+    mount.watchdog = std::move(*started);
+  else
+    log::warn("mount",
+              "there is no watchdog: if this process dies, programs may hang until root runs `claudefs "
+              "umount --force`",
+              {log::kv("error", started.error().text)});
+}
+
 // That may take two seconds, if somebody has connected and says nothing.
 runtime::Task<void> close_socket(Mount& mount) {
   co_await mount.reactor.env().offload().run([&mount] { mount.socket.reset(); });
@@ -290,6 +304,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   if (ready) {  // the other process takes both places
     co_await close_socket(mount);
     co_await mount.metrics.stop();
+    if (mount.watchdog) mount.watchdog->dismiss();
   }
   bool taken = false;
   co_await mount.reactor.env().offload().run([&] {
@@ -305,6 +320,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
     mount.session->take_back();
     (void)co_await mount.metrics.apply(mount.options.metrics).result();
     open_socket(mount);
+    start_watchdog(mount);
     co_return;
   }
   log::info("mount", "another process serves the mount now",
@@ -319,14 +335,19 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   co_await open_metrics(mount);
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
   mount.fuse = ::dup(device);
-  if (const auto here =
-          access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
+  if (taken)  // another file system may be at the first mount point by now
+    mount.device = taken->number;
+  else if (const auto here =
+               access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
     mount.device = here->device;
   runtime::Env& env = mount.reactor.env();
   mount.options.session.kernel_release = kernel_release();
   mount.options.session.groups_of = groups_of_thread;
   mount.options.session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
   mount.options.session.state_of = state_of_thread;
+  mount.options.session.walk_to = [&mount](std::vector<std::string> names) {
+    return start_walk(mount.options.mount, mount.device, std::move(names));
+  };
   mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
                                                     mount.client->files(), mount.options.session);
   if (taken) {
@@ -335,6 +356,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
     ::close(taken->connection);
   }
   open_socket(mount);
+  start_watchdog(mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
              log::kv("metrics", mount.metrics.address())});
@@ -346,6 +368,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   // If the device failed, the kernel still has the mount, and no process would answer its requests.
   if (!served) (void)co_await detach(mount).result();
   mount.device.clear();
+  mount.watchdog.reset();  // nobody answers any more, so a notice could wait for ever
   co_return served;
 }
 }  // namespace

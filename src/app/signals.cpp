@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/eventfd.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -69,6 +70,23 @@ void end(int number) {
   ::raise(number);
 }
 
+// The limit for core dumps is not enough: Linux ignores it where a program takes the dumps. And before it
+// looks at the limit, it waits for all threads, which may hang (mount_watchdog.h).
+void crash(int number) {
+  ::prctl(PR_SET_DUMPABLE, 0);
+  say(log::Level::error, "ended by a fault of this program: please report it", number);
+  ::signal(number, SIG_DFL);
+  ::raise(number);
+}
+
+void handle_faults() {
+  for (const int number : {SIGABRT, SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGSYS}) {
+    struct sigaction now{};
+    ::sigaction(number, nullptr, &now);
+    if (now.sa_handler == SIG_DFL) handle(number, crash);  // a sanitizer has more to say
+  }
+}
+
 }  // namespace
 
 void ignore_other_signals() {
@@ -89,6 +107,7 @@ void log_signals() {
   handle(SIGQUIT, note);
   handle(SIGTERM, end);
   handle(SIGINT, end);
+  handle_faults();
 }
 
 }  // namespace claudefs::app

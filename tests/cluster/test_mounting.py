@@ -1,6 +1,7 @@
 """Mounting as mount(8), fstab, scripts and impatient people do it; and what signals and a lost majority do to those who wait."""
 import ctypes
 import fcntl
+import glob
 import os
 import signal
 import stat
@@ -11,8 +12,8 @@ from bad_cluster import one_line
 from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, free_ports, living, must, read_page, state_of, tail,
                  wait_for)
 
-TABLE = [("again_at_once", 30), ("fstab", 60), ("ordinary_user", 30), ("signals", 30), ("busy", 30), ("metrics", 60), ("hanging", 30), ("queues", 60),
-         ("no_majority", 60)]
+TABLE = [("again_at_once", 30), ("fstab", 60), ("ordinary_user", 30), ("signals", 30), ("busy", 30), ("metrics", 60),
+         ("pid_file_inside", 30), ("replaced_elsewhere", 60), ("moved_for_a_user", 30), ("hanging", 30), ("queues", 60), ("no_majority", 60)]
 NEW_MOUNTS = 0x00020000  # CLONE_NEWNS
 PIDFD_GETFD = 438
 
@@ -194,6 +195,37 @@ class Mounting:
             check(shows("second") and not shows("first"), "the page of the mount's next process")
         must([claudefs(), "umount", where], 20, env=self.env)
 
+    def pid_file_inside(self):
+        where = os.path.join(self.work, "with pid")
+        os.mkdir(where)
+        done = self.claudefs("mount", self.pg.address(1), where, "--cluster", self.pg.cluster_file, "--pid-file", where + "/pid")
+        one_line(done, "--pid-file", "in the mount itself", code=1)
+
+    def replaced_elsewhere(self):
+        """A mount has moved, and another one has its first place. The end of its next process leaves that other one alone."""
+        self.own_namespace()
+        first, elsewhere = self.pg.mount_again("first", options="uring=off"), os.path.join(self.work, "elsewhere")
+        os.mkdir(elsewhere)
+        must(["mount", "--move", first, elsewhere], 10)
+        self.pg.mount_again("first")
+        must([claudefs(), "mount", "--replace", elsewhere], 40, env=self.env)
+        successor = self.pid_of("first")
+        self.pg.umount(elsewhere)
+        wait_for(lambda: gone(successor), 20, "the end of the moved mount's process", 0.05)
+        os.mkdir(os.path.join(first, "goes on"))
+        self.pg.umount(first)
+
+    def moved_for_a_user(self):
+        """The mount's process brings a moved directory to its new place, although root may not search the path."""
+        if not IS_ROOT:
+            raise Skip("needs root, to be another user")
+        where = self.pg.mount_again("squashed", options="root_squash")
+        must(["install", "-d", "-m", "700", "-o", "61001", os.path.join(self.pg.mount, "private")], 10)
+        script = 'mkdir -p "$1"/a/d "$1"/b && cd "$1"/a/d && mv "$2"/a/d "$2"/b/d && mv "$1"/b/d "$1"/d'
+        must(["setpriv", "--reuid", "61001", "--regid", "61001", "--clear-groups", "sh", "-c", script, "sh", where + "/private",
+              self.pg.mount + "/private"], 20)
+        self.pg.umount(where)
+
     def busy(self):
         """A mount that is in use stays, and umount names who uses it."""
         where = self.pg.mount_again("busy")
@@ -213,6 +245,8 @@ class Mounting:
             raise Skip("needs root, for a descriptor of another process")
         where = self.pg.mount_again("hanging")
         pid = self.pid_of("hanging")
+        for watchdog in children_of(pid):
+            os.kill(watchdog, signal.SIGKILL)
         device = next(int(n) for n in os.listdir("/proc/%d/fd" % pid) if os.readlink("/proc/%d/fd/%s" % (pid, n)) == "/dev/fuse")
         held = ctypes.CDLL(None).syscall(PIDFD_GETFD, os.pidfd_open(pid), device, 0)
         check(held >= 0, "the device of another process cannot be had here")
@@ -308,5 +342,4 @@ def runs(program):
 
 
 def children_of(pid):
-    with open("/proc/%d/task/%d/children" % (pid, pid)) as f:
-        return [int(word) for word in f.read().split()]
+    return [int(word) for path in glob.glob("/proc/%d/task/*/children" % pid) for word in open(path).read().split()]

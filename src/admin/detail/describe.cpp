@@ -18,7 +18,7 @@ std::vector<Feature> server_features(bool io_uring) {
 
 std::vector<Feature> client_features(bool fuse_io_uring) {
   return {
-      {"fuse_passthrough", false, "this build has no NVMe cache on the client"},
+      {"fuse_passthrough", false, "the cache on a client's disk is encrypted, so the kernel cannot read it"},
       {"fuse_io_uring", fuse_io_uring,
        fuse_io_uring ? "mounts that are made on this machine now get requests over io_uring"
                      : "/sys/module/fuse/parameters/enable_uring of this machine is not Y"},

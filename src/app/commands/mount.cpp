@@ -11,6 +11,7 @@
 #include "app/cli.h"
 #include "app/cluster_access.h"
 #include "app/daemonizer.h"
+#include "app/log_output.h"
 #include "app/mount_daemon.h"
 #include "app/mount_options.h"
 #include "app/process.h"
@@ -171,6 +172,11 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   return out;
 }
 
+// The mount's process would wait for its own answer if it used such a path.
+bool lies_in_mount(const MountFlags& options, const std::string& path) {
+  return !path.empty() && (absolute_path(path) + "/").starts_with(absolute_path(options.mount_point) + "/");
+}
+
 Result<CacheDirectory> disk_cache_of(const MountFlags& options) {
   u64 bytes = 0;
   if (!options.cache_size.empty()) {
@@ -180,7 +186,7 @@ Result<CacheDirectory> disk_cache_of(const MountFlags& options) {
     return fail(Errc::invalid_argument, "--cache-size needs --cache-dir: the directory of the cache");
   if (options.cache_directory.empty()) return CacheDirectory{};
   const std::string directory = absolute_path(options.cache_directory);
-  if ((directory + "/").starts_with(absolute_path(options.mount_point) + "/"))
+  if (lies_in_mount(options, directory))
     return fail(Errc::invalid_argument,
                 "--cache-dir lies in the mount itself: give a directory of this machine's disk");
   return options.fake ? CacheDirectory{} : prepare_cache_directory(directory, bytes);
@@ -202,7 +208,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   Daemonizer background = Daemonizer::foreground();
   if (!options.foreground) {
     TRY_ASSIGN(background, Daemonizer::detach());
-    if (options.log_file.empty()) options.log_file = "/dev/null";
+    if (options.log_file.empty()) use_system_log();
     (void)!::chdir("/");
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
@@ -271,6 +277,9 @@ Result<void> run(MountFlags options, bool for_mount8) {
   TRY(take_over(settings, options));
   TRY_ASSIGN(MountDaemonOptions daemon, daemon_options(options, settings));
   TRY_ASSIGN(daemon.disk_cache, disk_cache_of(options));
+  if (lies_in_mount(options, options.pid_file))
+    return fail(Errc::invalid_argument,
+                "--pid-file lies in the mount itself: give a file outside of it, as in /run");
   if (options.fake) return {};
   TRY(access::fuse::check_mount_point(daemon.mount));  // check this before waiting for the cluster
   if (!daemon.disk_cache.warning.empty())
@@ -324,7 +333,8 @@ void add_mount(Cli& cli) {
              "seconds the kernel may trust names and attributes without a lease: how old they may be")
       ->check(CLI::Range(0.0, 3600.0))
       ->capture_default_str();
-  add_option(command, "log-file", options->log_file, "append the log to this file");
+  add_option(command, "log-file", options->log_file,
+             "append the log to this file, and not to the system log");
   add_option(command, "log-level", options->log_level, "debug, info, warn or error")
       ->check(CLI::IsMember({"debug", "info", "warn", "error"}))
       ->capture_default_str();

@@ -86,13 +86,13 @@ Result<void> run_open(OpenFlags options) {
   Daemonizer background = Daemonizer::foreground();
   if (!options.foreground) {
     TRY_ASSIGN(background, Daemonizer::detach());
-    if (options.log_file.empty()) options.log_file = "/dev/null";
   }
   // Whoever waits at the terminal sees how it gets on. After that the log has its place.
   Result<void> outcome = prepare_process("", "error");
   const auto on_mounted = [&](meta::Hlc at) {
     fmt::print(stderr, "The files as they were at {} are at {}, until you unmount it.\n", copy_time(at),
                options.mount_point);
+    if (!options.foreground && options.log_file.empty()) use_system_log();
     if (const Result<void> opened = open_log(options.log_file, "info"); !opened)
       fmt::print(stderr, "There is no log: {}\n", opened.error().text);
     return background.ready();

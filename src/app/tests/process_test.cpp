@@ -4,8 +4,10 @@
 
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -17,6 +19,7 @@
 #include "app/cluster_access.h"
 #include "app/daemonizer.h"
 #include "app/locks.h"
+#include "app/log_output.h"
 #include "base/log.h"
 
 namespace claudefs::app {
@@ -109,6 +112,37 @@ TEST_F(ProcessTest, AClusterFileThatIsNotReadableCountsAsOne) {
     EXPECT_EQ(status, 0) << name;
     stdfs::remove(at(name));
   }
+}
+
+TEST_F(ProcessTest, ASystemLogThatStartsLateGetsRecordsAndAFullOneHoldsNothingUp) {
+  const std::string path = at("system-log");
+  const int listener = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+  const int status = status_of([&] {
+    use_system_log(path.c_str());
+    if (!prepare_process("", "info")) return 1;
+    log::warn("test", "nobody listens");
+    sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
+    path.copy(address.sun_path, sizeof address.sun_path - 1);
+    if (::bind(listener, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) return 2;
+    log::error("test", "heard");
+    for (int i = 0; i < 5000; ++i) log::info("test", "nobody reads", {log::kv("number", i)});
+    return 0;
+  });
+  EXPECT_EQ(status, 0);
+  char bytes[256] = {};
+  ASSERT_GT(::read(listener, bytes, sizeof bytes - 1), 0);
+  const std::string_view record(bytes);
+  EXPECT_TRUE(record.starts_with("<27>claudefs[") && record.ends_with("]: error test heard\n")) << record;
+  ::close(listener);
+}
+
+TEST_F(ProcessTest, ACrashIsLoggedAndKeepsItsSignal) {
+  const int status = status_of([&] {
+    if (prepare_process(at("log"), "info")) std::abort();
+    return 1;
+  });
+  EXPECT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT && !WCOREDUMP(status)) << status;
+  EXPECT_TRUE(read_file(at("log")).value().ends_with("please report it\" signal=6\n"));
 }
 
 TEST_F(ProcessTest, OnlyTwoSignalsEndIt) {

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <poll.h>
 #include <sched.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -55,6 +56,15 @@ bool ask_for_no_bytes(int device, u64 file, u64 request) {
   return ::write(device, &notice, sizeof notice) == static_cast<ssize_t>(sizeof notice);
 }
 
+// When this process dies, Linux first waits for its notices, and closes the ring only then. Requests would
+// still go into the entries meanwhile, where not even an abort ends them, and a notice may wait for one of
+// them. Then only a reboot helps. But Linux cancels all entries first if an operation on another ring is
+// under way. So this keeps one under way that never ends.
+Task<void> cancel_entries_at_death(UringLoop* loop, Descriptor idle_ring) {
+  (void)co_await loop->submit(
+      [&](io_uring_sqe* sqe) { io_uring_prep_poll_add(sqe, idle_ring.get(), POLLIN); });
+}
+
 }  // namespace
 
 FuseQueues::Room::Room(std::size_t bytes) : bytes_(bytes) {
@@ -82,6 +92,10 @@ Result<FuseQueues::Shared> FuseQueues::prepare(UringLoop& loop, OffloadPool& poo
                 "/sys/devices/system/cpu/possible does not say how many CPUs there may be");
   Descriptor own(::fcntl(device, F_DUPFD_CLOEXEC, 0));
   if (!own) return fail_errno(errno, "duplicate the descriptor of /dev/fuse");
+  io_uring_params no_wishes{};
+  Descriptor idle_ring(io_uring_setup(1, &no_wishes));
+  if (!idle_ring) return fail(Errc::unsupported, "Linux refuses a second io_uring: raise the memlock limit");
+  loop.device_tasks().spawn(cancel_entries_at_death(&loop, std::move(idle_ring)));
   // The kernel counts in its own pages, which may be larger than 4 KiB.
   const std::size_t page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   bytes_max = std::max<std::size_t>((bytes_max + 4095) / 4096 * page, FUSE_MIN_READ_BUFFER);

@@ -1,0 +1,76 @@
+"""The process of a mount dies while the kernel waits for it, and it waits for the kernel. No program may hang."""
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import time
+
+from lib import IS_ROOT, Playground, Skip, call, claudefs, living, must, state_of, wait_for
+
+FAR = 4 << 20
+# Two mounts that do this take the file's pages from each other all the time.
+WRITER = r"""
+import os, sys
+while True:
+    fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+    os.pwrite(fd, b"x" * 5000, 100)
+    os.pread(fd, 9000, 0)
+    os.close(fd)
+"""
+
+
+def has_blocked_thread(pid):
+    return any(state_of(int(thread)) == "D" for thread in os.listdir("/proc/%d/task" % pid))
+
+
+def stop_during_a_notice(pid):
+    """Leaves the process stopped, if one of its threads then waits in the kernel for an answer that it has not given."""
+    if not has_blocked_thread(pid):
+        return False
+    os.kill(pid, signal.SIGSTOP)
+    time.sleep(0.05)
+    if has_blocked_thread(pid):
+        return True
+    os.kill(pid, signal.SIGCONT)
+    return False
+
+
+def dies(pg, name, number, uring, is_replaced):
+    mount = pg.mount_again(name, options="uring=" + uring)
+    if is_replaced:
+        must([claudefs(), "mount", "--replace", mount])
+    pid_file = os.path.join(pg.directory, name + ".pid")
+    pid = living(pid_file)
+    reader = os.open(os.path.join(mount, name), os.O_RDWR)
+    os.ftruncate(reader, 2 * FAR)
+    other, *own = [subprocess.Popen([sys.executable, "-c", WRITER, os.path.join(where, name)], stderr=subprocess.DEVNULL)
+                   for where in (pg.mount, mount, mount, mount)]
+    try:
+        wait_for(lambda: stop_during_a_notice(pid), 60, "a notice that waits for a page", 0.001)
+        os.posix_fadvise(reader, FAR, 4096, os.POSIX_FADV_WILLNEED)  # locks one more page, by a request that nobody reads
+        os.kill(pid, number)
+        os.kill(pid, signal.SIGCONT)
+        wait_for(lambda: not living(pid_file), 20, "the end of the mount's process", 0.02)
+        wait_for(lambda: all(writer.poll() == 1 for writer in own), 20, "an error for each program", 0.02)
+        with contextlib.suppress(OSError):
+            os.close(reader)
+        pg.umount(mount)
+    finally:
+        call(["umount", "--force", "--lazy", mount])
+        for writer in (other, *own):
+            writer.kill()
+
+
+def run(context):
+    if not IS_ROOT:
+        raise Skip("needs root, to clear up after a failure")
+    pg = Playground(context.work, nodes=1).up()
+    # Over io_uring, a failure leaves processes that only a reboot ends. So run --full with in-guest.
+    uring = context.pick("off", "off", "auto")
+    cases = (("killed", signal.SIGKILL, uring, False), ("crashes", signal.SIGABRT, uring, False),
+             ("replaced", signal.SIGKILL, "off", True))
+    for name, *_ in cases:  # a change of the directory would wait for the lease of a dead mount
+        open(os.path.join(pg.mount, name), "w").close()
+    for name, *how in cases:
+        context.steps.run(name, dies, pg, name, *how, limit=120)
