@@ -10,6 +10,7 @@ def names_of_one_file(d):
     write_file(d + "/a", b"content")
     before = os.stat(d + "/a")
     os.mkdir(d + "/sub")
+    let_the_clock_tick()
     os.link(d + "/a", d + "/sub/b")
     st = os.stat(d + "/sub/b")
     equal((st.st_ino, st.st_nlink), (before.st_ino, 2), "inode and links")

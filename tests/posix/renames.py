@@ -57,6 +57,7 @@ def times_of_all_concerned(d):
     os.mkdir(d + "/to")
     write_file(d + "/from/f")
     before = [os.stat(d + p) for p in ("/from", "/to", "/from/f")]
+    let_the_clock_tick()
     os.rename(d + "/from/f", d + "/to/f")
     after = [os.stat(d + p) for p in ("/from", "/to", "/to/f")]
     for i in (0, 1):

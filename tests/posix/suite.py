@@ -4,8 +4,10 @@ import errno
 import functools
 import os
 import pickle
+import re
 import struct
 import sys
+import time
 import traceback
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -14,6 +16,7 @@ NOREPLACE, EXCHANGE, WHITEOUT = 1, 2, 4
 UTIME_NOW, UTIME_OMIT = 0x3fffffff, 0x3ffffffe
 KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE = 1, 2, 0x10
 ALICE, BOB, STAFF = 61001, 61002, 61100  # ids that nobody has
+KERNEL = tuple(int(number) for number in re.findall(r"\d+", os.uname().release)[:2])
 
 IS_ROOT = os.geteuid() == 0
 
@@ -57,6 +60,12 @@ def refused(*codes, **_):
 
 def must_fail(code, function, *args, **kwargs):
     refused(*(code if isinstance(code, tuple) else (code,))).call(function, *args, **kwargs)
+
+
+def let_the_clock_tick():
+    """Before Linux 6.13, local file systems give two changes within one tick the same time."""
+    if KERNEL < (6, 13):
+        time.sleep(0.02)
 
 
 def forked(setup, function):

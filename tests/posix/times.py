@@ -67,6 +67,7 @@ def what_renews_what(d):
 def a_read_after_a_change_renews_atime(d):
     path = write_file(d + "/f", b"x" * 5000)
     utimensat(path, 10**18, 15 * 10**17)
+    let_the_clock_tick()
     read_file(path)
     check(times(path)[0] > 10**18, "atime after a read, when it was older than mtime")
     renewed = times(path)[0]
