@@ -74,3 +74,4 @@ def run(context):
         open(os.path.join(pg.mount, name), "w").close()
     for name, *how in cases:
         context.steps.run(name, dies, pg, name, *how, limit=120)
+    pg.kill_everything()  # a clean end would wait for the leases of the dead mounts

@@ -25,13 +25,13 @@ def all_the_time(work):
     check(os.WIFSIGNALED(status), "the other program went on to the end")
 
 
-def renaming_in(folder):
-    os.makedirs(folder + "/below")
-    write_file(folder + "/f")
+def renaming_in(folder, name="f"):
+    os.makedirs(folder + "/below", exist_ok=True)
+    here, there = write_file(folder + "/" + name), folder + "/below/" + name
 
     def there_and_back():
-        os.rename(folder + "/f", folder + "/below/f")
-        os.rename(folder + "/below/f", folder + "/f")
+        os.rename(here, there)
+        os.rename(there, here)
     return all_the_time(there_and_back)
 
 
@@ -70,7 +70,7 @@ def it_can_be_moved_back_by_a_single_name(d, e):
 
 @test(mounts=2)
 def it_is_found_while_others_rename(d, e):
-    with renaming_in(d + "/one"), renaming_in(d + "/two"):
+    with renaming_in(d + "/one"), renaming_in(d + "/one", "g"), renaming_in(d + "/two"):
         for name in moved_while_open(d, e):
             equal(read_file(d + "/new/" + name + "/log"), b"text", "content")
 

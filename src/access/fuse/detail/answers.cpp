@@ -47,7 +47,7 @@ runtime::Duration give_name(const Context& context, InodeId parent, const std::s
 
 // How long the kernel may keep the attributes.
 runtime::Duration give_attributes(const Context& context, const client::Inode& inode) {
-  if (context.growing.readers_must_ask(inode) || context.moved.expects_second_try_in(inode.id))
+  if (context.growing.readers_must_ask(inode) || context.moved.must_be_asked_for(inode))
     return runtime::Duration(0);
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
 }

@@ -11,6 +11,7 @@ namespace {
 constexpr runtime::Duration kSecondTryWithin = std::chrono::seconds(1);
 // The walk may need a lock that the waiting request holds, so the wait must end.
 constexpr runtime::Duration kSettleWithin = std::chrono::seconds(2);
+constexpr runtime::Duration kGiveWayFor = std::chrono::milliseconds(20);
 constexpr runtime::Duration kAskWalkerEvery = std::chrono::microseconds(250);
 
 }  // namespace
@@ -26,9 +27,10 @@ bool MovedDirectories::note_lookup(u32 thread, InodeId directory, const Place& p
   return true;
 }
 
-bool MovedDirectories::expects_second_try_in(InodeId parent) const {
+bool MovedDirectories::must_be_asked_for(const client::Inode& inode) const {
+  if (!changers_.empty() && inode.type == client::FileType::directory) return true;
   return std::ranges::any_of(first_tries_,
-                             [&](const auto& one) { return one.second.place.parent == parent; });
+                             [&](const auto& one) { return one.second.place.parent == inode.id; });
 }
 
 std::optional<InodeId> MovedDirectories::take_second_try(const Request& request) {
@@ -54,9 +56,31 @@ runtime::Task<void> MovedDirectories::settle(InodeId directory, InodeId root, fu
     while (!walk.walker->has_ended() && env_.now() < deadline)
       co_await env_.executor().sleep(kAskWalkerEvery);
     walks_.erase(directory);
+    if (walks_.empty()) changers_.clear();
   }
   // It may have been moved once more meanwhile.
   if (places_.of(directory) == place) unsettled_.erase(directory);
+}
+
+bool MovedDirectories::note_change(const Request& request) {
+  if (walks_.empty() || request.names.empty() || !is_about_directory(request)) return false;
+  if (request.opcode() == FUSE_LOOKUP || request.opcode() == FUSE_GETXATTR) return false;
+  changers_.insert(request.header.pid);
+  return true;
+}
+
+bool MovedDirectories::take_question_after_change(const Request& request) {
+  return !changers_.empty() && request.opcode() == FUSE_GETATTR && is_about_directory(request) &&
+         changers_.erase(request.header.pid) != 0;
+}
+
+runtime::Task<void> MovedDirectories::give_way() {
+  const runtime::Instant deadline = env_.now() + kGiveWayFor;
+  while (!walks_.empty() && env_.now() < deadline) co_await env_.executor().sleep(kAskWalkerEvery);
+}
+
+bool MovedDirectories::is_about_directory(const Request& request) const {
+  return request.header.nodeid == FUSE_ROOT_ID || places_.of(request.node());
 }
 
 std::optional<fuse_in_header> MovedDirectories::program_of(u32 thread) const {

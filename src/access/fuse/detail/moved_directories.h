@@ -29,12 +29,18 @@ class MovedDirectories {
 
   // Call this before a lookup is answered with a directory. Returns true if the thread may need a second try.
   bool note_lookup(u32 thread, InodeId directory, const Place& place);
-  // The kernel must not trust the attributes of the new parent. Then a second try always begins with a
+  // The kernel must not trust these attributes. Then a second try, or the call after a change, begins with a
   // request that holds no lock, even if its path is a single name.
-  bool expects_second_try_in(InodeId parent) const;
+  bool must_be_asked_for(const client::Inode& inode) const;
   // Call this for each request. Returns the directory that it has to wait for with settle().
   std::optional<InodeId> take_second_try(const Request& request);
   runtime::Task<void> settle(InodeId directory, InodeId root, fuse_in_header program);
+  // A program that changes directories all the time leaves the locks free too briefly for a walk. So after
+  // such a change the kernel forgets the directory's attributes. The program's next call asks for them before
+  // it takes a lock, and that question gives way.
+  bool note_change(const Request& request);  // true: make the kernel forget them
+  bool take_question_after_change(const Request& request);
+  runtime::Task<void> give_way();
   // If `thread` repeats a lookup for a program, returns the header of that program's request.
   std::optional<fuse_in_header> program_of(u32 thread) const;
 
@@ -48,6 +54,7 @@ class MovedDirectories {
     Place place;
     runtime::Instant expires;
   };
+  bool is_about_directory(const Request& request) const;
 
   runtime::Env& env_;
   const SessionOptions& options_;
@@ -55,6 +62,7 @@ class MovedDirectories {
   std::set<InodeId> unsettled_;          // the kernel may still have these at their old places
   std::map<u32, FirstTry> first_tries_;  // by thread
   std::map<InodeId, Walk> walks_;
+  std::set<u32> changers_;  // threads that have changed a directory during a walk
 };
 
 }  // namespace claudefs::access::fuse::detail

@@ -169,6 +169,8 @@ Task<void> Session::serve(Request request, Buffer packet) {
   context_.threads.end(request.header.pid);  // who asks again is done with the last answer
   if (const std::optional<InodeId> moved = context_.moved.take_second_try(request))
     co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
+  if (context_.moved.take_question_after_change(request)) co_await context_.moved.give_way();
+  if (context_.moved.note_change(request)) forget_attributes(request.node());
   Result<Reply> outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);

@@ -52,6 +52,11 @@ TEST_F(MovedDirectoryTest, TheSecondTryWaitsForTheWalk) {
   const u32 program = std::exchange(thread_, kWalkerThread);
   look_up();
   EXPECT_TRUE(answered(ask_for_parent(), 100ms));
+  thread_ = program + 1;
+  make(old_, "a change");
+  const u64 gives_way = ask_for_parent();
+  EXPECT_FALSE(answered(gives_way, 10ms));
+  EXPECT_TRUE(answered(gives_way, 100ms));
   walk_has_ended_ = true;
   EXPECT_TRUE(answered(second_try, 100ms));
   thread_ = program;
