@@ -7,34 +7,40 @@
 #include <fstream>
 #include <sstream>
 #include <string>
-#include <vector>
 
 #include <fmt/format.h>
 
 namespace claudefs::app {
 namespace {
 
-// Fields of /proc/PID/stat, numbered as in proc_pid_stat(5).
-constexpr std::size_t kFirstAfterName = 3;
-constexpr std::size_t kPendingSignals = 31;
-constexpr std::size_t kExitCode = 52;
-
-u64 number(const std::vector<std::string>& fields, std::size_t field) {
-  const std::size_t at = field - kFirstAfterName;
-  return at < fields.size() ? std::strtoull(fields[at].c_str(), nullptr, 10) : 0;
+// Empty if /proc does not show the thread.
+std::string text_of(const std::string& path) {
+  std::ifstream file(path);
+  std::string text;
+  std::getline(file, text, '\0');
+  return text;
 }
 
-// The fields after the thread's name. There are none if /proc does not show the thread.
-std::vector<std::string> stat_fields(const std::string& folder) {
-  std::ifstream file(folder + "/stat");
-  std::string line;
-  std::getline(file, line, '\0');  // a name may contain any other character
-  const std::size_t name_end = line.rfind(')');
-  if (name_end == std::string::npos) return {};
-  std::istringstream rest(line.substr(name_end + 1));
-  std::vector<std::string> fields;
-  for (std::string field; rest >> field;) fields.push_back(std::move(field));
-  return fields;
+// Returns a value of the file `status`, or "". The shorter file `stat` must not be used for a living thread:
+// Linux 7.2 locks it during execve, which closes files and so may wait for this very process.
+std::string value_of(const std::string& status, const std::string& key) {
+  const std::string label = "\n" + key + ":\t";
+  const std::size_t line = status.find(label);
+  if (line == std::string::npos) return {};
+  const std::size_t value = line + label.size();
+  return status.substr(value, status.find('\n', value) - value);
+}
+
+// Only for a thread that exits.
+bool exits_by_signal(u32 thread) {
+  constexpr int kFirstAfterName = 3, kExitCode = 52;  // fields as proc_pid_stat(5) numbers them
+  const std::string stat = text_of(fmt::format("/proc/{}/stat", thread));
+  std::istringstream fields(stat.substr(stat.rfind(')') + 1));  // a name may contain any character
+  std::string field;
+  for (int number = kFirstAfterName; number < kExitCode; ++number) fields >> field;
+  int exit_code = 0;
+  fields >> exit_code;
+  return (exit_code & 0x7f) != 0;
 }
 
 }  // namespace
@@ -44,26 +50,28 @@ access::fuse::ThreadState state_of_thread(u32 thread) {
   if (thread == 0) return {};  // it is in a PID namespace that this process cannot see
   // In the folder above, Linux would add up all threads of the process.
   const std::string folder = fmt::format("/proc/{0}/task/{0}", thread);
-  const std::vector<std::string> fields = stat_fields(folder);
-  if (fields.empty()) {
+  const std::string state = value_of(text_of(folder + "/status"), "State");
+  if (state.empty()) {
     const bool has_ended = ::kill(static_cast<pid_t>(thread), 0) != 0 && errno == ESRCH;
     return {has_ended ? Does::sleep : Does::unknown};
   }
-  if (fields.front() != "R") return {fields.front() == "D" ? Does::block : Does::sleep};
+  if (state[0] != 'R') return {state[0] == 'D' ? Does::block : Does::sleep};
   i64 nanoseconds = 0;
   std::ifstream(folder + "/schedstat") >> nanoseconds;
   return {nanoseconds == 0 ? Does::unknown : Does::run, runtime::Duration(nanoseconds)};
 }
 
 std::optional<bool> is_ending(u32 thread) {
-  const std::vector<std::string> fields = stat_fields(fmt::format("/proc/{}", thread));
-  if (fields.empty()) return std::nullopt;
-  const bool has_ended = fields.front() == "Z" || fields.front() == "X";
+  const std::string status = text_of(fmt::format("/proc/{}/status", thread));
+  const std::string state = value_of(status, "State");
+  if (state.empty()) return std::nullopt;
+  const bool has_ended = state[0] == 'Z' || state[0] == 'X';
   // If a signal ends a process, Linux sends SIGKILL to each of its threads, and clears it when the thread
   // exits.
-  const bool has_kill = (number(fields, kPendingSignals) >> (SIGKILL - 1) & 1) != 0;
-  const bool ends_by_signal = (number(fields, kExitCode) & 0x7f) != 0;
-  return has_ended || has_kill || ends_by_signal;
+  const u64 pending = std::strtoull(value_of(status, "SigPnd").c_str(), nullptr, 16);
+  const bool has_kill = (pending >> (SIGKILL - 1) & 1) != 0;
+  const bool exits = value_of(status, "VmSize").empty();  // it gives up its memory before it closes its files
+  return has_ended || has_kill || (exits && exits_by_signal(thread));
 }
 
 }  // namespace claudefs::app

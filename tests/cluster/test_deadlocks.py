@@ -1,4 +1,4 @@
-"""The process of a mount dies while the kernel waits for it, and it waits for the kernel. No program may hang."""
+"""Moments in which the kernel waits for the process of a mount, and that may wait for the kernel. No program may hang."""
 import contextlib
 import os
 import signal
@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 
-from lib import IS_ROOT, Playground, Skip, call, claudefs, living, must, state_of, wait_for
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, state_of, wait_for
 
 FAR = 4 << 20
 # Two mounts that do this take the file's pages from each other all the time.
@@ -18,6 +18,30 @@ while True:
     os.pread(fd, 9000, 0)
     os.close(fd)
 """
+
+
+def while_the_cluster_is_away(pg):
+    """The mount looks into /proc for programs that wait. Those that a signal ends may go, and the others finish later."""
+    mount = pg.mount_again("waits", options="names=sync")
+    programs = {}
+    for name, then in (("execs", "os.execv('/bin/true', ['true'])"), ("exits", "os._exit(0)"), ("syncs", "os.fsync(fd)"),
+                       ("terminates", "os.kill(os.getpid(), 15)")):
+        code = "import os, sys; fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT); os.write(fd, b'a'); input('\\n'); os.write(fd, b'b'); "
+        programs[name] = subprocess.Popen([sys.executable, "-c", code + then, os.path.join(mount, name)], stdin=subprocess.PIPE,
+                                          stdout=subprocess.PIPE, bufsize=0)
+        programs[name].stdout.readline()
+    os.kill(pg.node_pid(1), signal.SIGSTOP)
+    try:
+        for program in programs.values():
+            program.stdin.write(b"\n")
+        time.sleep(2)  # the mount looks after a second
+        programs["syncs"].kill()
+        wait_for(lambda: programs["syncs"].poll() and programs["terminates"].poll(), 10, "the end of the killed programs", 0.02)
+        check(programs["execs"].poll() is None and programs["exits"].poll() is None, "a program ends before its file is stored")
+    finally:
+        os.kill(pg.node_pid(1), signal.SIGCONT)
+    wait_for(lambda: programs["execs"].poll() == programs["exits"].poll() == 0, 30, "the end of the other programs", 0.02)
+    pg.umount(mount)
 
 
 def has_blocked_thread(pid):
@@ -66,6 +90,7 @@ def run(context):
     if not IS_ROOT:
         raise Skip("needs root, to clear up after a failure")
     pg = Playground(context.work, nodes=1).up()
+    context.steps.run("cluster_away", while_the_cluster_is_away, pg, limit=90)
     # Over io_uring, a failure leaves processes that only a reboot ends. So run --full with in-guest.
     uring = context.pick("off", "off", "auto")
     cases = (("killed", signal.SIGKILL, uring, False), ("crashes", signal.SIGABRT, uring, False),
