@@ -10,16 +10,13 @@
 
 #include <fmt/format.h>
 
+#include "app/process.h"
+
 namespace claudefs::app {
 namespace {
 
 // Empty if /proc does not show the thread.
-std::string text_of(const std::string& path) {
-  std::ifstream file(path);
-  std::string text;
-  std::getline(file, text, '\0');
-  return text;
-}
+std::string text_of(const std::string& path) { return read_file(path).value_or(""); }
 
 // Returns a value of the file `status`, or "". The shorter file `stat` must not be used for a living thread:
 // Linux 7.2 locks it during execve, which closes files and so may wait for this very process.
