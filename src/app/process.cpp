@@ -19,6 +19,7 @@
 
 #include "app/log_output.h"
 #include "app/signals.h"
+#include "runtime/thread_signals.h"
 
 namespace claudefs::app {
 Result<void> sync_directory(const std::string& path) {
@@ -242,8 +243,7 @@ Result<int> find_free_ports(int count, int from) {
 }
 
 Result<void> give_up_descriptors() {
-  sigset_t all;
-  ::sigfillset(&all);
+  const sigset_t all = runtime::all_signals_but_faults();
   ::pthread_sigmask(SIG_BLOCK, &all, nullptr);
   if (::close_range(0, ~0U, CLOSE_RANGE_UNSHARE) != 0)
     return fail_errno(errno, "close_range (needs Linux 5.9)");

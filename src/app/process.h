@@ -39,7 +39,7 @@ void sleep_seconds(double seconds);
 double monotonic_seconds();
 
 // The calling thread goes on with an empty table of descriptors, which other threads do not see. So it must
-// not log, and it handles no signals.
+// not log, and it handles no signals but its own faults.
 Result<void> give_up_descriptors();
 
 bool accepts_connections(int port);  // on 127.0.0.1

@@ -13,6 +13,7 @@
 
 #include "app/log_output.h"
 #include "base/check.h"
+#include "runtime/thread_signals.h"
 
 namespace claudefs::app {
 namespace {
@@ -27,7 +28,7 @@ std::atomic<int> hangup_count{-1};  // an eventfd, once somebody watches
 void handle(int number, void (*handler)(int)) {
   struct sigaction action{};
   action.sa_handler = handler;
-  action.sa_flags = SA_RESTART;
+  action.sa_flags = SA_RESTART | SA_ONSTACK;
   ::sigaction(number, &action, nullptr);
 }
 
@@ -79,8 +80,18 @@ void crash(int number) {
   ::raise(number);
 }
 
+// Without it, no handler could run when this thread's stack has overflowed.
+void add_signal_stack() {
+  static char memory[64 << 10];
+  stack_t stack{};
+  if (::sigaltstack(nullptr, &stack) != 0 || (stack.ss_flags & SS_DISABLE) == 0) return;
+  stack = {.ss_sp = memory, .ss_flags = 0, .ss_size = sizeof memory};
+  ::sigaltstack(&stack, nullptr);
+}
+
 void handle_faults() {
-  for (const int number : {SIGABRT, SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGTRAP, SIGSYS}) {
+  add_signal_stack();
+  for (const int number : runtime::kFaultSignals) {
     struct sigaction now{};
     ::sigaction(number, nullptr, &now);
     if (now.sa_handler == SIG_DFL) handle(number, crash);  // a sanitizer has more to say

@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -21,6 +22,7 @@
 #include "app/locks.h"
 #include "app/log_output.h"
 #include "base/log.h"
+#include "runtime/reactor.h"
 
 namespace claudefs::app {
 namespace {
@@ -143,6 +145,37 @@ TEST_F(ProcessTest, ACrashIsLoggedAndKeepsItsSignal) {
   });
   EXPECT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT && !WCOREDUMP(status)) << status;
   EXPECT_TRUE(read_file(at("log")).value().ends_with("please report it\" signal=6\n"));
+}
+
+TEST_F(ProcessTest, ACrashOfAWorkerIsLogged) {
+  const int status = status_of([&] {
+    if (!prepare_process(at("log"), "info")) return 1;
+    const std::unique_ptr<runtime::Reactor> reactor = runtime::Reactor::create().value();
+    reactor->run(reactor->env().offload().run([] { __builtin_trap(); }));
+    return 2;
+  });
+  EXPECT_TRUE(WIFSIGNALED(status) && !WCOREDUMP(status)) << status;
+  EXPECT_TRUE(read_file(at("log")).value().contains("please report it"));
+}
+
+int use_stack(int frames) {
+  const volatile int kept = frames;  // so that the compiler makes no loop of this
+  const int below = frames == 0 ? 0 : use_stack(frames - 1);
+  return below ^ kept;
+}
+
+TEST_F(ProcessTest, AStackOverflowIsLogged) {
+  const int status = status_of([&] {
+    // A sanitizer has set up its own handler and stack.
+    ::signal(SIGSEGV, SIG_DFL);
+    const stack_t none{.ss_sp = nullptr, .ss_flags = SS_DISABLE, .ss_size = 0};
+    ::sigaltstack(&none, nullptr);
+    const rlimit small{1 << 20, 1 << 20};
+    if (::setrlimit(RLIMIT_STACK, &small) != 0 || !prepare_process(at("log"), "info")) return 1;
+    return use_stack(1 << 24);
+  });
+  EXPECT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV && !WCOREDUMP(status)) << status;
+  EXPECT_TRUE(read_file(at("log")).value().contains("please report it"));
 }
 
 TEST_F(ProcessTest, OnlyTwoSignalsEndIt) {

@@ -7,6 +7,8 @@
 #include <thread>
 #include <utility>
 
+#include "runtime/thread_signals.h"
+
 namespace claudefs::runtime::detail {
 
 // Throws std::system_error if the system gives no more threads.
@@ -15,8 +17,7 @@ std::thread start_worker(Work work) {
   // A thread inherits the mask of the one that starts it.
   struct AllBlocked {
     AllBlocked() {
-      sigset_t all;
-      sigfillset(&all);
+      const sigset_t all = all_signals_but_faults();
       pthread_sigmask(SIG_SETMASK, &all, &before);
     }
     ~AllBlocked() { pthread_sigmask(SIG_SETMASK, &before, nullptr); }
