@@ -12,7 +12,6 @@
 #include "app/mount_watchdog.h"
 #include "app/path_walker.h"
 #include "app/process.h"
-#include "app/process_groups.h"
 #include "app/signals.h"
 #include "app/thread_states.h"
 #include "base/log.h"

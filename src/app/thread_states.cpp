@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <fstream>
+#include <iterator>
 #include <sstream>
 #include <string>
 
@@ -17,6 +18,7 @@ namespace {
 
 // Empty if /proc does not show the thread.
 std::string text_of(const std::string& path) { return read_file(path).value_or(""); }
+std::string status_of(u32 thread) { return text_of(fmt::format("/proc/{}/status", thread)); }
 
 // Returns a value of the file `status`, or "". The shorter file `stat` must not be used for a living thread:
 // Linux 7.2 locks it during execve, which closes files and so may wait for this very process.
@@ -45,21 +47,19 @@ bool exits_by_signal(u32 thread) {
 access::fuse::ThreadState state_of_thread(u32 thread) {
   using Does = access::fuse::ThreadState::Does;
   if (thread == 0) return {};  // it is in a PID namespace that this process cannot see
-  // In the folder above, Linux would add up all threads of the process.
-  const std::string folder = fmt::format("/proc/{0}/task/{0}", thread);
-  const std::string state = value_of(text_of(folder + "/status"), "State");
+  const std::string state = value_of(status_of(thread), "State");
   if (state.empty()) {
     const bool has_ended = ::kill(static_cast<pid_t>(thread), 0) != 0 && errno == ESRCH;
     return {has_ended ? Does::sleep : Does::unknown};
   }
   if (state[0] != 'R') return {state[0] == 'D' ? Does::block : Does::sleep};
   i64 nanoseconds = 0;
-  std::ifstream(folder + "/schedstat") >> nanoseconds;
+  std::ifstream(fmt::format("/proc/{}/schedstat", thread)) >> nanoseconds;
   return {nanoseconds == 0 ? Does::unknown : Does::run, runtime::Duration(nanoseconds)};
 }
 
 std::optional<bool> is_ending(u32 thread) {
-  const std::string status = text_of(fmt::format("/proc/{}/status", thread));
+  const std::string status = status_of(thread);
   const std::string state = value_of(status, "State");
   if (state.empty()) return std::nullopt;
   const bool has_ended = state[0] == 'Z' || state[0] == 'X';
@@ -69,6 +69,11 @@ std::optional<bool> is_ending(u32 thread) {
   const bool has_kill = (pending >> (SIGKILL - 1) & 1) != 0;
   const bool exits = value_of(status, "VmSize").empty();  // it gives up its memory before it closes its files
   return has_ended || has_kill || (exits && exits_by_signal(thread));
+}
+
+std::vector<u32> groups_of_thread(u32 thread) {
+  std::istringstream numbers(value_of(status_of(thread), "Groups"));
+  return {std::istream_iterator<u32>(numbers), {}};
 }
 
 }  // namespace claudefs::app

@@ -1,7 +1,8 @@
-// Tells what a thread of this machine does, and whether it is about to end.
+// Tells what /proc shows of a thread: what it does, whether it is about to end, and its groups.
 #pragma once
 
 #include <optional>
+#include <vector>
 
 #include "access/fuse/session.h"
 
@@ -10,4 +11,6 @@ namespace claudefs::app {
 // in the kernel, and when the thread has ended. Returns nothing if /proc does not show the thread.
 std::optional<bool> is_ending(u32 thread);
 access::fuse::ThreadState state_of_thread(u32 thread);
+// Returns the supplementary groups, or none if /proc does not show the thread.
+std::vector<u32> groups_of_thread(u32 thread);
 }  // namespace claudefs::app

@@ -2,12 +2,16 @@
 // Method: this thread, and a child process.
 #include "app/thread_states.h"
 
+#include <grp.h>
 #include <gtest/gtest.h>
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <filesystem>
+#include <numeric>
+#include <thread>
 
 namespace claudefs::app {
 namespace {
@@ -31,6 +35,33 @@ TEST(ThreadStates, AStoppedThreadAndAnEndedOneSleep) {
   ::kill(child, SIGKILL);
   EXPECT_EQ(::waitpid(child, nullptr, 0), child);
   EXPECT_EQ(state_of_thread(static_cast<u32>(child)).does, Does::sleep);
+}
+
+TEST(ThreadStates, EachThreadOfAProcessHasItsOwnState) {
+  if (!std::filesystem::exists("/proc/self/schedstat")) GTEST_SKIP() << "this kernel has no schedstat";
+  std::thread([] {
+    while (state_of_thread(static_cast<u32>(::getpid())).does != Does::sleep) ::usleep(1000);
+    ::usleep(1000);
+    EXPECT_EQ(state_of_thread(static_cast<u32>(::gettid())).does, Does::run);
+  }).join();
+}
+
+TEST(ThreadStates, AllGroupsAreFoundAndANameAddsNone) {
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can set groups";
+  for (const std::size_t count : {0, 1, 3000}) {
+    std::vector<u32> groups(count);
+    std::iota(groups.begin(), groups.end(), 4'000'000'000u);
+    const pid_t child = ::fork();
+    ASSERT_GE(child, 0);
+    if (child == 0) {
+      ::prctl(PR_SET_NAME, "\nGroups:\t7\n");
+      ::_exit(::setgroups(groups.size(), groups.data()) == 0 ? ::raise(SIGSTOP) : 1);
+    }
+    EXPECT_EQ(::waitpid(child, nullptr, WUNTRACED), child);
+    EXPECT_EQ(groups_of_thread(static_cast<u32>(child)), groups);
+    ::kill(child, SIGKILL);
+    EXPECT_EQ(::waitpid(child, nullptr, 0), child);
+  }
 }
 
 TEST(ThreadStates, AThreadOfAnotherNamespaceIsUnknown) { EXPECT_EQ(state_of_thread(0).does, Does::unknown); }
