@@ -494,11 +494,17 @@ def processes_of(work):
     return out
 
 
+def playgrounds_below(work):
+    """Their directories. Does not look into mounts, because they may hang."""
+    folders = set(glob.glob(os.path.join(work, "*"))) - set(mounts_below(work))
+    return sorted(folder for folder in folders if os.path.exists(os.path.join(folder, "playground.json")))
+
+
 def clear_up(work):
     """Ends every process and mount below this temporary directory, whatever state they are in. Gives what would not go."""
-    for directory in glob.glob(os.path.join(work, "*", "playground.json")):
+    for directory in playgrounds_below(work):
         try:
-            call([claudefs(), "playground", "destroy", "--dir", os.path.dirname(directory)], 60)
+            call([claudefs(), "playground", "destroy", "--dir", directory], 60)
         except (Failure, OSError):
             pass
     for _ in range(3):
