@@ -70,6 +70,7 @@ def a_replaced_file_lives_while_open(d):
 
 @test()
 def a_file_without_a_name(d):
+    needs_linux((6, 1), "O_TMPFILE on FUSE")
     fd = os.open(d, os.O_TMPFILE | os.O_RDWR, 0o640)
     equal(os.fstat(fd).st_nlink, 0, "links of a nameless file")
     equal(os.listdir(d), [], "names")
@@ -87,6 +88,7 @@ def a_file_without_a_name(d):
 
 @test(who="root")
 def a_file_without_a_name_by_empty_path(d):
+    needs_linux((6, 1), "O_TMPFILE on FUSE")
     fd = os.open(d, os.O_TMPFILE | os.O_WRONLY, 0o600)
     linkat(fd, "", d + "/named", AT_EMPTY_PATH)
     equal(os.stat(d + "/named").st_nlink, 1, "links")
@@ -95,6 +97,7 @@ def a_file_without_a_name_by_empty_path(d):
 
 @test()
 def a_file_that_shall_never_have_a_name(d):
+    needs_linux((6, 1), "O_TMPFILE on FUSE")
     fd = os.open(d, os.O_TMPFILE | os.O_RDWR | os.O_EXCL, 0o600)
     must_fail(errno.ENOENT, linkat, AT_FDCWD, "/proc/self/fd/%d" % fd, d + "/named", AT_SYMLINK_FOLLOW)
     os.close(fd)

@@ -62,6 +62,11 @@ def must_fail(code, function, *args, **kwargs):
     refused(*(code if isinstance(code, tuple) else (code,))).call(function, *args, **kwargs)
 
 
+def needs_linux(version, what):
+    if KERNEL < version:
+        raise Skip("%s needs Linux %d.%d" % (what, *version))
+
+
 def let_the_clock_tick():
     """Before Linux 6.13, local file systems give two changes within one tick the same time."""
     if KERNEL < (6, 13):
