@@ -143,8 +143,8 @@ Result<void> write_small(const std::string& path, u64 bytes, u64 seed) {
   return file.close();
 }
 
-std::vector<Step> make_steps(const BenchOptions& o) {
-  const u64 blocks = std::max<u64>(1, o.big_bytes / kBlock / o.threads);
+std::vector<Step> make_steps(const BenchOptions& o, unsigned threads) {
+  const u64 blocks = std::max<u64>(1, o.big_bytes / kBlock / threads);
   const u64 small = o.small_bytes;
   std::vector<Step> steps;
   steps.push_back({"write a big file, fsync", "MB/s", 1, static_cast<double>(blocks * kBlock) / 1e6, nullptr,
@@ -245,7 +245,7 @@ Result<std::vector<BenchRow>> run_steps(const BenchOptions& options, unsigned th
                                         const std::function<void(const std::string&)>& progress) {
   TRY(make_directories(options));
   std::size_t at = 0;
-  for (const Step& step : make_steps(options)) {
+  for (const Step& step : make_steps(options, threads)) {
     progress(fmt::format("{} ({} thread{})", step.what, threads, threads == 1 ? "" : "s"));
     TRY_ASSIGN(const Timing timing, run_threads(options, step, threads, step.count));
     const double rate =

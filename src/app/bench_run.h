@@ -14,7 +14,7 @@ namespace claudefs::app {
 struct BenchOptions {
   std::string directory;
   unsigned threads = 8;       // of the column for parallel work
-  u64 big_bytes = 1_GiB;      // each thread's share of the big file is big_bytes / threads
+  u64 big_bytes = 1_GiB;      // one thread writes all of it, and several write a share each
   unsigned files = 1000;      // per thread, in metadata rows
   u64 small_bytes = 128_KiB;  // size of a small file
   unsigned small_files = 100;
