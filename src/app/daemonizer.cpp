@@ -64,10 +64,14 @@ Result<Daemonizer> Daemonizer::detach() {
   return Daemonizer(ends[1]);
 }
 
+void Daemonizer::outlive_command() const {
+  if (pipe_ >= 0) ::prctl(PR_SET_PDEATHSIG, 0);
+}
+
 bool Daemonizer::tell(const std::string& what) {
+  outlive_command();
   const int pipe = std::exchange(pipe_, -1);
   if (pipe < 0) return true;
-  ::prctl(PR_SET_PDEATHSIG, 0);
   const bool heard = ::write(pipe, what.data(), what.size()) == static_cast<ssize_t>(what.size());
   ::close(pipe);
   return heard;

@@ -15,6 +15,8 @@ class Daemonizer {
   // Forks. Returns only in the background process.
   static Result<Daemonizer> detach();
   static Daemonizer foreground() { return Daemonizer(-1); }
+  // From now on, the end of the waiting command does not end this process.
+  void outlive_command() const;
   // Returns false if the waiting command has ended, so that nobody knows of this process.
   bool ready();
   void failed(const std::string& why);

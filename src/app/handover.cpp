@@ -3,6 +3,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <cerrno>
+
 #include "app/mount_socket.h"
 #include "wire/codec.h"
 
@@ -14,7 +16,10 @@ Result<void> send_handover(int connection, int device, const MountHandover& hand
 
 bool is_taken(int connection) {
   std::byte answer{};
-  return ::recv(connection, &answer, 1, 0) == 1;
+  if (TEMP_FAILURE_RETRY(::recv(connection, &answer, 1, 0)) == 1) return true;
+  // The answer may come at this very moment. After the shutdown, it is either here or cannot be sent.
+  ::shutdown(connection, SHUT_RDWR);
+  return ::recv(connection, &answer, 1, MSG_DONTWAIT) == 1;
 }
 
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted) {
@@ -27,9 +32,22 @@ Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted) {
   return out;
 }
 
-void say_taken(int connection) {
+static Error offer_has_ended() {
+  return {
+      Errc::timed_out,
+      "the mount's old process does not wait for this one any more: see `claudefs status`, and try again"};
+}
+
+Result<void> check_still_offered(int connection) {
+  std::byte nothing{};
+  if (::recv(connection, &nothing, 1, MSG_DONTWAIT | MSG_PEEK) == 0) return fail(offer_has_ended());
+  return {};
+}
+
+Result<void> say_taken(int connection) {
   const std::byte answer{1};
-  (void)!::send(connection, &answer, 1, MSG_NOSIGNAL);
+  if (::send(connection, &answer, 1, MSG_NOSIGNAL) != 1) return fail(offer_has_ended());
+  return {};
 }
 
 }  // namespace claudefs::app

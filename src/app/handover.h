@@ -45,7 +45,8 @@ struct MountHandover {
 
 // These block. The old process:
 Result<void> send_handover(int connection, int device, const MountHandover& handover);
-bool is_taken(int connection);  // false if the new process has given up
+// Returns false if the new process has given up or is late. Then its say_taken() fails, so only one serves.
+bool is_taken(int connection);
 
 // The new process:
 struct TakenMount {
@@ -55,6 +56,8 @@ struct TakenMount {
   MountHandover handover;
 };
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted);
-void say_taken(int connection);
+// Both fail if the old process does not wait any more.
+Result<void> check_still_offered(int connection);
+Result<void> say_taken(int connection);
 
 }  // namespace claudefs::app

@@ -1,5 +1,6 @@
 #include "app/mount_daemon.h"
 
+#include <poll.h>
 #include <unistd.h>
 
 #include <fmt/format.h>
@@ -38,8 +39,9 @@ struct Mount {
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
   std::string device;
-  int fuse = -1;             // another descriptor of the same /dev/fuse, to hand over
-  bool handed_over = false;  // another process serves the mount, with this session
+  int fuse = -1;                       // another descriptor of the same /dev/fuse, to hand over
+  bool owns_session = !options.taken;  // else another process does, and this one must not end it
+  bool hands_over = false;
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
@@ -266,16 +268,38 @@ runtime::Task<void> answer_user(Mount& mount, AskedMount asked) {
   });
 }
 
+// After an unmount, a question is meant for the next mount that has got the same number.
+bool is_mounted(const Mount& mount) {
+  pollfd device{.fd = mount.fuse, .events = 0, .revents = 0};
+  return !mount.device.empty() && ::poll(&device, 1, 0) <= 0;
+}
+
+void refuse_handover(int connection) {
+  (void)send_handover(connection, -1,
+                      {.refused = "another `claudefs mount --replace` is taking this mount: wait for it"});
+  ::close(connection);
+}
+
 void open_socket(Mount& mount) {
   Mount* at = &mount;
   mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
-    if (!asked.question.hand_over)
-      at->background.spawn(answer_user(*at, std::move(asked)));
-    else if (asked.may_take_over)
-      at->background.spawn(hand_over(*at, asked.connection));
-    else
+    if (!is_mounted(*at) || (asked.question.hand_over && !asked.may_take_over))
       ::close(asked.connection);
+    else if (!asked.question.hand_over)
+      at->background.spawn(answer_user(*at, std::move(asked)));
+    else if (std::exchange(at->hands_over, true))
+      refuse_handover(asked.connection);
+    else
+      at->background.spawn(hand_over(*at, asked.connection));
   });
+}
+
+// A command that follows `mount` at once must reach this process.
+runtime::Task<void> wait_for_socket(Mount* mount) {
+  runtime::Env& env = mount->reactor.env();
+  const runtime::Instant deadline = env.now() + 3s;
+  while (mount->socket && !mount->socket->is_listening() && env.now() < deadline)
+    co_await env.executor().sleep(10ms);
 }
 
 void start_watchdog(Mount& mount) {
@@ -314,6 +338,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   if (!taken) {
     log::warn("mount", "the mount stays with this process",
               {log::kv("why", ready ? "the other process did not take it" : handover->refused)});
+    mount.hands_over = false;
     if (!ready) co_return;
     mount.client->files().take_back();
     mount.session->take_back();
@@ -324,7 +349,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   }
   log::info("mount", "another process serves the mount now",
             {log::kv("ms", (mount.reactor.env().now() - began) / 1ms)});
-  mount.handed_over = true;
+  mount.owns_session = false;
   mount.device.clear();
   mount.session->close();
 }
@@ -332,6 +357,11 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
   co_await open_metrics(mount);
+  if (taken) {
+    co_await say_taken(taken->connection);
+    ::close(taken->connection);
+    mount.owns_session = true;
+  }
   const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
   mount.fuse = ::dup(device);
   if (taken)  // another file system may be at the first mount point by now
@@ -349,13 +379,10 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   };
   mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
                                                     mount.client->files(), mount.options.session);
-  if (taken) {
-    mount.session->take_over(taken->handover.kernel);
-    say_taken(taken->connection);
-    ::close(taken->connection);
-  }
+  if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
+  co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
              log::kv("metrics", mount.metrics.address())});
@@ -391,8 +418,8 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   co_await mount.metrics.stop();
   co_await close_socket(mount);
   if (mount.fuse >= 0) ::close(mount.fuse);
-  // Another process may go on with the session.
-  const Result<void> flushed = mount.handed_over ? Result<void>() : co_await mount.client->stop().result();
+  Result<void> flushed;
+  if (mount.owns_session) flushed = co_await mount.client->stop().result();
   if (mount.disk_cache) co_await mount.disk_cache->stop();
   reactor.on_signal(nullptr);
   co_await mount.unmounting.join();

@@ -56,7 +56,8 @@ Result<Buffer> receive_at_most(int connection, u64 most, int* descriptor) {
   u64 size = 0;
   Envelope envelope(size);
   envelope.take_descriptor();
-  const ssize_t got = ::recvmsg(connection, &envelope.message, MSG_CMSG_CLOEXEC | MSG_WAITALL);
+  const ssize_t got =
+      TEMP_FAILURE_RETRY(::recvmsg(connection, &envelope.message, MSG_CMSG_CLOEXEC | MSG_WAITALL));
   int attached = -1;
   if (const cmsghdr* with = CMSG_FIRSTHDR(&envelope.message); got > 0 && with != nullptr)
     std::memcpy(&attached, CMSG_DATA(with), sizeof attached);
@@ -116,24 +117,24 @@ std::unique_ptr<MountSocket> MountSocket::open(runtime::Executor& executor, cons
   std::unique_ptr<MountSocket> out(new MountSocket);
   out->socket_ = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (out->socket_ < 0) return nullptr;
-  const bool was_listening = listen_as(out->socket_, device);
-  if (!was_listening && errno != EADDRINUSE) return nullptr;
-  out->waiting_ = std::thread([socket = out->socket_, &ending = out->ending_, &executor, answer, device,
-                               listens = was_listening]() mutable {
-    // The kernel gives the number of an ended mount to the next, and the process behind the first may still
-    // be busy with its end.
-    for (; !listens && !ending; listens = listen_as(socket, device))
-      std::this_thread::sleep_for(kTryNameEvery);
-    while (!ending) {
-      const int connection = ::accept4(socket, nullptr, nullptr, SOCK_CLOEXEC);
-      if (connection < 0 && errno == EINTR) continue;
-      if (connection < 0) return;  // the socket is closed
-      if (const Result<AskedMount> asked = read_question(connection))
-        executor.post_remote([answer, asked = *asked] { answer(asked); });
-      else
-        ::close(connection);
-    }
-  });
+  out->listens_ = listen_as(out->socket_, device);
+  if (!out->listens_ && errno != EADDRINUSE) return nullptr;
+  out->waiting_ = std::thread(
+      [socket = out->socket_, &ending = out->ending_, &executor, answer, device, &listens = out->listens_] {
+        // The kernel gives the number of an ended mount to the next, and the process behind the first may
+        // still be busy with its end.
+        for (; !listens && !ending; listens = listen_as(socket, device))
+          std::this_thread::sleep_for(kTryNameEvery);
+        while (!ending) {
+          const int connection = ::accept4(socket, nullptr, nullptr, SOCK_CLOEXEC);
+          if (connection < 0 && errno == EINTR) continue;
+          if (connection < 0) return;  // the socket is closed
+          if (const Result<AskedMount> asked = read_question(connection))
+            executor.post_remote([answer, asked = *asked] { answer(asked); });
+          else
+            ::close(connection);
+        }
+      });
   return out;
 }
 

@@ -47,10 +47,13 @@ class MountSocket {
   static std::unique_ptr<MountSocket> open(runtime::Executor& executor, const std::string& device,
                                            Answer answer);
   ~MountSocket();
+  // False while the process of an ended mount with the same number still has the name.
+  bool is_listening() const { return listens_; }
 
  private:
   MountSocket() = default;
   int socket_ = -1;
+  std::atomic<bool> listens_ = false;
   std::atomic<bool> ending_ = false;
   std::thread waiting_;
 };

@@ -2,6 +2,7 @@
 
 None of them notices more than a short pause, and everything that they wrote is there.
 """
+import contextlib
 import os
 import signal
 import subprocess
@@ -10,7 +11,7 @@ import time
 
 import trees
 from bad_cluster import one_line
-from lib import Failure, Playground, call, check, claudefs, clean_environment, must, note, tail, wait_for
+from lib import Failure, Playground, call, check, claudefs, clean_environment, living, must, note, tail, wait_for
 
 TIMES = 3
 PAUSE_MOST = 1.0
@@ -80,8 +81,71 @@ def do_without_io_uring(pg):
           "-o", "uring=off"], 60, env=clean_environment(pg.work))
 
 
-def run(context):
-    pg = Playground(context.work).up()
+def serving(mount):
+    """The processes that were started to serve this mount."""
+    return {int(pid) for pid in call(["pgrep", "--full", " mount .*%s( |$)" % mount]).out.split()}
+
+
+def begin_replace(mount):
+    return subprocess.Popen([claudefs(), "mount", "--replace", mount], stderr=subprocess.PIPE, text=True)
+
+
+@contextlib.contextmanager
+def held_up_replace(mount, log):
+    """The new process has got the mount, but waits to open its log. The old one's log is LOG.old meanwhile."""
+    os.rename(log, log + ".old")
+    os.mkfifo(log)
+    command = begin_replace(mount)
+    try:
+        wait_for(lambda: len(serving(mount)) == 3, 20, "the new process")
+        time.sleep(0.5)  # until it has come to its log
+        yield command
+    finally:
+        reader = os.open(log, os.O_RDONLY | os.O_NONBLOCK)
+        os.rename(log + ".old", log)
+        os.close(reader)
+
+
+def two_at_once(mount, _):
+    (old,) = serving(mount)
+    os.kill(old, signal.SIGSTOP)
+    commands = [begin_replace(mount) for _ in range(2)]
+    time.sleep(1)  # until both have asked
+    os.kill(old, signal.SIGCONT)
+    check(0 in [command.wait(60) for command in commands], "neither command has taken the mount")
+
+
+def command_is_killed(mount, log):
+    (old,) = serving(mount)
+    with held_up_replace(mount, log) as command:
+        command.kill()
+        command.wait()
+    wait_for(lambda: old not in serving(mount), 20, "the end of the old process")
+
+
+def comes_too_late(mount, log):
+    with held_up_replace(mount, log) as command:
+        wait_for(lambda: "the mount stays with this process" in open(log + ".old").read(), 60, "the end of the old one's patience")
+    said = command.communicate(timeout=60)[1]
+    check(command.returncode != 0 and "try again" in said, "the late command ends with %d: %s" % (command.returncode, said))
+
+
+def survives(pg, bad_moment):
+    """Afterwards one process serves the mount, and a program still has its file and its lock."""
+    name = bad_moment.__name__
+    mount = pg.mount_again(name, options="uring=off")
+    path, seen_by_other = os.path.join(mount, name), os.path.join(pg.mount, name)
+    holder = subprocess.Popen(["flock", path, "dd", "of=" + path, "conv=fsync", "status=none"], stdin=subprocess.PIPE)
+    wait_for(lambda: os.path.exists(path) and call(["flock", "--nonblock", path, "true"]).code == 1, 20, "the lock")
+    bad_moment(mount, os.path.join(pg.directory, name + ".log"))
+    wait_for(lambda: serving(mount) == {living(os.path.join(pg.directory, name + ".pid"))}, 10, "a single process for the mount")
+    check(call(["flock", "--nonblock", seen_by_other, "true"]).code == 1, "the lock is lost")
+    holder.communicate(b"afterwards", timeout=30)
+    check(holder.returncode == 0 and open(seen_by_other).read() == "afterwards", "the open file does not work any more")
+    pg.umount(mount)
+
+
+def under_load(context, pg):
     do_without_io_uring(pg)
     mistakes_are_told(pg, context.work)
     tree = os.path.join(context.work, "tree")
@@ -118,3 +182,10 @@ def run(context):
     if longest > PAUSE_MOST:
         raise Failure("programs stood still for %.2f s" % longest)
     return "longest pause %.2f s" % longest
+
+
+def run(context):
+    pg = Playground(context.work).up()
+    context.steps.run("under_load", under_load, context, pg, limit=context.pick(200, 200, 1200))
+    for bad_moment in (two_at_once, command_is_killed, comes_too_late):
+        context.steps.run(bad_moment.__name__, survives, pg, bad_moment, limit=120)

@@ -208,16 +208,19 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   Daemonizer background = Daemonizer::foreground();
   if (!options.foreground) {
     TRY_ASSIGN(background, Daemonizer::detach());
+    if (daemon.taken) background.outlive_command();  // else Ctrl-C could unmount what programs use
     if (options.log_file.empty()) use_system_log();
     (void)!::chdir("/");
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
+  // Once the old process serves again, this one must not get the recalls of their session.
+  if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
   daemon.log_file = options.log_file;
   daemon.log_level = options.log_level;
   daemon.pid_file = options.pid_file;
   daemon.on_mounted = [&] {
     if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
-    return background.ready();
+    return background.ready() || daemon.taken.has_value();
   };
   if (outcome)
     outcome = run_on_reactor(
@@ -241,6 +244,7 @@ Result<void> replace(MountFlags options) {
   TRY_ASSIGN(daemon.spec, load_cluster_file(from.cluster_file));
   options.cluster = daemon.cluster_file = from.cluster_file;
   daemon.seeds = from.seeds;
+  daemon.connect_within = std::chrono::seconds(20);  // well before the old process goes on
   daemon.volume = from.volume;
   daemon.mount.mount_point = from.mount_point;
   daemon.mount.flags = now.flags;

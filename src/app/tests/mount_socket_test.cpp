@@ -2,8 +2,10 @@
 #include "app/mount_socket.h"
 
 #include <gtest/gtest.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
+#include "app/handover.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::app {
@@ -23,12 +25,33 @@ TEST(MountSocket, a_mount_is_reached_once_an_older_one_has_left_the_name) {
   std::unique_ptr<MountSocket> older = open();
   const std::unique_ptr<MountSocket> newer = open();
   ASSERT_NE(newer, nullptr);
+  EXPECT_TRUE(older->is_listening());
+  EXPECT_FALSE(newer->is_listening());
   older.reset();
   Result<int> connection = fail(Errc::unavailable, "not asked");
   const auto end = std::chrono::steady_clock::now() + 10s;
   while (!connection && std::chrono::steady_clock::now() < end) connection = ask_mount(mounted, {});
   ASSERT_TRUE(connection.has_value()) << connection.error().text;
   ::close(*connection);
+}
+
+TEST(MountSocket, both_processes_agree_on_who_has_the_mount) {
+  for (const bool in_time : {true, false}) {
+    int ends[2];  // they do not block, so the old process has no patience
+    ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+    const auto [older, newer] = ends;
+    EXPECT_TRUE(check_still_offered(newer));
+    if (in_time) {
+      EXPECT_TRUE(say_taken(newer));
+      EXPECT_TRUE(is_taken(older));
+    } else {
+      EXPECT_FALSE(is_taken(older));
+      EXPECT_FALSE(check_still_offered(newer));
+      EXPECT_FALSE(say_taken(newer));
+    }
+    ::close(older);
+    ::close(newer);
+  }
 }
 
 }  // namespace
