@@ -1,6 +1,7 @@
 #include "app/mount_watchdog.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <spawn.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -33,10 +34,10 @@ Result<int> open_abort_file(const std::string& device) {
 
 struct Shell {
   pid_t pid = 0;
-  int input = -1;
+  int abort_file = -1;
 };
 
-// The shell aborts the connection if its input ends without a line. A copy of this process would not do: it
+// The shell aborts the connection when its input ends. A copy of this process would not do: it
 // would hold keys, and `pkill claudefs` or a lack of memory would end both.
 Result<Shell> start_shell(const std::string& device) {
   TRY(give_up_descriptors());
@@ -51,10 +52,9 @@ Result<Shell> start_shell(const std::string& device) {
   posix_spawnattr_t attributes;
   ::posix_spawnattr_init(&attributes);
   ::posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
-  const char* arguments[] = {"sh", "-c", "trap '' HUP INT TERM; read dismissed || echo 1", "fuse-watchdog",
-                             nullptr};
+  const char* arguments[] = {"sh", "-c", "trap '' HUP INT TERM; read line; echo 1", "fuse-watchdog", nullptr};
   char* no_variables[] = {nullptr};
-  Shell shell{.input = ends[1]};
+  Shell shell{.abort_file = abort_file};
   const int error =
       ::posix_spawn(&shell.pid, "/bin/sh", &files, &attributes, const_cast<char**>(arguments), no_variables);
   ::posix_spawnattr_destroy(&attributes);
@@ -80,8 +80,10 @@ void MountWatchdog::watch(const std::string& device, std::promise<Result<void>> 
   if (!shell) return started.set_value(fail(shell.error()));
   started.set_value({});
   order_.wait(Order::watch);
-  if (order_ == Order::leave) (void)!::write(shell->input, "\n", 1);
-  ::close(shell->input);
+  // Nothing here needs the shell to run, because somebody may have stopped it.
+  if (order_ == Order::abort) (void)!::write(shell->abort_file, "1", 1);
+  if (::waitpid(shell->pid, nullptr, WNOHANG) != 0) return;  // its number may be another process's by now
+  ::kill(shell->pid, SIGKILL);
   ::waitpid(shell->pid, nullptr, 0);
 }
 

@@ -86,11 +86,27 @@ def dies(pg, name, number, uring, is_replaced):
             writer.kill()
 
 
+def with_a_stopped_watchdog(pg):
+    mount = pg.mount_again("watched", options="uring=off")
+    for verb in (["mount", "--replace"], ["umount"]):
+        os.mkdir(os.path.join(mount, verb[0]))
+        pid = living(os.path.join(pg.directory, "watched.pid"))
+        watchdog = int(subprocess.check_output(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]))
+        os.kill(watchdog, signal.SIGSTOP)
+        try:
+            subprocess.run([claudefs(), *verb, mount], check=True, timeout=30, stdout=subprocess.DEVNULL)
+            wait_for(lambda: state_of(watchdog) != "T", 10, "the end of the watchdog", 0.02)
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(watchdog, signal.SIGCONT)
+
+
 def run(context):
     if not IS_ROOT:
         raise Skip("needs root, to clear up after a failure")
     pg = Playground(context.work, nodes=1).up()
     context.steps.run("cluster_away", while_the_cluster_is_away, pg, limit=90)
+    context.steps.run("stopped_watchdog", with_a_stopped_watchdog, pg, limit=90)
     # Over io_uring, a failure leaves processes that only a reboot ends. So run --full with in-guest.
     uring = context.pick("off", "off", "auto")
     cases = (("killed", signal.SIGKILL, uring, False), ("crashes", signal.SIGABRT, uring, False),
