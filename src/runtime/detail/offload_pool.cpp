@@ -54,10 +54,11 @@ void OffloadPool::add_thread() {
 }
 
 void OffloadPool::start(Job& job) {
-  std::lock_guard lock(lock_);
+  std::unique_lock lock(lock_);
   job.state_ = Job::State::queued;
   queued_.push_back(&job);
   if (queued_.size() > idle_ && threads_.size() < threads_max_) add_thread();
+  lock.unlock();  // a thread that wakes at once would sleep again on the lock
   work_arrived_.notify_one();
 }
 
@@ -78,7 +79,10 @@ void OffloadPool::work_loop() {
     const bool first = finished_.empty();
     finished_.push_back(&job);
     work_ended_.notify_all();
-    if (first) executor_.post_remote([this] { deliver(); });
+    if (!first) continue;
+    lock.unlock();  // or the executor, which may wake on this core, would wait for it
+    executor_.post_remote([this] { deliver(); });
+    lock.lock();
   }
 }
 
