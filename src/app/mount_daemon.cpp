@@ -156,8 +156,10 @@ runtime::Task<Result<void>> find_cluster(Mount& mount) {
   if (done) co_return std::move(*done);
   co_return fail(Errc::unavailable,
                  fmt::format("the cluster does not serve within {} s: `claudefs status` says which nodes are "
-                             "missing; --timeout sets how long a mount waits",
-                             std::chrono::duration_cast<std::chrono::seconds>(limit).count()));
+                             "missing; {}",
+                             std::chrono::duration_cast<std::chrono::seconds>(limit).count(),
+                             mount.options.taken ? "the old process keeps the mount"
+                                                 : "--timeout sets how long a mount waits"));
 }
 
 Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
