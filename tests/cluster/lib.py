@@ -495,7 +495,7 @@ def processes_of(work):
 
 
 def playgrounds_below(work):
-    """Their directories. Does not look into mounts, because they may hang."""
+    """Returns their directories. Does not look into mounts, because they may hang."""
     folders = set(glob.glob(os.path.join(work, "*"))) - set(mounts_below(work))
     return sorted(folder for folder in folders if os.path.exists(os.path.join(folder, "playground.json")))
 

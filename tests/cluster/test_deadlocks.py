@@ -89,12 +89,12 @@ def dies(pg, name, number, uring, is_replaced):
 def with_a_stopped_watchdog(pg):
     mount = pg.mount_again("watched", options="uring=off")
     for verb in (["mount", "--replace"], ["umount"]):
-        os.mkdir(os.path.join(mount, verb[0]))
+        os.mkdir(os.path.join(mount, verb[0]))  # fails if the connection was aborted
         pid = living(os.path.join(pg.directory, "watched.pid"))
-        watchdog = int(subprocess.check_output(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]))
+        watchdog = int(must(["pgrep", "--parent", str(pid), "--full", "fuse-watchdog"]).out)
         os.kill(watchdog, signal.SIGSTOP)
         try:
-            subprocess.run([claudefs(), *verb, mount], check=True, timeout=30, stdout=subprocess.DEVNULL)
+            must([claudefs(), *verb, mount], 30)
             wait_for(lambda: state_of(watchdog) != "T", 10, "the end of the watchdog", 0.02)
         finally:
             with contextlib.suppress(ProcessLookupError):
