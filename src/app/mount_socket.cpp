@@ -18,7 +18,7 @@ constexpr u64 kMessageMost = 1_GiB;
 constexpr u64 kQuestionMost = 64_KiB;
 constexpr int kPatienceSeconds = 30;
 constexpr int kQuestionSeconds = 2;  // others wait meanwhile
-constexpr std::chrono::milliseconds kTryNameEvery{50};
+constexpr std::chrono::milliseconds kTryAgainAfter{50};
 
 // The name is abstract: it is in no directory, and goes with the process.
 std::pair<sockaddr_un, socklen_t> name_of_socket(const std::string& device) {
@@ -124,11 +124,13 @@ std::unique_ptr<MountSocket> MountSocket::open(runtime::Executor& executor, cons
         // The kernel gives the number of an ended mount to the next, and the process behind the first may
         // still be busy with its end.
         for (; !listens && !ending; listens = listen_as(socket, device))
-          std::this_thread::sleep_for(kTryNameEvery);
+          std::this_thread::sleep_for(kTryAgainAfter);
         while (!ending) {
           const int connection = ::accept4(socket, nullptr, nullptr, SOCK_CLOEXEC);
-          if (connection < 0 && errno == EINTR) continue;
-          if (connection < 0) return;  // the socket is closed
+          if (connection < 0) {  // the process may lack descriptors or memory for a while
+            if (!ending) std::this_thread::sleep_for(kTryAgainAfter);
+            continue;
+          }
           if (const Result<AskedMount> asked = read_question(connection))
             executor.post_remote([answer, asked = *asked] { answer(asked); });
           else

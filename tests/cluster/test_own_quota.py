@@ -1,6 +1,7 @@
 """Users without the cluster file see their own quotas through a mount, and nothing of others."""
 import json
 import os
+import resource
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, tail
 
@@ -64,4 +65,11 @@ def run(context):
     own("report", os.path.join(secret, "inner"), code=1)
     check("no ClaudeFS mount" in own("report", "/", code=1).err, "outside of a mount")
     own("set", "--user", str(ALICE), "--bytes", "1TiB", code=1)
+
+    # The mount answers again after a time without free descriptors. Linux has reserved one for the first question.
+    limits = resource.prlimit(pg.client_pid(), resource.RLIMIT_NOFILE)
+    resource.prlimit(pg.client_pid(), resource.RLIMIT_NOFILE, (0, limits[1]))
+    call([claudefs(), "quota", "report"], 60, env=clean_environment("/"), cwd=pg.mount, preexec=as_alice)
+    resource.prlimit(pg.client_pid(), resource.RLIMIT_NOFILE, limits)
+    check(("user", ALICE) in rows("report"), "no quota is shown after a lack of descriptors")
     return "a user sees %d quotas of her own" % len(seen)
