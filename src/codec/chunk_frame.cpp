@@ -49,7 +49,7 @@ Buffer finish(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader&
   if (header.encrypted)
     encrypt(domain, hash, header, content, stored.mutable_span());
   else if (header.encoding == ChunkEncoding::raw)
-    std::ranges::copy(content, stored.mutable_span().subspan(detail::body_offset(header)).begin());
+    copy_bytes(content, stored.mutable_span().subspan(detail::body_offset(header)).data());
   detail::put_checksum(stored.mutable_span());
   return stored;
 }

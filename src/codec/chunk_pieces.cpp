@@ -101,7 +101,7 @@ void PieceTable::decrypt(const SecretKey& key, std::size_t body_offset, ByteSpan
   if (header_.encrypted)
     aead_decrypt_part(key, proof_.nonce, body_offset, stored, out);
   else
-    std::ranges::copy(stored, out.begin());
+    copy_bytes(stored, out.data());
 }
 
 // Works on the stack, because the system takes long to give new memory.
@@ -118,7 +118,7 @@ Result<> PieceTable::unpack(const SecretKey& key, Range part, ByteSpan stored, M
     TRY(header_.encoding == ChunkEncoding::lz4 ? detail::unpack_lz4_piece(lz4_[i], packed, plain)
                                                : decompress_zstd(packed, plain));
     const ByteSpan wanted = plain.subspan(skip, std::min(length - skip, out.size()));
-    std::ranges::copy(wanted, out.begin());
+    copy_bytes(wanted, out.data());
     out = out.subspan(wanted.size());
   }
   return {};

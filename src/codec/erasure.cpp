@@ -103,7 +103,7 @@ std::vector<Buffer> ErasureCode::encode(std::span<const Buffer> pieces) const {
   }
   // The data shards are adjacent in memory, so the segment is copied over their boundaries in one pass.
   std::byte* end = out.front().data();
-  for (const Buffer& piece : pieces) end = std::ranges::copy(piece.span(), end).out;
+  for (const Buffer& piece : pieces) end = copy_bytes(piece.span(), end);
   std::fill_n(end, data_ * length - size, std::byte{0});
   encode_parity(data, parity);
   return out;

@@ -22,7 +22,7 @@ class BufferChain {
     if (pieces_.size() == 1) return pieces_.front();
     Buffer out = Buffer::allocate(size_);
     std::byte* end = out.data();
-    for (const Buffer& piece : pieces_) end = std::ranges::copy(piece.span(), end).out;
+    for (const Buffer& piece : pieces_) end = copy_bytes(piece.span(), end);
     return out;
   }
 

@@ -97,7 +97,7 @@ class BlockWriter {
   void bytes(ByteSpan bytes) {
     fits_ = fits_ && bytes.size() <= out_.size() - size_;
     if (!fits_) return;
-    std::ranges::copy(bytes, out_.subspan(size_).begin());
+    copy_bytes(bytes, out_.subspan(size_).data());
     size_ += bytes.size();
   }
   std::size_t size() const { return fits_ ? size_ : 0; }
@@ -188,7 +188,7 @@ Result<> unpack_lz4_piece(const Lz4Piece& piece, ByteSpan packed, MutableByteSpa
   if (piece.literals >= out.size()) {  // only literals
     if (packed.size() < piece.literals_at || packed.size() - piece.literals_at != out.size())
       return damaged();
-    std::ranges::copy(packed.subspan(piece.literals_at), out.begin());
+    copy_bytes(packed.subspan(piece.literals_at), out.data());
     return {};
   }
   if (piece.literals_at > piece.last_token || piece.last_token > packed.size() ||

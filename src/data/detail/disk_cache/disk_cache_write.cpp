@@ -24,7 +24,7 @@ void DiskCacheImpl::put(codec::ChunkHash hash, ByteSpan stored) {
 bool DiskCacheImpl::append(u64 name, ByteSpan stored) {
   Block* block = block_for(stored.size());
   if (block == nullptr) return false;
-  std::ranges::copy(stored, block->bytes.data() + block->used);
+  copy_bytes(stored, block->bytes.data() + block->used);
   index_.add(slot_, {name, block->end(), static_cast<u32>(stored.size())});
   block->used += static_cast<u32>(stored.size());
   fill_ = block->end();
