@@ -24,6 +24,10 @@ if(CLAUDEFS_SANITIZE)
     # tools/nightly. AddressSanitizer stops at a null pointer as well.
     add_compile_options(-fno-sanitize=null,alignment,object-size,vptr,function)
   endif()
+  if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_BUILD_TYPE STREQUAL Debug)
+    # The checks triple the code. LLVM's simple code generator saves a quarter of the build, and keeps every check.
+    add_compile_options("SHELL:-mllvm -fast-isel" "SHELL:-mllvm -optimize-regalloc=false")
+  endif()
   add_link_options(-fsanitize=${CLAUDEFS_SANITIZE})
 endif()
 option(CLAUDEFS_MUTANTS "Compile in the seeded bugs of base/mutant.h; for tests only" OFF)
@@ -53,4 +57,8 @@ endif()
 find_program(MOLD mold)
 if(MOLD AND NOT CLAUDEFS_PROFILE STREQUAL "collect")  # mold 1.10 crashes on the counters
   add_link_options(-fuse-ld=mold)
+  if(CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS)
+    # The linker keeps the first copy of an inline function. Libraries come first, because some tests are not optimised.
+    set(CMAKE_CXX_LINK_EXECUTABLE "<CMAKE_CXX_COMPILER> <FLAGS> <LINK_FLAGS> -o <TARGET> <LINK_LIBRARIES> <OBJECTS>")
+  endif()
 endif()
