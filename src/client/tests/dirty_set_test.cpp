@@ -7,6 +7,7 @@
 
 #include <optional>
 
+#include "base/tests/noise.h"
 #include "sim/random_stream.h"
 
 namespace claudefs::client {
@@ -34,11 +35,7 @@ struct Oracle {
   }
 };
 
-Buffer random_bytes(sim::RandomStream& random, u64 size) {
-  Buffer out = Buffer::allocate(size);
-  for (u64 i = 0; i < size; ++i) out.data()[i] = static_cast<std::byte>(random.next());
-  return out;
-}
+Buffer random_bytes(sim::RandomStream& random, u64 size) { return noise(size, random.next()); }
 
 void expect_same(const DirtySet& set, const Oracle& oracle) {
   std::vector<std::optional<u8>> seen(kSpace);

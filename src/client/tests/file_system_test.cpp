@@ -8,6 +8,7 @@
 
 #include <set>
 
+#include "base/tests/noise.h"
 #include "client/tests/fake_cluster.h"
 #include "sim/run.h"
 
@@ -34,15 +35,7 @@ std::string joined(const ReadResult& result) {
   return out;
 }
 
-std::string random_text(sim::RandomStream& random, u64 size) {
-  std::string out(size, '\0');
-  u64 word = 0;
-  for (u64 i = 0; i < size; ++i) {
-    if (i % 8 == 0) word = random.next();
-    out[i] = static_cast<char>(word >> (8 * (i % 8)));
-  }
-  return out;
-}
+std::string random_text(sim::RandomStream& random, u64 size) { return noise_text(size, random.next()); }
 
 class FileSystemTest : public ::testing::Test {
  protected:

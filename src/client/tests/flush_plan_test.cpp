@@ -4,17 +4,14 @@
 
 #include <gtest/gtest.h>
 
+#include "base/tests/noise.h"
 #include "codec/chunker.h"
 #include "sim/random_stream.h"
 
 namespace claudefs::client {
 namespace {
 
-Buffer noise(sim::RandomStream& random, std::size_t size) {
-  Buffer out = Buffer::allocate(size);
-  for (std::size_t i = 0; i < size; ++i) out.data()[i] = static_cast<std::byte>(random.next() >> 56);
-  return out;
-}
+Buffer noise(sim::RandomStream& random, std::size_t size) { return claudefs::noise(size, random.next()); }
 BufferChain in_pieces(sim::RandomStream& random, const Buffer& bytes, std::size_t piece_max) {
   BufferChain out;
   for (std::size_t at = 0; at < bytes.size();) {

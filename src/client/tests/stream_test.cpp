@@ -2,6 +2,7 @@
 // with delays, which counts its calls.
 #include <gtest/gtest.h>
 
+#include "base/tests/noise.h"
 #include "client/tests/fake_cluster.h"
 #include "sim/run.h"
 
@@ -22,9 +23,7 @@ class StreamTest : public ::testing::Test {
     node.parent = meta::kRootInode;
     node.name = "stream";
     const HandleId file = run(fs->create_file(node, {true, true, false, false})).value().handle;
-    sim::RandomStream random(1, "stream");
-    std::string content(size, '\0');
-    for (char& byte : content) byte = static_cast<char>(random.next());
+    const std::string content = noise_text(size, 1);
     for (u64 at = 0; at < size; at += 128_KiB) {
       ASSERT_TRUE(run(fs->write(file, at, Buffer::copy_of(std::string_view(content).substr(at, 128_KiB)))));
       world_.run_for(pause);

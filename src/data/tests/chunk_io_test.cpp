@@ -3,8 +3,7 @@
 // damaged.
 #include <gtest/gtest.h>
 
-#include <random>
-
+#include "base/tests/noise.h"
 #include "data/messages.h"
 #include "data/tests/fake_cluster.h"
 
@@ -13,12 +12,6 @@ namespace chunk_io_test {
 
 using namespace std::chrono_literals;
 
-Buffer noise(std::size_t size, u64 seed) {
-  std::mt19937_64 random(seed);
-  Buffer out = Buffer::allocate(size);
-  for (std::size_t i = 0; i < size; ++i) out.data()[i] = static_cast<std::byte>(random());
-  return out;
-}
 std::vector<Buffer> noises(std::size_t count, std::size_t size, u64 seed = 100) {
   std::vector<Buffer> out;
   for (std::size_t i = 0; i < count; ++i) out.push_back(noise(size, seed + i));

@@ -12,6 +12,7 @@
 #include <random>
 
 #include "base/mutant.h"
+#include "base/tests/noise.h"
 #include "codec/chunk_frame.h"
 #include "data/detail/disk_cache/entry_index.h"
 #include "sim/run.h"
@@ -28,14 +29,8 @@ struct Sample {
 const codec::DomainKey kKey{};
 
 Sample sample(u64 number) {
-  std::mt19937_64 random(number);
   Sample out;
-  out.plain = Buffer::allocate(4096 + random() % 60'000);
-  for (std::size_t at = 0; at + 8 <= out.plain.size(); at += 8) {
-    const u64 word = random();
-    std::memcpy(out.plain.data() + at, &word, 8);
-  }
-  std::memset(out.plain.data() + out.plain.size() / 8 * 8, 0, out.plain.size() % 8);
+  out.plain = noise(4096 + std::mt19937_64(number)() % 60'000, number);
   out.hash = codec::hash_chunk(kKey, out.plain);
   out.stored = *codec::seal_chunk({}, kKey, out.hash, out.plain);
   return out;

@@ -5,6 +5,7 @@
 
 #include <random>
 
+#include "base/tests/noise.h"
 #include "data/node_service.h"
 #include "data/tests/fake_cluster.h"
 #include "meta/level.h"
@@ -89,12 +90,6 @@ class FakeShardService final : public meta::ShardService {
   runtime::Scope scope_;
 };
 
-inline Buffer noise(std::size_t size, u64 seed) {
-  std::mt19937_64 random(seed);
-  Buffer out = Buffer::allocate(size);
-  for (std::size_t i = 0; i < size; ++i) out.data()[i] = static_cast<std::byte>(random());
-  return out;
-}
 inline std::vector<Buffer> noises(std::size_t count, std::size_t size, u64 seed) {
   std::vector<Buffer> out;
   for (std::size_t i = 0; i < count; ++i) out.push_back(noise(size, seed + i));

@@ -7,6 +7,7 @@
 
 #include <random>
 
+#include "base/tests/noise.h"
 #include "net/detail/frame_reader.h"
 #include "net/detail/send_queue.h"
 
@@ -16,11 +17,7 @@ namespace {
 using detail::FrameReader;
 using detail::SendQueue;
 
-Buffer random_bytes(std::mt19937_64& rng, std::size_t size) {
-  Buffer out = Buffer::allocate(size);
-  for (std::size_t i = 0; i < size; ++i) out.data()[i] = static_cast<std::byte>(rng());
-  return out;
-}
+Buffer random_bytes(std::mt19937_64& rng, std::size_t size) { return noise(size, rng()); }
 std::size_t draw_size(std::mt19937_64& rng) {
   switch (rng() % 5) {
     case 0:

@@ -1,11 +1,12 @@
 // Goal: streams are reliable and ordered while the links work, and end clearly when they do not.
-// Method: send a counting sequence of bytes through all kinds of faults. The reader must see a prefix without
+// Method: send a known sequence of bytes through all kinds of faults. The reader must see a prefix without
 // gaps.
 #include <gtest/gtest.h>
 
 #include <bit>
 #include <optional>
 
+#include "base/tests/noise.h"
 #include "sim/run.h"
 
 namespace claudefs::sim {
@@ -13,12 +14,16 @@ namespace {
 
 using namespace runtime;
 
-std::byte pattern(u64 at) { return static_cast<std::byte>(mix(at) & 0xff); }
+// The bytes of the stream at this place. They repeat after more than a connection can hold.
+Buffer pattern(u64 at, std::size_t size) {
+  constexpr std::size_t kPeriod = 4'000'037;
+  static const Buffer twice = Buffer::join({noise(kPeriod, 1), noise(kPeriod, 1)});
+  return twice.slice(at % kPeriod, size);
+}
 
 Task<void> send_for_ever(Stream& stream, Random& random, u64& sent, std::optional<Errc>& ended) {
   for (;;) {
-    Buffer piece = Buffer::allocate(random.between(1, 200'000));
-    for (std::size_t i = 0; i < piece.size(); ++i) piece.data()[i] = pattern(sent + i);
+    Buffer piece = pattern(sent, random.between(1, 200'000));
     const std::size_t size = piece.size();
     std::vector<Buffer> pieces;
     pieces.push_back(std::move(piece));
@@ -38,9 +43,8 @@ Task<void> receive_for_ever(Stream& stream, Random& random, u64& received, std::
       ended = got ? Errc::ok : got.error().code;
       co_return;
     }
-    for (std::size_t i = 0; i < *got; ++i) {
-      if (space[i] == pattern(received + i)) continue;
-      ADD_FAILURE() << "byte " << received + i;
+    if (as_text(space).substr(0, *got) != pattern(received, *got).text()) {
+      ADD_FAILURE() << "wrong bytes after " << received;
       co_return;
     }
     received += *got;

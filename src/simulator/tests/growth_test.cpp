@@ -61,6 +61,16 @@ struct Growth : ::testing::Test {
       stage.perform(*auditor, stage.workload.audit(auditor), 10min, "the audit ends");
     stage.workload.crash(*auditor);
   }
+  // Waits for a state that takes long to compute. Stage::reach would compute it after each event.
+  bool settle(const std::string& what, runtime::Duration limit, const std::function<bool()>& holds) {
+    sim::World& world = stage.cluster.world();
+    runtime::Instant next = world.now();
+    return stage.reach(what, limit, [&] {
+      if (world.now() < next) return false;
+      next = world.now() + 50ms;
+      return holds();
+    });
+  }
   // As `claudefs node` asks.
   template <class Op>
   Errc ask(Op op) {
@@ -111,7 +121,7 @@ struct Growth : ::testing::Test {
     if (!stage.reach("the new server serves", 30s, [&] { return fourth.serves(); })) return false;
     stage.cluster.world().run_for(15s);  // until the cluster uses what is new
     write_files("old");
-    return stage.reach("metadata is spread", 10min, [&] { return shards_are_spread(); });
+    return settle("metadata is spread", 10min, [&] { return shards_are_spread(); });
   }
 
   // The difference between the fullest and the emptiest server, as shares of their space.
@@ -217,7 +227,7 @@ TEST_F(Growth, a_new_server_takes_its_part_of_data_and_metadata) {
     check_sealed(stage.cluster, std::nullopt, complain());  // the data is complete all the time
   }
   EXPECT_LT(skew(), 0.002) << "of " << before;
-  EXPECT_TRUE(stage.reach("metadata is spread", 10min, [&] { return shards_are_spread(); }));
+  EXPECT_TRUE(settle("metadata is spread", 10min, [&] { return shards_are_spread(); }));
   EXPECT_TRUE(stage.reach("what has moved is removed", 10s, [&] { return moved_shards_are_gone(); }));
   await_redundancy(stage.cluster, 1min, complain());
   check_replicas(stage.cluster, 1min, complain());
@@ -316,7 +326,7 @@ TEST_F(Growth, a_node_in_maintenance_is_waited_for) {
   EXPECT_EQ(ask(meta::MaintainNode{NodeId{3}, 300}), Errc::invalid_argument);
   stage.cluster.world().run_for(3min);
   EXPECT_EQ(segments_on(4), before);
-  EXPECT_TRUE(stage.reach("others stand in for it", 10min, [&] { return segments_on(4) == 0; }));
+  EXPECT_TRUE(settle("others stand in for it", 10min, [&] { return segments_on(4) == 0; }));
   audit();
 }
 

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "base/tests/noise.h"
 #include "sim/run.h"
 #include "store/detail/device_map.h"
 #include "store/tests/shards_at.h"
@@ -23,11 +24,7 @@ constexpr u64 kLarger = 9_MiB;  // 256 units: two pages of entries
 const ShardsAt kAt{"device", true};
 
 std::string text_of(ShardKey key, u32 length) {
-  std::string out;
-  for (u64 n = key.segment.value * 1000 + key.generation; out.size() < length; n = sim::mix(n))
-    out.append(reinterpret_cast<const char*>(&n), sizeof n);
-  out.resize(length);
-  return out;
+  return noise_text(length, key.segment.value * 1000 + key.generation);
 }
 ShardKey key_of(u64 segment, u32 generation = 1) { return {SegmentId{segment}, 0, generation}; }
 std::vector<Buffer> pieces(const std::string& text) { return std::vector<Buffer>(1, Buffer::copy_of(text)); }

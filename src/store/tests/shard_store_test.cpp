@@ -6,6 +6,7 @@
 #include <map>
 #include <random>
 
+#include "base/tests/noise.h"
 #include "sim/run.h"
 #include "store/tests/shards_at.h"
 
@@ -20,10 +21,7 @@ using Model = std::map<ShardKey, std::string>;
 
 ShardKey key_of(u64 n) { return {SegmentId{n * 37 % 1000}, static_cast<u8>(n % 6), static_cast<u32>(n % 3)}; }
 std::string content_of(ShardKey key, u32 length) {
-  std::mt19937_64 random(key.segment.value * 1000 + key.index * 10 + key.generation);
-  std::string out(length, '\0');
-  for (char& c : out) c = static_cast<char>(random());
-  return out;
+  return noise_text(length, key.segment.value * 1000 + key.index * 10 + key.generation);
 }
 std::vector<Buffer> pieces_of(std::string_view text, std::size_t piece) {
   std::vector<Buffer> out;
