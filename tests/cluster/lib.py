@@ -4,6 +4,7 @@ Nothing here waits without a limit. A test that fails raises Failure; one that c
 """
 import contextlib
 import glob
+import hashlib
 import http.client
 import itertools
 import json
@@ -30,8 +31,20 @@ def claudefs():
 
 def guest_command(*arguments):
     """Boots a guest of $CLAUDEFS_LAB. It gets one processor, because an emulation of two can crash while Linux sets up its devices.
-    Its check of the timer is off, because a busy host makes it fail."""
-    return [os.environ["CLAUDEFS_LAB"], "run", "--cpus", "1", "--append", "no_timer_check", *arguments]
+    Its check of the timer is off, because a busy host makes it fail. The other kernel options leave out work that is slow to emulate."""
+    kernel = "no_timer_check cryptomgr.notests norandmaps init_on_alloc=0"
+    return [os.environ["CLAUDEFS_LAB"], "run", "--cpus", "1", "--append", kernel, *arguments]
+
+
+# Begins the script of a guest with `--share /:/host:ro`. Then `chroot $h` runs the programs of this machine.
+HOST_ROOT = r"""
+set -e
+h=/host
+# Without a cache, the guest fetches and translates a program each time that it runs.
+tag=$(grep " $h " /proc/mounts | cut -d ' ' -f 1)
+umount $h; mount -t 9p -o trans=virtio,version=9p2000.L,msize=524288,cache=loose,ro $tag $h
+mount -t proc p $h/proc; mount -t sysfs s $h/sys; mount --bind /dev $h/dev
+"""
 
 
 class Failure(Exception):
@@ -53,6 +66,11 @@ def note(text):
 
 def mib(number):
     return "%.1f MiB" % (number / 2**20)
+
+
+def noise(name, size):
+    """Bytes that do not compress, and that the same name gives again. This takes half the time of random.randbytes()."""
+    return hashlib.shake_128(str(name).encode()).digest(size)
 
 
 def clean_environment(work):

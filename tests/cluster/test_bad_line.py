@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 
-from lib import HERE, Playground, check, kill_group, mib, note, wait_for
+from lib import HERE, Playground, check, kill_group, mib, noise, note, wait_for
 from stores import CheckingStore, Store
 from test_tier import status_of
 
@@ -36,7 +36,7 @@ class BadLine:
 
 
 def content_of(name):
-    return random.Random(name).randbytes(FILE if name.startswith("large") else SMALL)
+    return noise(name, FILE if name.startswith("large") else SMALL)
 
 
 class Load:

@@ -1,24 +1,22 @@
 """A cluster holds several times what fits on its flash: the rest lies in an S3 server, and reads back."""
-import hashlib
 import os
-import random
 import time
+import zlib
 
-from lib import Playground, check, mib, note, wait_for
+from lib import Playground, check, mib, noise, note, wait_for
 from stores import CheckingStore
 from test_tier import refused, status_of, tier_of
 
 SIZE = 32 << 20  # of a file; long enough that the mount reads them from the store itself
-
-
-def content_of(name):
-    return random.Random(name).randbytes(SIZE)
+checksums = {}  # of the files that write() has made, by name
 
 
 def write(where, names):
     for name in names:
+        content = noise(name, SIZE)
+        checksums[name] = zlib.crc32(content)
         with open(os.path.join(where, name), "wb") as f:
-            f.write(content_of(name))
+            f.write(content)
             f.flush()
             os.fsync(f.fileno())
 
@@ -27,7 +25,7 @@ def compare(where, names):
     for name in names:
         with open(os.path.join(where, name), "rb") as f:
             found = f.read()
-        check(hashlib.sha256(found).digest() == hashlib.sha256(content_of(name)).digest(), "%s reads back as something else" % name)
+        check((len(found), zlib.crc32(found)) == (SIZE, checksums[name]), "%s reads back as something else" % name)
 
 
 def run(context):

@@ -3,14 +3,11 @@ users are who they are."""
 import os
 
 from kdc import REALM, Realm
-from lib import Playground, call, check, guest_command, must, note, tail
+from lib import HOST_ROOT, Playground, call, check, guest_command, must, note, tail
 from test_nfs import Gateway, export
 
 USER = "games"  # whom every Debian has
-HOST_PROGRAMS = r"""
-set -e
-h=/host  # the programs of this machine, in a guest with its own kernel
-mount -t proc p $h/proc; mount -t sysfs s $h/sys; mount --bind /dev $h/dev
+HOST_PROGRAMS = HOST_ROOT + r"""
 for at in tmp run mnt; do mount -t tmpfs t $h/$at; done
 chmod 1777 $h/tmp
 mkdir $h/run/rpc_pipefs $h/mnt/nfs; mount -t rpc_pipefs r $h/run/rpc_pipefs
@@ -67,8 +64,7 @@ echo "without a ticket nobody gets in"
 
 def guest_options(realm):
     """For a guest that runs HOST_PROGRAMS; with a realm, also WITH_TICKETS."""
-    # Without that argument an emulated kernel gives up when this machine is busy while it starts.
-    out = ["--append", "no_timer_check", "--share", "/:/host:ro"]
+    out = ["--share", "/:/host:ro"]
     if realm:
         out += ["--module", "rpcsec_gss_krb5", "--bring", realm.config("10.0.2.2") + ":/lab/krb5.conf",
                 "--bring", realm.keytab("client.keytab", "host/client.test") + ":/lab/client.keytab"]

@@ -7,16 +7,13 @@ import os
 import subprocess
 import time
 
-from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, guest_command, kill_group, must, note, tail, wait_for
+from lib import HOST_ROOT, IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, guest_command, kill_group, must, note, tail, wait_for
 from test_nfs import Rival, export
 
 NEW_NETWORK = 0x40000000  # CLONE_NEWNET
 SERVER, CLIENT, FLOATING = "10.77.1.1", "10.77.1.2", "10.77.1.100"
 # The guest has a kernel of its own and the programs of this machine. A machine that starts has a higher state than before.
-SCRIPT = r"""
-set -e
-h=/host
-mount -t proc p $h/proc; mount -t sysfs s $h/sys; mount --bind /dev $h/dev
+SCRIPT = HOST_ROOT + r"""
 for at in tmp run mnt var/lib/nfs; do mount -t tmpfs t $h/$at; done
 chmod 1777 $h/tmp
 mkdir -p $h/run/rpcbind $h/run/lock $h/var/lib/nfs/sm $h/var/lib/nfs/sm.bak $h/mnt/nfs $h/mnt/floating

@@ -122,8 +122,13 @@ def run(context):
     make(first, always)
 
     names = ["name%d" % i for i in range(count)]
+    # Two mounts take a commit for each name. A quick run uses both only around the split (16,384 names) and the merge (4,096).
+    by_one = context.pick(14000, 0, 0)
     began = time.monotonic()
-    threads, failures = in_parallel(make, both, names)
+    with pg.fresh_mount() as fresh:
+        make(os.path.join(fresh, "large"), names[:by_one])
+    check(pg.fsck()["split_directories"] == 0, "the directory is split before anybody lists it")
+    threads, failures = in_parallel(make, both, names[by_one:])
     rounds, seen = list_until(both[1], threads, always)
     check(not failures, "creating failed: %s" % failures[:3])
     seconds = time.monotonic() - began
@@ -141,7 +146,9 @@ def run(context):
     pg.umount(third)
     os.chmod(first, 0o700)
     check(os.stat(both[1]).st_mode & 0o777 == 0o700, "the other mount does not see the mode")
-    threads, failures = in_parallel(remove, both, names)
+    with pg.fresh_mount() as fresh:
+        remove(os.path.join(fresh, "large"), names[:by_one])
+    threads, failures = in_parallel(remove, both, names[by_one:])
     rounds_removing, seen = list_until(first, threads, always)
     check(not failures, "removing failed: %s" % failures[:3])
     check(sorted(seen) == sorted(always), "%d names are left, not %d" % (len(seen), len(always)))
