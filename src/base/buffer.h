@@ -21,7 +21,7 @@ using MutableByteSpan = std::span<std::byte>;
 inline ByteSpan as_bytes(std::string_view text) {
   return {reinterpret_cast<const std::byte*>(text.data()), text.size()};
 }
-// Returns the end of the copy. For a span, std::ranges::copy of libstdc++ 12 is a loop, and slower.
+// Returns the end of the copy. For a span, std::ranges::copy of libstdc++ 12 does not call memcpy.
 inline std::byte* copy_bytes(ByteSpan from, std::byte* to) {
   if (!from.empty()) std::memcpy(to, from.data(), from.size());
   return to + from.size();

@@ -1,7 +1,7 @@
 """A cluster holds several times what fits on its flash: the rest lies in an S3 server, and reads back."""
+import hashlib
 import os
 import time
-import zlib
 
 from lib import Playground, check, mib, noise, note, wait_for
 from stores import CheckingStore
@@ -14,7 +14,7 @@ checksums = {}  # of the files that write() has made, by name
 def write(where, names):
     for name in names:
         content = noise(name, SIZE)
-        checksums[name] = zlib.crc32(content)
+        checksums[name] = hashlib.sha256(content).digest()
         with open(os.path.join(where, name), "wb") as f:
             f.write(content)
             f.flush()
@@ -25,7 +25,7 @@ def compare(where, names):
     for name in names:
         with open(os.path.join(where, name), "rb") as f:
             found = f.read()
-        check((len(found), zlib.crc32(found)) == (SIZE, checksums[name]), "%s reads back as something else" % name)
+        check(hashlib.sha256(found).digest() == checksums[name], "%s reads back as something else" % name)
 
 
 def run(context):

@@ -124,10 +124,10 @@ def run(context):
     names = ["name%d" % i for i in range(count)]
     # Two mounts take a commit for each name. A quick run uses both only around the split (16,384 names) and the merge (4,096).
     by_one = context.pick(14000, 0, 0)
-    began = time.monotonic()
     with pg.fresh_mount() as fresh:
         make(os.path.join(fresh, "large"), names[:by_one])
     check(pg.fsck()["split_directories"] == 0, "the directory is split before anybody lists it")
+    began = time.monotonic()
     threads, failures = in_parallel(make, both, names[by_one:])
     rounds, seen = list_until(both[1], threads, always)
     check(not failures, "creating failed: %s" % failures[:3])
@@ -138,7 +138,7 @@ def run(context):
     report = pg.fsck()
     check(report["split_directories"] == 1 and report["fragments"] >= 1,
           "it was not split: %s" % {k: report[k] for k in ("split_directories", "fragments")})
-    note("%d names made in %.1f s, listed %d times meanwhile; %d fragments" % (count, seconds, rounds, report["fragments"]))
+    note("%d names made in %.1f s, listed %d times meanwhile; %d fragments" % (count - by_one, seconds, rounds, report["fragments"]))
 
     cached(both[1], first, os.path.join(pg.directory, "second.log"), names[::count // 10])
     third = pg.mount_again("third", options="names=fast")  # the other two leave the directory to the servers by now
@@ -156,4 +156,4 @@ def run(context):
     remove(first, always)
     os.rmdir(first)
     return "%d names over two mounts: %d fragments, %d listings during splits, %d while they went" % (
-        count, report["fragments"], rounds, rounds_removing)
+        count - by_one, report["fragments"], rounds, rounds_removing)

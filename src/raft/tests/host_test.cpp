@@ -34,7 +34,7 @@ TEST(Host, LeadersSpreadAndServe) {
 // The remaining members stand for election at different times, at most one timeout after they stop trusting
 // the old leader.
 TEST(Host, FailsOverAtOnceAndTakesLeadersBack) {
-  for (u64 seed = 1; seed <= seeds_to_kill(12); ++seed) {
+  for (u64 seed = 1; seed <= std::max<u64>(6, seeds(12)); ++seed) {
     HostCluster cluster(seed);
     for (int i = 0; i < 3; ++i) cluster.boot(i);
     // Leaders are balanced every 5 s, after they have led for 5 s, one at a time.
@@ -148,7 +148,7 @@ TEST(Host, SnapshotsSurviveInterruptionsAndDamage) {
 // Random crashes and partitions under load. After they end, every member has everything that was
 // acknowledged.
 TEST(Host, KeepsEveryAcknowledgedWrite) {
-  for (u64 seed = 1; seed <= seeds_to_kill(24); ++seed) {
+  for (u64 seed = 1; seed <= std::max<u64>(6, seeds(24)); ++seed) {
     HostCluster cluster(seed);
     cluster.options.log_file_bytes = 128_KiB;
     cluster.options.log_keep_bytes = 128_KiB;

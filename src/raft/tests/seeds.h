@@ -16,15 +16,6 @@ inline u64 seeds(u64 of_1200) {
   return std::max<u64>(1, of_1200 * scale / 1200);
 }
 
-// For tests that need six seeds to kill their seeded bug. A build without seeded bugs tries two.
-inline u64 seeds_to_kill(u64 of_1200) {
-#ifdef CLAUDEFS_MUTANTS
-  return std::max<u64>(6, seeds(of_1200));
-#else
-  return std::max<u64>(2, seeds(of_1200));
-#endif
-}
-
 // With CFS_RAFT_FROM a long search tries other seeds than the last one did.
 inline u64 first_seed() {
   const char* wanted = std::getenv("CFS_RAFT_FROM");
