@@ -18,13 +18,7 @@ class BufferChain {
   std::size_t size() const { return size_; }
   const std::vector<Buffer>& pieces() const { return pieces_; }
   // Copies only if there are several buffers.
-  Buffer joined() const {
-    if (pieces_.size() == 1) return pieces_.front();
-    Buffer out = Buffer::allocate(size_);
-    std::byte* end = out.data();
-    for (const Buffer& piece : pieces_) end = copy_bytes(piece.span(), end);
-    return out;
-  }
+  Buffer joined() const { return Buffer::join(pieces_); }
 
  private:
   std::vector<Buffer> pieces_;

@@ -5,7 +5,7 @@
 #include <array>
 #include <vector>
 
-#include "base/ids.h"
+#include "client/detail/read_pace.h"
 
 namespace claudefs::client {
 
@@ -17,15 +17,16 @@ class FileRuns {
  public:
   // A program begins to read the file. Returns the ids that are likely to follow, each only once. They are
   // guesses: there may be no such inode.
-  std::vector<InodeId> note_read(InodeId file);
+  std::vector<InodeId> note_read(InodeId file, const AheadBudget& budget);
 
  private:
   struct Run {
     u64 last = 0;    // the highest id that was read
     u64 told = 0;    // ids up to this one were read or returned
     u64 window = 0;  // so many ids beyond `last` may be returned
+    ReadPace pace;
   };
-  std::array<Run, 8> runs_{};  // of programs that read at the same time; the one that was used last is first
+  std::array<Run, 64> runs_{};  // of programs that read at the same time; the one that was used last is first
 };
 
 }  // namespace claudefs::client

@@ -47,10 +47,11 @@ void FilesAhead::listed_ahead(const meta::ReadDirectoryReply& page) {
 // So a program that picks files from all over a data set causes nothing.
 std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
   const InodeId before = std::exchange(last_read_, file);
+  const AheadBudget budget = reader_.budget();
   if (page == nullptr) {
     window_ /= 4;
     last_was_ahead_ = false;
-    return runs_.note_read(file);
+    return runs_.note_read(file, budget);
   }
   // A program that sorts a large directory goes through all its pages at once. These share the window.
   const ListedPage::Order order = page->come_to(file);
@@ -59,8 +60,11 @@ std::vector<InodeId> FilesAhead::next_in(ListedPage* page, InodeId file) {
   const bool follows = last_was_ahead_ || page->has(before) || pages > 1;
   window_ = follows ? std::clamp<std::size_t>(2 * window_, 2, kWindowMost) : window_ / 4;
   last_was_ahead_ = page->note_read(file);
-  const std::size_t share = (window_ + pages - 1) / pages;
-  if (window_ < kWindowLeast || pages > kSortedPagesMost || page->ahead() > share / 2) return {};
+  // Programs that read at the same time hide each other's neighbours. But each has a streak in its own page.
+  const std::size_t window = std::max(window_, std::min(2 * page->streak(), kWindowMost));
+  page->pace().note(budget);
+  const std::size_t share = std::min((window + pages - 1) / pages, page->pace().files_that_fit(budget));
+  if (window < kWindowLeast || pages > kSortedPagesMost || page->ahead() > share / 2) return {};
   return page->take_next(file, order, share - page->ahead());
 }
 

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <numeric>
+#include <utility>
 
 namespace claudefs::client {
 namespace {
 constexpr std::size_t kNextRanks = 4;  // directories and links lie between the files
+constexpr u32 kStreakLeast = 3;
 constexpr std::size_t kAttributesAheadMost = 128;
 constexpr std::size_t kPagesMost = 512;
 }  // namespace
@@ -15,14 +17,17 @@ ListedPage::ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entr
   listed_.reserve(entries.size());
   for (const DirectoryEntry& entry : entries) {
     const bool is_empty = taken == FileType::regular && entry.attributes && entry.attributes->size == 0;
-    listed_.push_back({entry.inode, entry.type == taken && !is_empty ? Content::unread : Content::done,
+    listed_.push_back({entry.inode, entry.type == taken && !is_empty ? Content::unread : Content::none,
                        entry.type == FileType::regular && !entry.attributes});
   }
   std::iota(by_id_.begin(), by_id_.end(), 0u);
   std::ranges::sort(by_id_, {}, [this](u32 place) { return listed_[place].inode; });
   by_name_ = by_id_;
   std::ranges::sort(by_name_, {}, [&entries](u32 place) { return std::string_view(entries[place].name); });
-  for (u32 rank = 0; rank < by_name_.size(); ++rank) listed_[by_name_[rank]].name_rank = rank;
+  for (u32 rank = 0; rank < by_name_.size(); ++rank) {
+    listed_[by_id_[rank]].id_rank = rank;
+    listed_[by_name_[rank]].name_rank = rank;
+  }
   if (entries.empty()) return;
   least_ = listed_[by_id_.front()].inode;
   most_ = listed_[by_id_.back()].inode;
@@ -44,9 +49,31 @@ std::vector<InodeId> ListedPage::inodes() const {
 
 bool ListedPage::note_read(InodeId file) {
   const bool was_ahead =
-      std::exchange(listed_[by_id_[rank_of(file)]].content, Content::done) == Content::ahead;
+      std::exchange(listed_[by_id_[rank_of(file)]].content, Content::read) == Content::ahead;
   if (was_ahead) --ahead_;
   return was_ahead;
+}
+
+std::size_t ListedPage::place_after(std::size_t place, Order order, std::size_t steps) const {
+  const std::size_t count = listed_.size();
+  if (order == Order::by_id) return by_id_[(listed_[place].id_rank + steps) % count];
+  if (order == Order::by_name) return by_name_[(listed_[place].name_rank + steps) % count];
+  return (place + steps) % count;
+}
+
+void ListedPage::count_streaks(std::size_t before, std::size_t place) {
+  if (place == before) return;
+  for (const Order order : {Order::listed, Order::by_id, Order::by_name}) {
+    std::size_t next = place_after(before, order, 1);
+    while (next != place && listed_[next].content == Content::none) next = place_after(next, order, 1);
+    u32& streak = streaks_[std::to_underlying(order)];
+    streak = next == place ? streak + 1 : 0;
+  }
+}
+
+std::size_t ListedPage::streak() const {
+  const u32 longest = std::ranges::max(streaks_);
+  return longest < kStreakLeast ? 0 : longest;
 }
 
 // tar and grep keep the order of the listing. cp sorts by inode number, which is also the order of creation.
@@ -56,6 +83,8 @@ ListedPage::Order ListedPage::come_to(InodeId file) {
   const u32 name_rank = listed_[by_id_[rank]].name_rank;
   if (before == by_id_.size())
     return rank == 0 ? Order::by_id : name_rank == 0 ? Order::by_name : Order::listed;
+  count_streaks(by_id_[before], by_id_[rank]);
+  if (streak() != 0) return static_cast<Order>(std::ranges::max_element(streaks_) - streaks_.begin());
   const auto follows = [](std::size_t earlier, std::size_t later) {
     return earlier < later && later - earlier <= kNextRanks;
   };
@@ -64,15 +93,10 @@ ListedPage::Order ListedPage::come_to(InodeId file) {
 }
 
 std::vector<InodeId> ListedPage::take_next(InodeId file, Order order, std::size_t most) {
-  const std::size_t rank = rank_of(file), place = by_id_[rank], count = listed_.size();
-  const auto place_after = [&](std::size_t steps) -> std::size_t {
-    if (order == Order::by_id) return by_id_[(rank + steps) % count];
-    return order == Order::by_name ? by_name_[(listed_[place].name_rank + steps) % count]
-                                   : (place + steps) % count;
-  };
+  const std::size_t place = by_id_[rank_of(file)], count = listed_.size();
   std::vector<InodeId> out;
   for (std::size_t step = 1; step < count && out.size() < most; ++step) {
-    Listed& next = listed_[place_after(step)];
+    Listed& next = listed_[place_after(place, order, step)];
     if (next.content != Content::unread) continue;
     next.content = Content::ahead;
     out.push_back(next.inode);

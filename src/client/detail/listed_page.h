@@ -1,9 +1,11 @@
 // The inodes of one page of a listing, and how far a program has come with them.
 #pragma once
 
+#include <array>
 #include <deque>
 #include <vector>
 
+#include "client/detail/read_pace.h"
 #include "client/types.h"
 
 namespace claudefs::client {
@@ -21,12 +23,15 @@ class ListedPage {
 
   // A program reads this file of the page. True if it was taken ahead.
   bool note_read(InodeId file);
-  bool was_read(InodeId file) const { return listed_[by_id_[rank_of(file)]].content == Content::done; }
+  bool was_read(InodeId file) const { return listed_[by_id_[rank_of(file)]].content >= Content::read; }
   std::size_t ahead() const { return ahead_; }  // files that were taken, and not read yet
   enum class Order : u8 { listed, by_id, by_name };
   // A program comes to this file. Returns the order in which it follows the page's file before; else
   // `listed`.
   Order come_to(InodeId file);
+  // How many of the latest files have followed each other exactly, in one order. 0 while that may be chance.
+  std::size_t streak() const;
+  ReadPace& pace() { return pace_; }
   // The files that follow `file`. Each is taken only once.
   std::vector<InodeId> take_next(InodeId file, Order order, std::size_t most);
   std::vector<InodeId> take_all();
@@ -41,20 +46,24 @@ class ListedPage {
   std::vector<InodeId> note_xattr_question(InodeId inode);
 
  private:
-  enum class Content : u8 { unread, ahead, done };  // done: it was read, or it has no content
+  enum class Content : u8 { unread, ahead, read, none };  // none: there is nothing to take
   struct Listed {
     InodeId inode{};
     Content content = Content::unread;
-    bool lacks_attributes = false;  // and nobody has asked for them yet
-    u32 name_rank = 0;              // in `by_name_`
+    bool lacks_attributes = false;   // and nobody has asked for them yet
+    u32 id_rank = 0, name_rank = 0;  // in `by_id_` and `by_name_`
   };
   std::size_t rank_of(InodeId inode) const;  // in `by_id_`; its size if the inode is not here
+  std::size_t place_after(std::size_t place, Order order, std::size_t steps) const;  // wraps at the end
+  void count_streaks(std::size_t before, std::size_t place);
 
   HandleId listing_;
   InodeId last_{};                    // to which a program has come
   std::vector<Listed> listed_;        // in the order of the listing
   std::vector<u32> by_id_, by_name_;  // places in `listed_`
   InodeId least_{}, most_{};          // a search of all pages passes over most of them by these
+  std::array<u32, 3> streaks_{};      // for each Order
+  ReadPace pace_;
   std::size_t ahead_ = 0;
   std::size_t attributes_taken_ = 0;
   InodeId first_with_xattr_question_{};

@@ -113,11 +113,14 @@ Task<void> Reader::load_ahead(FilePtr file, u64 offset) {
   file->loads_ahead = false;
 }
 
+AheadBudget Reader::budget() const {
+  return {session_.chunk_io()->cache_bytes() / kCachePartAhead, all_read_};
+}
+
 bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
   all_read_ += end - offset;
-  ReadSequence& sequence = file->reads.note(
-      {offset, end, file->attributes.size, all_read_},
-      {common_.options.read_ahead_bytes, session_.chunk_io()->cache_bytes() / kCachePartAhead});
+  ReadSequence& sequence = file->reads.note({offset, end, file->attributes.size, all_read_},
+                                            {common_.options.read_ahead_bytes, budget().memory});
   if (sequence.ahead == 0) return sequence.goes_backwards();
   tell_what_follows(file, sequence);
   const u64 until = known_ahead(file, sequence.until, sequence.next + sequence.ahead);

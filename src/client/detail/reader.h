@@ -1,6 +1,7 @@
 // Gets the committed content of files: which extents they consist of, and their chunks, also ahead of reads.
 #pragma once
 
+#include "client/detail/read_pace.h"
 #include "client/detail/write_leases.h"
 
 namespace claudefs::client {
@@ -22,6 +23,7 @@ class Reader {
   // Notes a read. If it is part of a stream, fetches what follows, and returns true.
   bool read_ahead(const FilePtr& file, u64 offset, u64 end);
   void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
+  AheadBudget budget() const;
 
  private:
   u64 known_ahead(const FilePtr& file, u64 offset, u64 end);

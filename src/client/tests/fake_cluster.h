@@ -177,7 +177,7 @@ class FakeChunks final : public data::ChunkIo {
   Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain) override {
     const int number = ++stores;
     if (storing_++ == 0) ++stores_after_pause;
-    if (delay.count() != 0) co_await env_.executor().sleep(delay);
+    if (delay.count() != 0) co_await env_.executor().sleep(stores_queue_up ? delay * storing_ : delay);
     --storing_;
     if (store_failure) co_return fail(*store_failure, "the fake store refuses");
     data::StoredChunks out;
@@ -211,13 +211,16 @@ class FakeChunks final : public data::ChunkIo {
     expected.insert(expected.end(), next.begin(), next.end());
   }
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override { kept[hash] = Buffer::copy_of(plain); }
+  u64 cache_bytes() const override { return cache_size; }
   void set_codec(codec::ChunkCodecOptions how) override { options = how; }
   const data::ChunkIoStats& stats() const override { return stats_; }
 
   codec::ChunkCodecOptions options;
   std::vector<meta::ChunkRef> expected;
+  u64 cache_size = Options().cache_bytes;  // only told: nothing is cached
 
   runtime::Duration delay{0};
+  bool stores_queue_up = false;  // stores that begin together end one after the other
   std::optional<Errc> store_failure;
   int stores = 0;
   int stores_after_pause = 0;     // they began while no other was under way

@@ -15,19 +15,24 @@ namespace {
 struct RunsOutcome {
   std::size_t useful = 0;  // were told before they were read
   std::size_t told = 0;
+  std::size_t most_ahead = 0;
 };
-RunsOutcome read_files(const std::vector<u64>& ids) {
+constexpr u64 kMemoryAhead = 20_MiB;
+RunsOutcome read_files(const std::vector<u64>& ids, u64 file_size = 100) {
+  AheadBudget budget{.memory = kMemoryAhead};
   FileRuns runs;
   std::set<u64> ahead;
   RunsOutcome out;
   for (const u64 id : ids) {
     out.useful += ahead.erase(id);
-    for (const InodeId next : runs.note_read(InodeId{id})) {
+    for (const InodeId next : runs.note_read(InodeId{id}, budget)) {
       EXPECT_GT(next.value, id);
       EXPECT_LE(next.value, id + kWindowMost);
       ahead.insert(next.value);
       ++out.told;
     }
+    out.most_ahead = std::max(out.most_ahead, ahead.size());
+    budget.all_read += file_size;
   }
   return out;
 }
@@ -55,11 +60,24 @@ TEST(FilesAheadById, threads_may_overtake_each_other) {
   EXPECT_GT(read_files(ids).useful, 980u);
 }
 
-TEST(FilesAheadById, eight_programs_read_at_once) {
+std::vector<u64> hundred_for_each_of(u64 programs) {
   std::vector<u64> ids;
   for (const u64 id : every(1, 100))
-    for (u64 program = 0; program < 8; ++program) ids.push_back(program * 1000 + id);
-  EXPECT_EQ(read_files(ids).useful, 8u * 97);
+    for (u64 program = 0; program < programs; ++program) ids.push_back(program * 1000 + id);
+  return ids;
+}
+
+TEST(FilesAheadById, many_programs_read_at_once) {
+  for (const u64 programs : {8u, 9u, 64u})
+    EXPECT_EQ(read_files(hundred_for_each_of(programs)).useful, programs * 97);
+}
+
+TEST(FilesAheadById, they_share_the_memory) {
+  for (const u64 programs : {1u, 8u, 64u}) {
+    const RunsOutcome outcome = read_files(hundred_for_each_of(programs), 256_KiB);
+    EXPECT_EQ(outcome.useful, programs * 97);
+    EXPECT_LE(outcome.most_ahead * 256_KiB, kMemoryAhead) << programs;
+  }
 }
 
 TEST(FilesAheadById, one_of_several_workers_gets_none_of_the_others_files) {

@@ -171,8 +171,28 @@ TEST_F(FilesAheadTest, who_picks_files_from_many_directories_gets_only_these) {
   std::vector<std::vector<DirectoryEntry>> directories;
   for (const char* name : {"d", "e", "f"}) directories.push_back(listed(name, 20, 20'000));
   for (std::size_t i = 0; i < 10; ++i)
-    for (const auto& files : directories) requests_to_read({files[i]}, 20'000);
+    for (const auto& files : directories) requests_to_read({files[i * 7 % 20]}, 20'000);
   EXPECT_EQ(a.chunks->stats().chunks_read, 30u);
+}
+
+TEST_F(FilesAheadTest, programs_that_each_go_through_a_directory_ask_seldom) {
+  std::vector<std::vector<DirectoryEntry>> directories;
+  for (const char* name : {"d", "e", "f"}) directories.push_back(listed(name, 70, 100));
+  std::ranges::sort(directories[1], {}, &DirectoryEntry::inode);
+  std::ranges::sort(directories[2], {}, &DirectoryEntry::name);
+  u64 requests = 0;
+  for (std::size_t i = 0; i < 70; ++i)
+    for (const auto& files : directories) requests += requests_to_read({files[i]}, 100);
+  EXPECT_LT(requests, 3u * 15);
+}
+
+TEST_F(FilesAheadTest, no_more_comes_ahead_than_fits_into_a_small_cache) {
+  a.chunks->cache_size = 300'000;
+  const std::vector<DirectoryEntry> files = listed("d", 60, 20'000);
+  requests_to_read({files.begin(), files.begin() + 20}, 20'000);
+  const u64 fetched_ahead = a.chunks->stats().chunks_read - 20;
+  EXPECT_GT(fetched_ahead, 17u);  // the first three files do not come ahead
+  EXPECT_LE(fetched_ahead, 17u + 5);
 }
 
 TEST_F(FilesAheadTest, a_file_that_changes_after_it_was_fetched_is_read_as_it_is_now) {
