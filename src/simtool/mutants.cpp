@@ -28,6 +28,7 @@ struct UnitTest {
   bool fails_with_it = false;
 };
 constexpr UnitTest kUnitTests[] = {
+    {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"data_joins_without_gap", "test_data", "JoinedReads.*", true},
     {"data_node_blamed_for_store", "test_data", "Tier.ReadersOfAStoreThatIsAway*", true},
     {"data_slow_read_stops_writes", "test_data", "ChunkIo.SlowReads*", true},
@@ -77,6 +78,7 @@ constexpr UnitTest kUnitTests[] = {
     {"node_disk_is_its_own", "test_simulator", "Disks.*", true},
     {"cluster_racks_ignored", "test_simulator", "Growth.the_loss_of_a_rack*", true},
     {"data_balance_crowds_racks", "test_simulator", "Growth.balancing_keeps_racks_apart*", true},
+    {"data_balance_doubles_up", "test_data", "Balancer.*", true},
     {"data_balance_", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
     {"store_empty_range_", "test_store", "EmptyRangesTest.*", true},

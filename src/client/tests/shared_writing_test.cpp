@@ -205,6 +205,8 @@ TEST_F(SharedWritingTest, a_long_write_to_a_file_that_others_write_too_is_one_co
   write(b, 1, 2);  // takes the lease of client a, which then writes without one
   ASSERT_TRUE(cluster.run(b, b.fs->fsync(files[1].handle)));
   const u64 before = version();
+  a.chunks->delay = std::chrono::milliseconds(50);
+  a.chunks->stores_queue_up = true;  // parts that are stored at the same time share a commit anyway
   write(a, 0, 9_MiB);
   EXPECT_EQ(version(), before + 1);
   EXPECT_EQ(cluster.run(b, b.fs->get_attributes(files[1].inode.id))->size, 9_MiB);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "data/detail/space/balance_plan.h"
+#include "data/tests/service_rig.h"
 
 namespace claudefs::data {
 namespace balance_test {
@@ -49,6 +50,22 @@ TEST(BalancePlan, ALittleIsLeftAlone) {
   EXPECT_FALSE(plan_balance({{kA, 115, 1000}, {kB, 85, 1000}}, 1, 0.01).give.empty());
   EXPECT_TRUE(plan_balance({}, 3, 0.01).give.empty());
   EXPECT_TRUE(plan_balance({{kA, 0, 0}, {kB, 0, 0}}, 2, 0.01).give.empty());
+}
+
+// The emptiest node has a shard of most segments already.
+TEST(Balancer, ANodeThatHasGrownGetsNoSecondShardOfASegment) {
+  ServiceRig rig(4);
+  std::vector<StoredChunks> segments;
+  for (u64 i = 0; i < 16; ++i) segments.push_back(rig.store(noises(6, 90'000, 1 + 10 * i)));
+  const u64 before = rig.node(1).shards.used_bytes();
+  rig.router.tells_room = true;
+  for (auto& [id, node] : rig.nodes) node->shards.capacity = (id == kA ? 8 : 2) * before;
+  for (int step = 0; step < 3000; ++step) {  // a repair would hide the fault soon
+    rig.world.run_for(std::chrono::milliseconds(50));
+    for (const StoredChunks& stored : segments)
+      ASSERT_LE(std::ranges::count(rig.segment_of(stored).nodes, kA), 1);
+  }
+  EXPECT_GT(rig.node(1).shards.used_bytes(), before);
 }
 
 }  // namespace balance_test
