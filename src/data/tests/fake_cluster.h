@@ -165,6 +165,7 @@ class FakeClient final : public net::Client {
     using namespace std::chrono_literals;
     FakeNode& node = *nodes_.at(NodeId{static_cast<u16>(std::stoi(address.substr(1)))});
     ++calls;
+    const runtime::Instant began = env_.now();
     co_await env_.executor().sleep(100us);
     if (node.hung) {
       co_await env_.executor().sleep(timeout);
@@ -181,17 +182,25 @@ class FakeClient final : public net::Client {
     if (known == nullptr) co_return fail(Errc::unsupported, "this node does not know the method");
     Result<net::Reply> reply = co_await known->handler(std::move(request)).result();
     if (reply) received += reply->payload.size();
+    if (reply && time_for_byte != 0ns) {
+      line_free_ = std::max(line_free_, env_.now()) + time_for_byte * static_cast<i64>(reply->payload.size());
+      const bool late = line_free_ > began + timeout;
+      co_await env_.executor().sleep_until(late ? began + timeout : line_free_);
+      if (late) co_return fail(Errc::timed_out, "no answer from " + address);
+    }
     co_await env_.executor().sleep(100us);
     co_return reply;
   }
   runtime::Task<void> stop() override { co_return; }
   u64 calls = 0;
-  u64 received = 0;  // bytes of payloads
+  u64 received = 0;                    // bytes of payloads
+  runtime::Duration time_for_byte{0};  // on the one line that all answers share
 
  private:
   runtime::Env& env_;
   std::map<NodeId, std::unique_ptr<FakeNode>>& nodes_;
   const NodeId self_;
+  runtime::Instant line_free_{};
 };
 
 class FakeRouter final : public cluster::Router {

@@ -62,6 +62,30 @@ TEST(JoinedReads, NoOrderFetchesChunksThatNobodyWants) {
   }
 }
 
+std::vector<std::size_t> each_in_its_own_call() {
+  std::vector<std::size_t> chunks = all_chunks();
+  std::ranges::reverse(chunks);
+  return chunks;
+}
+
+TEST(JoinedReads, NothingIsRebuiltBecauseTheLineIsFull) {
+  JoinedRig rig;
+  rig.client.time_for_byte = std::chrono::microseconds(1);  // the last answer takes 2 s
+  rig.read_at_once(each_in_its_own_call());
+  EXPECT_EQ(rig.io->stats().degraded_reads, 0u);
+  EXPECT_LT(rig.client.received, kChunks * (kChunk + 4_KiB));
+}
+
+TEST(JoinedReads, AHungHolderIsLeftSoonAndThenAvoided) {
+  JoinedRig rig;
+  rig.node(rig.segment_of(rig.stored).nodes[0].value).hung = true;
+  const runtime::Instant began = rig.env.now();
+  rig.read_at_once(each_in_its_own_call());
+  ASSERT_TRUE(rig.wait(rig.read_all(all_chunks())));
+  EXPECT_GT(rig.io->stats().degraded_reads, kChunks / 2 + 1);  // so both passes wanted that holder
+  EXPECT_LT(rig.env.now() - began, std::chrono::milliseconds(300));
+}
+
 TEST(JoinedReads, NeighboursAreReadAroundDamageInEveryShard) {
   JoinedRig rig;
   const SegmentRecord record = rig.segment_of(rig.stored);

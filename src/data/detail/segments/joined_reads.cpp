@@ -33,7 +33,7 @@ struct JoinedReads::Call {
   Result<Buffer> bytes;
 };
 
-Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, runtime::Duration timeout) {
+Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, const Patience* patience) {
   std::shared_ptr<Call> call = unsent_[read.key];
   if (call != nullptr && call->is_continued_by(holder, read)) {
     CFS_PROBE(data_reads_joined, "reads of neighbouring chunks share a call");
@@ -42,17 +42,26 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, runtime::D
     call->read.length = read.offset + read.length - call->read.offset;
   } else {
     unsent_[read.key] = call = std::make_shared<Call>(scope_.executor(), holder, read);
-    scope_.spawn(send(call, timeout));
+    scope_.spawn(send(call));
   }
-  co_await call->answered.wait();
+  // A read of a burst waits behind the others. Their answers raise the limit meanwhile.
+  const runtime::Instant began = scope_.executor().now();
+  while (!co_await call->answered.wait_until(began + patience->limit())) {
+    if (scope_.executor().now() < began + patience->limit() &&
+        !CFS_MUTANT(data_blames_holder_for_queue,
+                    "data: a holder counts as slow when the reader's line is full"))
+      continue;
+    nodes_.avoid(holder);
+    co_return fail(Errc::timed_out, fmt::format("node {} is slow to answer", holder));
+  }
   if (!call->bytes) co_return call->bytes;
   co_return call->bytes->slice(read.offset - call->read.offset, read.length);
 }
 
-Task<void> JoinedReads::send(std::shared_ptr<Call> call, runtime::Duration timeout) {
+Task<void> JoinedReads::send(std::shared_ptr<Call> call) {
   co_await scope_.executor().yield();
   unsent_.erase(call->read.key);
-  call->bytes = co_await read_from_holder(&nodes_, call->holder, call->read, timeout).result();
+  call->bytes = co_await read_from_holder(&nodes_, call->holder, call->read, kReadTimeout).result();
   call->answered.set();
 }
 

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "data/detail/segments/nodes.h"
+#include "data/detail/segments/patience.h"
 #include "data/messages.h"
 
 namespace claudefs::data {
@@ -18,12 +19,12 @@ class JoinedReads {
  public:
   JoinedReads(Nodes& nodes, runtime::Scope& scope) : nodes_(nodes), scope_(scope) {}
   // Waits only for the tasks that are ready to run. All reads of a call share its error and its memory. So a
-  // damaged block also fails its neighbours.
-  runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, runtime::Duration timeout);
+  // damaged block also fails its neighbours. When `patience` ends, the read fails and the holder is avoided.
+  runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, const Patience* patience);
 
  private:
   struct Call;
-  runtime::Task<void> send(std::shared_ptr<Call> call, runtime::Duration timeout);
+  runtime::Task<void> send(std::shared_ptr<Call> call);
 
   Nodes& nodes_;
   runtime::Scope& scope_;

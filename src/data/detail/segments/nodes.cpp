@@ -69,6 +69,8 @@ runtime::Task<void> Nodes::refresh() {
   (void)co_await router_.refresh().result();
 }
 
+void Nodes::avoid(NodeId node) { avoided_[node] = env_.now() + kAvoidTime; }
+
 void Nodes::note(AvoidedUntil& avoided, NodeId node, const Error& error) {
   switch (error.code) {
     case Errc::unavailable:

@@ -31,6 +31,8 @@ class Nodes {
     return call_and_note(&avoided_for_store_, node, std::move(message), timeout, {});
   }
 
+  void avoid(NodeId node);  // as after a call that has failed
+
   // True if the map says that the node is up, and it has not just failed.
   bool usable(NodeId node) const;
   std::vector<NodeId> usable() const;            // sorted

@@ -15,9 +15,6 @@ using namespace std::chrono_literals;
 using runtime::Duration;
 using runtime::Task;
 
-constexpr Duration kReadTimeout = 5s;
-constexpr Duration kPatienceMin = 200ms;
-constexpr Duration kPatienceMax = 2s;
 constexpr u64 kBlock = 4096;  // what a shard's checksums cover
 constexpr Duration kStoreTimeout = 20s;
 
@@ -38,12 +35,6 @@ std::vector<ShardMask> suspects_of(unsigned places, unsigned count_max) {
     if (static_cast<unsigned>(std::popcount(mask)) <= count_max) out.push_back(mask);
   std::ranges::sort(out, {}, [](ShardMask mask) { return std::pair(std::popcount(mask), mask); });
   return out;
-}
-
-// On a busy cluster every node is slow, and rebuilding from more nodes would only add to that. So the
-// patience grows with the usual time.
-Duration SegmentReader::patience() const {
-  return std::clamp<Duration>(Duration(usual_ns_ * 8), kPatienceMin, kPatienceMax);
 }
 
 // Indices into `nodes`: first the nodes that answer, then the others.
@@ -151,10 +142,10 @@ Task<Result<Buffer>> SegmentReader::read_journal(SegmentPtr record, SegmentRange
 Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, ShardMask without) {
   const bool can_rebuild = record->layout.parity_shards != 0;
   const bool trusted = !has(without, place.shard);
-  if (trusted && !can_rebuild) co_return co_await ask_holder(record, place, kReadTimeout).result();
+  if (trusted && !can_rebuild) co_return co_await ask_holder(record, place).result();
   if (trusted && nodes_.usable(record->nodes[place.shard])) {
     // Only this first try is joined with others, so that the damage of a neighbour cannot fail the read.
-    Result<Buffer> direct = co_await ask_holder(record, place, patience(), joined_).result();
+    Result<Buffer> direct = co_await ask_holder(record, place, Try::first).result();
     if (direct) co_return direct;
   }
   CFS_PROBE(data_degraded_read, "bytes are rebuilt from other shards");
@@ -163,7 +154,7 @@ Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, S
   if (rebuilt || !trusted) co_return rebuilt;
   CFS_PROBE(data_slow_shard_waited_for, "a slow shard is the last that has the bytes");
   // Other shards failed as well, so the slow one may be the last that has the bytes.
-  Result<Buffer> direct = co_await ask_holder(record, place, kReadTimeout).result();
+  Result<Buffer> direct = co_await ask_holder(record, place).result();
   if (direct) co_return direct;
   if (rebuilt.error().code == Errc::corrupt && is_lost(direct.error()) && place.length > kBlock) {
     CFS_PROBE(data_rebuilt_by_blocks, "several shards are damaged in different places");
@@ -175,23 +166,24 @@ Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, S
   co_return rebuilt;
 }
 
-Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Duration timeout,
-                                               JoinedReads* joined) {
+Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Try which) {
   ShardRead message;
   message.key = record->key_of(place.shard);
   message.offset = static_cast<u32>(place.offset);
   message.length = static_cast<u32>(place.length);
   const NodeId node = record->nodes[place.shard];
   const runtime::Instant began = env_.now();
-  Task<Result<Buffer>> call = joined != nullptr ? joined->read(node, message, timeout)
-                                                : read_from_holder(&nodes_, node, message, timeout);
+  const Duration timeout = which == Try::first ? patience_.limit() : kReadTimeout;
+  Task<Result<Buffer>> call = which == Try::first && joined_ != nullptr
+                                  ? joined_->read(node, message, &patience_)
+                                  : read_from_holder(&nodes_, node, message, timeout);
   Result<Buffer> reply = co_await std::move(call).result();
   if (!reply) {
     if (is_lost(reply.error()) && tell_)
       tell_({record->id, message.key.generation, message.key.index, false});
     co_return fail(std::move(reply.error()));
   }
-  usual_ns_ += ((env_.now() - began).count() - usual_ns_) / 8;
+  patience_.note_answer(env_.now() - began);
   co_return reply;
 }
 
@@ -213,7 +205,7 @@ Task<void> SegmentReader::gather(SegmentPtr record, Place stretch, ShardMask wit
     std::vector<Task<Result<Buffer>>> reads;
     while (asked.size() + gathered->good.size() < k && next < candidates.size()) {
       asked.push_back(candidates[next++]);
-      reads.push_back(ask_holder(record, {asked.back(), stretch.offset, stretch.length}, kReadTimeout));
+      reads.push_back(ask_holder(record, {asked.back(), stretch.offset, stretch.length}));
     }
     std::vector<Result<Buffer>> parts = co_await runtime::join_all(env_.executor(), std::move(reads));
     for (std::size_t i = 0; i < parts.size(); ++i) {
@@ -268,7 +260,7 @@ Task<Result<Buffer>> SegmentReader::rebuild_by_blocks(SegmentPtr record, Place p
   for (u64 at = place.offset; at < place.offset + place.length;) {
     const u64 end = std::min((at / kBlock + 1) * kBlock, place.offset + place.length);
     const Place block{place.shard, at, end - at};
-    Result<Buffer> bytes = co_await ask_holder(record, block, kReadTimeout).result();
+    Result<Buffer> bytes = co_await ask_holder(record, block).result();
     if (!bytes) bytes = co_await rebuild(record, block, without).result();
     if (!bytes) co_return fail(std::move(bytes.error()));
     std::memcpy(whole.data() + (at - place.offset), bytes->data(), bytes->size());

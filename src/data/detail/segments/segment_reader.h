@@ -54,15 +54,14 @@ class SegmentReader {
                                                          ShardMask without);
   runtime::Task<Result<Buffer>> read_stored(SegmentId segment, SegmentRange range);
   runtime::Task<Result<Buffer>> read_place(SegmentPtr record, Place place, ShardMask without);
-  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, runtime::Duration timeout,
-                                           JoinedReads* joined = nullptr);
+  enum class Try : u8 { first, last };  // the first one gives up early, since other shards can help
+  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, Try which = Try::last);
   runtime::Task<Result<Buffer>> rebuild(SegmentPtr record, Place place, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> reconstruct(SegmentPtr record, Place stretch,
                                                          std::vector<unsigned> wanted, ShardMask without);
   runtime::Task<Result<Buffer>> rebuild_by_blocks(SegmentPtr record, Place place, ShardMask without);
   runtime::Task<void> gather(SegmentPtr record, Place stretch, ShardMask without,
                              std::shared_ptr<Gathered> gathered);
-  runtime::Duration patience() const;
   std::vector<unsigned> usable_first(const std::vector<NodeId>& nodes) const;
 
   runtime::Env& env_;
@@ -70,7 +69,7 @@ class SegmentReader {
   BadCopy tell_;
   DirectReader* direct_ = nullptr;  // clients have one
   JoinedReads* joined_ = nullptr;   // the same
-  i64 usual_ns_ = 0;                // smoothed time of a good read
+  Patience patience_;
   u64 degraded_ = 0;
 };
 
