@@ -64,8 +64,8 @@ class ChunkIo {
   // the chunk has a proof or was read so before, it fetches little more than these bytes. Errors: as read().
   virtual runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) = 0;
 
-  // These will be read soon. What of it lies in the object store alone begins to come: that takes longer than
-  // from flash, and costs less in large pieces.
+  // These will be read soon, so their places are looked up. What of it lies in the object store alone begins
+  // to come: that takes longer than from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
 
   // This chunk was stored, and may be read soon. A copy stays in memory, as if it had been read.

@@ -348,9 +348,19 @@ TEST(Tier, ReadsInOrderDoNotWaitForEachSegment) {
 
 // Clients that read a long file, and say what they will read next.
 struct LongFile : Rig {
-  const std::vector<Buffer> plain = noises(1000, 90'000, 1);
-  const StoredChunks stored = store_cold(plain);
+  std::vector<Buffer> plain;
+  StoredChunks stored;
   ClientGets gets{*store_};
+
+  LongFile() : plain(noises(1000, 90'000, 1)), stored(store_cold(plain)) {}
+  struct Compacted {};
+  explicit LongFile(Compacted) {
+    const std::vector<Buffer> twice = noises(1000, 90'000, 1);
+    drop_half(twice, store(twice), plain, stored);
+    world.run_for(15min);
+    make_room_short();
+    world.run_for(30s);
+  }
 
   std::unique_ptr<ChunkIo> client(u64 session) {
     return ChunkIo::create({env, ServiceRig::client, router, SessionId{session}, key_of(volume)},
@@ -407,6 +417,16 @@ TEST(Tier, AnnouncedReadsDoNotWaitForEachRequest) {
     file.read_alone();
     EXPECT_LT(file.env.now() - began, 1s * file.segments_away() * 2 / 3);
   }
+}
+
+TEST(Tier, ChunksThatHaveMovedComeAheadToo) {
+  LongFile file{LongFile::Compacted()};
+  const std::size_t away = file.segments_away();
+  ASSERT_GT(away, 5u);
+  ASSERT_GT(file.status().moved_bytes, file.plain.size() * 90'000 * 8 / 10);
+  file.shards.calls_made.clear();
+  EXPECT_GT(file.read_alone().store_bytes, away * 1'000'000);
+  EXPECT_LT(file.shards.calls_made[FindChunks::kKind], file.plain.size() / 10);
 }
 
 TEST(Tier, ManyReadersDoNotFillANodesMemory) {

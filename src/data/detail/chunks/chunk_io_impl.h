@@ -1,5 +1,7 @@
 #pragma once
 
+#include <set>
+
 #include "codec/chunk_pieces.h"
 #include "data/chunk_io.h"
 #include "data/detail/segments/journal_writer.h"
@@ -57,7 +59,12 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<Buffer>> open_around_lies(meta::ChunkRef ref, SegmentPtr record, SegmentRange range,
                                                  Use use);
   runtime::Task<Result<ChunkPlace>> find_in_index(codec::ChunkHash hash);
-  runtime::Task<void> expect_stored(std::vector<meta::ChunkRef> chunks);
+  Location last_known_place(const meta::ChunkRef& ref);
+  // chunk_expect.cpp
+  runtime::Task<void> prepare_reads(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<void> follow_moved(std::vector<meta::ChunkRef> chunks);
+  // Those segments of the chunks that are in this state.
+  runtime::Task<std::set<SegmentId>> segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks);
   // piece_read.cpp
   struct Pieces {
     codec::PieceTable table;

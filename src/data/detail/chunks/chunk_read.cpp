@@ -1,6 +1,5 @@
 // ChunkIo::read: looks in memory, in the disk cache, then where the hint says, then where the index says.
 #include <algorithm>
-#include <set>
 
 #include "base/log.h"
 #include "base/probe.h"
@@ -27,7 +26,7 @@ Task<Result<Buffer>> ChunkIoImpl::read(meta::ChunkRef ref) {
 
 Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, Use use) {
   const runtime::Instant deadline = self->env_.now() + kReadTimeLimit;
-  if (const Location* moved = self->moved_.find(ref.hash)) ref.hint = *moved;
+  ref.hint = self->last_known_place(ref);
   if (self->disk_ != nullptr) {
     const std::optional<Buffer> plain = co_await self->fetch_from_disk(ref, use);
     if (plain) co_return *plain;
@@ -66,21 +65,9 @@ void ChunkIoImpl::keep(const codec::ChunkHash& hash, ByteSpan plain) {
   if (cache_.find(hash) == nullptr) cache_.put(hash, Buffer::copy_of(plain), plain.size());
 }
 
-void ChunkIoImpl::expect(std::vector<meta::ChunkRef> chunks) {
-  if (direct_reader_.is_in_use()) scope_.spawn(expect_stored(std::move(chunks)));
-}
-
-Task<void> ChunkIoImpl::expect_stored(std::vector<meta::ChunkRef> chunks) {
-  std::vector<SegmentId> away;
-  std::set<SegmentId> seen;
-  for (const meta::ChunkRef& ref : chunks) {
-    const Location* moved = moved_.find(ref.hash);
-    const SegmentId segment = (moved != nullptr ? *moved : ref.hint).segment;
-    if (segment == SegmentId{} || cache_.find(ref.hash) != nullptr || !seen.insert(segment).second) continue;
-    const Result<SegmentPtr> record = co_await directory_.find(segment).result();
-    if (record && (*record)->state == SegmentState::away) away.push_back(segment);
-  }
-  direct_reader_.expect(std::move(away));
+Location ChunkIoImpl::last_known_place(const meta::ChunkRef& ref) {
+  const Location* moved = moved_.find(ref.hash);
+  return moved != nullptr ? *moved : ref.hint;
 }
 
 // Whatever is wrong there, the cluster has the chunk.

@@ -79,7 +79,7 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
 
 // Extents keep their hints when compaction moves a chunk.
 Task<Result<Location>> ChunkIoImpl::locate(meta::ChunkRef ref) {
-  if (const Location* moved = moved_.find(ref.hash)) ref.hint = *moved;
+  ref.hint = last_known_place(ref);
   const SegmentPtr record = co_await directory_.find(ref.hint.segment);
   if (record->state != SegmentState::dead) co_return ref.hint;
   const ChunkPlace place = co_await find_in_index(ref.hash);

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "cluster/ask_shards.h"
 #include "cluster/formats.h"
+#include "data/detail/index/find_places.h"
 #include "data/detail/tier/records.h"
 
 namespace claudefs::data {
@@ -13,24 +14,6 @@ namespace claudefs::data {
 using runtime::Task;
 
 namespace {
-
-// Where each chunk lies, and what its stored form builds on.
-using Places = std::map<codec::ChunkHash, ChunkPlace>;
-
-Task<Result<Places>> find_places(runtime::Env* env, cluster::Router* router,
-                                 std::vector<codec::ChunkHash> hashes) {
-  std::map<ShardId, FindChunks> asks;
-  for (const codec::ChunkHash& hash : hashes)
-    asks[meta::shard_of_chunk(hash, router->shard_count())].hashes.push_back(hash);
-  const auto asked = asks;
-  Places out;
-  for (auto& [shard, reply] : co_await cluster::ask_shards(*env, *router, std::move(asks))) {
-    const std::vector<codec::ChunkHash>& wanted = asked.at(shard).hashes;
-    for (std::size_t i = 0; i < reply.places.size() && i < wanted.size(); ++i)
-      if (reply.places[i].found) out[wanted[i]] = std::move(reply.places[i]);
-  }
-  co_return out;
-}
 
 template <class Op>
 std::map<ShardId, Op> by_shard(const std::vector<SegmentId>& segments) {
