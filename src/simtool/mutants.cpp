@@ -85,6 +85,7 @@ constexpr UnitTest kUnitTests[] = {
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
     {"store_empty_range_", "test_store", "EmptyRangesTest.*", true},
     {"store_device_", "test_store", "*Device*", true},
+    {"store_trusts_unsynced_superblock", "test_store", "DataDisks.ASuperblockThatWasOpened*", true},
     {"store_formats_unmounted_disk", "test_store", "*ADiskThatIsNotMountedIsLeftAloneUntilItIsReplaced*",
      true},
     {"data_failed_disk_counts", "test_data", "ShardDisks.OneThatFailsIsTakenOutAlone", true},

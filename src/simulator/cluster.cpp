@@ -172,6 +172,9 @@ runtime::Task<void> Cluster::boot(Server* server) {
   if (std::exchange(server->pairs_first, false)) {
     const store::Owner owner{spec_.id, id_of(*server)};
     paired = co_await store::pair_devices(*server->machine, directories(*server), owner).result();
+    if (!paired)
+      log::info("simulator", "devices are not paired",
+                {log::kv("server", server->number + 1), log::kv("error", paired.error().to_string())});
   }
   Result<void> placed;
   if (server->wants_place) placed = co_await find_place(server).result();

@@ -89,6 +89,10 @@ Task<Result<FoundDirectory>> look(runtime::Env& env, std::string directory) {
       out.names.push_back(std::move(name));
     }
   }
+  // The process that wrote the superblock may have failed before its name was durable.
+  if (out.superblock && !CFS_MUTANT(store_trusts_unsynced_superblock,
+                                    "store: a node runs on a superblock that a power cut may take"))
+    co_await env.disk().sync_directory(directory);
   co_return out;
 }
 }  // namespace

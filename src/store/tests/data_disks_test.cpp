@@ -210,5 +210,26 @@ TEST(DataDisks, FormattingSurvivesCrashesAtAnyPoint) {
   }
 }
 
+// Leaves what a process leaves that dies between the rename of a superblock and the flush of its directory.
+runtime::Task<Result<void>> format_without_last_flush(runtime::Env& env) {
+  co_await open_devices(env, {"a", ""}, owner());
+  co_await env.disk().rename("a/superblock", "a/superblock.tmp");
+  co_await env.disk().sync_directory("a");
+  co_return co_await env.disk().rename("a/superblock.tmp", "a/superblock").result();
+}
+
+TEST(DataDisks, ASuperblockThatWasOpenedSurvivesAPowerCut) {
+  for (u64 seed = 1; seed <= 20; ++seed) {
+    sim::World world(seed);
+    sim::Node& node = world.add_node("n");
+    ASSERT_TRUE(sim::run(world, node, format_without_last_flush(node))->has_value());
+    const auto open = [&] { return sim::run(world, node, open_devices(node, {"a", ""}, owner()))->value(); };
+    const Devices before = open();
+    node.crash();
+    node.restart();
+    EXPECT_EQ(open().disks[0].superblock, before.disks[0].superblock) << seed;
+  }
+}
+
 }  // namespace data_disks_test
 }  // namespace claudefs::store
