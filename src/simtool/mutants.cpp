@@ -318,6 +318,7 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_late_dismissal_counts", "test_raft", "Core.ALateDismissalTakesNothingBack", true},
     {"raft_rolled_back_unnoticed", "test_raft", "Core.ARolledBackReplicaDoesNotVoteBeforeItAskedTheOthers",
      true},
+    {"raft_vote_not_persisted", "test_raft", "Core.AVoteIsDurableBeforeItsReply*", true},
     {"raft_", "test_raft", "All/CoreSimulationKills.TheMutant/"},  // followed by the mutant's name
 };
 // Mutants that only the damage drill can find.

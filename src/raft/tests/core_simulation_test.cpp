@@ -102,7 +102,8 @@ std::vector<std::string> core_mutants() {
                                              "raft_change_survives_truncation",
                                              "raft_late_dismissal_counts",
                                              "raft_members_of_long_ago",
-                                             "raft_rolled_back_unnoticed"};
+                                             "raft_rolled_back_unnoticed",
+                                             "raft_vote_not_persisted"};
   std::vector<std::string> names;
   for (const Mutant* mutant : Mutant::all())
     if (mutant->name().starts_with("raft_") && std::ranges::none_of(kElsewhere, [&](std::string_view other) {
