@@ -29,7 +29,7 @@ class ListedPage {
   // A program comes to this file. Returns the order in which it follows the page's file before; else
   // `listed`.
   Order come_to(InodeId file);
-  // How many of the latest files have followed each other exactly, in one order. 0 while that may be chance.
+  // Returns how many files in a row were the next one in some order. A short row may be chance, and gives 0.
   std::size_t streak() const;
   ReadPace& pace() { return pace_; }
   // The files that follow `file`. Each is taken only once.

@@ -18,6 +18,7 @@ void ChunkIoImpl::expect(std::vector<meta::ChunkRef> chunks) {
 Task<void> ChunkIoImpl::prepare_reads(std::vector<meta::ChunkRef> chunks) {
   if (!CFS_MUTANT(data_expects_at_old_place, "data: nothing is prepared for chunks that have moved"))
     co_await follow_moved(chunks);
+  // This also fetches the records of the new segments, which reads from flash need too.
   const std::set<SegmentId> away = co_await segments_in(SegmentState::away, std::move(chunks));
   if (direct_reader_.is_in_use()) direct_reader_.expect({away.begin(), away.end()});
 }

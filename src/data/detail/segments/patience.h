@@ -19,11 +19,12 @@ class Patience {
     latest_ = took;
   }
   runtime::Duration limit() const {
-    return std::clamp<runtime::Duration>(std::max(8 * usual_, 3 * latest_), kLeast, kReadTimeout);
+    return std::clamp<runtime::Duration>(std::max(8 * usual_, 3 * latest_), kLeast, kMost);
   }
 
  private:
   static constexpr runtime::Duration kLeast = std::chrono::milliseconds(200);
+  static constexpr runtime::Duration kMost = std::chrono::seconds(2);
   runtime::Duration usual_{0}, latest_{0};
 };
 
