@@ -290,6 +290,26 @@ TEST(Host, TheFounderOfAGrownClusterDoesNotBeginAgainAlone) {
   expect_all_kept(cluster);
 }
 
+// A learner was away while the cluster grew. It tells the founder that the founder is the only voter.
+TEST(Host, AFounderWithoutItsLogDoesNotTrustAnOldLearner) {
+  HostCluster cluster(50, {}, 4);
+  start(cluster, 1, 4);
+  for (u16 g = 0; g < HostCluster::kGroups; ++g) ASSERT_EQ(change(cluster, g, {kOne}, {kTwo}), "") << g;
+  cluster.world().run_for(1s);
+  cluster.crash(1);
+  for (u16 g = 0; g < HostCluster::kGroups; ++g)
+    ASSERT_EQ(change(cluster, g, {kOne, kThree, kFour}, {kTwo}), "") << g;
+  cluster.world().run_for(2s);
+  for (int i : {0, 2, 3}) cluster.crash(i);
+  lose_log(cluster, 0);
+  for (int i : {1, 0}) again(cluster, i);
+  expect_no_leader(cluster);
+  EXPECT_FALSE(cluster.member(0).host->is_whole());
+  for (int i : {2, 3}) again(cluster, i);
+  EXPECT_TRUE(cluster.reach(&HostCluster::all_led, 6s));
+  expect_all_kept(cluster);
+}
+
 // What both had acknowledged may be nowhere now. They wait, although their states are ahead of the third log.
 TEST(Host, TwoNodesWithoutTheirLogsWait) {
   HostCluster cluster(49);
