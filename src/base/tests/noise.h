@@ -8,7 +8,7 @@ namespace claudefs {
 
 // Tests make gigabytes of this, also in builds that are not optimised. So the loop (SplitMix64) calls
 // nothing and has no checks.
-[[gnu::no_sanitize("address", "undefined")]] inline Buffer noise(std::size_t size, u64 seed) {
+__attribute__((no_sanitize("address", "undefined"))) inline Buffer noise(std::size_t size, u64 seed) {
   const std::size_t words = (size + 7) / 8;
   Buffer out = Buffer::allocate(words * 8);
   auto* const word = reinterpret_cast<u64*>(out.data());
