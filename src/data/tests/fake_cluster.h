@@ -177,13 +177,16 @@ class FakeClient final : public net::Client {
     request.peer = self_;
     request.from = std::make_shared<const net::Subject>(net::Subject{net::Subject::Kind::node, self_, 0, {}});
     request.body = std::move(body);
+    const u64 sent = payload.size();
     request.payload = std::move(payload);
     const auto* known = node.methods.find(method);
     if (known == nullptr) co_return fail(Errc::unsupported, "this node does not know the method");
     Result<net::Reply> reply = co_await known->handler(std::move(request)).result();
     if (reply) received += reply->payload.size();
     if (reply && time_for_byte != 0ns) {
-      line_free_ = std::max(line_free_, env_.now()) + time_for_byte * static_cast<i64>(reply->payload.size());
+      line_free_ =
+          std::max(line_free_, env_.now()) + time_for_byte * static_cast<i64>(sent + reply->payload.size());
+      longest_queue = std::max(longest_queue, line_free_ - began);
       const bool late = line_free_ > began + timeout;
       co_await env_.executor().sleep_until(late ? began + timeout : line_free_);
       if (late) co_return fail(Errc::timed_out, "no answer from " + address);
@@ -194,7 +197,8 @@ class FakeClient final : public net::Client {
   runtime::Task<void> stop() override { co_return; }
   u64 calls = 0;
   u64 received = 0;                    // bytes of payloads
-  runtime::Duration time_for_byte{0};  // on the one line that all answers share
+  runtime::Duration time_for_byte{0};  // on the one line that all payloads share
+  runtime::Duration longest_queue{0};  // on that line
 
  private:
   runtime::Env& env_;

@@ -60,6 +60,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
   std::vector<Buffer> shards;
   u32 generation = 0;
   for (;;) {
+    const TransferWindow::Slot slot = co_await TransferWindow::enter(window_, length);
     const std::vector<NodeId> candidates = search.candidates();
     if (!widest_layout(candidates.size(), nodes_.total())) {
       co_await search.next_round();
@@ -82,6 +83,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
     const std::vector<ShardFailure> failures =
         co_await write_shards(env_, nodes_, target, shards, kShardWriteTimeout);
     if (failures.empty()) {
+      window_->note_arrived(length);
       WrittenSegment written;
       written.sealed = {granted->id, generation, *layout, std::move(target.nodes), length};
       written.granted = granted->at;

@@ -6,6 +6,7 @@
 #include "data/detail/segments/nodes.h"
 #include "data/detail/segments/segment_pool.h"
 #include "data/detail/segments/shard_writer.h"
+#include "data/detail/segments/transfer_window.h"
 
 namespace claudefs::data {
 
@@ -20,7 +21,11 @@ struct WrittenSegment {
 
 class DirectWriter {
  public:
-  DirectWriter(runtime::Env& env, Nodes& nodes, SegmentPool& pool) : env_(env), nodes_(nodes), pool_(pool) {}
+  DirectWriter(runtime::Env& env, Nodes& nodes, SegmentPool& pool)
+      : env_(env),
+        nodes_(nodes),
+        pool_(pool),
+        window_(std::make_shared<TransferWindow>(env.executor(), kWriteWindow)) {}
   // Tries other nodes and layouts until the time limit. `wanted`: see SegmentPool::take. Errors: no_space,
   // unavailable.
   runtime::Task<Result<WrittenSegment>> write(std::vector<Buffer> pieces, Redundancy wanted = {});
@@ -29,6 +34,7 @@ class DirectWriter {
   runtime::Env& env_;
   Nodes& nodes_;
   SegmentPool& pool_;
+  std::shared_ptr<TransferWindow> window_;
 };
 
 // The search of a writer for nodes: remembers which are full, and until when it may go on.

@@ -79,12 +79,17 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_sealed(SegmentPtr record, 
   const codec::StripeLayout layout =
       co_await codec::StripeLayout::create(record->layout.data_shards, record->length);
   const std::vector<Place> places = co_await layout.places(range.offset, range.length);
-  if (places.size() == 1) co_return one_piece(co_await read_place(record, places.front(), without).result());
-  std::vector<Task<Result<Buffer>>> reads;
-  for (const Place& place : places) reads.push_back(read_place(record, place, without));
+  const TransferWindow::Slot slot = co_await TransferWindow::enter(window_, range.length);
   std::vector<Buffer> pieces;
-  for (Result<Buffer>& part : co_await runtime::join_all(env_.executor(), std::move(reads)))
-    pieces.push_back(co_await std::move(part));
+  if (places.size() == 1) {
+    pieces.push_back(co_await read_place(record, places.front(), without));
+  } else {
+    std::vector<Task<Result<Buffer>>> reads;
+    for (const Place& place : places) reads.push_back(read_place(record, place, without));
+    for (Result<Buffer>& part : co_await runtime::join_all(env_.executor(), std::move(reads)))
+      pieces.push_back(co_await std::move(part));
+  }
+  window_->note_arrived(range.length);
   co_return pieces;
 }
 

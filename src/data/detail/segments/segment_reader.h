@@ -11,6 +11,7 @@
 #include "data/detail/segments/joined_reads.h"
 #include "data/detail/segments/nodes.h"
 #include "data/detail/segments/segment_directory.h"
+#include "data/detail/segments/transfer_window.h"
 #include "data/detail/tier/direct_reader.h"
 
 namespace claudefs::data {
@@ -24,7 +25,8 @@ using ShardMask = u32;
 
 class SegmentReader {
  public:
-  SegmentReader(runtime::Env& env, Nodes& nodes) : env_(env), nodes_(nodes) {}
+  SegmentReader(runtime::Env& env, Nodes& nodes)
+      : env_(env), nodes_(nodes), window_(std::make_shared<TransferWindow>(env.executor(), kReadWindow)) {}
   // `tell` hears of shards that their holder does not have, or that are damaged.
   using BadCopy = std::function<void(const ReportBadCopy&)>;
   void on_bad_copy(BadCopy tell) { tell_ = std::move(tell); }
@@ -66,6 +68,7 @@ class SegmentReader {
 
   runtime::Env& env_;
   Nodes& nodes_;
+  std::shared_ptr<TransferWindow> window_;
   BadCopy tell_;
   DirectReader* direct_ = nullptr;  // clients have one
   JoinedReads* joined_ = nullptr;   // the same
