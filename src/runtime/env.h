@@ -76,6 +76,9 @@ class File {
   // When this succeeds, everything that was written before is durable (fdatasync). After a failure, nothing
   // that was written since the last success may be trusted: never retry (see docs/decisions).
   virtual Task<Result<void>> flush() = 0;
+  // Call this before you rely on what an earlier process wrote. If it was killed, its last writes may not be
+  // durable. If its flush failed, the page cache may show bytes that will never reach the disk.
+  virtual Task<Result<void>> flush_and_drop_cache() = 0;
   // Like write_at, but when this succeeds the written bytes are durable. That is one trip to the kernel
   // instead of two. Bytes written elsewhere in the file may not be durable. A failure means the same as for
   // flush().

@@ -25,14 +25,23 @@ runtime::Offload& Node::offload() { return *offload_; }
 runtime::Network& Node::network() { return *network_; }
 runtime::Disk& Node::disk() { return *disk_; }
 
-void Node::crash() {
+void Node::end_process() {
   CFS_CHECK(up_);
   up_ = false;
-  world_.count_fault("crash");
   executor_->crash();
   world_.drop_events_of(*this);
   network_->crash();
+}
+
+void Node::crash() {
+  world_.count_fault("crash");
+  end_process();
   disk_->crash();
+}
+
+void Node::kill() {
+  world_.count_fault("process killed");
+  end_process();
 }
 
 void Node::restart() {

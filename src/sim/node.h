@@ -39,6 +39,9 @@ class Node final : public runtime::Env {
   bool is_up() const { return up_; }
 
   void crash();
+  // Like crash(), but only the process ends. The next one sees what was not flushed, and a crash may still
+  // take it.
+  void kill();
   void restart();
   // The node runs nothing until `time` has passed, as in a long garbage collection or in a stopped virtual
   // machine.
@@ -99,6 +102,8 @@ class Node final : public runtime::Env {
   SimNetwork& simulated_network() { return *network_; }  // for the other classes of this module
 
  private:
+  void end_process();
+
   World& world_;
   std::string name_;
   u64 index_;

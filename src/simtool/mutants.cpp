@@ -29,6 +29,7 @@ struct UnitTest {
 };
 constexpr UnitTest kUnitTests[] = {
     {"data_blames_holder_for_queue", "test_data", "JoinedReads.NothingIsRebuilt*", true},
+    {"data_floods_line", "test_data", "TransferWindow.*", true},
     {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"data_joins_without_gap", "test_data", "JoinedReads.*", true},
@@ -86,6 +87,9 @@ constexpr UnitTest kUnitTests[] = {
     {"store_empty_range_", "test_store", "EmptyRangesTest.*", true},
     {"store_device_", "test_store", "*Device*", true},
     {"store_trusts_unsynced_superblock", "test_store", "DataDisks.ASuperblockThatWasOpened*", true},
+    {"store_trusts_unsynced_shard", "test_store", "*ShardStoreSim*", true},
+    {"store_replay_reads_cache", "test_store", "LogCrash.WhatIsReplayedAfterAFailedFlushIsDurable", true},
+    {"store_replay_trusts_names", "test_store", "LogCrash.ASpare*", true},
     {"store_formats_unmounted_disk", "test_store", "*ADiskThatIsNotMountedIsLeftAloneUntilItIsReplaced*",
      true},
     {"data_failed_disk_counts", "test_data", "ShardDisks.OneThatFailsIsTakenOutAlone", true},
@@ -301,7 +305,7 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_hard_state_not_written", "test_raft", "Host.AVoteOutlivesACrash", true},
     {"raft_host_answers_lost_proposal", "test_raft", "Host.KeepsEveryAcknowledgedWrite", true},
     {"raft_host_asks_first_members", "test_raft", "Host.AnEmptyNodeAsksThePresentMembers", true},
-    {"raft_host_needs_no_witness", "test_raft", "Host.ANodeThatKnowsNoMembersWaitsForAllNodes", true},
+    {"raft_host_needs_no_witness", "test_raft", "Host.AFounderWithoutItsLog*", true},
     {"raft_host_stands_at_ticks", "test_raft", "Host.FailsOverAtOnceAndTakesLeadersBack", true},
     {"raft_host_left_state_stays", "test_raft", "Host.WhoLeavesAGroupForgetsItsState", true},
     {"raft_host_snapshot_half", "test_raft", "Host.SnapshotsSurviveInterruptionsAndDamage", true},

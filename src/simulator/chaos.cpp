@@ -267,7 +267,7 @@ std::vector<std::string> Chaos::servers_but(const Server& one) const {
 
 void Chaos::bring_down(Server& server, runtime::Duration time) {
   if (!server.machine->is_up()) return;
-  cluster_.crash_server(server);
+  cluster_.crash_or_kill_server(server);
   bring_up_later(server, time);
 }
 void Chaos::bring_up_later(Server& server, runtime::Duration time) {

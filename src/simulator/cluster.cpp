@@ -223,7 +223,7 @@ void Cluster::start_again(u32 number, u64 life) {
   Server& server = *servers_[number];
   if (!server.wanted || server.life != life) return;
   const Errc why = server.started && !*server.started ? server.started->error().code : Errc::ok;
-  crash_server(server);
+  crash_or_kill_server(server);
   // The operator does what the error message says.
   if (why == Errc::corrupt) wipe_server(server);
   // A flipped bit in an empty raw device makes it look used.
@@ -237,12 +237,22 @@ void Cluster::start_again(u32 number, u64 life) {
   start_server(server);
 }
 
-void Cluster::crash_server(Server& server) {
+static void destroy_process(Server& server) {
   server.wanted = false;
-  server.machine->crash();
   server.scope.reset();
   server.node.reset();
   server.started.reset();
+}
+
+void Cluster::crash_server(Server& server) {
+  server.machine->crash();
+  destroy_process(server);
+}
+
+void Cluster::crash_or_kill_server(Server& server) {
+  if (!options_.kills || server.machine->random().next() % 2 == 0) return crash_server(server);
+  server.machine->kill();
+  destroy_process(server);
 }
 
 void Cluster::start_client(Client& client, std::function<void(Client&)> on_ready) {

@@ -41,6 +41,7 @@ struct ClusterOptions {
   // Clients write a sequential stream back as soon as it has this length; 0: as in production.
   u64 flush_run_bytes = 0;
   u32 fast_names = 0;     // bit set of the clients that mount with NameSync::fast
+  bool kills = false;     // half of the times a server ends, its machine keeps running (sim::Node::kill)
   u32 disk_caches = 0;    // bit set of the clients that have one, on a disk with the world's faults
   bool tls = false;       // servers of the first release do not know it
   bool enrolled = false;  // clients have certificates, and not the secret
@@ -101,13 +102,14 @@ class Cluster {
   // at a time, because each takes the next number.
   Server& add_server();
   void start_server(Server& server);
-  void crash_server(Server& server);  // does not restart it
+  void crash_server(Server& server);          // does not restart it
+  void crash_or_kill_server(Server& server);  // see ClusterOptions::kills
   // Erases the whole disk of a server that is down, or only one of its devices.
   void wipe_server(Server& server, const std::string& directory = {});
   void wipe_log(Server& server);             // the Raft log alone
   std::vector<std::string> devices() const;  // of each server; one is "data", without `fast_devices` the home
   void restart_server(Server& server) {
-    if (server.machine->is_up()) crash_server(server);
+    if (server.machine->is_up()) crash_or_kill_server(server);
     start_server(server);
   }
   // `on_ready` runs when the client has a session. It may spawn coroutines on the client's scope.

@@ -90,6 +90,7 @@ Plan draw(u64 seed, bool dense) {
   // A full disk would empty the trash at a time that the model does not know.
   if (plan.fillings != 0) plan.cluster.trash = false;
   plan.power_cut = plan.victim && sim::RandomStream(seed, "power").chance(300'000);
+  plan.cluster.kills = sim::RandomStream(seed, "kills").coin();
   sim::RandomStream clocks(seed, "clocks");
   if (plan.cluster.servers >= 3 && clocks.chance(300'000))
     plan.wrong_clock = static_cast<u32>(clocks.between(0, plan.cluster.servers - 1));
@@ -214,6 +215,7 @@ std::string Plan::to_string() const {
                        cluster.tier->store_after / 1ms, cluster.tier->evict_above * 100,
                        store_faults.to_string());
   if (store_troubles != 0) out += fmt::format(", in trouble {} times a round", store_troubles);
+  if (cluster.kills) out += "; processes are killed";
   if (power_cut) out += "; a power cut";
   if (loses_all) out += "; in the end all servers are lost";
   if (disk_fault) out += fmt::format("; after the first round {}", name_of(*disk_fault));

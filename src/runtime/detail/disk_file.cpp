@@ -55,6 +55,7 @@ Task<Result<void>> UringFile::write_durably_at(u64 offset, std::vector<Buffer> p
   return write_durably(state_, offset, std::move(pieces));
 }
 Task<Result<void>> UringFile::flush() { return do_flush(state_); }
+Task<Result<void>> UringFile::flush_and_drop_cache() { return do_flush_and_drop_cache(state_); }
 Task<Result<void>> UringFile::allocate(u64 size) { return do_allocate(state_, size); }
 Task<Result<void>> UringFile::truncate(u64 size) { return do_truncate(state_, size); }
 Task<Result<u64>> UringFile::size() { return do_size(state_); }
@@ -185,6 +186,14 @@ Task<Result<void>> UringFile::do_flush(Shared state) {
       [&](io_uring_sqe* sqe) { io_uring_prep_fsync(sqe, state->file.get(), IORING_FSYNC_DATASYNC); });
   // Do not try again even after EINTR: it is not known whether the pages count as clean now.
   if (status < 0) co_return fail_errno(-status, "flush " + state->path);
+  co_return Result<void>();
+}
+
+Task<Result<void>> UringFile::do_flush_and_drop_cache(Shared state) {
+  co_await do_flush(state);
+  int error = 0;
+  co_await state->offload.run([&] { error = ::posix_fadvise(state->file.get(), 0, 0, POSIX_FADV_DONTNEED); });
+  if (error != 0) co_return fail_errno(error, "drop the cached pages of " + state->path);
   co_return Result<void>();
 }
 

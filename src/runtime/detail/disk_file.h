@@ -15,6 +15,7 @@ class UringFile final : public File, public DirectFile {
   Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
   Task<Result<void>> flush() override;
+  Task<Result<void>> flush_and_drop_cache() override;
   Task<Result<void>> write_durably_at(u64 offset, std::vector<Buffer> pieces) override;
   Task<Result<void>> allocate(u64 size) override;
   Task<Result<void>> truncate(u64 size) override;
@@ -46,6 +47,7 @@ class UringFile final : public File, public DirectFile {
   static Task<int> reopen_direct(Shared state, int access);
   static Task<void> open_direct(Shared state);
   static Task<Result<void>> do_flush(Shared state);
+  static Task<Result<void>> do_flush_and_drop_cache(Shared state);
   static Task<Result<void>> do_allocate(Shared state, u64 size);
   static Task<Result<void>> do_truncate(Shared state, u64 size);
   static Task<Result<u64>> do_size(Shared state);

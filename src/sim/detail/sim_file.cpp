@@ -25,6 +25,7 @@ Task<Result<void>> SimFile::write_at(u64 offset, std::vector<Buffer> pieces) {
   return do_write(state_, offset, std::move(pieces));
 }
 Task<Result<void>> SimFile::flush() { return do_flush(state_); }
+Task<Result<void>> SimFile::flush_and_drop_cache() { return do_flush_and_drop_cache(state_); }
 Task<Result<void>> SimFile::allocate(u64 size) { return do_resize(state_, size, false); }
 Task<Result<void>> SimFile::truncate(u64 size) { return do_resize(state_, size, true); }
 Task<Result<u64>> SimFile::size() { return do_size(state_); }
@@ -117,6 +118,12 @@ Task<Result<void>> SimFile::do_flush(Shared state) {
   }
   if (!disk.lies_) state->inode->flush(up_to);
   disk.changed();
+  co_return Result<void>();
+}
+
+Task<Result<void>> SimFile::do_flush_and_drop_cache(Shared state) {
+  co_await do_flush(state);
+  state->inode->drop_cache();
   co_return Result<void>();
 }
 

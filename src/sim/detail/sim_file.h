@@ -13,6 +13,7 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
   runtime::Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   runtime::Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
   runtime::Task<Result<void>> flush() override;
+  runtime::Task<Result<void>> flush_and_drop_cache() override;
   runtime::Task<Result<void>> allocate(u64 size) override;
   runtime::Task<Result<void>> truncate(u64 size) override;
   runtime::Task<Result<u64>> size() override;
@@ -35,6 +36,7 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
   static runtime::Task<Result<std::size_t>> do_read(Shared state, u64 offset, MutableByteSpan into);
   static runtime::Task<Result<void>> do_write(Shared state, u64 offset, std::vector<Buffer> pieces);
   static runtime::Task<Result<void>> do_flush(Shared state);
+  static runtime::Task<Result<void>> do_flush_and_drop_cache(Shared state);
   static runtime::Task<Result<void>> do_resize(Shared state, u64 size, bool may_shrink);
   static runtime::Task<Result<u64>> do_size(Shared state);
   static runtime::Task<Result<void>> do_go_direct(Shared state);

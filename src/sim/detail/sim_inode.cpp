@@ -71,6 +71,12 @@ void SimInode::fail_flush(u64 up_to, RandomStream& stream) {
   pending_.erase(pending_.begin(), change);
 }
 
+void SimInode::drop_cache() {
+  frozen_.reset();
+  current_ = durable_;
+  for (const Change& change : pending_) apply(current_, change);
+}
+
 void SimInode::crash(const FaultOptions& faults, RandomStream& stream) {
   frozen_.reset();
   for (const Change& change : pending_) {

@@ -26,8 +26,9 @@ class SimInode {
   u64 latest() const { return latest_; }
   void flush(u64 up_to);
   // For each write that should have become durable: it reached the disk, wholly or in part, or it never will.
-  // Readers still see all of it until a crash.
+  // Readers still see all of it until a crash or drop_cache().
   void fail_flush(u64 up_to, RandomStream& stream);
+  void drop_cache();
   void crash(const FaultOptions& faults, RandomStream& stream);
 
   // For images of the disk (sim/disk_image.h). Returns a copy that never changes; it is the same one until

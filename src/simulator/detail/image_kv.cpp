@@ -59,6 +59,7 @@ runtime::Task<Result<void>> ImageKv::load() {
       co_await env_.disk().open(path("image"), runtime::OpenMode::read_only).result();
   if (!file && file.error().code == Errc::not_found) co_return Result<void>();
   if (!file) co_return fail(file.error());
+  co_await env_.disk().sync_directory(directory_);  // the last process may have died after its rename
   const u64 size = co_await (*file)->size();
   Buffer bytes = Buffer::allocate(size);
   co_await (*file)->read_at(0, bytes.mutable_span());

@@ -98,6 +98,7 @@ Task<Result<FoundDirectory>> look_at_device(runtime::Env& env, std::string path)
   if (units_on(size) == 0)
     co_return fail(Errc::no_space, fmt::format("{} has {} KiB only: give a device, or a file, of some GiB",
                                                path, size / 1024));
+  co_await file->flush_and_drop_cache();
   Buffer head = Buffer::allocate(kGroupsAt, kCopy);
   co_await file->read_at(0, head.mutable_span());
   FoundDirectory out;

@@ -37,6 +37,9 @@ Task<Result<void>> DeviceKeeper::open() {
   if (units_ == 0)
     co_return fail(Errc::no_space,
                    fmt::format("{} has {} KiB: give a device of some GiB", path_, bytes / 1024));
+  if (!CFS_MUTANT(store_device_trusts_unflushed_table,
+                  "store: a node counts on entries of a raw device that a power cut may take"))
+    co_await file_->flush_and_drop_cache();
   Pages wrong;
   std::vector<Piece> found = co_await read_tables(wrong);
   if (!wrong.empty())

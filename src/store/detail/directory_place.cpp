@@ -46,6 +46,7 @@ class DirectoryPlace final : public ShardPlace {
       out.insert(out.end(), found.begin(), found.end());
       directories_.insert(name);
     }
+    if (!directories_.empty()) co_await env_.disk().sync_directory(root_);
     co_return out;
   }
 
@@ -90,6 +91,10 @@ class DirectoryPlace final : public ShardPlace {
       else
         log::warn("store", "not a shard", {log::kv("file", directory + "/" + name)});
     }
+    // The last process may have died after a rename. A repeated write finds that shard and flushes nothing.
+    if (!out.empty() &&
+        !CFS_MUTANT(store_trusts_unsynced_shard, "store: a node counts on a shard that a power cut may take"))
+      co_await env_.disk().sync_directory(directory);
     co_return out;
   }
 

@@ -28,6 +28,10 @@ runtime::Task<Result<std::vector<u32>>> LogFiles::list() {
   runtime::Disk& disk = env_.disk();
   co_await disk.make_directory(directory_);
   const std::vector<std::string> names = co_await disk.list(directory_);
+  // The last process may have died after a rename. A spare must not get its old name back once it is reused.
+  if (!names.empty() &&
+      !CFS_MUTANT(store_replay_trusts_names, "store: a log counts on names that a power cut may undo"))
+    co_await disk.sync_directory(directory_);
   std::vector<u32> numbers;
   for (const std::string& name : names) {
     const std::string whole = directory_ + "/" + name;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "base/probe.h"
 
 namespace claudefs::store::detail {
@@ -36,6 +37,14 @@ Task<Result<FoundFile>> look_at(runtime::Env& env, const LogFiles& files, u32 nu
     found.header = *header;
   }
   co_return found;
+}
+
+// The owner takes all replayed records for durable. Only the last file can have others.
+Task<Result<void>> settle_last_file(runtime::Disk* disk, std::string path) {
+  const std::unique_ptr<File> file = co_await disk->open(std::move(path), runtime::OpenMode::read_write);
+  if (CFS_MUTANT(store_replay_reads_cache, "store: a log replays records that only the page cache has"))
+    co_return co_await file->flush().result();
+  co_return co_await file->flush_and_drop_cache().result();
 }
 
 class Replayer {
@@ -152,6 +161,7 @@ Task<Result<Buffer>> read_whole(File& file, u64 size) {
 Task<Result<LogEnd>> replay_log(runtime::Env& env, LogFiles& files, u32 magic, LogOptions options,
                                 const Replay& replay) {
   const std::vector<u32> numbers = co_await files.list();
+  if (!numbers.empty()) co_await settle_last_file(&env.disk(), files.path(numbers.back()));
   std::vector<FoundFile> found;
   for (u32 number : numbers) found.push_back(co_await look_at(env, files, number, magic));
   Replayer replayer(env, files, options, replay);

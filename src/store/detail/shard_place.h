@@ -26,7 +26,7 @@ class ShardPlace {
   // Names for people: of the directory or device, and of a shard's place.
   virtual const std::string& name() const = 0;
   virtual std::string name_of(const ShardInfo& info) const = 0;
-  // Call this first, and once. Returns the shards that exist.
+  // Call this first, and once. Returns the shards that exist, and makes them durable.
   virtual runtime::Task<Result<std::vector<ShardInfo>>> open() = 0;
   // How many bytes a shard takes, and how many there are for all shards. If the caller keeps within that,
   // there is always room.

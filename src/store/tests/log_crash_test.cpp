@@ -88,35 +88,75 @@ Task<void> live(sim::Node& node, sim::RandomStream& draw, History& history) {
   EXPECT_FALSE(late.has_value()) << "a dead log must stay dead";
 }
 
-void crash_often(u64 seed, bool failing_flushes, std::size_t& opened) {
+struct Faults {
+  bool failing_flushes = false;
+  bool kills = false;  // every other time only the process ends
+};
+
+void crash_often(u64 seed, Faults faults, std::size_t& opened) {
   SCOPED_TRACE(seed);
   sim::World world(seed);
   sim::Node& node = world.add_node("a");
   auto draw = world.stream("test");
   History history;
   for (int round = 0; round < 8; ++round) {
-    if (failing_flushes && draw.coin())
+    if (faults.failing_flushes && draw.coin())
       world.after(draw.between_times(1ms, 60ms), [&node] { node.fail_flushes(1); });
     {
       runtime::Scope scope(node.executor());
       scope.spawn(live(node, draw, history));
       world.run_for(draw.between_times(100us, 80ms));
-      node.crash();
+      if (faults.kills && round % 2 == 0)
+        node.kill();
+      else
+        node.crash();
     }
     node.restart();
   }
   opened += history.opened;
 }
 
-TEST(LogCrash, AcknowledgedRecordsSurviveAndNothingIsInvented) {
+void crash_with_many_seeds(Faults faults) {
   std::size_t opened = 0;
-  for (u64 seed = 1; seed <= 80 && !::testing::Test::HasFailure(); ++seed) crash_often(seed, false, opened);
+  for (u64 seed = 1; seed <= 80 && !::testing::Test::HasFailure(); ++seed) crash_often(seed, faults, opened);
   EXPECT_GT(opened, 300u);
 }
-TEST(LogCrash, NothingIsAcknowledgedAfterAFailedFlush) {
-  std::size_t opened = 0;
-  for (u64 seed = 1; seed <= 80 && !::testing::Test::HasFailure(); ++seed) crash_often(seed, true, opened);
-  EXPECT_GT(opened, 300u);
+
+TEST(LogCrash, AcknowledgedRecordsSurviveAndNothingIsInvented) { crash_with_many_seeds({}); }
+TEST(LogCrash, NothingIsAcknowledgedAfterAFailedFlush) { crash_with_many_seeds({.failing_flushes = true}); }
+TEST(LogCrash, WhatIsReplayedAfterAKillIsDurable) { crash_with_many_seeds({.kills = true}); }
+TEST(LogCrash, WhatIsReplayedAfterAFailedFlushIsDurable) {
+  crash_with_many_seeds({.failing_flushes = true, .kills = true});
+}
+
+// Leaves what a process leaves that is killed while it turns its first file into a spare.
+Task<Result<void>> leave_unsynced_spare(sim::Node* node) {
+  const std::unique_ptr<Log> log = co_await Log::open(*node, "log", kMagic, kSmall, {});
+  const u32 first = (co_await log->append(std::vector<Buffer>(1, record_of(0, 0)))).file;
+  log->roll();
+  co_await log->stop();
+  co_return co_await node->disk().rename(fmt::format("log/{:08x}.log", first), "log/spare.1").result();
+}
+
+TEST(LogCrash, ASpareDoesNotComeBackAsADamagedFile) {
+  for (u64 seed = 1; seed <= 200 && !::testing::Test::HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    sim::World world(seed);
+    sim::Node& node = world.add_node("a");
+    ASSERT_TRUE(sim::run(world, node, leave_unsynced_spare(&node))->has_value());
+    auto draw = world.stream("test");
+    History history;
+    for (std::size_t start = 1; start <= 2; ++start) {
+      {
+        runtime::Scope scope(node.executor());
+        scope.spawn(live(node, draw, history));
+        ASSERT_TRUE(world.run_until([&] { return history.opened == start; }, 1s));
+        world.run_for(draw.between_times(0ms, 1ms));
+        node.crash();
+      }
+      node.restart();
+    }
+  }
 }
 
 // Returns the numbers of the appends that have written behind their own group. A marker there shows it.

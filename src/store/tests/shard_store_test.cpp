@@ -264,5 +264,34 @@ TEST_P(ShardStoreSim, AcknowledgedShardsSurviveCrashesOthersAreWholeOrAbsent) {
   EXPECT_GT(written, 500u);
 }
 
+Task<Result<void>> open_and_check(sim::Node* node, ShardsAt at, Acknowledged* known) {
+  const std::unique_ptr<ShardStore> shards = co_await at.open(*node, 1_GiB);
+  co_await check_all(*shards, at, *known);
+  co_await shards->stop();
+  co_return Result<void>();
+}
+TEST_P(ShardStoreSim, AShardThatIsFoundAfterAKillSurvivesAPowerCut) {
+  const ShardsAt at{"disk", GetParam()};
+  for (u64 seed = 1; seed <= 30 && !::testing::Test::HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    sim::World world(seed);
+    sim::Node& node = world.add_node("a");
+    if (at.raw) node.add_device(at.path, 1_GiB);
+    auto draw = world.stream("test");
+    Acknowledged known;
+    {
+      runtime::Scope scope(node.executor());
+      scope.spawn(live_and_report(node, at, draw, known));
+      world.run_for(draw.between_times(5ms, 20ms));
+      node.kill();
+    }
+    for (int start = 0; start < 2; ++start) {
+      node.restart();
+      ASSERT_TRUE(sim::run(world, node, open_and_check(&node, at, &known))->has_value());
+      node.crash();
+    }
+  }
+}
+
 }  // namespace shard_store_test
 }  // namespace claudefs::store
