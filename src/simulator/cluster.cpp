@@ -93,6 +93,7 @@ Cluster::~Cluster() {
 void Cluster::start_server(Server& server) {
   if (!server.machine->is_up() && !server.bad_disks.empty()) {
     for (const std::string& disk : std::exchange(server.bad_disks, {})) server.machine->wipe_disk(disk);
+    server.lacks_device = false;  // the operator pairs all empty devices, so none is missing afterwards
     world_.count_fault("data disk replaced");
     server.pairs_first = true;
   }
