@@ -44,39 +44,63 @@ concept StrongId = requires(T t) {
   t.value;
 };
 
+namespace detail {
+// The bytes of a varint are worked on as one word, which has the first of them in its lowest bits.
+inline u64 little_endian(u64 word) {
+  return std::endian::native == std::endian::little ? word : std::byteswap(word);
+}
+inline constexpr u64 kMoreBits = 0x8080'8080'8080'8080;  // of each byte: another one follows
+
+// Puts each 7 bits of a number below 2^56 into a byte of their own.
+constexpr u64 spread_sevens(u64 v) {
+  v = (v & 0x0fff'ffff) | (v & 0x00ff'ffff'f000'0000) << 4;
+  v = (v & 0x0000'3fff'0000'3fff) | (v & 0x0fff'c000'0fff'c000) << 2;
+  return (v & 0x007f'007f'007f'007f) | (v & 0x3f80'3f80'3f80'3f80) << 1;
+}
+constexpr u64 gather_sevens(u64 v) {
+  v = (v & 0x007f'007f'007f'007f) | (v & 0x7f00'7f00'7f00'7f00) >> 1;
+  v = (v & 0x0000'3fff'0000'3fff) | (v & 0x3fff'0000'3fff'0000) >> 2;
+  return (v & 0x0fff'ffff) | (v & 0x0fff'ffff'0000'0000) >> 4;
+}
+}  // namespace detail
+
 class Writer {
  public:
+  Writer() = default;
+  Writer(const Writer&) = delete;  // it points into itself
+  Writer& operator=(const Writer&) = delete;
+
   void raw(ByteSpan bytes) {
-    if (!bytes.empty()) std::memcpy(room(bytes.size()), bytes.data(), bytes.size());
-    size_ += bytes.size();
+    if (bytes.empty()) return;
+    make_room(bytes.size());
+    std::memcpy(at_, bytes.data(), bytes.size());
+    at_ += bytes.size();
   }
   void byte(u8 v) {
-    *room(1) = static_cast<char>(v);
-    ++size_;
+    make_room(1);
+    *at_++ = static_cast<char>(v);
   }
   void varint(u64 v) {
-    char* const begin = room(10);
-    char* at = begin;
-    for (; v >= 0x80; v >>= 7) *at++ = static_cast<char>(v | 0x80);
-    *at++ = static_cast<char>(v);
-    size_ += static_cast<std::size_t>(at - begin);
+    if (v >= 0x80 || at_ == end_) return long_varint(v);
+    *at_++ = static_cast<char>(v);
   }
   void fixed32(u32 v) {
-    room(4);
-    size_ += 4;
-    patch32(size_ - 4, v);
+    make_room(4);
+    at_ += 4;
+    patch32(size() - 4, v);
   }
-  std::size_t size() const { return size_; }
+  std::size_t size() const { return static_cast<std::size_t>(at_ - begin_); }
   void patch32(std::size_t at, u32 v) {
-    for (int i = 0; i < 4; ++i) data()[at + i] = static_cast<char>(static_cast<u8>(v >> (8 * i)));
+    const u64 word = detail::little_endian(v);
+    std::memcpy(begin_ + at, &word, 4);
   }
   Buffer finish() && {
-    if (large_.empty()) return Buffer::copy_of(std::string_view(small_.data(), size_));
+    if (large_.empty()) return Buffer::copy_of(std::string_view(begin_, size()));
     return Buffer::adopt(std::move(*this).take());
   }
   std::string take() && {
-    if (large_.empty()) return std::string(small_.data(), size_);
-    large_.resize(size_);
+    if (large_.empty()) return std::string(begin_, size());
+    large_.resize(size());
     return std::move(large_);
   }
 
@@ -86,81 +110,112 @@ class Writer {
  private:
   static constexpr std::size_t kSmall =
       256;  // most rows and messages fit, and cost one allocation at the end
-  char* data() { return large_.empty() ? small_.data() : large_.data(); }
-  char* room(std::size_t bytes) {
-    if (capacity_ - size_ < bytes) grow(bytes);
-    return data() + size_;
+  void make_room(std::size_t bytes) {
+    if (static_cast<std::size_t>(end_ - at_) < bytes) grow(bytes);
   }
   [[gnu::noinline]] void grow(std::size_t bytes) {
-    if (large_.empty()) large_.assign(small_.data(), size_);
-    capacity_ = std::max(2 * capacity_, size_ + bytes + kSmall);
-    large_.resize_and_overwrite(capacity_, [this](char*, std::size_t) { return capacity_; });
+    const std::size_t used = size();
+    const std::size_t room = std::max(2 * static_cast<std::size_t>(end_ - begin_), used + bytes + kSmall);
+    std::string larger;
+    larger.resize_and_overwrite(room, [room](char*, std::size_t) { return room; });
+    std::memcpy(larger.data(), begin_, used);
+    large_ = std::move(larger);
+    begin_ = large_.data();
+    at_ = begin_ + used;
+    end_ = begin_ + room;
+  }
+  [[gnu::noinline]] void long_varint(u64 v) {
+    make_room(10);
+    char* at = at_;
+    for (; v >> 56 != 0; v >>= 7) *at++ = static_cast<char>(v | 0x80);
+    const unsigned more = static_cast<unsigned>(std::bit_width(v | 1) - 1) / 7;  // bytes before the last
+    const u64 word =
+        detail::little_endian(detail::spread_sevens(v) | (detail::kMoreBits & ((u64{1} << 8 * more) - 1)));
+    std::memcpy(at, &word, 8);
+    at_ = at + more + 1;
   }
 
-  std::array<char, kSmall>
-      small_;  // NOLINT(cppcoreguidelines-pro-type-member-init): written before it is read
+  // NOLINTNEXTLINE(cppcoreguidelines-pro-type-member-init): written before it is read
+  std::array<char, kSmall> small_;
   std::string large_;
-  std::size_t size_ = 0, capacity_ = kSmall;
+  char* begin_ = small_.data();
+  char* at_ = begin_;
+  char* end_ = begin_ + kSmall;
 };
 
-// Never reads past its end: after the first bad field, `ok()` is false and all values read as zero.
+// Never reads past its end: after the first bad field, `ok()` is false, nothing is left, and all values read
+// as zero.
 class Reader {
  public:
-  explicit Reader(ByteSpan bytes) : bytes_(bytes) {}
+  explicit Reader(ByteSpan bytes) : at_(bytes.data()), end_(at_ + bytes.size()) {}
   // Buffers that are read from here share the block of `whole` instead of copying.
-  explicit Reader(const Buffer& whole) : bytes_(whole.span()), whole_(&whole) {}
+  explicit Reader(const Buffer& whole) : at_(whole.data()), end_(at_ + whole.size()), whole_(&whole) {}
   bool ok() const { return ok_; }
-  void spoil() { ok_ = false; }
-  std::size_t left() const { return bytes_.size() - at_; }
+  void spoil() {
+    ok_ = false;
+    end_ = at_;
+  }
+  std::size_t left() const { return static_cast<std::size_t>(end_ - at_); }
   ByteSpan raw(std::size_t n) {
-    if (!ok_ || n > left()) {
-      ok_ = false;
+    if (n > left()) {
+      spoil();
       return {};
     }
-    ByteSpan out = bytes_.subspan(at_, n);
-    at_ += n;
-    return out;
+    return {std::exchange(at_, at_ + n), n};
   }
   u8 byte() {
-    ByteSpan b = raw(1);
-    return b.empty() ? 0 : static_cast<u8>(b[0]);
+    if (at_ != end_) return static_cast<u8>(*at_++);
+    spoil();
+    return 0;
   }
   u64 varint() {
-    const std::size_t most = ok_ ? std::min<std::size_t>(left(), 10) : 0;
-    const std::byte* const begin = bytes_.data() + at_;
+    if (at_ == end_ || static_cast<u8>(*at_) >= 0x80) return long_varint();
+    return static_cast<u8>(*at_++);
+  }
+  u32 fixed32() {
+    u64 word = 0;
+    if (const ByteSpan bytes = raw(4); !bytes.empty()) std::memcpy(&word, bytes.data(), 4);
+    return static_cast<u32>(detail::little_endian(word));
+  }
+  Buffer buffer(std::size_t n) {
+    const ByteSpan bytes = raw(n);
+    if (!ok_) return {};
+    if (whole_ == nullptr) return Buffer::copy_of(bytes);
+    return whole_->slice(static_cast<std::size_t>(bytes.data() - whole_->data()), n);
+  }
+  void limit_to(std::size_t n) { end_ = at_ + std::min(n, left()); }
+
+  template <class T>
+  void get(T& v);
+
+ private:
+  [[gnu::noinline]] u64 long_varint() {
+    if (left() >= 8) {
+      u64 word = 0;
+      std::memcpy(&word, at_, 8);
+      word = detail::little_endian(word);
+      if (const u64 last_bytes = ~word & detail::kMoreBits; last_bytes != 0) {
+        at_ += std::countr_zero(last_bytes) / 8 + 1;
+        return detail::gather_sevens(word & (last_bytes ^ (last_bytes - 1)));
+      }
+    }
+    const std::size_t most = std::min<std::size_t>(left(), 10);
     u64 v = 0;
     for (std::size_t i = 0; i < most; ++i) {
-      const u8 b = static_cast<u8>(begin[i]);
+      const u8 b = static_cast<u8>(at_[i]);
       if (i == 9 && b > 1) break;
       v |= u64{b & 0x7fu} << (7 * i);
       if ((b & 0x80) != 0) continue;
       at_ += i + 1;
       return v;
     }
-    ok_ = false;
+    spoil();
     return 0;
   }
-  u32 fixed32() {
-    ByteSpan b = raw(4);
-    u32 v = 0;
-    for (std::size_t i = 0; i < b.size(); ++i) v |= u32{static_cast<u8>(b[i])} << (8 * i);
-    return v;
-  }
-  Buffer buffer(std::size_t n) {
-    const std::size_t at = at_;
-    ByteSpan b = raw(n);
-    if (!ok_) return {};
-    return whole_ != nullptr ? whole_->slice(at, n) : Buffer::copy_of(b);
-  }
-  void limit_to(std::size_t n) { bytes_ = bytes_.first(at_ + n); }
 
-  template <class T>
-  void get(T& v);
-
- private:
-  ByteSpan bytes_;
+  const std::byte* at_;
+  const std::byte* end_;
   const Buffer* whole_ = nullptr;
-  std::size_t at_ = 0;
   bool ok_ = true;
 };
 
@@ -273,7 +328,11 @@ void Reader::get(T& v) {
     if (s < std::numeric_limits<T>::min() || s > std::numeric_limits<T>::max()) spoil();
     v = static_cast<T>(s);
   } else if constexpr (std::is_same_v<T, std::string>) {
-    v = std::string(as_text(raw(varint())));
+    const ByteSpan text = raw(varint());
+    if (text.empty())
+      v.clear();
+    else
+      v = std::string(as_text(text));
   } else if constexpr (std::is_same_v<T, Buffer>) {
     v = buffer(varint());
   } else if constexpr (detail::is_byte_array<T>) {
@@ -332,8 +391,9 @@ std::string encode_text(const T& message) {
   return std::move(out).take();
 }
 
+// Fills a message that has its defaults. This saves moving a large one from result to result.
 template <Fielded T>
-Result<T> decode(Reader in) {
+Result<void> decode_into(Reader in, T& message) {
   in.byte();
   const u8 least = in.byte();
   const u32 length = in.fixed32();
@@ -341,9 +401,14 @@ Result<T> decode(Reader in) {
   if (least > detail::version_of<T>())
     return fail(Errc::wrong_version, "message needs a newer claudefs; upgrade this node");
   in.limit_to(length);
-  T message{};
   in.get(message);
   if (!in.ok()) return fail(Errc::corrupt, "message does not decode");
+  return {};
+}
+template <Fielded T>
+Result<T> decode(Reader in) {
+  Result<T> message{std::in_place};
+  if (Result<void> read = decode_into(in, *message); !read) message = fail(std::move(read.error()));
   return message;
 }
 // Buffers inside the result share the block of `bytes`.

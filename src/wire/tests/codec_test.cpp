@@ -68,6 +68,45 @@ TEST(Codec, EveryTruncationIsRefused) {
     EXPECT_EQ(decode<Outer>(whole.span().first(n)).error().code, Errc::corrupt) << n;
 }
 
+std::string plain_varint(u64 v) {
+  std::string out;
+  for (; v >= 0x80; v >>= 7) out.push_back(static_cast<char>(v | 0x80));
+  out.push_back(static_cast<char>(v));
+  return out;
+}
+
+// Reader and writer work on words where there is room, and on bytes near an end.
+TEST(Codec, VarintsOfEveryLengthAreTheSameAtEveryPlace) {
+  std::mt19937_64 random(7);
+  for (unsigned bits = 0; bits < 64; ++bits) {
+    const u64 least = u64{1} << bits;
+    for (const u64 v : {least - 1, least, least | (random() & (least - 1)), least | (least - 1)})
+      for (std::size_t around = 0; around < 12; ++around) {
+        const std::string before(245 + around, 'b'), after(around, '\xff');  // a writer grows at 256 bytes
+        Writer out;
+        out.raw(as_bytes(before));
+        out.varint(v);
+        out.raw(as_bytes(after));
+        const std::string bytes = std::move(out).take();
+        ASSERT_EQ(bytes, before + plain_varint(v) + after) << v;
+        Reader in(as_bytes(bytes).subspan(before.size()));
+        ASSERT_EQ(in.varint(), v);
+        ASSERT_EQ(in.left(), after.size()) << v;
+      }
+  }
+}
+
+TEST(Codec, AVarintThatDoesNotEndOrFitIsRefused) {
+  std::vector<std::string> bad{std::string(9, '\xff') + '\x02'};
+  for (std::size_t length = 0; length < 13; ++length) bad.emplace_back(length, '\x80');
+  for (const std::string& bytes : bad) {
+    Reader in(as_bytes(bytes));
+    EXPECT_EQ(in.varint(), 0u);
+    EXPECT_FALSE(in.ok()) << bytes.size();
+    EXPECT_EQ(in.byte(), 0);
+  }
+}
+
 TEST(Codec, RandomDamageNeverCrashes) {
   std::mt19937_64 random(1);
   const Buffer whole = encode(sample());
