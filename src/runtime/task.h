@@ -71,6 +71,11 @@ struct PromiseBase {
   ~PromiseBase() = default;
 };
 
+// If clang sees a frame's end, it puts that frame into the caller's, and so on for all that a coroutine might
+// ever await. Common calls would then allocate up to 200 KiB, mostly for rare paths, and too much for the
+// heap's fast path.
+[[gnu::noinline]] inline void destroy_frame(std::coroutine_handle<> frame) noexcept { frame.destroy(); }
+
 template <class T>
 struct Promise;
 
@@ -216,7 +221,7 @@ class [[nodiscard]] Task {
   friend promise_type;
   explicit Task(std::coroutine_handle<promise_type> handle) : handle_(handle) {}
   void reset() {
-    if (handle_) std::exchange(handle_, {}).destroy();
+    if (handle_) detail::destroy_frame(std::exchange(handle_, {}));
   }
   std::coroutine_handle<promise_type> handle_;
 };
