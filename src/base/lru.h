@@ -14,6 +14,7 @@ template <class Key, class Value>
 class Lru {
  public:
   explicit Lru(u64 cost_max) : cost_max_(cost_max) {}
+  Lru(Lru&&) = default;  // a copy would point at the entries of the original
   // The pointer is valid until the next put() or erase().
   Value* find(const Key& key) {
     const auto it = index_.find(key);
@@ -27,19 +28,16 @@ class Lru {
     return it == index_.end() ? nullptr : &it->second->value;
   }
   void put(const Key& key, Value value, u64 cost) {
-    erase(key);
-    if (cost > cost_max_) return;
-    order_.push_front({key, std::move(value), cost});
-    index_[key] = order_.begin();
+    if (cost > cost_max_) return erase(key);
+    const auto [it, is_new] = index_.try_emplace(key);
+    order_.push_front({it, std::move(value), cost});
     cost_ += cost;
-    while (cost_ > cost_max_) erase(Key(order_.back().key));
+    if (!is_new) drop(it->second);
+    it->second = order_.begin();
+    while (cost_ > cost_max_) erase_at(order_.back().in_index);
   }
   void erase(const Key& key) {
-    const auto it = index_.find(key);
-    if (it == index_.end()) return;
-    cost_ -= it->second->cost;
-    order_.erase(it->second);
-    index_.erase(it);
+    if (const auto it = index_.find(key); it != index_.end()) erase_at(it);
   }
   void clear() {
     order_.clear();
@@ -49,15 +47,27 @@ class Lru {
   u64 cost() const { return cost_; }
 
  private:
+  struct Entry;
+  using Place = typename std::list<Entry>::iterator;
+  using Index = std::map<Key, Place>;
   struct Entry {
-    Key key;
+    typename Index::iterator in_index;
     Value value;
     u64 cost;
   };
+  void drop(Place entry) {
+    cost_ -= entry->cost;
+    order_.erase(entry);
+  }
+  void erase_at(typename Index::iterator it) {
+    drop(it->second);
+    index_.erase(it);
+  }
+
   const u64 cost_max_;
   u64 cost_ = 0;
   std::list<Entry> order_;
-  std::map<Key, typename std::list<Entry>::iterator> index_;
+  Index index_;
 };
 
 }  // namespace claudefs
