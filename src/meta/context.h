@@ -50,6 +50,8 @@ class ApplyContext : public ReadContext {
   virtual InodeId given_inode() const { return {}; }
   // True if the session has set aside quota for what this command makes (meta/allowance.h).
   virtual bool uses_allowance() const { return false; }
+  // False where a client runs a step: it keeps no sums of quotas and usage, and no references to chunks.
+  virtual bool keeps_accounts() const { return true; }
   // 1, 2, 3, ... a counter of this shard.
   virtual u64 next(std::string_view counter) = 0;
   // Says that a directory was made, so that nobody searches for entries that it cannot have yet.
@@ -68,11 +70,10 @@ class ApplyContext : public ReadContext {
 
 template <class T>
 std::optional<T> ReadContext::load(std::string_view key) const {
-  std::optional<std::string> bytes = get(key);
-  if (!bytes) return std::nullopt;
-  Result<T> value = wire::decode<T>(as_bytes(*bytes));
-  CFS_CHECK(value.has_value());
-  return std::move(*value);
+  std::optional<T> value;
+  if (const std::optional<std::string> bytes = get(key))
+    CFS_CHECK(wire::decode_into(wire::Reader(as_bytes(*bytes)), value.emplace()).has_value());
+  return value;
 }
 
 }  // namespace claudefs::meta

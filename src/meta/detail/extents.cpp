@@ -173,6 +173,7 @@ void ContentEdit::discard_all() {
 }
 
 void ContentEdit::finish(bool touched) {
+  if (!context_.keeps_accounts()) return;
   emit_deltas(context_, deltas_, inode_.volume);
   want_chunks(context_, inode_.volume, deltas_);
   change_usage(context_, {.inline_bytes = inline_bytes_});

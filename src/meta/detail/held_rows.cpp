@@ -16,6 +16,7 @@ namespace claudefs::meta {
 namespace {
 
 constexpr std::size_t kRowCosts = 96;         // bytes, beside its key and value
+constexpr std::size_t kRowsOfStep = 8;        // most steps change fewer
 constexpr std::size_t kSortedForMiss = 2048;  // so many entries are sorted in the time of one question
 
 // The client has only these tables of a shard. The others look empty: nobody has a quota, and nothing is
@@ -94,7 +95,9 @@ class HeldRows::Reader final : public ReadContext {
 class HeldRows::Change final : public ApplyContext {
  public:
   Change(HeldRows& rows, ShardId shard, SessionId session)
-      : rows_(rows), reader_(rows, shard), request_{session, 0, 0} {}
+      : rows_(rows), reader_(rows, shard), request_{session, 0, 0} {
+    undo_.reserve(kRowsOfStep);
+  }
   ~Change() override {
     for (auto at = undo_.rbegin(); at != undo_.rend(); ++at) rows_.set(at->first, std::move(at->second));
   }
@@ -115,6 +118,7 @@ class HeldRows::Change final : public ApplyContext {
   const cluster::RequestId& request() const override { return request_; }
   void emit(ShardId, u16, Buffer) override {}  // the shard sends its messages when it runs the step
   bool lacks(const QuotaSubject&, const QuotaUse&) override { return false; }
+  bool keeps_accounts() const override { return false; }
   u64 next(std::string_view) override { return 0; }
 
  private:

@@ -113,7 +113,7 @@ void remove_dentry(ApplyContext& context, InodeId directory, u64 cookie) {
 }
 
 void change_usage(ApplyContext& context, UsageChange change) {
-  if (change == UsageChange{}) return;
+  if (change == UsageChange{} || !context.keeps_accounts()) return;
   ShardUsageReply usage = context.load<ShardUsageReply>(usage_key()).value_or(ShardUsageReply{});
   usage.inodes += static_cast<u64>(change.inodes);
   usage.logical_bytes += static_cast<u64>(change.logical_bytes);

@@ -194,7 +194,7 @@ void charge(ApplyContext& context, InodeId inode, const Charge& before, const Ch
   if (CFS_MUTANT(meta_quota_forgets_chown, "meta: what a file costs stays with its former owner") &&
       before.use.inodes != 0 && after.use.inodes != 0)
     after.payers.uid = before.payers.uid;
-  if (before == after ||
+  if (before == after || !context.keeps_accounts() ||
       (CFS_MUTANT(meta_quota_charges_the_dead, "meta: an inode that goes is still charged for") &&
        after.use.inodes == 0))
     return;

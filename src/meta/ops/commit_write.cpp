@@ -54,9 +54,12 @@ CommitWrite at_the_end(const CommitWrite& asked, u64 end) {
 
 Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::optional<Time> changed) {
   TRY(check_free(context, inode_lock(asked.inode), false));
-  TRY_ASSIGN(Inode inode, load_inode(context, asked.inode));
+  TRY_ASSIGN(const Inode before, load_inode(context, asked.inode));
+  Inode inode = before;
   const Time now = std::max(inode.changed, changed.value_or(context.now()));
-  const CommitWrite op = asked.appended_from ? at_the_end(asked, inode.size) : asked;
+  std::optional<CommitWrite> appended;
+  if (asked.appended_from) appended = at_the_end(asked, inode.size);
+  const CommitWrite& op = appended ? *appended : asked;
   TRY(check(context, op, inode));
 
   u64 size = std::max(inode.size, op.size_at_least.value_or(0));
@@ -81,17 +84,17 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
     inode.modified = *op.modified;
     inode.changed = now;
   }
-  store_inode(context, inode);
-  InodeReply reply{std::move(inode)};
-  for (SetAttributes change : op.then) {
-    change.inode = op.inode;
-    TRY_ASSIGN(reply, apply_set_attributes(context, change));
+  store_inode(context, before, inode);
+  if (op.then.empty()) return InodeReply{std::move(inode)};
+  for (const SetAttributes& change : op.then) {
+    TRY_ASSIGN(inode, set_attributes(context, change, inode));
   }
-  if (changed && !op.then.empty()) {
-    reply.inode.changed = now;
-    store_inode(context, reply.inode);
+  if (changed && inode.changed != now) {
+    const Inode stamped = inode;
+    inode.changed = now;
+    store_inode(context, stamped, inode);
   }
-  return reply;
+  return InodeReply{std::move(inode)};
 }
 
 Result<InodeReply> apply_commit_write(ApplyContext& context, const CommitWrite& op) {

@@ -53,7 +53,8 @@ Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, cons
 Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& op,
                                       const FindDentryReply& there_is, Time now);
 
-Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttributes& op);
+// Changes and stores `before`, which no transaction has locked. Does not look at `op.inode`.
+Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, const Inode& before);
 Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtents& op);
 Result<FindDentryReply> read_dentry(const ReadContext& context, const FindDentry& op);
 Result<ListLimitsReply> read_limits(const ReadContext& context, const ListLimits& op);

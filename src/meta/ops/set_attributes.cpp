@@ -95,9 +95,8 @@ Result<void> resize(ApplyContext& context, Inode& inode, u64 size) {
 
 }  // namespace
 
-Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttributes& op) {
-  TRY(check_free(context, inode_lock(op.inode), false));
-  TRY_ASSIGN(Inode inode, load_inode(context, op.inode));
+Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, const Inode& before) {
+  Inode inode = before;
   TRY(check(context, op, inode));
   if (is_split(inode) && !op.size) return fail(Errc::cross_device, "its fragments follow");
   if (op.size) {
@@ -117,11 +116,18 @@ Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttribut
   if (op.accessed) inode.accessed = *op.accessed;
   if (op.modified) inode.modified = *op.modified;
   inode.changed = std::max(inode.changed, context.now());
-  store_inode(context, inode);
-  return InodeReply{inode};
+  store_inode(context, before, inode);
+  return inode;
 }
 
 namespace {
+
+Result<InodeReply> apply_set_attributes(ApplyContext& context, const SetAttributes& op) {
+  TRY(check_free(context, inode_lock(op.inode), false));
+  TRY_ASSIGN(const Inode before, load_inode(context, op.inode));
+  TRY_ASSIGN(Inode inode, set_attributes(context, op, before));
+  return InodeReply{std::move(inode)};
+}
 
 Result<Plan<InodeReply>> plan_set_directory(const ReadContext& context, const SetAttributes& op, Time now) {
   TRY(check_free(context, inode_lock(op.inode), false));
