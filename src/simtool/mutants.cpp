@@ -306,6 +306,8 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_answers_lost_proposal", "test_raft", "Host.KeepsEveryAcknowledgedWrite", true},
     {"raft_host_asks_first_members", "test_raft", "Host.AnEmptyNodeAsksThePresentMembers", true},
     {"raft_host_needs_no_witness", "test_raft", "Host.AFounderWithoutItsLog*", true},
+    {"raft_host_read_leaves_silent", "test_raft", "Host.AReadWakesAGroupOfOne", true},
+    {"raft_repeats_slow_appends", "test_raft", "Core.*EntriesTravelOnce*", true},
     {"raft_host_stands_at_ticks", "test_raft", "Host.FailsOverAtOnceAndTakesLeadersBack", true},
     {"raft_host_left_state_stays", "test_raft", "Host.WhoLeavesAGroupForgetsItsState", true},
     {"raft_host_snapshot_half", "test_raft", "Host.SnapshotsSurviveInterruptionsAndDamage", true},

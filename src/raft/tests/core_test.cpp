@@ -133,6 +133,70 @@ TEST(Core, EntriesOfEarlierTermsCommitOnlyBeneathOneOfOurs) {
   EXPECT_EQ(core.commit(), LogIndex{3});
 }
 
+// A leader whose follower kA answers heartbeats at once, and appends only when the test says so.
+class SlowFollower {
+ public:
+  SlowFollower() {
+    core.tick(now);
+    core.step(message(MessageKind::pre_vote_reply, kA, 4), now);
+    core.step(message(MessageKind::vote_reply, kA, 4), now);
+  }
+  void wait(runtime::Duration time) {
+    for (const Instant end = now + time; now < end; now = now + 50ms) {
+      core.tick(now);
+      (void)grants(core);
+      for (const Message& sent : core.take(now).messages) {
+        if (sent.to != kA) continue;
+        for (const Entry& entry : sent.entries) entries.push_back(entry.index.value);
+        if (sent.kind == MessageKind::append && sent.entries.empty()) asked_for = sent.index.value;
+        if (sent.kind != MessageKind::heartbeat) continue;
+        Message reply = message(MessageKind::heartbeat_reply, kA, 4);
+        reply.stamp = sent.stamp;
+        core.step(reply, now);
+      }
+    }
+  }
+  void acknowledge(u64 index) { core.step(message(MessageKind::append_reply, kA, 4, index), now); }
+  void propose(int count) {
+    for (int i = 0; i < count; ++i) EXPECT_TRUE(core.propose(Buffer::copy_of("command"), now));
+  }
+
+  Core core{options(), recovered({Term{3}, NodeId{}}), kStart};
+  Instant now = kStart + 2s;
+  std::vector<u64> entries;      // that were sent to kA, in order
+  std::optional<u64> asked_for;  // by the last append without entries
+};
+
+TEST(Core, SlowEntriesTravelOnce) {
+  SlowFollower slow;
+  slow.wait(2s);
+  EXPECT_EQ(slow.asked_for, 0u);
+  slow.acknowledge(1);
+  slow.propose(3);
+  slow.wait(3s);
+  EXPECT_EQ(slow.asked_for, 4u);
+  slow.acknowledge(4);
+  slow.wait(1s);
+  EXPECT_EQ(slow.entries, (std::vector<u64>{1, 2, 3, 4}));
+  EXPECT_EQ(slow.core.commit(), LogIndex{4});
+}
+
+TEST(Core, LostEntriesTravelOnceMore) {
+  SlowFollower slow;
+  slow.wait(50ms);
+  slow.acknowledge(1);
+  slow.propose(3);
+  slow.wait(1s);
+  ASSERT_EQ(slow.asked_for, 4u);
+  Message lacks = message(MessageKind::append_reply, kA, 4, 4);
+  lacks.reject = true;
+  lacks.hint_index = LogIndex{2};
+  lacks.hint_term = Term{4};
+  slow.core.step(lacks, slow.now);
+  slow.wait(2s);
+  EXPECT_EQ(slow.entries, (std::vector<u64>{1, 2, 3, 4, 3, 4}));
+}
+
 // Returns the quiescent leader of a group of three. Its messages are still in its outputs.
 Core silent_leader() {
   CoreOptions made = options();

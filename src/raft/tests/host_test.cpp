@@ -528,6 +528,23 @@ TEST(Host, IdleGroupsFallSilentAndFailOver) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
+// A silent shard prolongs no leases of clients. If reads left it silent, no client could cache anything.
+TEST(Host, AReadWakesAGroupOfOne) {
+  HostCluster cluster(22, {}, 1);
+  cluster.founders = 1;
+  cluster.boot(0);
+  cluster.world().run_for(10s);
+  Host& host = *cluster.member(0).host;
+  ASSERT_TRUE(host.status(ShardId{0}).quiescent);
+  const auto read = sim::run(cluster.world(), *cluster.member(0).node, host.read_barrier(ShardId{0}));
+  ASSERT_TRUE(read && *read);
+  cluster.world().run_for(1s);
+  EXPECT_FALSE(host.status(ShardId{0}).quiescent);
+  EXPECT_TRUE(host.status(ShardId{1}).quiescent);
+  cluster.world().run_for(5s);
+  EXPECT_TRUE(host.status(ShardId{0}).quiescent);
+}
+
 TEST(Host, OneSeedHasOneHistory) {
   const auto life = [] {
     HostCluster cluster(77);

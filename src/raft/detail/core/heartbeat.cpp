@@ -93,18 +93,23 @@ void Core::on_heartbeat_reply(const Message& message, Instant now) {
   if (role_ != Role::leader || it == peers_.end()) return;
   Progress& progress = it->second;
   progress.stamp = std::max(progress.stamp, message.stamp);
-  progress.paused = false;
   if (message.wants_snapshot) needs_snapshot_at(message.from, progress, now);
-  // Appends get lost when a queue overflows or a connection breaks. Then start again after the last entry
-  // that matched.
+  confirm_reads();
+  // Appends get lost when a queue overflows or a connection breaks. But the line or the follower's disk may
+  // just be slow, and to send the entries again would make that worse. So ask with an append without entries:
+  // the follower acknowledges all before it, or says what it lacks.
   const bool stalled = progress.state == Progress::State::replicate && !progress.in_flight.empty() &&
                        now - progress.moved_at > 4 * options_.heartbeat;
-  if (stalled) {
-    CFS_PROBE(raft_appends_stalled, "appends got lost with a connection and are sent again");
+  if (!stalled && !(progress.state == Progress::State::probe && progress.paused)) return;
+  if (stalled)
+    CFS_PROBE(raft_appends_stalled, "appends are not answered, so the leader asks what has arrived");
+  progress.moved_at = now;
+  if (CFS_MUTANT(raft_repeats_slow_appends, "raft: entries that are only slow are sent again and again"))
     progress.begin_probe();
-    progress.moved_at = now;
-  }
-  confirm_reads();
+  else if (log_.term_at(LogIndex{progress.next.value - 1}))
+    emit_append(message.from, progress, {}, now);
+  else
+    needs_snapshot_at(message.from, progress, now);
 }
 
 }  // namespace claudefs::raft

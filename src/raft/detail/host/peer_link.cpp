@@ -33,7 +33,8 @@ bool PeerLink::wants_answer(const RaftMessages& batch, std::size_t bytes) {
 }
 
 void PeerLink::queue(Message message) {
-  Lane& lane = message.entries.empty() ? urgent_ : bulk_;
+  // An append without entries asks whether those before it have arrived, so it must not overtake them.
+  Lane& lane = message.kind == MessageKind::append ? bulk_ : urgent_;
   lane.bytes += message.bytes();
   lane.waiting.push_back(std::move(message));
   while (lane.bytes > limits_.queue_bytes && lane.waiting.size() > 1) {

@@ -66,7 +66,12 @@ runtime::Task<Result<void>> HostImpl::read_barrier(ShardId id) {
                  "raft: a read is served without lease or quorum: a stale leader answers") &&
       group->announced)
     co_return Result<void>{};
-  if (holds_lease(id) && group->core.applied_index() >= group->core.commit()) co_return Result<void>{};
+  // An only voter never loses its lease. It must wake all the same, or its clients get no leases of theirs.
+  const bool must_wake =
+      group->core.is_quiescent() &&
+      !CFS_MUTANT(raft_host_read_leaves_silent, "raft: a read does not wake a group of one");
+  if (!must_wake && holds_lease(id) && group->core.applied_index() >= group->core.commit())
+    co_return Result<void>{};
   const u64 read = next_read_++;
   auto waiter = std::make_shared<runtime::Promised<Result<LogIndex>>>(env_.executor());
   CFS_PROBE(raft_host_read_index, "a read without a lease asks a quorum");
