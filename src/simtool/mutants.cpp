@@ -30,6 +30,7 @@ struct UnitTest {
 constexpr UnitTest kUnitTests[] = {
     {"data_blames_holder_for_queue", "test_data", "JoinedReads.NothingIsRebuilt*", true},
     {"data_floods_line", "test_data", "TransferWindow.*", true},
+    {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},
     {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"data_joins_without_gap", "test_data", "JoinedReads.*", true},

@@ -11,7 +11,10 @@ namespace {
 
 using namespace std::chrono_literals;
 constexpr std::size_t kBatchSteps = 256;
-constexpr std::size_t kBatchBytes = 512 << 10;
+constexpr std::size_t kBatchBytesLeast = 32 << 10;
+// A request that takes 2 s is sent again, to each replica. On a full line that would make the next one late,
+// too.
+constexpr runtime::Duration kBatchTakes = 700ms;
 constexpr std::size_t kContentMost = 16 << 20;
 constexpr std::size_t kItemsMost = 1 << 15;  // with applied ones behind a step that waits
 constexpr std::size_t kRunsApartMost = 4;    // so many batches in a row take as long as one transaction
@@ -76,7 +79,7 @@ void StepQueue::push(Item item) {
     running_ = true;
     common_.scope.spawn(run());
   }
-  if (open_ >= kBatchSteps || bytes_ >= kBatchBytes) grew_.notify_all();
+  if (open_ >= kBatchSteps || bytes_ >= batch_bytes_) grew_.notify_all();
 }
 
 void StepQueue::keep_place(InodeId file, u64 bytes) {
@@ -109,7 +112,7 @@ std::vector<InodeId> StepQueue::touched() const {
 }
 
 bool StepQueue::is_full() const {
-  return open_ >= 3 * kBatchSteps || bytes_ >= 3 * kBatchBytes || content_bytes_ >= kContentMost ||
+  return open_ >= 3 * kBatchSteps || bytes_ >= 3 * batch_bytes_ || content_bytes_ >= kContentMost ||
          items_.size() >= kItemsMost;
 }
 
@@ -173,7 +176,7 @@ StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
       break;
     if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
     if (of_one_shard && !batch.empty() && item.shard != at(batch.front()).shard) break;
-    if (batch.size() == kBatchSteps || bytes >= kBatchBytes) break;
+    if (batch.size() == kBatchSteps || bytes >= batch_bytes_) break;
     bytes += item.bytes;
     batch.push_back(number);
   }
@@ -185,7 +188,7 @@ bool StepQueue::is_due(const Batch& batch) const {
   const Item& oldest = at(batch.front());
   const Item& next = at(std::min(batch.back() + 1, counts_.made));
   const bool is_cut = next.stage != Stage::kept && open_ >= kBatchSteps;
-  const bool is_whole = batch.size() == kBatchSteps || bytes_ >= kBatchBytes || is_cut;
+  const bool is_whole = batch.size() == kBatchSteps || bytes_ >= batch_bytes_ || is_cut;
   return is_whole || wanted_ >= batch.front() || common_.env.now() - oldest.added >= kGather;
 }
 
@@ -228,9 +231,11 @@ Task<void> StepQueue::send(ShardId shard, Batch batch) {
   const u64 era = era_;
   meta::ApplySteps steps = message_of(batch);
   const std::vector<ShardId> shards = steps.shards.empty() ? std::vector{shard} : steps.shards;
+  const runtime::Instant began = common_.env.now();
   const Result<void> done = co_await send_(shard, std::move(steps)).result();
   if (era != era_) co_return;
   if (done) {
+    fit_batches_to(common_.env.now() - began);
     applied(batch);
   } else if (done.error().code == Errc::conflict) {
     (void)co_await store_again(batch).result();
@@ -245,6 +250,12 @@ Task<void> StepQueue::send(ShardId shard, Batch batch) {
   }
   for (const ShardId each : shards) under_way_.erase(each);
   grew_.notify_all();
+}
+
+void StepQueue::fit_batches_to(runtime::Duration last_took) {
+  if (CFS_MUTANT(client_batches_outgrow_line, "client: batches stay as large however long they take")) return;
+  const auto fitting = static_cast<i64>(batch_bytes_) * kBatchTakes / std::max(last_took, kBatchTakes / 2);
+  batch_bytes_ = std::clamp(static_cast<std::size_t>(fitting), kBatchBytesLeast, kBatchBytesMost);
 }
 
 void StepQueue::applied(const Batch& batch) {

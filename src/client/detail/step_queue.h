@@ -67,6 +67,7 @@ class StepQueue {
   bool is_any_silent() const;  // a shard is, so that steps for the others overtake its steps
 
  private:
+  static constexpr std::size_t kBatchBytesMost = 512 << 10;
   enum class Stage : u8 { kept, waiting, sent, applied };  // kept: the step itself is not there yet
   struct Item {
     ShardId shard{};
@@ -99,6 +100,7 @@ class StepQueue {
   Task<void> run();
   Task<void> send(ShardId shard, Batch batch);
   Task<Result<void>> store_again(Batch batch);
+  void fit_batches_to(runtime::Duration last_took);
   void applied(const Batch& batch);
 
   Common common_;
@@ -112,6 +114,7 @@ class StepQueue {
   std::size_t bytes_ = 0;                          // of their bodies
   std::size_t content_bytes_ = 0;                  // and of chunks that are kept for them
   std::size_t copies_ = 0;                         // those of them with StoreAgain::is_copy
+  std::size_t batch_bytes_ = kBatchBytesMost;      // a batch is whole with so many
   ChangeCounts counts_;
   u64 wanted_ = 0;  // somebody waits for all up to this number
   u64 era_ = 0;     // grows when all is dropped

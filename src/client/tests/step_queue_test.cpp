@@ -27,7 +27,7 @@ struct StepQueueTest : ::testing::Test {
     if (!batch.shards.empty()) ++transactions;
     sent.push_back(now);
     while (silent.contains(shard)) co_await node.executor().sleep(10ms);
-    co_await node.executor().sleep(1ms);
+    co_await node.executor().sleep(1ms + step_takes * std::ssize(batch.steps));
     if (answers.empty()) co_return Result<void>();
     Result<void> answer = std::move(answers.front());
     answers.pop_front();
@@ -56,6 +56,7 @@ struct StepQueueTest : ::testing::Test {
   runtime::Scope scope{node.executor()};
   std::vector<Sent> sent;
   std::set<ShardId> silent;
+  runtime::Duration step_takes{0};
   std::deque<Result<void>> answers;  // the next ones; then all is well
   std::vector<InodeId> settled;
   int stored = 0, transactions = 0;
@@ -87,6 +88,24 @@ TEST_F(StepQueueTest, they_leave_soon_without_a_flush) {
   add(kOne, 1);
   world.run_for(200ms);
   EXPECT_TRUE(queue.empty());
+}
+
+TEST_F(StepQueueTest, batches_shrink_on_a_slow_line_and_grow_again) {
+  const auto batch_sizes = [this](int steps, runtime::Duration each) {
+    step_takes = each;
+    sent.clear();
+    for (int i = 0; i < steps; ++i)
+      queue.add(kOne, {.kind = 1, .body = Buffer::zeros(8_KiB)}, {InodeId::make(SiteId{0}, kOne, 1)}, {});
+    EXPECT_TRUE(flush().has_value());
+    std::vector<std::size_t> sizes;
+    for (const Sent& batch : sent) sizes.push_back(batch.steps.size());
+    return sizes;
+  };
+  using Sizes = std::vector<std::size_t>;
+  EXPECT_EQ(batch_sizes(128, 5ms), (Sizes{64, 64}));
+  EXPECT_EQ(batch_sizes(94, 72ms), (Sizes{64, 10, 10, 10}));
+  EXPECT_EQ(batch_sizes(18, 1s), (Sizes{10, 4, 4}));
+  EXPECT_EQ(batch_sizes(188, 0ms), (Sizes{4, 8, 16, 32, 64, 64}));
 }
 
 TEST_F(StepQueueTest, all_other_shards_overtake_a_silent_one) {
