@@ -21,3 +21,8 @@ if(libnfs_FOUND)
   add_executable(nfs_load nfs_load.cpp)
   target_link_libraries(nfs_load PRIVATE PkgConfig::libnfs)
 endif()
+
+# The file system of bench/floor. Of ClaudeFS it uses only headers with the kernel's constants.
+add_executable(bench_floor floor_bench.cpp)
+target_include_directories(bench_floor PRIVATE ${CMAKE_SOURCE_DIR}/src)
+target_link_libraries(bench_floor PRIVATE PkgConfig::uring fmt::fmt)
