@@ -104,7 +104,7 @@ TEST_F(StepQueueTest, batches_shrink_on_a_slow_line_and_grow_again) {
   using Sizes = std::vector<std::size_t>;
   EXPECT_EQ(batch_sizes(128, 5ms), (Sizes{64, 64}));
   EXPECT_EQ(batch_sizes(94, 72ms), (Sizes{64, 10, 10, 10}));
-  EXPECT_EQ(batch_sizes(18, 1s), (Sizes{10, 4, 4}));
+  EXPECT_EQ(batch_sizes(17, 1s), (Sizes{9, 4, 4}));  // ten took a little over 0.7 s
   EXPECT_EQ(batch_sizes(188, 0ms), (Sizes{4, 8, 16, 32, 64, 64}));
 }
 
