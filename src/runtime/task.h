@@ -72,7 +72,7 @@ struct PromiseBase {
 };
 
 // If clang sees a frame's end, it puts that frame into the caller's, and so on for all that a coroutine might
-// ever await. Common calls would then allocate up to 200 KiB, mostly for rare paths, and too much for the
+// ever await. Common calls would then allocate up to 86 KiB, mostly for rare paths, and too much for the
 // heap's fast path.
 [[gnu::noinline]] inline void destroy_frame(std::coroutine_handle<> frame) noexcept { frame.destroy(); }
 

@@ -66,7 +66,8 @@ runtime::Task<Result<void>> HostImpl::read_barrier(ShardId id) {
                  "raft: a read is served without lease or quorum: a stale leader answers") &&
       group->announced)
     co_return Result<void>{};
-  // An only voter never loses its lease. It must wake all the same, or its clients get no leases of theirs.
+  // An only voter keeps its Raft lease while silent. Wake it, because a silent shard renews no client's
+  // lease.
   const bool must_wake =
       group->core.is_quiescent() &&
       !CFS_MUTANT(raft_host_read_leaves_silent, "raft: a read does not wake a group of one");
