@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/alert.h"
 #include "net/rpc.h"
 
 namespace claudefs::admin {
@@ -42,9 +43,10 @@ struct NodeDescription {
   // Seconds since the start. An older release does not send it; its node counts as one that has run for long.
   u64 up_seconds = ~u64{0};
   bool refills = false;  // it has lost metadata, and does not have all of it again yet
+  std::vector<cluster::Alert> alerts;
   static auto fields(auto& self) {
     return std::tie(self.version, self.features, self.devices, self.incarnation, self.up_seconds,
-                    self.refills);
+                    self.refills, self.alerts);
   }
 };
 struct DescribeNode {
@@ -57,9 +59,10 @@ struct DescribeNode {
 std::vector<Feature> server_features(bool io_uring);
 // `fuse_io_uring`: this machine's kernel lets mounts have their requests over io_uring.
 std::vector<Feature> client_features(bool fuse_io_uring);
-// `incarnation`, `refills` and `devices` are called for each answer.
+// `incarnation`, `refills`, `devices` and `alerts` are called for each answer.
 using AskDevices = std::function<runtime::Task<std::vector<Device>>()>;
 void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       std::function<bool()> refills, bool io_uring, AskDevices devices);
+                       std::function<bool()> refills, bool io_uring, AskDevices devices,
+                       std::function<std::vector<cluster::Alert>()> alerts);
 
 }  // namespace claudefs::admin

@@ -58,7 +58,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
     node::Node* at = &node;
     admin::register_describe(
         node.env(), methods, [at] { return at->incarnation(); }, [at] { return !at->raft().is_whole(); },
-        io_uring, [at] { return ask_devices(at); });
+        io_uring, [at] { return ask_devices(at); }, [at] { return at->service().alerts(); });
   };
   return out;
 }

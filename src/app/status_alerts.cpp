@@ -162,7 +162,8 @@ std::string state_of(const StatusReport& report, bool clocks_agree) {
   const bool whole = storage.missing_shards == 0 && storage.unchecked.empty() && storage.behind.empty() &&
                      storage.degraded + storage.at_risk == 0;
   const bool in_order = clocks_agree && shards_on_few_nodes(report.map) == 0 && report.map.strangers.empty();
-  return all_well && all_disks && whole && in_order ? "healthy" : "degraded";
+  const bool alerted = std::ranges::any_of(report.node_alerts, &cluster::Alert::degrades);
+  return all_well && all_disks && whole && in_order && !alerted ? "healthy" : "degraded";
 }
 
 }  // namespace
@@ -184,6 +185,8 @@ void judge(StatusReport& report) {
     judge_order(report);
     judge_data(report);
   }
+  for (const cluster::Alert& alert : report.node_alerts)
+    if (std::ranges::count(report.alerts, alert.text) == 0) report.alerts.push_back(alert.text);
   report.state = starting ? "starting" : state_of(report, clocks.empty());
 }
 

@@ -41,6 +41,7 @@ struct StatusReport {
   u32 shards_without_leader = 0;  // the figures above do not include these shards
   u64 longest_up = 0;  // seconds since the start of the node that has run longest, among those that answer
   std::vector<admin::Feature> features;
+  std::vector<cluster::Alert> node_alerts;  // as the nodes report them; judge() adds them to `alerts`
   std::vector<std::string> alerts;
 };
 

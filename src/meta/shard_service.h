@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "cluster/alert.h"
 #include "cluster/shard_call.h"
 #include "meta/shard_machine.h"
 #include "meta/split.h"
@@ -86,6 +87,17 @@ class ShardService {
   // Makes the applied state durable, so that logs can shrink. The service does this by itself every so often.
   virtual runtime::Task<Result<void>> checkpoint() = 0;
   virtual runtime::Task<void> stop() = 0;
+
+  // What a source refers to must live as long as the node answers requests.
+  void add_alert_source(cluster::AlertSource source) { alert_sources_.push_back(std::move(source)); }
+  std::vector<cluster::Alert> alerts() const {
+    std::vector<cluster::Alert> all;
+    for (const cluster::AlertSource& source : alert_sources_) source(all);
+    return all;
+  }
+
+ private:
+  std::vector<cluster::AlertSource> alert_sources_;
 };
 
 // Registers the namespace's operations (meta/ops/) in a table, and its leader tasks in a service.

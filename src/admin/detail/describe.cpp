@@ -27,7 +27,8 @@ std::vector<Feature> client_features(bool fuse_io_uring) {
 
 static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(u64 incarnation, bool refills,
                                                                         bool io_uring, u64 up_seconds,
-                                                                        AskDevices devices) {
+                                                                        AskDevices devices,
+                                                                        std::vector<cluster::Alert> alerts) {
   net::TypedReply<NodeDescription> reply;
   reply.message.version = CLAUDEFS_VERSION;
   reply.message.features = server_features(io_uring);
@@ -35,17 +36,19 @@ static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(u64 inca
   reply.message.incarnation = incarnation;
   reply.message.up_seconds = up_seconds;
   reply.message.refills = refills;
+  reply.message.alerts = std::move(alerts);
   co_return reply;
 }
 
 void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       std::function<bool()> refills, bool io_uring, AskDevices devices) {
+                       std::function<bool()> refills, bool io_uring, AskDevices devices,
+                       std::function<std::vector<cluster::Alert>()> alerts) {
   const runtime::Instant began = env.now();
   methods.on<DescribeNode>(
       [&env, began, incarnation = std::move(incarnation), refills = std::move(refills), io_uring,
-       devices = std::move(devices)](DescribeNode, net::Request) {
+       devices = std::move(devices), alerts = std::move(alerts)](DescribeNode, net::Request) {
         const auto up = std::chrono::duration_cast<std::chrono::seconds>(env.now() - began);
-        return describe(incarnation(), refills(), io_uring, static_cast<u64>(up.count()), devices);
+        return describe(incarnation(), refills(), io_uring, static_cast<u64>(up.count()), devices, alerts());
       },
       net::Subject::Kind::client);
 }
