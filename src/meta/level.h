@@ -39,7 +39,7 @@ struct FinishUpgrade {
   static auto fields(auto&) { return std::tie(); }
 };
 
-// The answer to a command of level 2 below that level.
+// The answer to a command that needs a higher level.
 inline constexpr const char* kNeedsLevel =
     "some nodes run an older release, or the cluster is new and its nodes are still coming: "
     "`claudefs cluster upgrade` says what it waits for";
