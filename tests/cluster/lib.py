@@ -10,6 +10,7 @@ import itertools
 import json
 import os
 import random
+import re
 import select
 import signal
 import socket
@@ -439,7 +440,7 @@ class Playground:
     def wait_level(self):
         """Until the cluster knows that no older release is there, and may use all that this one can."""
         argv = [claudefs(), "status", "--cluster", self.cluster_file]
-        wait_for(lambda: "level: 2" in call(argv, env=clean_environment(self.work)).out, 60, "level 2", 0.5)
+        wait_for(lambda: is_at_newest_level(call(argv, env=clean_environment(self.work)).out), 60, "the newest level", 0.5)
 
     def wait_settled(self, limit=60):
         """Until what is stored has stopped moving: packing and reclaiming are done. Gives the status."""
@@ -467,6 +468,11 @@ class Playground:
         self.verb("destroy")
         check(not os.path.exists(self.directory), "playground destroy left %s" % self.directory)
         Playground.made.remove(self)
+
+
+def is_at_newest_level(status_text):
+    """Below the newest level, the line goes on to say what the cluster waits for."""
+    return re.search(r"^level: \d+$", status_text, re.M) is not None
 
 
 def state_of(pid):

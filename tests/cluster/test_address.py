@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 
-from lib import IS_ROOT, Failure, Skip, call, check, claudefs, clean_environment, must, note, tail, wait_for
+from lib import IS_ROOT, Failure, Skip, call, check, claudefs, clean_environment, is_at_newest_level, must, note, tail, wait_for
 
 FLOATING = ["10.77.2.100/24", "10.77.2.101/24", "fd77:2::100/64"]
 SERVED = "10.77.2.100"
@@ -319,7 +319,7 @@ def run(context):
         for _ in range(context.pick(64, 128, 256)):
             f.write(os.urandom(2**20))
     cluster = os.path.join(context.work, "cluster.toml")
-    wait_for(lambda: "level: 2" in nodes[0].call([claudefs(), "status", "--cluster", cluster]).out, 60, "level 2", 0.5)
+    wait_for(lambda: is_at_newest_level(nodes[0].call([claudefs(), "status", "--cluster", cluster]).out), 60, "the newest level", 0.5)
     done = nodes[0].call([claudefs(), "export", "add", "default", "--to", "10.77.2.0/24", "--squash", "none", "--cluster", cluster])
     check(done.code == 0, "export: %s" % tail(done.err))
     watch = Watch(nodes)
