@@ -202,6 +202,12 @@ class FileSystem {
   Task<Result<bool>> reclaim_lock(HandleId handle, Lock lock);
   // This client is about to end, and leaves its locks: they stay when their handles close.
   void leave_locks();
+  // Keeps the owner's locks and share reservation for a reclaim. If `expired`, a conflicting request revokes
+  // them. Errors: unsupported (below level 3).
+  Task<Result<void>> detach_locks(InodeId inode, u64 owner, bool expired);
+  // Replaces the owner's reservation; without `deny` it keeps none. Returns false on a conflict.
+  // Errors: unsupported (below level 3).
+  Task<Result<bool>> reserve_share(InodeId inode, ShareReservation wanted);
   Task<Result<LockOutcome>> wait_for_lock(HandleId handle, Lock lock, LockWait& wait);
   Task<Result<void>> unlock(HandleId handle, Lock lock);
   // Releases all fcntl locks of the owner on this file, as a close does.

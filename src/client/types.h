@@ -108,6 +108,13 @@ struct Lock {
   u64 start = 0;
   u64 end = INT64_MAX;  // inclusive
   u32 pid = 0;
+  u64 identity = 0;  // for gateways: names the owner at all of them, so that only it can reclaim the lock
+};
+// An open that denies reading (1) or writing (2) to everybody else.
+struct ShareReservation {
+  u64 owner = 0, identity = 0;  // as in Lock
+  u8 access = 0, deny = 0;
+  bool reclaim = false;
 };
 enum class LockOutcome : u8 { held, interrupted, would_deadlock };
 // The caller's side of a wait for a lock, to end it early.

@@ -88,7 +88,7 @@ struct ReclaimLeases {
 };
 
 // A lock on the bytes [start, end] of a file, or (flock) on all of it. The two kinds do not conflict with
-// each other.
+// each other, except that NFS sends flock as a lock on all bytes.
 struct FileLock {
   SessionId session{};
   u64 owner = 0;  // chosen by the session
@@ -115,8 +115,11 @@ struct SetLock {  // to the inode's shard. stale, too_big (more than kLocksMax o
   bool waits = false;  // send LockReleased to the session when another try may succeed
   // Whose it is had it under a session that has ended: what that left is not in the way.
   bool reclaim = false;
+  // Level 3. Names the NFS lock owner at every gateway. With it, a reclaim fails with not_found unless the
+  // lock was kept for this owner.
+  u64 identity = 0;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.lock, self.unlock, self.waits, self.reclaim);
+    return std::tie(self.inode, self.lock, self.unlock, self.waits, self.reclaim, self.identity);
   }
 };
 struct TestLock {  // returns the locks that conflict with `lock`
