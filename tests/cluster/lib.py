@@ -161,6 +161,7 @@ def wait_for(predicate, limit, what, every=0.2):
 
 # --- metrics ----------------------------------------------------------------------------------------------------------
 
+LANES = 4
 LANE = int(os.environ.get("TEST_LANE", "0"))
 given_ports = set()
 
@@ -172,7 +173,7 @@ def free_ports(count):
     gives to outgoing connections: one of these could take a port before the server that it is meant for. Each lane of
     tests/cluster/run has its own, so that none takes the port of a server that another one has stopped for a while.
     """
-    lowest = (28200, 28700, 30200)[LANE]
+    lowest = (28200, 28700, 30200, 30700)[LANE]
     for _ in range(100):
         first = random.randrange(lowest, lowest + 500 - count)
         ports = list(range(first, first + count))
@@ -296,7 +297,7 @@ class Playground:
     fresh_mounts = itertools.count()
     made = []
     # Each lane has its own, for the same reason as in free_ports().
-    first_ports = itertools.cycle(random.sample(range(17700 + 3300 * LANE, 21000 + 3300 * LANE, 20), 100))
+    first_ports = itertools.cycle(random.sample(range(17700 + 2480 * LANE, 20180 + 2480 * LANE, 20), 100))
 
     # No trash unless asked for: scenarios expect space back at once.
     def __init__(self, work, name="pg", nodes=3, size=None, mount=True, trash_hours=0, fast_size=None, reduce_minutes=None):

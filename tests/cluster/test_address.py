@@ -14,6 +14,8 @@ import time
 
 from lib import IS_ROOT, Failure, Skip, call, check, claudefs, clean_environment, is_at_newest_level, must, note, tail, wait_for
 
+SCENARIO = {"area": "nfs", "limit": 420, "gate": False}
+
 FLOATING = ["10.77.2.100/24", "10.77.2.101/24", "fd77:2::100/64"]
 SERVED = "10.77.2.100"
 HOLD = "import socket, sys, signal; socket.sethostname(sys.argv[1]); print('ready', flush=True); signal.pause()"

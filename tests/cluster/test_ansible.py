@@ -8,6 +8,8 @@ import shutil
 
 from lib import Skip, call, check, claudefs, clean_environment, free_ports, tail, wait_for
 
+SCENARIO = {"area": "admin", "limit": 300, "gate": False}
+
 ROLE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "deploy", "ansible")
 
 

@@ -3,6 +3,8 @@ import bad_commands
 import bad_disks
 from bad_cluster import Victim
 
+SCENARIO = {"area": "admin", "limit": 600, "gate": False}
+
 # name, function, time limit in seconds
 TABLE = [
     ("flags", bad_commands.flags, 60),

@@ -11,6 +11,8 @@ from lib import HERE, Playground, check, kill_group, mib, noise, note, wait_for
 from stores import CheckingStore, Store
 from test_tier import status_of
 
+SCENARIO = {"area": "store", "limit": 420, "gate": False}
+
 FILE = 8 << 20
 SMALL = 40_000
 

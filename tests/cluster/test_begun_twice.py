@@ -11,6 +11,8 @@ import trees
 from lib import Playground, call, check, claudefs, clean_environment, kill_group, must, wait_for
 from test_grow import free_address, start
 
+SCENARIO = {"area": "nodes", "limit": 240, "gate": False}
+
 
 def claudefs_at(pg, *arguments):
     return [claudefs(), *arguments, "--cluster", pg.cluster_file]

@@ -13,6 +13,8 @@ import time
 
 from lib import Playground, check, mount_metrics, must, wait_for
 
+SCENARIO = {"area": "client", "limit": 600, "gate": True}
+
 
 def swap(rounds, mounts):
     """Each side writes in place and reads the other's, through descriptors that stay open (the kernel's pages stay in use)."""

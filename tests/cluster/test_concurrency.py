@@ -6,6 +6,8 @@ import time
 import trees
 from lib import HERE, Playground, check, must, note, wait_for
 
+SCENARIO = {"area": "client", "limit": 180, "gate": False}
+
 WORKERS = 64
 
 

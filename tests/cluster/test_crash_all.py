@@ -8,6 +8,8 @@ import crash_writer
 import trees
 from lib import HERE, Failure, Playground, check, kill_group, note
 
+SCENARIO = {"area": "nodes", "limit": 240, "gate": True}
+
 WRITERS = 6
 
 

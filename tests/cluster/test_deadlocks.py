@@ -8,6 +8,8 @@ import time
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, state_of, wait_for
 
+SCENARIO = {"area": "client", "limit": 400, "gate": False}
+
 FAR = 4 << 20
 # Two mounts that do this take the file's pages from each other all the time.
 WRITER = r"""

@@ -11,6 +11,8 @@ import time
 from lib import Skip, check, free_ports, guest_command, kill_group, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
+SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
+
 # Runs what it is told over a connection, and answers with the exit code and what it said.
 GUEST = r"""
 mount -t nfs -o vers=4.2,proto=tcp,port=PORT,retry=0 10.0.2.2:/default/tree /mnt || exit 1

@@ -15,6 +15,8 @@ import urllib.request
 from bad_cluster import one_line
 from lib import IS_ROOT, Playground, call, check, claudefs, clean_environment, must, note, wait_for
 
+SCENARIO = {"area": "disks", "limit": 300, "gate": False}
+
 SIZES = (300, 5_000, 60_000, 400_000, 2_500_000)  # inline, small, journal, direct, several segments
 
 

@@ -5,6 +5,8 @@ import random
 
 from lib import Playground, check, mount_metrics, wait_for
 
+SCENARIO = {"area": "client", "limit": 60, "gate": True}
+
 FILES = 12
 
 

@@ -13,6 +13,8 @@ import trees
 from bad_cluster import one_line
 from lib import Playground, call, check, claudefs, clean_environment, free_ports, must, note, wait_for
 
+SCENARIO = {"area": "admin", "limit": 300, "gate": True}
+
 
 class Client:
     """An enrolled machine: a cluster file of its own, and what it mounts with that."""

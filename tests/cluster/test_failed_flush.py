@@ -10,6 +10,8 @@ import threading
 
 from lib import IS_ROOT, Playground, Skip, call, check, must, noise, wait_for
 
+SCENARIO = {"area": "disks", "limit": 120, "gate": False}
+
 BLOCK = 4096
 GOOD_BLOCKS = 80  # the small appends before the large one must succeed
 

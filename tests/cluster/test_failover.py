@@ -12,6 +12,8 @@ import time
 import crash_writer
 from lib import HERE, Playground, Prober, check, kill_group, note, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 300, "gate": False}
+
 LONGEST_GAP = 5.0  # seconds; the aim is 2 for 99 of 100
 WRITERS = 2
 FILES = 16

@@ -6,6 +6,8 @@ import tomllib
 
 from lib import call, check, claudefs, must
 
+SCENARIO = {"area": "admin", "limit": 60, "gate": True}
+
 TOOL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tools", "from-help")
 
 

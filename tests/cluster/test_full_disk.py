@@ -4,6 +4,8 @@ import time
 
 from lib import IS_ROOT, Playground, Skip, call, check, must, wait_for
 
+SCENARIO = {"area": "space", "limit": 60, "gate": True}
+
 
 def fill(path):
     with open(path, "wb", buffering=0) as f:

@@ -12,6 +12,8 @@ import trees
 from bad_cluster import one_line
 from lib import Failure, Playground, Prober, call, check, claudefs, clean_environment, free_ports, kill_group, must, note, tail, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 900, "gate": False}
+
 SKEW_MOST = 0.05
 
 

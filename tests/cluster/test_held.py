@@ -13,6 +13,8 @@ import time
 from lib import IS_ROOT, Playground, Skip, call, check, living, tail, wait_for
 from test_quota import ALICE, quota
 
+SCENARIO = {"area": "client", "limit": 900, "gate": False}
+
 # Puts one file after the other into place. Says which one it has synced, and which one it has closed.
 RENAMER = r"""
 import os, random, sys

@@ -6,6 +6,8 @@ from kdc import REALM, Realm
 from lib import HOST_ROOT, Playground, call, check, guest_command, must, note, tail
 from test_nfs import Gateway, export
 
+SCENARIO = {"area": "nfs", "limit": 300, "gate": True}
+
 USER = "games"  # whom every Debian has
 HOST_PROGRAMS = HOST_ROOT + r"""
 for at in tmp run mnt; do mount -t tmpfs t $h/$at; done

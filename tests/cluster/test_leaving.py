@@ -10,6 +10,8 @@ import trees
 from bad_cluster import one_line
 from lib import Playground, Prober, call, check, claudefs, clean_environment, must, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 300, "gate": True}
+
 
 def node_command(pg, *arguments):
     return call([claudefs(), "node"] + list(arguments) + ["--cluster", pg.cluster_file], 240, env=clean_environment(pg.work))

@@ -12,6 +12,8 @@ import time
 from lib import Playground, check, mib, note, wait_for
 from test_devices import compare, write
 
+SCENARIO = {"area": "disks", "limit": 300, "gate": False}
+
 SIZES = (300, 5_000, 60_000, 400_000, 2_500_000)  # inline, small, journal, direct, several segments
 HELD_UP = 20  # seconds: a writer that waits for one node's disk waits for 60
 

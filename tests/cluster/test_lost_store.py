@@ -9,6 +9,8 @@ from stores import Store
 from test_restore import PASSPHRASE, copies_of, write_tree
 from test_tier import refused, status_of, tier_of
 
+SCENARIO = {"area": "store", "limit": 420, "gate": False}
+
 
 def is_all_there(pg, store):
     status = status_of(pg)

@@ -10,6 +10,8 @@ import trees
 from lib import Failure, Playground, call, check, claudefs, clean_environment, must, tail, wait_for
 from test_grow import free_address, start
 
+SCENARIO = {"area": "nodes", "limit": 420, "gate": False}
+
 SOURCES = 12
 MAIN = "int part_%d(int); int main(void) { int sum = 0; for (int i = 0; i < 9; ++i) sum += part_%d(i); return sum != %d; }\n"
 

@@ -16,6 +16,8 @@ import time
 
 from lib import Failure, Playground, Skip, call, check, claudefs, clean_environment, free_ports, guest_command, kill_group, note, tail, wait_for
 
+SCENARIO = {"area": "nfs", "limit": 480, "gate": True}
+
 
 def export(pg, *arguments, code=0):
     done = call([claudefs(), "export", arguments[0], "--cluster", pg.cluster_file] + list(arguments[1:]), 60, env=clean_environment(pg.work))

@@ -10,6 +10,8 @@ import time
 from lib import HOST_ROOT, IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, guest_command, kill_group, must, note, tail, wait_for
 from test_nfs import Rival, export
 
+SCENARIO = {"area": "nfs", "limit": 420, "gate": False}
+
 NEW_NETWORK = 0x40000000  # CLONE_NEWNET
 SERVER, CLIENT, FLOATING = "10.77.1.1", "10.77.1.2", "10.77.1.100"
 # The guest has a kernel of its own and the programs of this machine. A machine that starts has a higher state than before.

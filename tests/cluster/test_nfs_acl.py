@@ -5,6 +5,8 @@ import shutil
 from lib import Playground, Skip, call, check, guest_command, must, note, tail
 from test_nfs import Gateway, export
 
+SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
+
 OWNER, GROUP = 1000, 2000
 
 # What users may do with each file here, found by trying. The same script runs on the mount and in the guest.

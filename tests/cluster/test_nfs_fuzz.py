@@ -8,6 +8,8 @@ from test_nfs import Gateway, exported_cluster
 from test_nfs_work import OPTIONS
 from test_posix import POSIX
 
+SCENARIO = {"area": "nfs", "limit": 900, "gate": False}
+
 FUZZ = r"""
 mkdir $h/mnt/local; there mkfs.ext4 -q /dev/lab/nvme0; there mount /dev/lab/nvme0 /mnt/local
 mount_nfs proto=tcp,port=PORT,retry=0,lookupcache=none,{options} server.test:/default/tree

@@ -14,6 +14,8 @@ from test_kerberos import HOST_PROGRAMS, USER, WITH_TICKETS, gateway_in, guest_o
 from test_nfs import Gateway, export, exported_cluster
 from test_pnfs import figure, start_gateways
 
+SCENARIO = {"area": "nfs", "limit": 1800, "gate": False}
+
 KINDS = ("git", "sqlite", "build", "fio", "locks")
 OPTIONS = {"3": "vers=3,mountproto=tcp,mountport=PORT,nolock", "4.1": "vers=4.1", "4.2": "vers=4.2", "pnfs": "vers=4.2",
            "krb5p": "vers=4.2,sec=krb5p"}

@@ -7,6 +7,8 @@ import time
 
 from lib import Failure, Playground, check, mib, note, wait_for
 
+SCENARIO = {"area": "space", "limit": 480, "gate": False}
+
 PIECE = 4 << 20
 
 

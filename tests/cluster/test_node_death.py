@@ -6,6 +6,8 @@ import time
 import trees
 from lib import Failure, Playground, Prober, check, kill_group, note, tail, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 420, "gate": True}
+
 LONGEST_GAP = 5.0  # seconds; the aim is 2
 
 

@@ -4,6 +4,8 @@ import os
 import trees
 from lib import Playground, check, claudefs, must
 
+SCENARIO = {"area": "nodes", "limit": 120, "gate": True}
+
 
 def bench_writes_new_content(pg):
     for _ in range(2):

@@ -5,6 +5,8 @@ import time
 
 from lib import Playground, check, mib, note, wait_for
 
+SCENARIO = {"area": "space", "limit": 240, "gate": False}
+
 BLOCK = 128 << 10
 FILE = 4 << 20
 

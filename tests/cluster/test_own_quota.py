@@ -5,6 +5,8 @@ import resource
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, tail
 
+SCENARIO = {"area": "space", "limit": 60, "gate": True}
+
 ALICE, BOB, TEAM = 60001, 60002, 60010
 MIB = 1 << 20
 

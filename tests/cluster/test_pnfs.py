@@ -10,6 +10,8 @@ import time
 from lib import Skip, call, check, free_ports, guest_command, metrics, note, tail, wait_for
 from test_nfs import Gateway, exported_cluster
 
+SCENARIO = {"area": "nfs", "limit": 300, "gate": False}
+
 MOUNT = r"""
 set -e
 modprobe nfs_layout_flexfiles

@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from lib import ROOT, Playground, check, must, note, tail, call
 
+SCENARIO = {"area": "client", "limit": 600, "gate": True}
+
 POSIX = os.path.join(ROOT, "tests", "posix")
 
 

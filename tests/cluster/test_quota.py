@@ -6,6 +6,8 @@ import time
 
 from lib import Playground, call, check, claudefs, clean_environment, mib, must, tail, wait_for
 
+SCENARIO = {"area": "space", "limit": 240, "gate": True}
+
 ALICE, BOB, TEAM = 60001, 60002, 60010
 MIB = 1 << 20
 

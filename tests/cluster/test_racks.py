@@ -7,6 +7,8 @@ import os
 import trees
 from lib import Failure, Playground, check, claudefs, clean_environment, must, note, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 600, "gate": False}
+
 
 def label(pg, racks):
     for node, rack in enumerate(racks, 1):

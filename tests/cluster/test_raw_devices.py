@@ -13,6 +13,8 @@ from bad_cluster import one_line
 from lib import IS_ROOT, Playground, call, check, claudefs, clean_environment, must, note, wait_for
 from test_devices import compare, pair, server, write
 
+SCENARIO = {"area": "disks", "limit": 480, "gate": True}
+
 DAMAGED = []
 UNITS_AT = 5 << 20  # behind superblocks and the first group's table (docs/formats/device.md)
 

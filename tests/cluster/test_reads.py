@@ -5,6 +5,8 @@ import time
 from lib import Failure, Playground, check, claudefs, mount_metrics, must, note
 from read_patterns import FILES, heads, make_files, merge, records, stream
 
+SCENARIO = {"area": "client", "limit": 90, "gate": False}
+
 MEBIBYTES = 128
 
 

@@ -11,6 +11,8 @@ import time
 import trees
 from lib import Playground, call, check, claudefs, clean_environment, free_ports, must, note, tail, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 420, "gate": False}
+
 NODES = 5
 
 

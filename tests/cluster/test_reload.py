@@ -6,6 +6,8 @@ import subprocess
 
 from lib import check, claudefs, clean_environment, free_ports, living, must, read_page, wait_for
 
+SCENARIO = {"area": "admin", "limit": 60, "gate": True}
+
 
 class Node:
     """One server with a configuration file of its own."""

@@ -13,6 +13,8 @@ import trees
 from bad_cluster import one_line
 from lib import Failure, Playground, call, check, claudefs, clean_environment, living, must, note, tail, wait_for
 
+SCENARIO = {"area": "client", "limit": 300, "gate": True}
+
 TIMES = 3
 PAUSE_MOST = 1.0
 

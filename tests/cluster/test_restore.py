@@ -14,6 +14,8 @@ from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_envir
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
+SCENARIO = {"area": "store", "limit": 480, "gate": False}
+
 PASSPHRASE = "not to be seen either"
 
 

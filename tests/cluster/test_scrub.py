@@ -6,6 +6,8 @@ import time
 
 from lib import Playground, check, claudefs, clean_environment, must
 
+SCENARIO = {"area": "disks", "limit": 240, "gate": True}
+
 PIECE = 1 << 20
 BLOCK = 4096
 

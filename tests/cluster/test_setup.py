@@ -9,6 +9,8 @@ import signal
 from bad_cluster import one_line
 from lib import call, check, claudefs, clean_environment, free_ports, must, note, processes_of, wait_for
 
+SCENARIO = {"area": "admin", "limit": 300, "gate": True}
+
 
 class Machine:
     def __init__(self, work, number, port):

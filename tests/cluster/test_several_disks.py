@@ -11,6 +11,8 @@ import time
 from lib import Playground, call, check, claudefs, clean_environment, note, wait_for
 from test_lost_disks import HELD_UP, Load, read_all
 
+SCENARIO = {"area": "disks", "limit": 300, "gate": True}
+
 
 class Node:
     """Node 1 of the playground, run with a configuration file that lists its data directories."""

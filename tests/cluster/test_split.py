@@ -6,6 +6,8 @@ import time
 
 from lib import Playground, check, mount_metrics, note, wait_for
 
+SCENARIO = {"area": "client", "limit": 600, "gate": False}
+
 WRITERS = 8
 # docs/architecture/kernel.md: a later Linux asks the mount's process each time for a name that is not there.
 KEEPS_ABSENT_NAMES = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 19)

@@ -13,6 +13,8 @@ import test_concurrency
 import test_posix
 from lib import Playground, Skip, call, check, kill_group, tail
 
+SCENARIO = {"area": "client", "limit": 900, "gate": False}
+
 # Those of `stress-ng --class filesystem` that work in a directory of the caller's.
 STRESSORS = """access aio chdir chmod chown copy-file dentry dir dirdeep dirmany fallocate fcntl filename flock fpunch fsize fstat getdent
     hdd io iomix link locka lockf lockofd mknod open readahead rename revio seek sendfile splice symlink sync-file touch utime xattr""".split()

@@ -9,6 +9,8 @@ import time
 from lib import Playground, call, check, claudefs, clean_environment, wait_for
 from stores import CheckingStore, Store
 
+SCENARIO = {"area": "store", "limit": 180, "gate": True}
+
 
 def tier_of(pg, verb, *more, code=0):
     """`claudefs tier VERB` that needs no store."""

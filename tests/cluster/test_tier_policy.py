@@ -6,6 +6,8 @@ from lib import Playground, call, check, claudefs, clean_environment, must, note
 from test_cold import SIZE, compare, write
 from test_tier import Store, status_of
 
+SCENARIO = {"area": "store", "limit": 600, "gate": False}
+
 
 def run(context):
     store = Store(context.work).start()

@@ -7,6 +7,8 @@ import subprocess
 import trees
 from lib import Playground, call, check, claudefs, clean_environment, mib, must, note, tail, wait_for
 
+SCENARIO = {"area": "space", "limit": 240, "gate": True}
+
 def trash(pg, *arguments, code=0):
     done = call([claudefs(), "trash", arguments[0], "--cluster", pg.cluster_file] + list(arguments[1:]), 60,
                 env=clean_environment(pg.work))

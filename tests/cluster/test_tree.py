@@ -5,6 +5,8 @@ import shutil
 import trees
 from lib import Playground, check, mib, note
 
+SCENARIO = {"area": "client", "limit": 1200, "gate": False}
+
 
 def check_figures(pg):
     """status against the disks."""

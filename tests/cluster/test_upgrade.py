@@ -3,6 +3,8 @@ import os
 
 from lib import Playground, Skip, call, check, claudefs, clean_environment, must, wait_for
 
+SCENARIO = {"area": "admin", "limit": 180, "gate": True}
+
 
 def restart(pg, node, executable):
     pg.kill(node)

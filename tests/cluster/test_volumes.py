@@ -8,6 +8,8 @@ import time
 import trees
 from lib import Playground, call, check, claudefs, clean_environment, mib, must, note, tail, wait_for
 
+SCENARIO = {"area": "space", "limit": 240, "gate": False}
+
 
 def volume(pg, *arguments, code=0):
     done = call([claudefs(), "volume", arguments[0], "--cluster", pg.cluster_file] + list(arguments[1:]), 60,

@@ -7,6 +7,8 @@ import wl_apps
 import wl_posix
 from lib import Playground
 
+SCENARIO = {"area": "client", "limit": 480, "gate": True}
+
 # name, function, time limit in seconds
 TABLE = [
     ("sparse", wl_posix.sparse, 60),

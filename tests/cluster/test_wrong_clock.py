@@ -5,6 +5,8 @@ import time
 
 from lib import Playground, Skip, check, claudefs, clean_environment, must, wait_for
 
+SCENARIO = {"area": "nodes", "limit": 60, "gate": False}
+
 AHEAD = 2 * 86400
 SHIFTED_CLOCK = """
 #define _GNU_SOURCE
