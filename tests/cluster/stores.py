@@ -1,11 +1,14 @@
-"""S3 servers that the tests run, with the bucket `cold`: s3rver, and one that checks signatures."""
+"""S3 servers that the tests run, with the bucket `cold`: s3rver, and MinIO and Swift, which check signatures."""
 import os
 import pickle
 import subprocess
+import urllib.parse
+from xml.etree import ElementTree
 
-from lib import HERE, ROOT, Skip, call, claudefs, clean_environment, free_ports, kill_group, wait_for
+from lib import HERE, ROOT, Skip, call, claudefs, clean_environment, free_ports, kill_group, must, wait_for
 
 S3RVER = os.path.join(ROOT, "build/npm/node_modules/.bin/s3rver")
+MINIO = os.path.join(ROOT, "build/conda/bin/minio")
 
 
 class Store:
@@ -55,6 +58,44 @@ class Store:
         top = os.path.join(self.work, "s3", "cold")
         return {os.path.relpath(os.path.join(at, name), top).removesuffix("._S3rver_object"): os.path.getsize(os.path.join(at, name))
                 for at, _, names in os.walk(top) for name in names if name.endswith("._S3rver_object")}
+
+
+class MinioStore(Store):
+    """MinIO. It also has conditional writes, versioning and object lock."""
+
+    key, secret = "tester", "not-to-be-seen"
+    says_to_wrong_key = "the secret key does not belong to the access key"
+
+    def check_installed(self):
+        if not os.path.exists(MINIO):
+            raise Skip("there is no MinIO: install micromamba, then run tools/setup")
+
+    def command(self):
+        data = os.path.join(self.work, "minio")
+        os.makedirs(os.path.join(data, "cold"), exist_ok=True)
+        return ["env", "HOME=" + self.work, "MINIO_ROOT_USER=" + self.key, "MINIO_ROOT_PASSWORD=" + self.secret,
+                "MINIO_UPDATE=off", "MINIO_BROWSER=off",
+                MINIO, "server", "--quiet", "--address", "%s:%d" % (self.host, self.own_port), data]
+
+    def request(self, method, path, query=None, body=None, curl=()):
+        """Sends a signed request for BUCKET[/KEY], past any relay. Returns the response as text."""
+        url = "http://%s:%d/%s?%s" % (self.host, self.own_port, urllib.parse.quote(path),
+                                      urllib.parse.urlencode(sorted((query or {}).items()), quote_via=urllib.parse.quote))
+        upload = [] if body is None else ["--data-binary", "@-", "-H", "Content-Type: application/octet-stream"]
+        return must(["curl", "-sS", "--fail-with-body", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3",
+                     "--user", self.key + ":" + self.secret, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+                     "-X", method, *upload, *curl, url.rstrip("?")], data=body).out
+
+    def objects(self, bucket="cold"):
+        sizes = {}
+        while True:
+            page = ElementTree.fromstring(self.request("GET", bucket, {"list-type": 2, "start-after": max(sizes, default="")}))
+            sizes.update((item.findtext("{*}Key"), int(item.findtext("{*}Size"))) for item in page.findall("{*}Contents"))
+            if page.findtext("{*}IsTruncated") != "true":
+                return sizes
+
+    def lose(self, name):
+        self.request("DELETE", "cold/" + name)
 
 
 class CheckingStore(Store):
