@@ -53,6 +53,9 @@ struct Options {
   runtime::Duration silent_after = meta::kSessionSilent;
   // Its locks are those of others, who reclaim them elsewhere when it ends. So they stay for a while then.
   bool leaves_locks = false;
+  // After a session has expired, applies its pending changes under the next one. Otherwise, and always with
+  // `leaves_locks`, they are discarded and reported as errors.
+  bool replay = true;
   std::string client_name = "claudefs";           // for people, on the server
   bool squash_root = false;                       // the servers treat root as nobody
   std::string volume = meta::kDefaultVolumeName;  // empty: bound to no volume, as administration is

@@ -45,6 +45,8 @@ enum class Table : u8 {
   client = 0x20,
   token = 0x21,
   pinned = 0x22,
+  suspension = 0x23,
+  recovery_directory = 0x24,
 };
 
 class Key {
