@@ -42,7 +42,9 @@ class ClusterMount {
 
   FileSystem& files() { return *files_; }  // after start()
   const FileSystem& files() const { return *files_; }
-  const net::Client& rpc() const { return *rpc_; }               // after start()
+  const net::Client& rpc() const { return *rpc_; }  // after start()
+  net::Client& rpc() { return *rpc_; }
+  cluster::Router& router() { return *router_; }                 // after start()
   const data::ChunkIo* chunks() const { return chunks_.get(); }  // nullptr before the session is open
 
  private:

@@ -15,6 +15,7 @@
 
 #include "access/fuse/kernel_state.h"
 #include "client/file_system.h"
+#include "client/operation_sample.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::fuse {
@@ -75,6 +76,8 @@ struct SessionOptions {
   std::function<ThreadState(u32 thread)> state_of;
   // Starts a walk from the mount's root. Empty: a directory that another mount has moved may give ESTALE.
   std::function<std::unique_ptr<PathWalker>(std::vector<std::string> names)> walk_to;
+  // Told of each operation that a program has waited for. Must be quick. May be empty.
+  std::function<void(const client::OperationSample&)> on_operation;
 };
 
 struct SessionStats {  // totals

@@ -4,6 +4,7 @@
 
 #include "access/fuse/detail/negotiate.h"
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/detail/sample.h"
 #include "base/log.h"
 #include "base/mutant.h"
 
@@ -185,6 +186,9 @@ Task<void> Session::serve(Request request, Buffer packet) {
     if (outcome && !outcome->directories.empty())
       co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
+  if (context_.options.on_operation)
+    if (const auto sample = sample_of(request, outcome, env_.now() - pending.started))
+      context_.options.on_operation(*sample);
   if (pending.answered) {
     if (outcome) co_await discard(std::move(*outcome));
     co_return;
