@@ -11,6 +11,7 @@
 #include "base/buffer.h"
 #include "base/check.h"
 #include "net/detail/openssl.h"
+#include "net/self_signed.h"
 
 namespace claudefs::net {
 namespace {
@@ -157,6 +158,11 @@ std::string signed_by(EVP_PKEY* key, X509* certificate) {
   return detail::written_pem([&](BIO* into) { return PEM_write_bio_X509(into, certificate); });
 }
 
+std::string private_pem(EVP_PKEY* key) {
+  return detail::written_pem(
+      [&](BIO* into) { return PEM_write_bio_PrivateKey(into, key, nullptr, nullptr, 0, nullptr, nullptr); });
+}
+
 std::string authority_name(const ClusterId& cluster) { return "ClaudeFS cluster " + hex_text(cluster); }
 
 }  // namespace
@@ -228,12 +234,23 @@ Credentials Authority::issue_for_hosts(const std::vector<std::string>& hosts) co
   return out;
 }
 
+Credentials make_self_signed(const std::vector<std::string>& hosts) {
+  const KeyPtr key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
+  CFS_CHECK(key != nullptr);
+  const CertificatePtr made = blank(random_serial(), "ClaudeFS web", "ClaudeFS web", kLong);
+  make_leaf(made.get(), key.get());
+  extend(made.get(), NID_ext_key_usage, "serverAuth");
+  std::vector<GENERAL_NAME*> names;
+  for (const std::string& host : hosts) names.push_back(new_host(host));
+  add_names(made.get(), names);
+  const std::string certificate = signed_by(key.get(), made.get());
+  return {certificate, private_pem(key.get()), certificate};
+}
+
 std::string make_key() {
   const KeyPtr key(EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"));
   CFS_CHECK(key != nullptr);
-  return detail::written_pem([&](BIO* into) {
-    return PEM_write_bio_PrivateKey(into, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
-  });
+  return private_pem(key.get());
 }
 
 Result<std::string> public_key_of(const std::string& key) {
