@@ -3,7 +3,7 @@ import bad_commands
 import bad_disks
 from bad_cluster import Victim
 
-SCENARIO = {"area": "admin", "limit": 600, "gate": False}
+SCENARIO = {"area": "admin", "limit": 600, "gate": ["flags", "sizes", "toml", "mount_points", "damaged_superblock"]}
 
 # name, function, time limit in seconds
 TABLE = [

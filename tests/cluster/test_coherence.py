@@ -13,7 +13,8 @@ import time
 
 from lib import Playground, check, mount_metrics, must, wait_for
 
-SCENARIO = {"area": "client", "limit": 600, "gate": True}
+SCENARIO = {"area": "client", "limit": 600,
+            "gate": ["swap", "names", "mapped", "appends", "shared_writers", "times", "cached", "locks", "server_killed"]}
 
 
 def swap(rounds, mounts):

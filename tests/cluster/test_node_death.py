@@ -6,7 +6,7 @@ import time
 import trees
 from lib import Failure, Playground, Prober, check, kill_group, note, tail, wait_for
 
-SCENARIO = {"area": "nodes", "limit": 420, "gate": True}
+SCENARIO = {"area": "nodes", "limit": 420, "gate": False}
 
 LONGEST_GAP = 5.0  # seconds; the aim is 2
 

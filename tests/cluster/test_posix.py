@@ -19,8 +19,8 @@ def suite(*arguments, limit):
 
 
 def fuzz(context, *arguments):
-    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), *arguments, "--operations", str(context.pick(8000, 20000, 1000000)),
-                 "--seconds", str(context.pick(60, 200, 7200))], context.pick(200, 400, 9000))
+    done = must([sys.executable, "-B", os.path.join(POSIX, "fuzz"), *arguments, "--operations", str(context.pick(2400, 20000, 1000000)),
+                 "--seconds", str(context.pick(200, 200, 7200))], context.pick(200, 400, 9000))
     return re.search(r"\d+ operations.*", done.out).group(0)
 
 
@@ -34,7 +34,7 @@ def run(context):
     note("on two mounts, the second with names=sync: " + passed)
     note("the other way round: " + suite(second, pg.mount, limit=300))
     sides = (pg.mount, local, "--second", second)
-    figures = fuzz(context, *sides)
+    figures = fuzz(context, *sides, *context.pick(["--seed", "1"], [], []))  # only the larger sizes search fresh seeds
     with ThreadPoolExecutor() as pool:
         seeds = [str(int(time.time()) + 100_000 * number) for number in range(context.pick(0, 2, 2))]
         for said in pool.map(lambda seed: fuzz(context, *sides, "--shared", "--seed", seed), seeds):

@@ -7,7 +7,8 @@ import wl_apps
 import wl_posix
 from lib import Playground
 
-SCENARIO = {"area": "client", "limit": 480, "gate": True}
+SCENARIO = {"area": "client", "limit": 480,
+            "gate": ["sparse", "append", "mmap", "permissions", "copied_in_kernel", "tar", "git", "sqlite"]}
 
 # name, function, time limit in seconds
 TABLE = [
