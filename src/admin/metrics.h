@@ -12,7 +12,8 @@
 
 namespace claudefs::admin {
 
-enum class MetricKind : u8 { gauge, counter };
+enum class MetricKind : u8 { gauge, counter, histogram };
+struct Histogram;
 
 // The metrics of one scrape. Names begin with claudefs_ and end with the unit (_bytes, _seconds, _total).
 class MetricSet {
@@ -20,6 +21,8 @@ class MetricSet {
   using Labels = std::map<std::string, std::string>;
   void add(MetricKind kind, const std::string& name, const std::string& help, double value,
            Labels labels = {});
+  void histogram(const std::string& name, const std::string& help, const Histogram& latencies,
+                 const Labels& labels);
   // Returns the text exposition format, version 0.0.4.
   std::string to_text() const;
 
@@ -27,6 +30,7 @@ class MetricSet {
   struct Sample {
     Labels labels;
     double value;
+    std::string_view suffix;  // of the name, for the parts of a histogram
   };
   struct Family {
     MetricKind kind;
@@ -53,7 +57,7 @@ class MetricsServer {
                                                       std::function<void(MetricSet&)> collect,
                                                       MetricsAccess access = {});
   virtual ~MetricsServer() = default;
-  virtual void set_access(MetricsAccess access) = 0;  // for connections that come from now on
+  virtual void set_access(MetricsAccess access) = 0;
   virtual std::string address() const = 0;
   virtual runtime::Task<void> stop() = 0;
 };

@@ -12,6 +12,7 @@ TABLES = {
     "src/app/server_metrics.cpp": "metric of a server",
     "src/app/client_metrics.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
+    "src/admin/detail/activity_metrics.cpp": "metric of file operations",
     "src/admin/detail/metrics.cpp": "metric of all",
 }
 
@@ -36,7 +37,7 @@ def metrics() -> tuple[dict[str, Metric], list[str]]:
         if "MetricKind" not in text_of(file):
             continue
         tokens = tokens_of(file)
-        for call in calls(tokens, {"gauge", "counter", "add"}):
+        for call in calls(tokens, {"gauge", "counter", "histogram", "add"}):
             arguments = list(call.arguments)
             kind = arguments.pop(0)[-1].text if call.name == "add" else call.name
             if len(arguments) < 2 or [argument[0].kind for argument in arguments[:2]] != ["string", "string"]:

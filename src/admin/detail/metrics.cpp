@@ -1,6 +1,10 @@
 #include "admin/metrics.h"
 
+#include <utility>
+
 #include <fmt/format.h>
+
+#include "admin/histogram.h"
 
 namespace claudefs::admin {
 namespace {
@@ -20,13 +24,30 @@ void MetricSet::add(MetricKind kind, const std::string& name, const std::string&
   family.samples.push_back({std::move(labels), value});
 }
 
+void MetricSet::histogram(const std::string& name, const std::string& help, const Histogram& latencies,
+                          const Labels& labels) {
+  Family& family = families_.try_emplace(name, Family{MetricKind::histogram, help, {}}).first->second;
+  double count = 0;
+  for (std::size_t i = 0; i < Histogram::kBuckets; ++i) {
+    count += static_cast<double>(latencies.buckets[i]);
+    Labels bucket = labels;
+    bucket["le"] =
+        i < kLatencyBounds.size() ? fmt::format("{}", static_cast<double>(kLatencyBounds[i]) / 1e6) : "+Inf";
+    family.samples.push_back({std::move(bucket), count, "_bucket"});
+  }
+  family.samples.push_back({labels, static_cast<double>(latencies.sum_ns) / 1e9, "_sum"});
+  family.samples.push_back({labels, count, "_count"});
+}
+
 std::string MetricSet::to_text() const {
+  constexpr std::string_view kKindNames[] = {"gauge", "counter", "histogram"};
   std::string out;
   for (const auto& [name, family] : families_) {
     fmt::format_to(std::back_inserter(out), "# HELP {0} {1}\n# TYPE {0} {2}\n", name, family.help,
-                   family.kind == MetricKind::counter ? "counter" : "gauge");
+                   kKindNames[std::to_underlying(family.kind)]);
     for (const Sample& sample : family.samples) {
       out += name;
+      out += sample.suffix;
       char before = '{';
       for (const auto& [key, value] : sample.labels) {
         fmt::format_to(std::back_inserter(out), "{}{}=\"{}\"", std::exchange(before, ','), key,

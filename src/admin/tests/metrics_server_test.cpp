@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 runtime::Task<Result<std::string>> get(runtime::Env* env, std::string path, std::string fields = "") {
   const std::unique_ptr<runtime::Stream> stream = co_await env->network().connect("server:9000");
   std::vector<Buffer> request;
-  request.push_back(Buffer::copy_of("GET " + path + " HTTP/1.1\r\n" + fields + "\r\n"));
+  request.push_back(Buffer::copy_of("GET " + path + " HTTP/1.1\r\nConnection: close\r\n" + fields + "\r\n"));
   co_await stream->write(std::move(request));
   std::string answer;
   Buffer piece = Buffer::allocate(4096);

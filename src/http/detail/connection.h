@@ -1,0 +1,49 @@
+// One connection: reads requests, calls the handler and writes its responses, one after the other.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "http/detail/parser.h"
+
+namespace claudefs::http::detail {
+
+class Connection {
+ public:
+  // `options` and `handler` outlive the connection.
+  Connection(runtime::Env& env, std::unique_ptr<runtime::Stream> stream, const ServerOptions& options,
+             const Handler& handler)
+      : env_(env), stream_(std::move(stream)), options_(options), handler_(handler) {}
+
+  runtime::Task<void> run();
+  void close() { stream_->close(); }
+  void close_when_idle();
+  // Instant::never() unless it is waiting for bytes of its peer.
+  runtime::Instant waiting_since() const { return waiting_since_; }
+
+ private:
+  runtime::Task<Result<void>> serve_request();
+  runtime::Task<Result<void>> read_header();
+  runtime::Task<Result<Buffer>> read_body();
+  runtime::Task<Result<void>> respond(Response response, bool with_body);
+  runtime::Task<Result<void>> send_stream(BodyStream stream, bool chunked);
+  runtime::Task<void> discard_input();
+  runtime::Task<Result<void>> receive(runtime::Instant deadline);
+  runtime::Task<Result<void>> transmit(std::string prefix, Buffer body = {}, std::string suffix = {});
+  runtime::Task<void> close_at(runtime::Instant deadline);
+
+  runtime::Env& env_;
+  const std::unique_ptr<runtime::Stream> stream_;
+  const ServerOptions& options_;
+  const Handler& handler_;
+  std::unique_ptr<Parser> parser_;  // of the current request
+  Result<void> parse_result_;
+  std::string input_;  // received, and not parsed yet
+  runtime::Instant waiting_since_ = runtime::Instant::never();
+  bool handling_ = false;
+  bool owes_continue_ = false;
+  bool closing_ = false;
+};
+
+}  // namespace claudefs::http::detail
