@@ -2,6 +2,7 @@
 #include <set>
 
 #include "data/detail/fsck/run.h"
+#include "data/detail/segments/segment_reader.h"
 #include "meta/volumes.h"
 
 namespace claudefs::data {
@@ -11,14 +12,21 @@ using runtime::Task;
 
 using Chunks = std::set<codec::ChunkHash>;
 
+Task<Result<bool>> is_lost_location(FsckRun& run, Location at) {
+  if (run.lost.contains(at.segment)) co_return true;
+  const auto damaged = run.damaged.find(at.segment);
+  if (damaged == run.damaged.end()) co_return false;
+  co_return co_await is_unreadable(run, damaged->second, at.offset, at.length);
+}
+
 Task<Result<Chunks>> find_lost_chunks(FsckRun& run) {
-  Chunks lost, built_on_them;
+  Chunks lost = run.lost_chunks, built_on_them;
   for (u16 shard = 0; shard < run.shards(); ++shard) {
     run.progress({"lost content: index of shard", shard, run.shards()});
     Pages<AuditChunks> pages(run.router, ShardId{shard});
     while (co_await pages.next())
       for (const AuditChunksReply::Row& row : pages.page.rows)
-        if (run.lost.contains(row.location.segment)) lost.insert(row.hash);
+        if (co_await is_lost_location(run, row.location)) lost.insert(row.hash);
   }
   AuditChunks deltas;
   deltas.deltas_only = true;
@@ -112,9 +120,22 @@ std::string path_of(const Ways& ways, Ways::Step step) {
 
 }  // namespace
 
+Task<Result<bool>> is_unreadable(FsckRun& run, SegmentRecord record, u32 offset, u32 length) {
+  SegmentReader reader(run.env, run.nodes);
+  const SegmentRange range{offset, length};
+  const Result<Buffer> read = co_await reader.read(std::make_shared<SegmentRecord>(record), range).result();
+  if (read || is_retryable(read.error().code) || read.error().code == Errc::stale) co_return false;
+  FindSegments ask;
+  ask.segments.push_back(record.id);
+  const SegmentsReply now = co_await run.router.call(shard_of(record.id), std::move(ask));
+  co_return now.records.size() == 1 &&
+      now.records[0].state == record.state&& now.records[0].generation == record.generation;
+}
+
 Task<Result<void>> check_lost_files(FsckRun& run) {
-  if (run.lost.empty()) co_return Result<void>();
+  if (run.lost.empty() && run.damaged.empty() && run.lost_chunks.empty()) co_return Result<void>();
   const Chunks lost = co_await find_lost_chunks(run);
+  if (lost.empty()) co_return Result<void>();
   const std::set<InodeId> files = co_await find_files(run, lost);
   const Ways ways = co_await find_ways(run, files);
   for (const InodeId file : files) {

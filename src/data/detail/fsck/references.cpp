@@ -225,15 +225,18 @@ Task<Result<void>> report(FsckRun& run, const Pass& pass) {
               fmt::format("chunk {} is stored as a delta against chunk {}, which is one itself: "
                           "it cannot be read; restore the files that it is in from elsewhere",
                           delta.to_hex(), base.to_hex()));
+  for (const auto& [delta, base] : pass.chains) run.lost_chunks.insert(delta);
   for (const auto& [hash, mark] : pass.absent) {
     bool lost = false;
     if (mark.inode != InodeId{}) lost = co_await is_lost(run, hash, mark.inode);
+    if (lost) run.lost_chunks.insert(hash);
     if (lost)
       run.found("lost_chunk", fmt::format("inode {:#x} refers to chunk {}, which the index does not know: "
                                           "restore the file from elsewhere",
                                           mark.inode.value, hash.to_hex()));
     lost = false;
     if (mark.delta) lost = co_await lacks_base(run, *mark.delta, hash);
+    if (lost) run.lost_chunks.insert(hash);
     if (lost)
       run.found("lost_chunk",
                 fmt::format("chunk {} is stored as a delta against chunk {}, which the index does not know: "

@@ -20,7 +20,9 @@ struct FsckRun {
   FsckOptions options;
   std::function<void(const FsckProgress&)> progress;
   FsckReport report;
-  std::set<SegmentId> lost;  // there is content in them, and they lie nowhere
+  std::set<SegmentId> lost;                    // there is content in them, and they lie nowhere
+  std::map<SegmentId, SegmentRecord> damaged;  // at least a part of each cannot be read
+  std::set<codec::ChunkHash> lost_chunks;      // unreadable, whatever segment they are in
 
   u16 shards() const { return router.shard_count(); }
   void found(std::string kind, std::string text, bool repaired = false) {
@@ -34,6 +36,9 @@ struct FsckRun {
   // Calls stamp(), then drain().
   runtime::Task<Result<void>> settle();
 };
+
+// True if the range is surely lost: its holders answer, and the segment has not moved since `record`.
+runtime::Task<Result<bool>> is_unreadable(FsckRun& run, SegmentRecord record, u32 offset, u32 length);
 
 // The parts of a run. Each adds to run.report. Errors: a shard does not answer.
 runtime::Task<Result<void>> check_references(FsckRun& run);

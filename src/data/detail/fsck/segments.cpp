@@ -37,6 +37,7 @@ Task<Result<void>> read_index(FsckRun& run, UsesOf& uses) {
 }
 
 Task<Result<void>> compare(FsckRun& run, const SegmentRecord& record, Uses use) {
+  if (record.is_final() && use.end > record.length) run.damaged.emplace(record.id, record);
   if (record.is_final() && use.end > record.length)
     run.found("lost_segment", fmt::format("segment {} has {} bytes, the index places a chunk that ends at {}",
                                           record.id, record.length, use.end));
@@ -50,6 +51,15 @@ Task<Result<void>> compare(FsckRun& run, const SegmentRecord& record, Uses use) 
             fmt::format("segment {} counts {} live bytes, the index has {} in it", record.id,
                         record.live_bytes, use.bytes),
             repaired);
+  co_return Result<void>();
+}
+
+// Only a read shows whether the journals still have an open segment.
+Task<Result<void>> ask_journals(FsckRun& run, const SegmentRecord& record, const UsesOf& uses) {
+  const auto use = uses.find(record.id);
+  if (use == uses.end()) co_return Result<void>();
+  if (co_await is_unreadable(run, record, 0, static_cast<u32>(use->second.end)))
+    run.damaged.emplace(record.id, record);
   co_return Result<void>();
 }
 
@@ -76,16 +86,19 @@ Task<Result<void>> ask_holders(FsckRun& run, std::vector<SegmentRecord> records)
         asks[records[r].nodes[i]].keys.push_back(records[r].key_of(i));
         owners[records[r].nodes[i]].push_back(r);
       }
-    std::set<std::size_t> lacking;
+    std::map<std::size_t, unsigned> lacking;  // shards of each record
     for (auto& [node, ask] : asks) {
       if (!run.nodes.usable(node)) continue;
       const auto reply = co_await run.nodes.call(node, std::move(ask), 10s).result();
       if (!reply || reply->message.held.size() != owners[node].size()) continue;
       for (std::size_t n = 0; n < owners[node].size(); ++n)
-        if (reply->message.held[n] == 0) lacking.insert(owners[node][n]);
+        if (reply->message.held[n] == 0) ++lacking[owners[node][n]];
     }
     std::vector<SegmentRecord> left;
-    for (const std::size_t r : lacking) left.push_back(records[r]);
+    for (const auto& [r, shards] : lacking) {
+      left.push_back(records[r]);
+      if (shards > records[r].layout.parity_shards) run.damaged.insert_or_assign(records[r].id, records[r]);
+    }
     records = std::move(left);
   }
   for (const SegmentRecord& record : records) {
@@ -176,6 +189,7 @@ Task<Result<void>> check_segments(FsckRun& run) {
         for (const SegmentRecord& record : pages.page.records) {
           if (number == 0) {
             ++run.report.segments;
+            if (record.state == SegmentState::open) co_await ask_journals(run, record, uses);
             if (record.state == SegmentState::sealed && record.live_bytes > 0) sealed.push_back(record);
             if (record.state == SegmentState::away && record.live_bytes > 0)
               away.segments.push_back(record.id);
