@@ -9,6 +9,7 @@
 #include "runtime/scope.h"
 #include "store/detail/journal_index.h"
 #include "store/detail/journal_record.h"
+#include "store/inspect.h"
 #include "wire/codec.h"
 
 namespace claudefs::store {
@@ -294,6 +295,20 @@ Task<Result<std::unique_ptr<Journal>>> Journal::open(runtime::Env& env, std::str
   auto journal = std::make_unique<LogJournal>(env, std::move(directory), bytes_max);
   co_await journal->start();
   co_return std::unique_ptr<Journal>(std::move(journal));
+}
+
+Task<Result<std::vector<std::string>>> inspect_journal(runtime::Env& env, std::string directory) {
+  std::vector<std::string> damage;
+  Replay replay{.record = [](LogPosition, const Buffer&) {},
+                .damaged =
+                    [&damage](LogPosition at, const std::string&) {
+                      damage.push_back(fmt::format("{:08x}.log is damaged at byte {}", at.file, at.offset));
+                    }};
+  // These limits fit a journal of any size.
+  LogOptions options = log_options(~u64{0});
+  options.file_bytes = log_options(kBytesLeast).file_bytes;
+  co_await inspect_log(env, std::move(directory), kJournalMagic, options, std::move(replay));
+  co_return damage;
 }
 
 }  // namespace claudefs::store

@@ -228,9 +228,8 @@ class GroupLog final : public Log {
   }
 
   void die(const Error& why) {
-    dead_ = Error{Errc::io_error, files_.directory() + ": the log is dead after a failed write (" +
-                                      why.to_string() +
-                                      "); replace the disk if it persists, then restart this node"};
+    dead_ = Error{Errc::io_error,
+                  files_.directory() + ": the log is dead after a failed write (" + why.to_string() + ")"};
     log::error("store", "log is dead",
                {log::kv("directory", files_.directory()), log::kv("why", why.to_string())});
   }

@@ -15,7 +15,9 @@
 #include "store/detail/empty_ranges.h"
 #include "store/detail/kv_cache.h"
 #include "store/detail/recent_rows.h"
+#include "store/inspect.h"
 #include "store/kv.h"
+#include "store/memory_kv.h"
 
 namespace claudefs::store {
 namespace {
@@ -34,7 +36,9 @@ Error error_of(const rocksdb::Status& status, const std::string& directory) {
   // In other errors the path may contain the word "lock" too.
   const std::string_view message = status.getState() == nullptr ? "" : status.getState();
   if (status.IsCorruption())
-    return {Errc::corrupt, text + "; stop this node, empty its data directory and let it rejoin the cluster"};
+    return {Errc::corrupt, text +
+                               "; if the cluster has other nodes, stop this node, empty its data directory "
+                               "and let it rejoin the cluster"};
   if (status.IsNoSpace()) return {Errc::no_space, text};
   if (status.IsIOError() &&
       (message.starts_with("lock hold by current process") || message.starts_with("While lock file: ")))
@@ -341,6 +345,18 @@ Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& dir
   if (!status.ok()) return fail(error_of(status, directory));
   return std::unique_ptr<Kv>(std::make_unique<RocksKv>(env, directory, std::shared_ptr<rocksdb::DB>(raw),
                                                        options.write_buffer_bytes));
+}
+
+Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory) {
+  rocksdb::Options options = options_for({});
+  options.create_if_missing = false;
+  if (options.env->FileExists(directory + "/CURRENT").IsNotFound())
+    return std::unique_ptr<Kv>(std::make_unique<MemoryKv>());
+  rocksdb::DB* raw = nullptr;
+  const rocksdb::Status status = rocksdb::DB::OpenForReadOnly(options, directory, &raw);
+  if (!status.ok()) return fail(error_of(status, directory));
+  return std::unique_ptr<Kv>(std::make_unique<RocksKv>(env, directory, std::shared_ptr<rocksdb::DB>(raw),
+                                                       RocksOptions().write_buffer_bytes));
 }
 
 }  // namespace claudefs::store

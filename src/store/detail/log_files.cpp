@@ -11,16 +11,15 @@ namespace claudefs::store::detail {
 namespace {
 constexpr std::size_t kSparesMost = 2;
 constexpr std::size_t kHandlesMost = 64;
+}  // namespace
 
-// "0000002a.log" gives 42.
-std::optional<u32> number_of(std::string_view name) {
+std::optional<u32> LogFiles::number_of(std::string_view name) {
   if (name.size() != 12 || !name.ends_with(".log")) return std::nullopt;
   u32 number = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + 8, number, 16);
   if (error != std::errc() || end != name.data() + 8) return std::nullopt;
   return number;
 }
-}  // namespace
 
 std::string LogFiles::path(u32 number) const { return fmt::format("{}/{:08x}.log", directory_, number); }
 

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "store/inspect.h"
 
 namespace claudefs::store::detail {
 namespace {
@@ -47,10 +48,12 @@ Task<Result<void>> settle_last_file(runtime::Disk* disk, std::string path) {
   co_return co_await file->flush_and_drop_cache().result();
 }
 
+enum class ReplayMode : u8 { recover, inspect };
+
 class Replayer {
  public:
-  Replayer(runtime::Env& env, LogFiles& files, LogOptions options, const Replay& replay)
-      : env_(env), files_(files), options_(options), replay_(replay) {}
+  Replayer(runtime::Env& env, LogFiles& files, LogOptions options, const Replay& replay, ReplayMode mode)
+      : env_(env), files_(files), options_(options), replay_(replay), mode_(mode) {}
 
   Task<Result<LogEnd>> run(std::vector<FoundFile> found) {
     for (std::size_t i = 0; i < found.size(); ++i)
@@ -75,7 +78,12 @@ class Replayer {
     const Buffer whole = co_await read_whole(*file, found.size);
     const u64 end = records(found, whole, next);
     files_.extend(found.number, end, end_.next_sequence);
-    if (next == nullptr && end < found.size) co_await cut(*file, found, end);
+    if (next != nullptr || end == found.size) co_return Result<void>();
+    if (mode_ == ReplayMode::recover && end < found.size) co_await cut(*file, found, end);
+    // A file has its preallocated size, or an earlier recovery has cut it right after a record.
+    if (mode_ == ReplayMode::inspect &&
+        (found.size < options_.file_bytes || found.size % kLogGroupAlignment != 0))
+      damaged({found.number, static_cast<u32>(end), 0}, "the file is truncated");
     co_return Result<void>();
   }
 
@@ -123,8 +131,9 @@ class Replayer {
   void damaged(LogPosition at, std::string why) {
     CFS_PROBE(store_log_damaged, "damage in the middle of a log is found");
     const std::string path = files_.path(at.file);
-    log::error("store", "log damaged",
-               {log::kv("file", path), log::kv("offset", at.offset), log::kv("why", why)});
+    if (mode_ == ReplayMode::recover)
+      log::error("store", "log damaged",
+                 {log::kv("file", path), log::kv("offset", at.offset), log::kv("why", why)});
     if (replay_.damaged) replay_.damaged(at, fmt::format("{} at {}: {}", path, at.offset, why));
   }
 
@@ -132,8 +141,17 @@ class Replayer {
   LogFiles& files_;
   LogOptions options_;
   const Replay& replay_;
+  ReplayMode mode_;
   LogEnd end_;
 };
+
+Task<Result<std::vector<FoundFile>>> look_at_log_files(runtime::Env& env, const LogFiles& files,
+                                                       std::vector<u32> numbers, u32 magic) {
+  if (!numbers.empty()) co_await settle_last_file(&env.disk(), files.path(numbers.back()));
+  std::vector<FoundFile> found;
+  for (u32 number : numbers) found.push_back(co_await look_at(env, files, number, magic));
+  co_return found;
+}
 }  // namespace
 
 Task<Result<Buffer>> read_whole(File& file, u64 size) {
@@ -161,11 +179,26 @@ Task<Result<Buffer>> read_whole(File& file, u64 size) {
 Task<Result<LogEnd>> replay_log(runtime::Env& env, LogFiles& files, u32 magic, LogOptions options,
                                 const Replay& replay) {
   const std::vector<u32> numbers = co_await files.list();
-  if (!numbers.empty()) co_await settle_last_file(&env.disk(), files.path(numbers.back()));
-  std::vector<FoundFile> found;
-  for (u32 number : numbers) found.push_back(co_await look_at(env, files, number, magic));
-  Replayer replayer(env, files, options, replay);
+  std::vector<FoundFile> found = co_await look_at_log_files(env, files, numbers, magic);
+  Replayer replayer(env, files, options, replay, ReplayMode::recover);
   co_return co_await replayer.run(std::move(found));
 }
 
 }  // namespace claudefs::store::detail
+
+namespace claudefs::store {
+
+runtime::Task<Result<void>> inspect_log(runtime::Env& env, std::string directory, u32 magic,
+                                        LogOptions options, Replay replay) {
+  const std::vector<std::string> names = co_await env.disk().list(directory);
+  std::vector<u32> numbers;
+  for (const std::string& name : names)
+    if (const std::optional<u32> number = detail::LogFiles::number_of(name)) numbers.push_back(*number);
+  detail::LogFiles files(env, std::move(directory), options.file_bytes);
+  auto found = co_await detail::look_at_log_files(env, files, numbers, magic);
+  detail::Replayer replayer(env, files, options, replay, detail::ReplayMode::inspect);
+  co_await replayer.run(std::move(found));
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::store

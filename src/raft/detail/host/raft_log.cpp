@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mutant.h"
 #include "runtime/scope.h"
+#include "store/inspect.h"
 #include "wire/codec.h"
 
 namespace claudefs::raft {
@@ -52,24 +53,40 @@ std::vector<LogBatch> split(std::vector<GroupRecord> records, std::size_t bytes_
 runtime::Task<Result<std::unique_ptr<RaftLog>>> RaftLog::open(runtime::Env& env, std::string directory,
                                                               Options options) {
   std::unique_ptr<RaftLog> self(new RaftLog(env, options));
-  store::Replay replay;
-  replay.record = [at = self.get()](store::LogPosition position, const Buffer& content) {
-    at->replay(position, content);
-  };
-  replay.damaged = [at = self.get()](store::LogPosition position, std::string why) {
-    at->damaged(position, why);
-  };
   store::LogOptions log_options;
   log_options.file_bytes = options.file_bytes;
   log_options.record_bytes_max = self->record_bytes() + options.entry_bytes_max + kHeadBytes;
-  self->log_ = co_await store::Log::open(env, std::move(directory), kMagic, log_options, std::move(replay));
-  if (self->replay_error_) co_return fail(*self->replay_error_);
-  for (const auto& [id, group] : self->groups_)
-    if (group.awaits_start && self->damage_.empty())
-      self->damage_ = fmt::format("group {} lacks entries up to {}", id, group.log.start());
-  self->drop_headless();
+  self->log_ =
+      co_await store::Log::open(env, std::move(directory), kMagic, log_options, self->begin_replay());
+  co_await self->end_replay();
   if (self->oldest_file_ == UINT32_MAX) self->oldest_file_ = self->log_->current_file();
   co_return std::move(self);
+}
+
+runtime::Task<Result<std::string>> RaftLog::inspect(runtime::Env& env, std::string directory, Visit visit) {
+  RaftLog self(env, Options());
+  self.visit_ = std::move(visit);
+  // These limits fit the log of any node: each file has room for the longest entry.
+  store::LogOptions log_options;
+  log_options.file_bytes = self.options_.entry_bytes_max;
+  log_options.record_bytes_max = self.options_.file_bytes;
+  co_await store::inspect_log(env, std::move(directory), kMagic, log_options, self.begin_replay());
+  co_await self.end_replay();
+  co_return self.damage_;
+}
+
+store::Replay RaftLog::begin_replay() {
+  return {.record = [this](store::LogPosition position, const Buffer& content) { replay(position, content); },
+          .damaged = [this](store::LogPosition position, const std::string& why) { damaged(position, why); }};
+}
+
+Result<void> RaftLog::end_replay() {
+  if (replay_error_) return fail(*replay_error_);
+  for (const auto& [id, group] : groups_)
+    if (group.awaits_start && damage_.empty())
+      damage_ = fmt::format("group {} lacks entries up to {}", id, group.log.start());
+  drop_headless();
+  return {};
 }
 
 std::size_t RaftLog::record_bytes() const {
@@ -80,7 +97,9 @@ void RaftLog::replay(store::LogPosition position, const Buffer& content) {
   oldest_file_ = std::min(oldest_file_, position.file);
   Result<LogBatch> batch = wire::decode<LogBatch>(content);
   if (!batch) {
-    if (batch.error().code != Errc::wrong_version) return damaged(position, batch.error().text);
+    if (batch.error().code != Errc::wrong_version)
+      return damaged(position,
+                     fmt::format("file {} at {}: {}", position.file, position.offset, batch.error().text));
     if (!replay_error_) replay_error_ = batch.error();
     return;
   }
@@ -89,6 +108,7 @@ void RaftLog::replay(store::LogPosition position, const Buffer& content) {
     CFS_PROBE(raft_host_log_resumed, "a log goes on behind damage");
     damage_.clear();
   }
+  if (visit_) visit_(*batch, damage_.empty());
   if (!damage_.empty()) return;
   for (const GroupRecord& record : batch->groups) {
     bridge_gap(groups_[record.group], record);
@@ -114,7 +134,7 @@ void RaftLog::bridge_gap(Group& group, const GroupRecord& record) {
 // the node went on from there.
 void RaftLog::damaged(store::LogPosition position, const std::string& why) {
   oldest_file_ = std::min(oldest_file_, position.file);
-  if (damage_.empty()) damage_ = fmt::format("file {} at {}: {}", position.file, position.offset, why);
+  if (damage_.empty()) damage_ = why;
 }
 
 // Drops groups whose first records are missing: nothing can be said about them.

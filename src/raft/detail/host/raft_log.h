@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -45,6 +46,10 @@ class RaftLog {
   };
   static runtime::Task<Result<std::unique_ptr<RaftLog>>> open(runtime::Env& env, std::string directory,
                                                               Options options);
+  // Reads the log without changing it, and returns damage(). `visit` gets each readable batch; `counts` is
+  // false for those that follow damage. Errors: not_found (the directory is missing), and those of open().
+  using Visit = std::function<void(const LogBatch& batch, bool counts)>;
+  static runtime::Task<Result<std::string>> inspect(runtime::Env& env, std::string directory, Visit visit);
   // What the log knows of a group, or nothing.
   std::optional<Found> find(ShardId group) const;
   std::vector<ShardId> groups() const;
@@ -88,6 +93,8 @@ class RaftLog {
     std::deque<Span> spans;
   };
   RaftLog(runtime::Env& env, Options options) : env_(env), options_(options) {}
+  store::Replay begin_replay();
+  Result<void> end_replay();
   void replay(store::LogPosition position, const Buffer& content);
   void bridge_gap(Group& group, const GroupRecord& record);
   void damaged(store::LogPosition position, const std::string& why);
@@ -109,6 +116,7 @@ class RaftLog {
   u32 keep_none_below_ = 0;  // damaged files and all older ones
   std::optional<Error> replay_error_;
   std::string damage_;
+  Visit visit_;  // may be empty
 };
 
 }  // namespace claudefs::raft
