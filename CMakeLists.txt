@@ -8,6 +8,7 @@ include(module)
 
 enable_testing()
 add_subdirectory(src)
+include(version)
 
 string(COMPARE EQUAL "${CMAKE_BUILD_TYPE}" Release is_release)
 option(CLAUDEFS_BENCH "Build the benchmarks of bench/; figures mean something in release only" ${is_release})

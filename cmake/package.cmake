@@ -32,8 +32,9 @@ set(CPACK_GENERATOR DEB)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS fuse3)  # for mounts that are made without root
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/deploy/debian/postinst)
+# For mounts that are made without root, and for an object store.
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "fuse3, libcurl4 | libcurl4t64, ca-certificates")
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/deploy/debian/postinst ${CMAKE_SOURCE_DIR}/deploy/debian/prerm)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 
 set(CPACK_RPM_FILE_NAME RPM-DEFAULT)
@@ -47,8 +48,9 @@ set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION  # directories of other packag
   /usr/share/bash-completion /usr/share/bash-completion/completions /usr/share/man /usr/share/man/man1 /usr/share/zsh
   /usr/share/zsh/site-functions)
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${CMAKE_SOURCE_DIR}/deploy/debian/postinst)
+set(CPACK_RPM_PRE_UNINSTALL_SCRIPT_FILE ${CMAKE_SOURCE_DIR}/deploy/debian/prerm)
 # Nobody else may rely on the package's own library, and it needs nobody else's.
-set(CPACK_RPM_SPEC_MORE_DEFINE "Recommends: fuse3
+set(CPACK_RPM_SPEC_MORE_DEFINE "Recommends: fuse3, libcurl
 %global __provides_exclude_from /lib/claudefs/
 %global __requires_exclude ^libisal[.]so
 %global _build_id_links none")

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -44,9 +45,10 @@ struct NodeDescription {
   u64 up_seconds = ~u64{0};
   bool refills = false;  // it has lost metadata, and does not have all of it again yet
   std::vector<cluster::Alert> alerts;
+  std::optional<bool> requires_tls;  // releases before 0.3.0 do not say
   static auto fields(auto& self) {
     return std::tie(self.version, self.features, self.devices, self.incarnation, self.up_seconds,
-                    self.refills, self.alerts);
+                    self.refills, self.alerts, self.requires_tls);
   }
 };
 struct DescribeNode {
@@ -59,10 +61,8 @@ struct DescribeNode {
 std::vector<Feature> server_features(bool io_uring);
 // `fuse_io_uring`: this machine's kernel lets mounts have their requests over io_uring.
 std::vector<Feature> client_features(bool fuse_io_uring);
-// `incarnation`, `refills`, `devices` and `alerts` are called for each answer.
-using AskDevices = std::function<runtime::Task<std::vector<Device>>()>;
-void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       std::function<bool()> refills, bool io_uring, AskDevices devices,
-                       std::function<std::vector<cluster::Alert>()> alerts);
+// `state` is called for each answer. This adds the version, the features and the uptime.
+void register_describe(runtime::Env& env, net::MethodTable& methods, bool io_uring,
+                       std::function<NodeDescription()> state);
 
 }  // namespace claudefs::admin

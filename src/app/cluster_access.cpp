@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include "app/peers_file.h"
 #include "app/playground.h"
 #include "app/process.h"
 #include "base/log.h"
@@ -55,6 +56,7 @@ Result<cluster::ClusterSpec> load_cluster_file(const std::string& path) {
   Result<cluster::ClusterSpec> spec = cluster::parse_spec(*text);
   if (!spec) return fail(Errc::not_configured, fmt::format("{}: {}", path, spec.error().text));
   warn_of_readers(path);
+  read_peers_file(path, *spec);
   return std::move(*spec);
 }
 
@@ -108,11 +110,16 @@ Result<cluster::ClusterSpec> make_cluster(std::string name, std::vector<cluster:
   spec.nodes = std::move(nodes);
   spec.shards = shards;
   spec.trash_hours = trash_hours;
+  spec.tls_only = true;
   unsigned char secret[32];
   if (::getrandom(spec.id.data(), spec.id.size(), 0) != static_cast<ssize_t>(spec.id.size()) ||
       ::getrandom(secret, sizeof secret, 0) != static_cast<ssize_t>(sizeof secret))
     return fail_errno(errno, "draw a cluster secret");
   for (unsigned char byte : secret) spec.secret += fmt::format("{:02x}", byte);
+  cluster::ClusterSpec named = spec;
+  named.nodes = {{NodeId{1}, "localhost:1"}};
+  if (!cluster::parse_spec(cluster::format_spec(named)))
+    return fail(Errc::invalid_argument, "--name must be UTF-8 text, and not empty");
   return spec;
 }
 

@@ -63,7 +63,22 @@ runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& 
   co_return take(renewed);
 }
 
+runtime::Task<Result<void>> renew_now(runtime::Env& env, std::string file) {
+  const cluster::ClusterSpec spec = co_await load_cluster_file(file);
+  if (!spec.enrolled) co_return fail(Errc::invalid_argument, file + " is not the file of an enrolled client");
+  co_await renew(env, file, spec);
+  co_return Result<void>();
+}
+
 }  // namespace
+
+Result<void> renew_certificate(const std::string& cluster_file) {
+  return run_on_reactor([&](runtime::Reactor& reactor) { return renew_now(reactor.env(), cluster_file); });
+}
+
+std::string with_default_port(const std::string& address) {
+  return address.contains(':') && !address.ends_with(']') ? address : address + ":7700";
+}
 
 std::string host_name() {
   std::array<char, 256> name{};
@@ -83,6 +98,8 @@ Result<Arrived> arrive(const Arrival& arrival) {
       [&](runtime::Reactor& reactor) { return ask(reactor, arrival.at, token.authority, message, reply); }));
   Arrived out;
   out.node = reply.node;
+  out.volumes = std::move(reply.volumes);
+  out.spec.tls_only = reply.tls_only;
   out.spec.id = reply.cluster;
   out.spec.name = std::move(reply.name);
   out.spec.shards = reply.shards;

@@ -10,6 +10,8 @@
 namespace claudefs::app {
 
 std::string host_name();
+// "host2" gives "host2:7700". An address with a port is returned as it is.
+std::string with_default_port(const std::string& address);
 
 struct Arrival {
   std::string at;       // HOST:PORT of any node
@@ -18,14 +20,18 @@ struct Arrival {
   std::string rack;     // of that node
 };
 struct Arrived {
-  cluster::ClusterSpec spec;  // what the machine's cluster file says from now on
-  NodeId node{};              // the number of the node that has joined
+  cluster::ClusterSpec spec;         // what the machine's cluster file says from now on
+  NodeId node{};                     // the number of the node that has joined
+  std::vector<std::string> volumes;  // that a client may mount; empty: all
 };
 // Errors: invalid_argument (the token), access_denied, unavailable.
 Result<Arrived> arrive(const Arrival& arrival);
 
 // Makes a token and tells the cluster of it. `rights` are those of a client; empty for a node.
 Result<std::string> make_token(const std::string& cluster_file, const std::string& rights, u64 minutes);
+
+// Fetches a certificate with the current rights of an enrolled client, and keeps it in the cluster file.
+Result<void> renew_certificate(const std::string& cluster_file);
 
 // For a mount: renews the certificate of an enrolled client in time, keeps it in the cluster file and passes
 // it on. Does nothing for others.

@@ -12,6 +12,7 @@
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
 #include "app/signals.h"
+#include "app/version.h"
 #include "base/heap.h"
 
 namespace claudefs::app {
@@ -42,7 +43,7 @@ int main(int argc, char** argv) {
   prepare_large_blocks();
   ignore_other_signals();
   CLI::App root("ClaudeFS: a distributed POSIX file system", "claudefs");
-  root.set_version_flag("--version,-V", "claudefs " CLAUDEFS_VERSION);
+  root.set_version_flag("--version,-V", version_text());
   root.require_subcommand(1);
   root.fallthrough(false);
   root.footer(

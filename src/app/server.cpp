@@ -7,12 +7,16 @@
 #include "admin/describe.h"
 #include "admin/metrics.h"
 #include "app/enrolment.h"
+#include "app/peers_file.h"
 #include "app/process.h"
 #include "app/reload.h"
 #include "app/server_metrics.h"
 #include "base/log.h"
 #include "cluster/address.h"
+#include "node/log_damage.h"
 #include "node/node.h"
+#include "runtime/rounds.h"
+#include "store/inspect.h"
 
 namespace claudefs::app {
 namespace {
@@ -22,12 +26,21 @@ runtime::Task<Result<std::unique_ptr<store::Kv>>> make_rocks(runtime::Env& env, 
   co_return store::open_rocks(env, directory, options);
 }
 
-runtime::Task<std::vector<admin::Device>> ask_devices(node::Node* node) {
-  std::vector<admin::Device> out;
-  for (const node::Device& device : node->devices())
-    out.push_back({device.name, device.directory, device.used, device.total,
-                   device.free.value_or(device.total - std::min(device.total, device.used)), device.fault});
-  co_return out;
+runtime::Task<Result<std::unique_ptr<store::Kv>>> read_rocks(runtime::Env& env, std::string directory) {
+  co_return store::open_rocks_read_only(env, directory);
+}
+
+admin::NodeDescription describe_state(node::Node& node) {
+  admin::NodeDescription out;
+  for (const node::Device& device : node.devices())
+    out.devices.push_back({device.name, device.directory, device.used, device.total,
+                           device.free.value_or(device.total - std::min(device.total, device.used)),
+                           device.fault});
+  out.incarnation = node.incarnation();
+  out.refills = !node.raft().is_whole();
+  out.alerts = node.service().alerts();
+  out.requires_tls = node.requires_tls();
+  return out;
 }
 
 node::Options node_options(const ServerOptions& options, bool io_uring) {
@@ -45,6 +58,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   out.open_kv = [rocks](runtime::Env& env, std::string directory) {
     return make_rocks(env, std::move(directory), rocks);
   };
+  out.open_kv_read_only = read_rocks;
   out.open_http = runtime::Http::create;
   // Every heartbeat asks, and a new figure takes four system calls.
   out.resident_bytes = [bytes = u64{0}, valid_until = 0.0]() mutable {
@@ -55,10 +69,7 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
     return bytes;
   };
   out.register_methods = [io_uring](node::Node& node, net::MethodTable& methods) {
-    node::Node* at = &node;
-    admin::register_describe(
-        node.env(), methods, [at] { return at->incarnation(); }, [at] { return !at->raft().is_whole(); },
-        io_uring, [at] { return ask_devices(at); }, [at] { return at->service().alerts(); });
+    admin::register_describe(node.env(), methods, io_uring, [&node] { return describe_state(node); });
   };
   return out;
 }
@@ -97,6 +108,34 @@ void warn_if_alone(const node::Node& node, const ServerOptions& options) {
                   name, node.address(), port));
 }
 
+runtime::Task<void> save_peers(node::Node& node, const ServerOptions& options) {
+  const auto saved = std::make_shared<Result<void>>();
+  co_await node.env().offload().run([saved, file = options.cluster_file, id = options.spec.id,
+                                     map = node.node_map()] { *saved = write_peers_file(file, id, map); });
+  if (!*saved)
+    log::warn("server",
+              "the list of nodes cannot be saved: let the server's user write the file, or keep `others` in "
+              "the cluster file current",
+              {log::kv("error", saved->error().text)});
+}
+
+// Returns when the server is to stop.
+runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& options,
+                                    runtime::Event& stopping) {
+  constexpr std::chrono::milliseconds kInterval{500};
+  u64 epoch = 0;
+  do {
+    if (epoch == node.node_map().epoch) continue;
+    epoch = node.node_map().epoch;
+    if (!options.cluster_file.empty()) co_await save_peers(node, options);
+    if (node.node_map().find(options.node) != nullptr) continue;
+    log::warn("server",
+              "this node was removed from the cluster, so its server stops: disable the service; its "
+              "directories are no longer needed");
+    co_return;
+  } while (!co_await stopping.wait_until(runtime::next_round(node.env().now(), kInterval)));
+}
+
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
                                 std::optional<MetricsPage>& metrics) {
   runtime::Event stopping(reactor.env().executor());
@@ -114,7 +153,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
             {log::kv("node", options.node), log::kv("address", node.address()),
              log::kv("metrics", metrics->address())});
   if (options.on_ready) options.on_ready();
-  co_await stopping.wait();
+  co_await follow_node_map(node, options, stopping);
   reactor.on_signal(nullptr);
   co_return Result<void>();
 }
@@ -135,6 +174,18 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
   if (metrics) co_await metrics->stop();
   co_await node.stop();
   co_return outcome;
+}
+
+runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOptions options) {
+  const store::Owner owner{options.spec.id, options.node};
+  co_await store::look_for_superblock(reactor.env(), options.directories.home(), owner);
+  const node::Options settings = node_options(options, reactor.on_io_uring());
+  const std::string report = co_await node::accept_data_loss(reactor.env(), settings);
+  fmt::print(
+      "The loss is accepted, and recorded in {}.\nStart the server without --accept-data-loss, remount all "
+      "clients, and run `claudefs fsck`.\n",
+      report);
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::app

@@ -14,6 +14,7 @@ namespace claudefs::app {
 
 struct ServerOptions {
   cluster::ClusterSpec spec;
+  std::string cluster_file;  // from which `spec` was read; empty if it is in the data directory
   NodeId node{};
   store::DeviceDirectories directories;
   std::string listen;           // "": the node's address in the cluster file
@@ -33,7 +34,11 @@ struct ServerOptions {
 runtime::Duration scrub_every(const ServerOptions& options);
 runtime::Duration reduce_after(const ServerOptions& options);
 
-// Runs a node on `reactor` until SIGTERM or SIGINT. Errors name the directory, address or file.
+// Runs a node on `reactor` until SIGTERM or SIGINT, or until it is removed from the cluster. Errors name the
+// directory, address or file.
 runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions options);
+
+// For a stopped node: node/log_damage.h.
+runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOptions options);
 
 }  // namespace claudefs::app

@@ -88,7 +88,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
             static_cast<double>(status.commit.value), labels);
     // A gauge, because the name of a counter must end in _total.
     set.add(MetricKind::gauge, "claudefs_raft_commit_index",
-            "The former name of claudefs_raft_commit_index_total, which goes with the next release.",
+            "The former name of claudefs_raft_commit_index_total.",
             static_cast<double>(status.commit.value), labels);
   }
   gauge("claudefs_raft_lagging_members", "Followers of led shards that do not follow closely.", lagging);

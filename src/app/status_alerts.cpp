@@ -68,12 +68,16 @@ void judge_node(StatusReport& report, std::size_t at) {
                                           node.id, node.address));
     return;
   }
+  if (std::ranges::count(report.map.maintained, node.id) != 0)
+    report.alerts.push_back(fmt::format(
+        "node {0} is in maintenance and may be stopped: `claudefs node use {0}` ends that", node.id));
   report.raw_used += node.stats.raw_used;
   report.raw_total += node.stats.raw_total;
   if (!node.stats.disk_fault.empty())
     report.alerts.push_back(fmt::format(
-        "node {}'s disk is taken out: {}; replace it and start the node with an empty directory{}", node.id,
-        node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
+        "node {}'s disk is taken out: {}; restart the node. If the fault returns, replace the disk and start "
+        "the node with an empty directory{}",
+        node.id, node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
   else
     for (const admin::Device& device : report.devices[at])
       if (!device.fault.empty())
@@ -185,6 +189,10 @@ void judge(StatusReport& report) {
     judge_order(report);
     judge_data(report);
   }
+  if (const std::string tls = tls_setting(report); tls == "offered" || tls == "off")
+    report.alerts.push_back(
+        "TLS is not required: when all nodes are upgraded and `claudefs client list` shows no client without "
+        "TLS, run `claudefs cluster tls required`");
   for (const cluster::Alert& alert : report.node_alerts)
     if (std::ranges::count(report.alerts, alert.text) == 0) report.alerts.push_back(alert.text);
   report.state = starting ? "starting" : state_of(report, clocks.empty());

@@ -115,6 +115,12 @@ void add_scrub_state(data::ScrubReply& sum, const data::ScrubReply& more, bool f
   sum.last_complete = first ? more.last_complete : std::min(sum.last_complete, more.last_complete);
 }
 
+const char* tls_of_node(const admin::NodeDescription& node) {
+  if (node.requires_tls) return *node.requires_tls ? "required" : "offered";
+  const auto feature = std::ranges::find(node.features, "tls", &admin::Feature::name);
+  return feature != node.features.end() && feature->on ? "unknown" : "off";
+}
+
 void find_roles(StatusReport& report) {
   report.roles.resize(report.map.nodes.size());
   for (std::size_t i = 0; i < report.map.nodes.size(); ++i) {
@@ -155,6 +161,7 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     report.devices.push_back(all[i] ? all[i]->devices : std::vector<admin::Device>());
     report.map.nodes[i].stats.incarnation = all[i] ? all[i]->incarnation : 0;  // 0: not checked
     if (all[i]) report.longest_up = std::max(report.longest_up, all[i]->up_seconds);
+    if (all[i]) report.tls[report.map.nodes[i].id] = tls_of_node(*all[i]);
     if (all[i] && all[i]->refills) report.storage.behind.push_back(report.map.nodes[i].id);
     if (all[i] && report.features.empty()) report.features = all[i]->features;
     if (all[i]) std::ranges::copy(all[i]->alerts, std::back_inserter(report.node_alerts));
@@ -208,6 +215,13 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
     report.racks[i].lost_bytes = report.storage.lost_with_racks[i];
   judge(report);
   co_return report;
+}
+
+std::string tls_setting(const StatusReport& report) {
+  for (const char* setting : {"off", "offered", "unknown", "required"})
+    if (std::ranges::any_of(report.tls, [setting](const auto& node) { return node.second == setting; }))
+      return setting;
+  return "unknown";
 }
 
 }  // namespace claudefs::app

@@ -41,11 +41,14 @@ struct StatusReport {
   u32 shards_without_leader = 0;  // the figures above do not include these shards
   u64 longest_up = 0;  // seconds since the start of the node that has run longest, among those that answer
   std::vector<admin::Feature> features;
+  // Of each node that answers: "required", "offered", "off", or "unknown" if its release does not say.
+  std::map<NodeId, std::string> tls;
   std::vector<cluster::Alert> node_alerts;  // as the nodes report them; judge() adds them to `alerts`
   std::vector<std::string> alerts;
 };
 
 runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& rpc, cluster::Router& router);
+std::string tls_setting(const StatusReport& report);  // that of the least strict node
 std::string status_text(const StatusReport& report);
 nlohmann::json status_json(const StatusReport& report);
 

@@ -26,6 +26,10 @@ const char* state_name(cluster::NodeState state) {
   return "unknown";
 }
 
+std::string node_tls(const StatusReport& report, NodeId node) {
+  return report.tls.contains(node) ? report.tls.at(node) : "unknown";
+}
+
 u64 logical_of(const StatusReport& r) { return r.usage.logical_bytes; }
 u64 stored_of(const StatusReport& r) { return r.storage.live_bytes + r.usage.inline_bytes; }
 // The difference between the fullest and the emptiest node, as shares of their space for data.
@@ -103,12 +107,14 @@ nlohmann::json clock_json(const StatusReport& report, std::size_t node) {
 
 std::string status_text(const StatusReport& report) {
   std::string out = fmt::format("cluster {}: {}\n\n", report.map.name, report.state);
-  std::vector<std::vector<std::string>> rows = {{"node", "state", "address", "used", "of", "roles"}};
+  std::vector<std::vector<std::string>> rows = {
+      {"node", "state", "address", "used", "of", "roles", "release", "tls"}};
   for (std::size_t i = 0; i < report.map.nodes.size(); ++i) {
     const cluster::NodeView& node = report.map.nodes[i];
     rows.push_back({std::to_string(node.id.value), state_name(node.state), node.address,
                     format_size(node.stats.raw_used), format_size(node.stats.raw_total),
-                    fmt::format("{}", fmt::join(report.roles[i], ","))});
+                    fmt::format("{}", fmt::join(report.roles[i], ",")),
+                    node.stats.version.empty() ? "unknown" : node.stats.version, node_tls(report, node.id)});
   }
   out += format_table(rows);
   out += devices_text(report);
@@ -180,6 +186,8 @@ nlohmann::json status_json(const StatusReport& report) {
                      {"roles", report.roles[i]},
                      {"address", node.address},
                      {"version", node.stats.version},
+                     {"tls", node_tls(report, node.id)},
+                     {"maintenance", std::ranges::count(report.map.maintained, node.id) != 0},
                      {"disk_fault", node.stats.disk_fault},
                      {"clock_ahead", clock_json(report, i)},
                      {"devices", devices},
@@ -199,6 +207,7 @@ nlohmann::json status_json(const StatusReport& report) {
   return {{"cluster",
            {{"name", report.map.name},
             {"state", report.state},
+            {"tls", tls_setting(report)},
             {"shards", report.map.shards.size()},
             {"shards_without_leader", report.shards_without_leader}}},
           {"upgrade", level_json(cluster::formats_of(report.map))},

@@ -40,11 +40,13 @@ struct Enrol {  // access_denied (the token), unsupported (before an upgrade is 
     std::string certificate;
     std::string authority;
     std::string secret;
-    NodeId node{};                    // the number of the node that has joined
-    std::vector<std::string> others;  // addresses of nodes that are not founders, for a node
+    NodeId node{};                     // the number of the node that has joined
+    std::vector<std::string> others;   // addresses of nodes that are not founders, for a node
+    bool tls_only = false;             // ClusterSpec::tls_only, for a node
+    std::vector<std::string> volumes;  // that a client may mount; empty: all
     static auto fields(auto& self) {
       return std::tie(self.cluster, self.name, self.shards, self.trash_hours, self.nodes, self.certificate,
-                      self.authority, self.secret, self.node, self.others);
+                      self.authority, self.secret, self.node, self.others, self.tls_only, self.volumes);
     }
   };
   std::array<std::byte, 16> secret{};  // of the token

@@ -178,6 +178,10 @@ Task<Result<net::TypedReply<NodeMap>>> give_nodes(std::shared_ptr<Shared> shared
   co_return told.to_reply();
 }
 Task<Result<net::TypedReply<ClusterMap>>> give_map(std::shared_ptr<Shared> shared) {
+  // A removed node gets no heartbeats, so its map would show all others as down.
+  if (shared->nodes->map().find(shared->self) == nullptr)
+    co_return fail(Errc::unavailable,
+                   fmt::format("node {} was removed from the cluster: ask another node", shared->self));
   co_return net::TypedReply<ClusterMap>{shared->map(), {}};
 }
 
@@ -247,9 +251,6 @@ class MembershipImpl final : public Membership {
     const bool is_off = newest.map.find(shared_->self) == nullptr;
     if (newest.map.epoch <= shared_->nodes->map().epoch || !is_off) co_return Result<void>();
     co_await shared_->nodes->learn(newest);
-    log::error("cluster",
-               "this node was taken off the cluster's list; stop its server: what is in its directories is "
-               "not needed any more");
     co_return Result<void>();
   }
 

@@ -30,6 +30,9 @@ struct Attempts {
   Error last{Errc::unavailable, "nobody was asked"};
 };
 
+// A member lists at least itself as up. A removed node of a release before 0.3.0 goes on answering.
+bool is_from_outsider(const ClusterMap& map) { return map.nodes_epoch != 0 && map.up().empty(); }
+
 class RouterImpl final : public Router {
  public:
   RouterImpl(runtime::Env& env, net::Client& client, std::vector<std::string> seeds, RouterOptions options)
@@ -215,8 +218,15 @@ class RouterImpl final : public Router {
     Error last{Errc::unavailable, "no address of any node is known"};
     std::string tried;
     bool found = false;
-    for (const std::string& address : sources()) {
+    std::vector<std::string> addresses = sources();
+    for (std::size_t i = 0; i < addresses.size(); ++i) {
+      const std::string address = addresses[i];
       auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout);
+      if (reply && is_from_outsider(reply->message)) {
+        for (const NodeView& node : reply->message.nodes)
+          if (std::ranges::count(addresses, node.address) == 0) addresses.push_back(node.address);
+        reply = fail(Errc::unavailable, address + " is not a member of the cluster");
+      }
       Result<void> taken = reply ? adopt(std::move(reply->message)) : fail(std::move(reply.error()));
       if (taken) {
         found = true;

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <charconv>
 #include <set>
 
@@ -71,7 +72,9 @@ Result<NodeSpec> parse_node(const toml::table& table) {
 }
 
 Result<void> parse_nodes(const toml::table& root, std::vector<NodeSpec>& out) {
-  TRY_ASSIGN(const toml::node* node, require(root, "node", "node"));
+  const toml::node* node = root.get("node");
+  if (node == nullptr)
+    return bad(root, "node", "is missing: keep at least one [[node]] entry, even that of a removed node");
   const toml::array* list = node->as_array();
   if (list == nullptr || list->empty()) return bad(*node, "node", "must be a list: [[node]]");
   std::set<NodeId> ids;
@@ -173,29 +176,60 @@ u64 mix(u64 x) {
 
 namespace {
 
-// Turns the file into ASCII. Errors name the line of the first character that is not ASCII.
-Result<std::string> plain_text(std::string_view file) {
-  std::string out;
-  const bool little = file.starts_with("\xff\xfe"), big = file.starts_with("\xfe\xff");
-  if (little || big) {
-    // In UTF-16 one byte of an ASCII character is zero. The check below reports other characters.
-    for (std::size_t at = 2; at + 1 < file.size(); at += 2)
-      out.push_back(file[little ? at + 1 : at] == 0 ? file[little ? at : at + 1] : '\x80');
-  } else {
-    out = file.substr(file.starts_with("\xef\xbb\xbf") ? 3 : 0);
+// Removes the first character of `text`, which is not ASCII, and returns its TOML escape. For invalid UTF-8
+// that is an invalid escape, which only a comment may contain.
+std::string take_escaped(std::string_view& text) {
+  const int length = std::countl_one(static_cast<u8>(text.front()));
+  u32 code = static_cast<u8>(text.front()) & (0xffu >> length);
+  int taken = 1;
+  for (text.remove_prefix(1); taken < length && !text.empty() && (text.front() & 0xc0) == 0x80; ++taken) {
+    code = code << 6 | (static_cast<u8>(text.front()) & 0x3fu);
+    text.remove_prefix(1);
   }
-  // A cluster file needs only ASCII, and the parser's behaviour is undefined for some other characters.
-  const auto strange =
-      std::ranges::find_if(out, [](char c) { return static_cast<unsigned char>(c) >= 0x80; });
-  if (strange == out.end()) return out;
-  return fail(Errc::invalid_argument, fmt::format("cluster file: line {}: a character that is not ASCII",
-                                                  1 + std::count(out.begin(), strange, '\n')));
+  return length <= 4 && taken == length && code >= 0x80 ? fmt::format("\\U{:08x}", code) : "\\?";
+}
+
+std::string without_byte_order_mark(std::string_view file) {
+  const bool little = file.starts_with("\xff\xfe"), big = file.starts_with("\xfe\xff");
+  if (!little && !big) return std::string(file.substr(file.starts_with("\xef\xbb\xbf") ? 3 : 0));
+  // In UTF-16 one byte of an ASCII character is zero. Other characters become invalid UTF-8.
+  std::string out;
+  for (std::size_t at = 2; at + 1 < file.size(); at += 2) {
+    const char low = file[little ? at : at + 1], high = file[little ? at + 1 : at];
+    out.push_back(high == 0 && static_cast<u8>(low) < 0x80 ? low : '\x80');
+  }
+  return out;
+}
+
+// Turns the file into ASCII, because the parser's behaviour is undefined for some other characters.
+Result<std::string> plain_text(std::string_view rest) {
+  std::string out;
+  char inside = 0;  // what opened the current comment or string
+  for (bool escaped = false; !rest.empty();) {
+    const char c = rest.front();
+    if (static_cast<u8>(c) >= 0x80) {
+      if (escaped || (inside != '#' && inside != '"'))
+        return fail(Errc::invalid_argument, fmt::format("cluster file: line {}: a character that is not "
+                                                        "ASCII must be in a comment or in double quotes",
+                                                        1 + std::ranges::count(out, '\n')));
+      out += take_escaped(rest);
+      continue;
+    }
+    if (inside == 0 && (c == '#' || c == '"' || c == '\''))
+      inside = c;
+    else if (!escaped && c == (inside == '#' ? '\n' : inside))
+      inside = 0;
+    escaped = !escaped && inside == '"' && c == '\\';
+    out.push_back(c);
+    rest.remove_prefix(1);
+  }
+  return out;
 }
 
 }  // namespace
 
 Result<ClusterSpec> parse_spec(std::string_view file) {
-  TRY_ASSIGN(const std::string text, plain_text(file));
+  TRY_ASSIGN(const std::string text, plain_text(without_byte_order_mark(file)));
   const toml::parse_result parsed = toml::parse(text);
   if (!parsed)
     return fail(Errc::invalid_argument,

@@ -1,8 +1,11 @@
 #include "node/enroller.h"
 
 #include "base/log.h"
+#include "meta/client_admin.h"
 #include "meta/clients.h"
 #include "meta/nodes.h"
+#include "meta/rights.h"
+#include "meta/volumes.h"
 
 namespace claudefs::node {
 
@@ -15,6 +18,33 @@ using runtime::Task;
 namespace {
 constexpr std::int64_t kDay = 86'400'000'000'000;
 constexpr std::int64_t kClocksDiffer = kDay;  // by less: a new certificate must hold at once everywhere
+
+Result<void> check_token_kind(meta::Enrols enrols, const Enrol& message) {
+  const bool is_node = enrols == meta::Enrols::node;
+  if (is_node != message.address.empty()) return {};
+  return fail(Errc::invalid_argument, is_node ? "this token is for a node: `claudefs setup --join`"
+                                              : "this token is for a client: `claudefs enroll`");
+}
+
+// A mistake must not use up the token.
+Task<Result<void>> check_before_use(meta::ShardService& service, Enrol message) {
+  if (!message.address.empty()) co_await cluster::check_address(message.address);
+  const meta::ListJoinTokens ask{net::sha256(message.secret)};
+  const auto found = co_await service.call_op(ShardId{0}, ask).result();
+  if (!found && found.error().code != Errc::unsupported) co_return fail(found.error());
+  if (!found || found->tokens.empty()) co_return Result<void>();
+  co_return check_token_kind(found->tokens.front().enrols, message);
+}
+
+Task<Result<std::vector<std::string>>> allowed_volume_names(meta::ShardService& service, std::string text) {
+  const meta::Rights rights = co_await meta::parse_rights(text);
+  std::vector<std::string> out;
+  if (rights.volumes.empty()) co_return out;
+  const meta::ListVolumesReply all = co_await service.call_op(ShardId{0}, meta::ListVolumes());
+  for (const meta::Volume& volume : all.volumes)
+    if (rights.may_mount(volume.id)) out.push_back(volume.name);
+  co_return out;
+}
 }  // namespace
 
 void Enroller::answer(net::MethodTable& methods) {
@@ -34,21 +64,20 @@ Result<std::string> Enroller::certify(const std::string& public_key, const Subje
 }
 
 Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
+  co_await check_before_use(parts_.service, message);
   const meta::UseToken ask{net::sha256(message.secret), net::sha256(as_bytes(message.public_key)),
                            message.host};
   const meta::UseToken::Reply use = co_await parts_.service.call_op(ShardId{0}, ask);
   const bool is_node = use.enrols == meta::Enrols::node;
-  if (is_node == message.address.empty())
-    co_return fail(Errc::invalid_argument, is_node ? "this token is for a node: `claudefs server --join`"
-                                                   : "this token is for a client: `claudefs enroll`");
+  co_await check_token_kind(use.enrols, message);
   TypedReply<Enrol::Reply> out;
   Enrol::Reply& reply = out.message;
   if (is_node) {
-    co_await cluster::check_address(message.address);
     const meta::AddNodeReply added =
         co_await parts_.service.call_op(ShardId{0}, meta::AddNode{message.address, message.rack});
     reply.node = added.id;
     reply.secret = parts_.spec.secret;
+    reply.tls_only = parts_.spec.tls_only;
     for (const cluster::NodeSpec& node : parts_.spec.nodes)
       reply.nodes.push_back({node.id, node.address, node.rack});
     for (const cluster::NodeEntry& node : parts_.nodes().nodes)
@@ -59,6 +88,8 @@ Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
         .kind = Subject::Kind::client, .node = {}, .client = use.client, .rights = use.rights};
     reply.certificate = co_await certify(message.public_key, client);
     reply.authority = authority_.certificate();
+    if (auto names = co_await allowed_volume_names(parts_.service, use.rights).result())
+      reply.volumes = std::move(*names);
     for (const cluster::NodeEntry& node : parts_.nodes().nodes)
       reply.nodes.push_back({node.id, node.address, node.rack});
   }

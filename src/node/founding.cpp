@@ -28,6 +28,17 @@ Error not_a_node(NodeId node) {
               "its number; `claudefs status` lists those that there are",
               node)};
 }
+
+// Ids are never reused, and a later node has a higher id than any removed one.
+Result<void> check_not_removed(const cluster::NodeMap& map, NodeId node) {
+  if (map.find(node) != nullptr || node > map.last) return {};
+  return fail(
+      Errc::not_configured,
+      fmt::format(
+          "node {} was removed from the cluster. Disable its service. To add this machine as a new node, "
+          "delete its data directories, cluster.toml and server.toml, and run `claudefs setup --join`",
+          node));
+}
 }  // namespace
 
 Founding::Founding(runtime::Env& env, const cluster::ClusterSpec& spec, NodeId self, net::Client& client)
@@ -65,14 +76,16 @@ Task<Result<void>> Founding::find_place() {
   for (const runtime::Instant until = env_.now() + kFindPlaceWithin; env_.now() < until;) {
     answered = co_await ask();
     if (told_.map.find(self_) != nullptr) co_return Result<void>();
+    co_await check_not_removed(told_.map, self_);
     co_await env_.executor().sleep(500ms);
   }
   if (answered) co_return fail(not_a_node(self_));
   co_return fail(
       Errc::unavailable,
-      fmt::format("node {} is not in the cluster file, and none of the nodes there answers to say where its "
-                  "place is: start them first",
-                  self_));
+      fmt::format(
+          "node {} is not in the cluster file, and none of the nodes there answers to say where its "
+          "place is: start them first, or add a running node to `others` under [cluster] in that file",
+          self_));
 }
 
 // The cluster file names nodes that were added. So the cluster has begun, and founders with new disks must
@@ -85,9 +98,10 @@ Task<Result<void>> Founding::find_grown_cluster() {
   }
   co_return fail(
       Errc::unavailable,
-      fmt::format("node {} has a new disk, and none of the nodes that `others` names in the cluster "
-                  "file answers: start them first. If all nodes are lost, take `others` out",
-                  self_));
+      fmt::format(
+          "node {} has a new disk, and none of the nodes that were added later answers: start them first. If "
+          "all nodes are lost, take `others` out of the cluster file, and empty the .peers file beside it",
+          self_));
 }
 
 Task<Result<void>> Founding::complete(std::shared_ptr<cluster::NodeList> nodes) {
@@ -97,6 +111,7 @@ Task<Result<void>> Founding::complete(std::shared_ptr<cluster::NodeList> nodes) 
   co_await nodes_->learn(told_);
   if (nodes_->map().epoch == 0 && !spec_.others.empty()) co_await find_grown_cluster();
   if (nodes_->map().find(self_) != nullptr) co_return Result<void>();
+  co_await check_not_removed(nodes_->map(), self_);
   co_await find_place();
   co_return co_await nodes_->learn(told_).result();
 }
@@ -110,10 +125,10 @@ std::string Founding::waits_for() const {
                      nodes_->map().founders().front());
 }
 
-Task<Result<void>> Founding::start(runtime::Duration listen) {
+Task<Result<void>> Founding::start(runtime::Duration listen, bool holds_data) {
   is_needed_ = true;
   if (has_cluster()) co_return Result<void>();
-  if (spec_.nodes.size() == 1) co_return co_await begin_alone(listen).result();
+  if (spec_.nodes.size() == 1) co_return co_await begin_alone(listen, holds_data).result();
   scope_.spawn(meet_founders());
   co_return Result<void>();
 }
@@ -124,11 +139,17 @@ Task<void> Founding::stop() {
 }
 
 // The only founder has nobody to ask. If the cluster has grown, a heartbeat brings the map.
-Task<Result<void>> Founding::begin_alone(runtime::Duration listen) {
+Task<Result<void>> Founding::begin_alone(runtime::Duration listen, bool holds_data) {
   if (CFS_MUTANT(node_founder_begins_at_once, "node: a founder with a new disk does not wait for calls"))
     listen = {};
   for (const runtime::Instant until = env_.now() + listen; !has_cluster() && env_.now() < until;)
     co_await env_.executor().sleep(kAskFoundersEvery);
+  if (holds_data && !has_cluster())
+    co_return fail(Errc::not_configured,
+                   fmt::format("node {} has file data, but its Raft log and metadata are missing, and no "
+                               "other node answers. Put them back, or start the other nodes. To start an "
+                               "empty cluster, empty all of this node's directories",
+                               self_));
   co_return co_await begin().result();
 }
 

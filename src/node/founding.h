@@ -25,8 +25,9 @@ class Founding {
   // those of find_place() and of the disk.
   runtime::Task<Result<void>> complete(std::shared_ptr<cluster::NodeList> nodes);
   // For a node with a new Raft log, once it listens: gets a birth. The only founder waits `listen` for calls
-  // of others and returns with one. Others go on in the background. Errors: those of the disk.
-  runtime::Task<Result<void>> start(runtime::Duration listen);
+  // of others and returns with one. Others go on in the background. Errors: not_configured (it
+  // `holds_data`, which a new cluster would delete), those of the disk.
+  runtime::Task<Result<void>> start(runtime::Duration listen, bool holds_data);
   runtime::Task<void> stop();
   // What must happen before this node takes part in Raft; empty: nothing.
   std::string waits_for() const;
@@ -36,7 +37,7 @@ class Founding {
   // Asks the nodes of the cluster file. Returns false if nobody answers.
   runtime::Task<bool> ask();
   runtime::Task<Result<void>> find_grown_cluster();
-  runtime::Task<Result<void>> begin_alone(runtime::Duration listen);
+  runtime::Task<Result<void>> begin_alone(runtime::Duration listen, bool holds_data);
   runtime::Task<Result<void>> begin();
   runtime::Task<void> meet_founders();
 

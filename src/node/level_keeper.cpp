@@ -46,8 +46,9 @@ u32 LevelKeeper::lowest_level() const {
 // away.
 Task<void> LevelKeeper::follow() {
   do {
-    if (level_ < parts_.reads) level_ = std::max(level_, lowest_level());
     const cluster::Formats formats = cluster::formats_of(parts_.map());
+    // A new node has no shard to ask yet, but the level is never above the format of the directories.
+    if (level_ < parts_.reads) level_ = std::max(level_, std::min(lowest_level(), formats.begun));
     if (formats.common != common_) {
       common_ = formats.common;
       common_since_ = parts_.env.now();
@@ -84,7 +85,7 @@ Task<Result<void>> LevelKeeper::lead_once(ShardId shard) {
   if (formats.common <= level) co_return Result<void>();
   if (is_due(formats)) wanted_ = formats.common;
   if (formats.stored <= level) co_return Result<void>();
-  co_await parts_.service.propose_op(shard, meta::SetLevel{formats.stored, is_first_});
+  co_await parts_.service.propose_op(shard, meta::SetLevel{formats.stored, is_first_ && level == 1});
   CFS_PROBE(node_level_raised, "all nodes have a newer format, and the cluster's level rises");
   log::info("cluster", "all nodes have the newer format; the cluster uses it from now on",
             {log::kv("format", formats.stored)});

@@ -8,6 +8,9 @@
 #include "cluster/address.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
+#include "net/server_control.h"
+#include "node/client_rights.h"
+#include "node/log_damage.h"
 #include "node/node_keeper.h"
 #include "node/shard_spreader.h"
 #include "store/journal.h"
@@ -24,7 +27,17 @@ constexpr u64 kRaftFileMax = 32_MiB;
 constexpr u64 kRaftFilesKept = 2;
 constexpr u64 kRaftFilesMost = kRaftFilesKept + 3;  // also the one being written, and two spares
 
+runtime::Task<Result<net::TypedReply<net::ListConnections::Reply>>> list_connections(
+    const net::Server* server) {
+  co_return net::TypedReply<net::ListConnections::Reply>{{net::connections_of(*server)}, {}};
+}
+
 }  // namespace
+
+void register_operations(meta::OperationTable& table) {
+  meta::register_namespace(table);
+  data::register_data(table);
+}
 
 Node::Node(runtime::Env& env, Options options)
     : env_(env),
@@ -130,12 +143,14 @@ runtime::Task<Result<void>> Node::start() {
   }
   co_await open_stores();
   co_await start_services();
+  co_await start_serving();
   co_return Result<void>();
 }
 
 runtime::Task<Result<void>> Node::open_stores() {
   const store::DeviceDirectories& directories = options_.directories;
   devices_ = co_await store::open_devices(env_, directories, owner());
+  co_await check_logs(env_, options_);
   *format_ = devices_.format();
   data_disks_ = std::make_unique<DataDisks>(env_, devices_.disks, !directories.has_fast());
   co_await size_devices();
@@ -191,8 +206,7 @@ runtime::Task<Result<void>> Node::start_services() {
   std::vector<std::string> seeds;
   for (const cluster::NodeEntry& peer : nodes_->map().nodes) seeds.push_back(peer.address);
   router_ = cluster::Router::create(env_, *client_, seeds);
-  meta::register_namespace(table_);
-  data::register_data(table_);
+  register_operations(table_);
   // Everything that stamps or expires uses the time on which the nodes agree.
   meta::ShardService::Parts parts{clock_->env(), *raft_, *router_, methods_, *kv_, table_};
   service_ = meta::ShardService::create(parts, spec.shards);
@@ -246,6 +260,12 @@ runtime::Task<Result<void>> Node::start_services() {
       Enroller::Parts{env_, *service_, options_.spec, [this] { return nodes_->map(); }});
   enroller_->answer(methods_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> Node::start_serving() {
+  methods_.on<net::ListConnections>(
+      [this](net::ListConnections, const net::Request&) { return list_connections(server_.get()); });
   const std::string at = cluster::listen_address(options_.listen, address_of(options_.self));
   if (!options_.listen.empty() && at != options_.listen)
     log::warn("server",
@@ -253,11 +273,19 @@ runtime::Task<Result<void>> Node::start_services() {
               {log::kv("listen", options_.listen), log::kv("address", at)});
   server_ = co_await net::Server::start(env_, at, identity(), methods_);
   client_->call_self_by(*server_);
-  if (!raft_->is_whole()) co_await founding_->start(options_.listen_for_others);
+  co_await restore_client_rights(*kv_, *server_);
+  if (!raft_->is_whole()) {
+    const bool holds_data = journal_->live_bytes() != 0 || !shards().list().empty();
+    co_await founding_->start(options_.listen_for_others, holds_data);
+  }
   raft_->start();
   service_->start();
   levels_->start(nodes_->map().epoch == 0);
   object_store_->start();
+  background_.emplace(env_.executor());
+  background_->spawn(alert_of_data_loss(*this));
+  background_->spawn(checkpoint_new_log_files(*this, nodes_));
+  background_->spawn(follow_client_rights(*this, *nodes_, *kv_, *server_));
   co_return Result<void>();
 }
 
@@ -337,7 +365,7 @@ runtime::Task<Result<void>> Node::raise_format(u32 format) {
 }
 
 void Node::keep_level() {
-  if (options_.reads < store::kNewestFormat)
+  if (options_.reads == 1)
     for (const u16 kind : {meta::SetLevel::kKind, meta::TellLevel::kKind}) table_.forget_command(kind);
   LevelKeeper::Parts parts{
       env_,
@@ -352,12 +380,15 @@ void Node::keep_level() {
 }
 
 runtime::Task<void> Node::stop() {
+  background_.reset();
   if (shard_copier_) shard_copier_->stop();
   if (object_store_) object_store_->stop();
   if (founding_) co_await founding_->stop();
   if (levels_) co_await levels_->stop();
   if (membership_) co_await membership_->stop();
   if (fast_watch_) co_await fast_watch_->stop();
+  // Requests to shards without a leader must not delay the shutdown.
+  if (router_) router_->set_give_up_after(10ms);
   if (server_) co_await server_->stop();
   if (data_) co_await data_->stop();
   if (service_) {

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "cluster/membership.h"
@@ -42,8 +43,10 @@ struct Options {
   runtime::Duration time_to_go_back = kTimeToGoBack;       // to the older release, after an upgrade
   runtime::Duration listen_for_others = kListenForOthers;  // before a single node begins a cluster
   // Opens the metadata store in a directory that it makes for it.
-  std::function<runtime::Task<Result<std::unique_ptr<store::Kv>>>(runtime::Env& env, std::string directory)>
-      open_kv;
+  using OpenKv = std::function<runtime::Task<Result<std::unique_ptr<store::Kv>>>(runtime::Env& env,
+                                                                                 std::string directory)>;
+  OpenKv open_kv;
+  OpenKv open_kv_read_only;  // changes no file; empty: `open_kv` changes none either
   // How this node reaches an object store. Empty: it uses none, as in the simulator.
   OpenHttp open_http;
   // Replaces the object store that the cluster's settings name. For tests.
@@ -54,6 +57,9 @@ struct Options {
   // Registers further methods besides the node's own; may be empty.
   std::function<void(Node&, net::MethodTable&)> register_methods;
 };
+
+// Adds the operations of all modules.
+void register_operations(meta::OperationTable& table);
 
 class Node {
  public:
@@ -74,6 +80,8 @@ class Node {
   std::string address() const;  // after start()
   // The address of any node, as far as this node knows it. Other tasks may ask for its own from start() on.
   std::string address_of(NodeId node) const;
+  const cluster::NodeMap& node_map() const { return nodes_->map(); }  // after start()
+  bool requires_tls() const { return options_.spec.tls_only || node_map().tls_only; }
   cluster::NodeStats stats() const;
   std::vector<Device> devices() const;
   // Another number after each start, and after a disk was taken out: then others must check what is here.
@@ -110,6 +118,7 @@ class Node {
   runtime::Task<Result<void>> watch_disks();
   runtime::WallTime last_stamp() const;
   runtime::Task<Result<void>> start_services();
+  runtime::Task<Result<void>> start_serving();
   runtime::Task<Result<void>> add_shards();
   bool is_space_short() const;  // true if shards fill any node that is up
   cluster::Heartbeat heartbeat() const;
@@ -150,6 +159,7 @@ class Node {
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;
   std::unique_ptr<net::Server> server_;
+  std::optional<runtime::Scope> background_;
 };
 
 }  // namespace claudefs::node

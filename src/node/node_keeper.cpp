@@ -2,15 +2,20 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/enrolment.h"
 #include "data/operations.h"
+#include "meta/client_admin.h"
 #include "meta/clients.h"
 #include "meta/level.h"
 #include "meta/nodes.h"
 #include "meta/remove_node.h"
+#include "meta/rights.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::node {
@@ -27,7 +32,19 @@ constexpr runtime::Duration kLookAtEmptyEvery = 3s;  // at the nodes that are to
 // For so long nothing was seen there, before a node goes. Whoever still writes to it has heard by then.
 constexpr runtime::Duration kEmptyFor = 12s;
 constexpr std::size_t kNodesLeast = 3;  // fewer survive no failure
+
+std::string maintenance_hint(const std::vector<NodeId>& maintained) {
+  return fmt::format("first end the maintenance of node {} (`claudefs node use`), which counts as stopped",
+                     fmt::join(maintained, ", "));
+}
 }  // namespace
+
+std::vector<NodeId> NodeKeeper::maintained_besides(const NodeMap& map, NodeId node) const {
+  if (CFS_MUTANT(node_ignores_maintenance, "node: a node in maintenance counts as available")) return {};
+  std::vector<NodeId> out = map.maintained(service_.env().wall_now());
+  std::erase(out, node);
+  return out;
+}
 
 // The map of shard 0; in the beginning, the one that this server was told.
 NodeMap NodeKeeper::current(ShardId shard) const {
@@ -85,7 +102,7 @@ Task<Result<void>> NodeKeeper::take_off_empty(ShardId shard) {
     NodeMap map = current(shard);
     map.take_off(node);
     co_await put(shard, std::move(map));
-    log::info("cluster", "a node is empty and off the list; its server can be stopped",
+    log::info("cluster", "a node is empty and off the list; its server stops by itself",
               {log::kv("node", node)});
   }
   co_return Result<void>();
@@ -164,15 +181,22 @@ Result<void> NodeKeeper::check_others(const NodeMap& map, NodeId node) const {
   for (const NodeEntry& other : map.nodes)
     left += other.joined && other.id != node && !map.drains(other.id) ? 1 : 0;
   if (left < kNodesLeast)
-    return fail(Errc::invalid_argument,
-                fmt::format("without node {} the cluster has {} nodes, which do not survive "
-                            "the loss of one: add a node first (claudefs cluster add-node)",
-                            node, left));
+    return fail(
+        Errc::invalid_argument,
+        fmt::format(
+            "without node {} the cluster has {} nodes, which do not survive "
+            "the loss of one: add a node first (`claudefs node token`), or use `claudefs node replace`",
+            node, left));
+  std::vector<NodeId> maintained = maintained_besides(map, node);
+  std::erase_if(maintained, [&](NodeId other) { return map.drains(other); });
+  if (left < kNodesLeast + maintained.size())
+    return fail(Errc::invalid_argument, fmt::format("without node {} too few nodes would be running: {}",
+                                                    node, maintenance_hint(maintained)));
   u64 held = 0, room = 0;
   for (const cluster::NodeView& view : sight_.map().nodes) {
     if (view.id == node) held = view.stats.shard_bytes;
-    const bool takes =
-        view.id != node && view.state == cluster::NodeState::up && view.stats.disk_fault.empty();
+    const bool takes = view.id != node && view.state == cluster::NodeState::up &&
+                       view.stats.disk_fault.empty() && std::ranges::count(maintained, view.id) == 0;
     if (takes)
       room += view.stats.shard_bytes_max - std::min(view.stats.shard_bytes, view.stats.shard_bytes_max);
   }
@@ -232,9 +256,10 @@ Task<Result<Buffer>> NodeKeeper::edit_map(ShardId shard, std::function<void(Node
 }
 
 // All data must survive the loss of a node now, and every metadata shard have a majority without this one.
-Task<Result<void>> NodeKeeper::check_goes_without(NodeId node) {
+Task<Result<void>> NodeKeeper::check_goes_without(NodeId node, std::vector<NodeId> maintained) {
   const cluster::ClusterMap map = sight_.map();
-  const std::vector<NodeId> up = map.up();
+  std::vector<NodeId> up = map.up();
+  for (const NodeId announced : maintained) std::erase(up, announced);
   data::StorageSummary ask;
   ask.up = up;
   ask.nodes_total = static_cast<u16>(map.nodes.size());
@@ -245,6 +270,10 @@ Task<Result<void>> NodeKeeper::check_goes_without(NodeId node) {
     if (2 * static_cast<std::size_t>(others) > shard.replicas.size() && data.at_risk == 0 &&
         data.unchecked.empty() && data.behind.empty())
       continue;
+    if (!maintained.empty())
+      co_return fail(Errc::invalid_argument,
+                     fmt::format("without node {} some files would be out of reach: {}", node,
+                                 maintenance_hint(maintained)));
     co_return fail(
         Errc::invalid_argument,
         fmt::format("without node {} some files would be out of reach: wait until `claudefs status` says "
@@ -258,13 +287,34 @@ Task<Result<Buffer>> NodeKeeper::maintain_node(ShardId shard, Buffer body) {
   const meta::MaintainNode op = co_await wire::decode<meta::MaintainNode>(body);
   if (current(shard).find(op.id) == nullptr)
     co_return fail(Errc::not_found, fmt::format("there is no node {}", op.id));
-  co_await check_goes_without(op.id);
   const u64 now = static_cast<u64>(service_.env().wall_now().ns / 1'000'000'000);
-  co_return co_await edit_map(shard, [&](NodeMap& map) {
-    std::erase_if(map.maintenance,
-                  [&](const NodeMap::Maintenance& each) { return each.node == op.id || each.until < now; });
-    map.maintenance.push_back({op.id, now + op.seconds});
-  }).result();
+  // Check again if another node was announced during the check.
+  for (bool checked = false; !checked;) {
+    const std::vector<NodeId> maintained = maintained_besides(current(shard), op.id);
+    co_await check_goes_without(op.id, maintained);
+    co_await edit_map(shard, [&](NodeMap& map) {
+      checked = maintained_besides(map, op.id) == maintained;
+      if (!checked) return;
+      std::erase_if(map.maintenance,
+                    [&](const NodeMap::Maintenance& each) { return each.node == op.id || each.until < now; });
+      map.maintenance.push_back({op.id, now + op.seconds});
+    });
+  }
+  co_return wire::encode(meta::Nothing{});
+}
+
+Task<Result<Buffer>> NodeKeeper::set_rights(ShardId shard, Buffer body) {
+  const meta::SetClientRights op = co_await wire::decode<meta::SetClientRights>(body);
+  if (shard != ShardId{0}) co_return fail(Errc::invalid_argument, "the list of clients is in shard 0");
+  co_await meta::parse_rights(op.rights);
+  co_await service_.barrier(shard);
+  if (meta::level_of(service_.machine(shard)->reader()) < 3)
+    co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  co_await service_.propose_op(shard, op);
+  // A new epoch makes all nodes fetch the rights. After a conflict, another change has raised it.
+  const Result<void> announced = co_await put(shard, current(shard)).result();
+  if (!announced && announced.error().code != Errc::conflict) co_return fail(announced.error());
+  co_return wire::encode(meta::Nothing{});
 }
 
 Task<Result<Buffer>> NodeKeeper::revoke_client(ShardId shard, Buffer body) {
@@ -306,6 +356,10 @@ void register_node_keeper(meta::ShardService& service, std::shared_ptr<cluster::
   service.add_procedure(meta::RevokeClient::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
     return keeper->revoke_client(shard, std::move(body));
   });
+  service.add_procedure(meta::SetClientRights::kKind,
+                        [keeper](ShardId shard, cluster::RequestId, Buffer body) {
+                          return keeper->set_rights(shard, std::move(body));
+                        });
   service.add_procedure(meta::RequireTls::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
     return keeper->require_tls(shard, std::move(body));
   });

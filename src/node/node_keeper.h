@@ -29,16 +29,18 @@ class NodeKeeper {
   runtime::Task<Result<Buffer>> maintain_node(ShardId shard, Buffer body);  // meta::MaintainNode
   runtime::Task<Result<Buffer>> revoke_client(ShardId shard, Buffer body);  // meta::RevokeClient
   runtime::Task<Result<Buffer>> require_tls(ShardId shard, Buffer body);    // meta::RequireTls
+  runtime::Task<Result<Buffer>> set_rights(ShardId shard, Buffer body);     // meta::SetClientRights
 
  private:
   runtime::Task<Result<void>> keep_once(ShardId shard);
   runtime::Task<Result<void>> take_off_empty(ShardId shard);
   runtime::Task<bool> is_empty(NodeId node);
-  runtime::Task<Result<void>> check_goes_without(NodeId node);
+  runtime::Task<Result<void>> check_goes_without(NodeId node, std::vector<NodeId> maintained);
   Result<void> check_others(const cluster::NodeMap& map, NodeId node) const;
   runtime::Task<Result<void>> put(ShardId shard, cluster::NodeMap map);
   // Has `edit` change the map, again if another change comes first. Older releases would lose what it writes.
   runtime::Task<Result<Buffer>> edit_map(ShardId shard, std::function<void(cluster::NodeMap&)> edit);
+  std::vector<NodeId> maintained_besides(const cluster::NodeMap& map, NodeId node) const;
   cluster::NodeMap current(ShardId shard) const;
 
   meta::ShardService& service_;

@@ -47,6 +47,7 @@ def run(context):
         kill_group(process)
     pg.kill(1)
     shutil.rmtree(pg.data(1))
+    os.remove(pg.cluster_file + ".peers")  # with it, the founder would wait for the others
     pg.start(1)
     empty = pg.mount_again("empty")
     check(os.listdir(empty) == [], "the founder has not begun anew")

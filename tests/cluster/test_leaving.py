@@ -59,7 +59,7 @@ def run(context):
     must(["cp", noise, os.path.join(pg.mount, "during")], 300)
     probed = prober.stop()
     check(not probed["errors"], "operations failed while a node left: %s" % probed["errors"][:5])
-    pg.kill(5)
+    wait_for(lambda: pg.node_pid(5) is None, 30, "the server of the removed node stops")
     shutil.rmtree(pg.node_directory(5))
     pg.kill(4)
     done = node_command(pg, "remove", "4", "--json")

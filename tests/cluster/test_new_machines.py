@@ -102,7 +102,7 @@ def add(pg, node):
 def remove(pg, node):
     told = json.loads(command(pg, "node", "remove", str(node), "--json", limit=400).splitlines()[-1])
     check(told == {"node": node, "done": True}, "node %d is not removed: %s" % (node, told))
-    pg.kill(node)
+    wait_for(lambda: pg.node_pid(node) is None, 30, "the server of the removed node stops")
 
 
 def whole(pg):

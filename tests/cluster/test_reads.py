@@ -91,6 +91,9 @@ def run(context):
     older, newer = os.environ.get("CLAUDEFS_OLDER"), claudefs()
     if not older:
         return "the older mount is skipped: CLAUDEFS_OLDER does not name the executable of an earlier release"
+    pg.down()
+    must(["sed", "-i", "/^tls = /d", pg.cluster_file])  # that release has no TLS
+    pg.up()
     os.environ["CLAUDEFS_BIN"] = older
     try:
         where = pg.mount_again("older")

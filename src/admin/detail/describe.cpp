@@ -25,30 +25,20 @@ std::vector<Feature> client_features(bool fuse_io_uring) {
   };
 }
 
-static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(u64 incarnation, bool refills,
-                                                                        bool io_uring, u64 up_seconds,
-                                                                        AskDevices devices,
-                                                                        std::vector<cluster::Alert> alerts) {
-  net::TypedReply<NodeDescription> reply;
-  reply.message.version = CLAUDEFS_VERSION;
-  reply.message.features = server_features(io_uring);
-  reply.message.devices = co_await devices();
-  reply.message.incarnation = incarnation;
-  reply.message.up_seconds = up_seconds;
-  reply.message.refills = refills;
-  reply.message.alerts = std::move(alerts);
-  co_return reply;
+static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(NodeDescription state, bool io_uring,
+                                                                        u64 up_seconds) {
+  state.version = CLAUDEFS_VERSION;
+  state.features = server_features(io_uring);
+  state.up_seconds = up_seconds;
+  co_return net::TypedReply<NodeDescription>{std::move(state), {}};
 }
 
-void register_describe(runtime::Env& env, net::MethodTable& methods, std::function<u64()> incarnation,
-                       std::function<bool()> refills, bool io_uring, AskDevices devices,
-                       std::function<std::vector<cluster::Alert>()> alerts) {
-  const runtime::Instant began = env.now();
+void register_describe(runtime::Env& env, net::MethodTable& methods, bool io_uring,
+                       std::function<NodeDescription()> state) {
   methods.on<DescribeNode>(
-      [&env, began, incarnation = std::move(incarnation), refills = std::move(refills), io_uring,
-       devices = std::move(devices), alerts = std::move(alerts)](DescribeNode, net::Request) {
+      [&env, began = env.now(), io_uring, state = std::move(state)](DescribeNode, net::Request) {
         const auto up = std::chrono::duration_cast<std::chrono::seconds>(env.now() - began);
-        return describe(incarnation(), refills(), io_uring, static_cast<u64>(up.count()), devices, alerts());
+        return describe(state(), io_uring, static_cast<u64>(up.count()));
       },
       net::Subject::Kind::client);
 }

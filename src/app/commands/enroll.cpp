@@ -21,7 +21,7 @@ struct EnrollFlags {
 
 Result<void> enroll(const EnrollFlags& options) {
   log::set_level(log::Level::error);
-  TRY_ASSIGN(const MountSource source, parse_mount_source(options.at));
+  TRY_ASSIGN(const MountSource source, parse_mount_source(with_default_port(options.at)));
   // Look first: a token works once.
   std::error_code error;
   if (std::filesystem::exists(options.out, error))
@@ -33,9 +33,11 @@ Result<void> enroll(const EnrollFlags& options) {
   TRY_ASSIGN(const Arrived arrived,
              arrive({.at = source.address, .token = options.token, .address = {}, .rack = {}}));
   TRY(write_file(options.out, cluster::format_spec(arrived.spec), 0600));
-  fmt::print("This machine is a client of the cluster {} now. Mount it:\n  claudefs mount {}{} /mnt\n",
-             arrived.spec.name, source.address,
-             options.out == kClusterFile ? "" : " --cluster " + options.out);
+  fmt::print("This machine is a client of the cluster {} now. Mount it:\n", arrived.spec.name);
+  const std::string file = options.out == kClusterFile ? "" : " --cluster " + options.out;
+  if (arrived.volumes.empty()) fmt::print("  claudefs mount {}{} /mnt\n", source.address, file);
+  for (const std::string& volume : arrived.volumes)
+    fmt::print("  claudefs mount {}/{}{} /mnt\n", source.address, volume, file);
   return {};
 }
 

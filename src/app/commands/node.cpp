@@ -4,13 +4,15 @@
 #include <algorithm>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
+#include "app/admin_access.h"
 #include "app/cli.h"
 #include "app/cluster_access.h"
 #include "app/drain_report.h"
+#include "app/enrolment.h"
 #include "app/process.h"
-#include "base/log.h"
 #include "base/progress_line.h"
 #include "meta/remove_node.h"
 
@@ -22,8 +24,10 @@ constexpr unsigned kReplaceMinutes = 60;
 
 struct NodeFlags {
   std::string file = kClusterFile;
+  std::string name;  // as given: a number, a host or an address
   unsigned node = 0;
   bool leave = false;
+  bool replace = false;
   unsigned hours = 4;
   bool no_wait = false;
   bool json = false;
@@ -33,6 +37,26 @@ using NodeShared = std::shared_ptr<NodeFlags>;
 
 bool is_in(const std::vector<cluster::NodeView>& nodes, NodeId id) {
   return std::ranges::find(nodes, id, &cluster::NodeView::id) != nodes.end();
+}
+
+bool is_node_number(const std::string& name) {
+  return name.find_first_not_of("0123456789") == std::string::npos;
+}
+
+runtime::Task<Result<void>> resolve_node(cluster::ClusterMap map, NodeFlags& options) {
+  std::vector<NodeId> found;
+  for (const std::vector<cluster::NodeView>* nodes : {&map.nodes, &map.awaited})
+    for (const cluster::NodeView& node : *nodes)
+      if (node.address == options.name || node.address.starts_with(options.name + ":"))
+        found.push_back(node.id);
+  if (found.empty())
+    co_return fail(Errc::not_found,
+                   fmt::format("there is no node {}: `claudefs status` lists them", options.name));
+  if (found.size() > 1)
+    co_return fail(Errc::invalid_argument, fmt::format("{} has nodes {}: give the number of one",
+                                                       options.name, fmt::join(found, ", ")));
+  options.node = found.front().value;
+  co_return Result<void>();
 }
 
 // Watches until the node is empty or, if it is to leave, off the list.
@@ -67,7 +91,6 @@ runtime::Task<Result<void>> wait_until_empty(runtime::Env& env, cluster::Router&
 }
 
 runtime::Task<Result<void>> drain(runtime::Env& env, cluster::Router& router, NodeFlags options) {
-  co_await router.refresh();
   if (options.leave && is_in(router.map().awaited, options.id())) {
     co_await router.call(ShardId{0}, meta::RemoveNode{options.id()});
     co_return Result<void>();
@@ -85,7 +108,6 @@ runtime::Task<Result<void>> drain(runtime::Env& env, cluster::Router& router, No
 
 // The others must not become too few, so the new node comes first.
 runtime::Task<Result<void>> replace_node(runtime::Env& env, cluster::Router& router, NodeFlags options) {
-  co_await router.refresh();
   const std::vector<cluster::NodeView> before = router.map().nodes;
   if (!is_in(before, options.id()))
     co_return fail(Errc::not_found,
@@ -115,23 +137,35 @@ runtime::Task<Result<void>> maintain(runtime::Env&, cluster::Router& router, Nod
 }
 
 using NodeWork = runtime::Task<Result<void>> (*)(runtime::Env&, cluster::Router&, NodeFlags);
-runtime::Task<Result<void>> run_on_cluster(runtime::Reactor& reactor, cluster::ClusterSpec spec,
-                                           NodeWork work, NodeFlags options) {
-  ClusterClient cluster = connect_cluster(reactor.env(), spec, {}, 30s);
-  const Result<void> done = co_await work(reactor.env(), *cluster.router, options).result();
-  co_await cluster.rpc->stop();
-  co_return done;
+
+Result<void> show_replacement_token(const std::string& file) {
+  TRY_ASSIGN(const std::string token, make_token(file, "", kReplaceMinutes));
+  TRY_ASSIGN(const std::string address, find_join_address(file));
+  fmt::print(
+      "{0}\n\nIt works once, within {1} minutes. On the new machine:\n  claudefs setup --join {2} --token "
+      "{0}\n",
+      token, kReplaceMinutes, address);
+  std::fflush(stdout);  // the command goes on, and its reader waits for the token
+  return {};
 }
 
-Result<void> run(const NodeFlags& options, NodeWork work, const char* end) {
-  log::set_level(log::Level::error);
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
-  const Result<void> done =
-      run_on_reactor([&](runtime::Reactor& reactor) { return run_on_cluster(reactor, spec, work, options); });
-  if (!done) return fail(explained(done.error(), options.file));
+Result<void> run(NodeFlags options, NodeWork work, const char* end) {
+  if (is_node_number(options.name))
+    options.node = static_cast<unsigned>(std::stoul(options.name));
+  else
+    TRY(run_as_admin(options.file, [&](runtime::Env&, ClusterClient& cluster) {
+      return resolve_node(cluster.router->map(), options);
+    }));
+  if (options.replace && !options.json) TRY(show_replacement_token(options.file));
+  TRY(run_as_admin(options.file, [&](runtime::Env& env, ClusterClient& cluster) {
+    return work(env, *cluster.router, options);
+  }));
   if (options.json)
     fmt::print("{}\n", nlohmann::json{{"node", options.node}, {"done", !options.no_wait}}.dump());
-  else if (!options.no_wait)
+  else if (options.no_wait)
+    fmt::print("Node {} is being {}; `claudefs status` shows the progress.\n", options.id(),
+               options.leave ? "removed" : "drained");
+  else
     fmt::print("Node {} {}.\n", options.id(), end);
   return {};
 }
@@ -139,13 +173,14 @@ Result<void> run(const NodeFlags& options, NodeWork work, const char* end) {
 CLI::App* add_one(Cli& cli, CLI::App* group, const NodeShared& options, const std::string& name,
                   const std::string& description, NodeWork work, const char* end) {
   CLI::App* command = group->add_subcommand(name, description);
-  command->final_callback([&cli, options, work, end, leave = name == "remove"] {
-    options->leave = leave;
+  command->final_callback([&cli, options, work, end, name] {
+    options->replace = name == "replace";
+    options->leave = options->replace || name == "remove";
     cli.run = [options, work, end] { return run(*options, work, end); };
   });
-  command->add_option("node", options->node, "its number, as `claudefs status` has it")
+  command->add_option("node", options->name, "its number, host or address, as `claudefs status` has them")
       ->required()
-      ->check(CLI::Range(1, 65535));
+      ->check([](std::string given) { return is_node_number(given) ? CLI::Range(1, 65535)(given) : ""; });
   command->add_flag("--json", options->json, "for scripts");
   add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
   return command;
@@ -164,7 +199,7 @@ void add_node(Cli& cli) {
       add_one(cli, group, options, "remove",
               "move all that a node holds to the others, also if it is gone for good; then "
               "take it off the list",
-              drain, "is off the list; its server can be stopped");
+              drain, "is off the list; its server stops by itself");
   drain_command->add_flag("--no-wait", options->no_wait, "begin, and end this command at once");
   remove_command->add_flag("--no-wait", options->no_wait, "begin, and end this command at once");
   add_one(cli, group, options, "use", "use a node again that was or is being drained, or end its maintenance",
@@ -176,17 +211,9 @@ void add_node(Cli& cli) {
   maintenance_command->add_option("--hours", options->hours, "after so long others stand in for it")
       ->check(CLI::Range(1, 7 * 24))
       ->capture_default_str();
-  CLI::App* replace_command =
-      add_one(cli, group, options, "replace",
-              "show a token for a new node, wait for it, then remove a node: also one that is gone for good",
-              replace_node, "is off the list; its server can be stopped");
-  replace_command->final_callback([&cli, options] {
-    options->leave = true;
-    cli.run = [options]() -> Result<void> {
-      if (!options->json) TRY(show_node_token(options->file, kReplaceMinutes, false));
-      return run(*options, replace_node, "is off the list; its server can be stopped");
-    };
-  });
+  add_one(cli, group, options, "replace",
+          "show a token for a new node, wait for it, then remove a node: also one that is gone for good",
+          replace_node, "is off the list; its server stops by itself");
   add_node_token(cli, group);
 }
 

@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include "app/admin_access.h"
 #include "app/cli.h"
 #include "app/cluster_access.h"
 #include "app/process.h"
@@ -118,7 +119,7 @@ void print(const std::vector<NodePass>& passes) {
 
 Result<void> scrub(const ScrubFlags& options, Cli& cli) {
   log::set_level(log::Level::error);
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(options.file));
   std::vector<NodePass> passes;
   TRY(run_on_reactor([&](runtime::Reactor& reactor) { return run(reactor, spec, options, passes); }));
   if (options.json)

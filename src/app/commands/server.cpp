@@ -1,7 +1,13 @@
 // `claudefs server`: runs one node.
 #include "app/server.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdio>
 #include <filesystem>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -10,6 +16,7 @@
 #include "app/enrolment.h"
 #include "app/locks.h"
 #include "app/mount_table.h"
+#include "app/node_owner.h"
 #include "app/process.h"
 #include "app/text.h"
 #include "base/log.h"
@@ -35,6 +42,7 @@ struct ServerFlags {
   std::string size = "0";
   std::string fast_size = "0";
   bool pair_devices = false;
+  bool accept_data_loss = false;
   std::string cache = "64MiB";
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
@@ -47,10 +55,11 @@ constexpr const char* kAloneAddress = "127.0.0.1:7700";
 
 // Without --cluster, a node is a cluster of its own.
 Result<cluster::ClusterSpec> find_spec(ServerFlags& options) {
-  if (!options.cluster.empty()) return load_cluster_file(options.cluster);
   // A file that this user may not read counts too; otherwise we would create a second cluster.
-  if (std::error_code error; std::filesystem::exists(kClusterFile, error) || error)
-    return load_cluster_file(kClusterFile);
+  if (std::error_code error;
+      options.cluster.empty() && (std::filesystem::exists(kClusterFile, error) || error))
+    options.cluster = kClusterFile;
+  if (!options.cluster.empty()) return load_cluster_file(options.cluster);
   const std::string directory = options.raw_data ? options.fast : options.data;
   options.node = 1;
   TRY_ASSIGN(std::optional<cluster::ClusterSpec> known, load_own_cluster(directory));
@@ -188,7 +197,7 @@ Result<void> join_cluster(ServerFlags& options) {
   if (std::filesystem::exists(options.cluster, error)) return {};
   // Before the token is used.
   TRY(make_writable_directory(std::filesystem::absolute(options.cluster).parent_path()));
-  TRY_ASSIGN(const MountSource node, parse_mount_source(options.join));
+  TRY_ASSIGN(const MountSource node, parse_mount_source(with_default_port(options.join)));
   TRY_ASSIGN(
       const Arrived arrived,
       arrive({.at = node.address, .token = options.token, .address = options.address, .rack = options.rack}));
@@ -213,6 +222,7 @@ Result<void> find_number(ServerFlags& options, const ServerOptions& server) {
 Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
   if (!options.join.empty()) TRY(join_cluster(options));
   TRY_ASSIGN(server.spec, find_spec(options));
+  server.cluster_file = options.cluster;
   if (options.node == 0) TRY(find_number(options, server));
   server.node = NodeId{static_cast<u16>(options.node)};
   if (server.node == NodeId{})
@@ -220,6 +230,9 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
         Errc::not_configured,
         "--node is missing: which node this is, of the cluster file's [[node]] tables or as `claudefs "
         "cluster add-node` said");
+  if (options.pair_devices || options.accept_data_loss) TRY(become_node_owner(server.directories));
+  if (options.accept_data_loss)
+    return run_on_reactor([&server](runtime::Reactor& reactor) { return accept_data_loss(reactor, server); });
   if (options.pair_devices)
     return run_on_reactor([&server](runtime::Reactor& reactor) { return pair(reactor, server); });
   if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
@@ -253,9 +266,10 @@ Result<ServerOptions> read_again(const Cli& first) {
   return out;
 }
 
-Result<void> run(ServerFlags options, const Cli& cli) {
+Result<void> run_logged(ServerFlags options, const Cli& cli, std::function<void()> on_ready) {
   TRY(prepare_process(options.log_file, options.log_level));
   ServerOptions server;
+  server.on_ready = std::move(on_ready);
   TRY_ASSIGN(server.directories, find_directories(options));
   TRY(read_values(options, server));
   server.texts = texts_of(*cli.root.get_subcommand("server"));
@@ -267,6 +281,22 @@ Result<void> run(ServerFlags options, const Cli& cli) {
   for (const store::DevicePath& disk : server.directories.data_disks())
     if (!disk.raw) leave_unused_directory(disk.path);
   if (!options.fast.empty()) leave_unused_directory(options.fast);
+  return outcome;
+}
+
+bool is_standard_error(int fd) {
+  struct stat given{}, standard{};
+  return ::fstat(fd, &given) == 0 && ::fstat(2, &standard) == 0 && given.st_dev == standard.st_dev &&
+         given.st_ino == standard.st_ino;
+}
+
+// A log file replaces standard error, but whoever starts the server must see why it does not start.
+Result<void> run(ServerFlags options, const Cli& cli) {
+  int caller = ::fcntl(2, F_DUPFD_CLOEXEC, 3);
+  Result<void> outcome =
+      run_logged(std::move(options), cli, [&caller] { ::close(std::exchange(caller, -1)); });
+  if (!outcome && caller >= 0 && !is_standard_error(caller))
+    ::dprintf(caller, "claudefs: %s\n", outcome.error().text.c_str());
   return outcome;
 }
 
@@ -311,6 +341,11 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
       "--pair-devices", options->pair_devices,
       "do not serve: take empty directories in place of devices that are lost, or --fast with what was moved "
       "there from --data");
+  command
+      ->add_flag("--accept-data-loss", options->accept_data_loss,
+                 "do not serve: give up what a damaged log has lost and no other node has, so that this node "
+                 "can start")
+      ->excludes("--pair-devices");
   add_option(command, "cache", options->cache, "memory for metadata")->capture_default_str();
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")

@@ -12,6 +12,7 @@
 #include "app/cli.h"
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
+#include "app/peers_file.h"
 #include "app/process.h"
 #include "app/text.h"
 #include "base/log.h"
@@ -48,18 +49,49 @@ bool has_systemd() {
 // The unit runs the server as a user of its own.
 Result<void> give_to_server(const std::string& path) {
   const passwd* user = has_systemd() ? ::getpwnam("claudefs") : nullptr;
-  if (user == nullptr || ::chown(path.c_str(), user->pw_uid, user->pw_gid) == 0) return {};
-  return fail_errno(errno, "give " + path + " to the user claudefs");
+  if (user == nullptr) return {};
+  std::error_code error;
+  std::vector<fs::path> all;
+  // Only a node's own directory is given away with its content.
+  if (fs::exists(path + "/superblock", error)) all.assign(fs::recursive_directory_iterator(path, error), {});
+  all.push_back(fs::weakly_canonical(path, error));
+  for (const fs::path& each : all)
+    if (::lchown(each.c_str(), user->pw_uid, user->pw_gid) != 0)
+      return fail_errno(errno, "give " + each.string() + " to the user claudefs");
+  return {};
+}
+
+// The unit gives the server temporary directories of its own, which systemd deletes at each stop. It hides
+// or protects the other ones.
+Result<void> check_service_keeps(const std::string& data) {
+  std::error_code error;
+  const std::string resolved = fs::weakly_canonical(data, error).string() + "/";
+  for (const char* top :
+       {"/tmp/", "/var/tmp/", "/run/", "/dev/shm/", "/home/", "/root/", "/usr/", "/boot/", "/etc/"})
+    if (resolved.starts_with(top) || (data + "/").starts_with(top))
+      return fail(Errc::invalid_argument,
+                  fmt::format("--data {}: the service cannot keep data below {}; choose another directory, "
+                              "such as /var/lib/claudefs/data",
+                              data, top));
+  return {};
 }
 
 Result<void> check_place(const SetupFlags& options) {
+  if (has_systemd()) TRY(check_service_keeps(options.data));
   std::error_code error;
   for (const std::string& file : {options.cluster_file(), options.server_file()})
     if (fs::exists(file, error))
       return fail(Errc::exists,
                   fmt::format("{} exists: this machine has been set up before. `claudefs status` says "
-                              "how its cluster is",
-                              file));
+                              "how its cluster is. If its node was removed, delete {}, {} and the node's "
+                              "data directories, then run this again",
+                              file, options.cluster_file(), options.server_file()));
+  // The server would refuse it, but only after the token is used.
+  if (!options.join.empty() && fs::exists(options.data + "/superblock", error))
+    return fail(
+        Errc::exists,
+        fmt::format("{} has the data of a node: empty it if that node was removed, or choose another --data",
+                    options.data));
   TRY(make_writable_directory(options.directory));
   return make_writable_directory(options.data);
 }
@@ -73,6 +105,8 @@ Result<void> write_files(const SetupFlags& options, const cluster::ClusterSpec& 
                                        options.cluster_file(), options.data, options.size, listen);
   TRY(write_file(options.cluster_file(), cluster::format_spec(spec), 0600));
   TRY(write_file(options.server_file(), text));
+  TRY(write_file(peers_file_of(options.cluster_file()), ""));
+  TRY(give_to_server(peers_file_of(options.cluster_file())));
   TRY(give_to_server(options.cluster_file()));
   return give_to_server(options.data);
 }
@@ -128,7 +162,7 @@ Result<std::string> first_token(const SetupFlags& options) {
 Result<void> set_up(SetupFlags options) {
   log::set_level(log::Level::error);
   TRY(parse_capacity("--size", options.size, 128_MiB));
-  if (options.address.empty()) options.address = host_name() + ":7700";
+  options.address = with_default_port(options.address.empty() ? host_name() : options.address);
   TRY(cluster::check_node_address(options.address));
   options.directory = absolute_path(options.directory);
   options.data = absolute_path(options.data);
@@ -138,7 +172,7 @@ Result<void> set_up(SetupFlags options) {
     own.node = NodeId{1};
     TRY_ASSIGN(own.spec, make_cluster(options.name, {{own.node, options.address, options.rack}}, kShards));
   } else {
-    TRY_ASSIGN(const MountSource at, parse_mount_source(options.join));
+    TRY_ASSIGN(const MountSource at, parse_mount_source(with_default_port(options.join)));
     TRY_ASSIGN(
         own,
         arrive({.at = at.address, .token = options.token, .address = options.address, .rack = options.rack}));
@@ -173,7 +207,7 @@ void add_setup(Cli& cli) {
                    "how many nodes it will have: shows a token for each other one")
       ->check(CLI::Range(1, 1000))
       ->capture_default_str();
-  add_option(command, "join", options->join, "HOST:PORT of any node of a cluster that runs");
+  add_option(command, "join", options->join, "HOST[:PORT] of any node of a cluster that runs");
   add_option(command, "token", options->token, "with --join: what `setup` or `node token` has shown");
   add_option(command, "address", options->address,
              "HOST:PORT at which others reach this node (default: this host's name, port 7700)");

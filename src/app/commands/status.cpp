@@ -28,6 +28,25 @@ bool print(const std::string& text, bool over) {
   return std::fflush(stdout) == 0;
 }
 
+bool is_awaited_state(const StatusReport& report, const std::string& awaited) {
+  if (awaited.empty()) return report.state != "unavailable";
+  return report.state == "healthy" || (awaited == "available" && report.state == "degraded");
+}
+
+// Without --wait this is the first answer. Nodes that do not answer may still be starting.
+runtime::Task<Result<StatusReport>> await_status(runtime::Env& env, ClusterClient& cluster,
+                                                 const StatusOptions& options, const bool& stop) {
+  const runtime::Instant deadline = options.timeout_seconds == 0
+                                        ? runtime::Instant::never()
+                                        : env.now() + std::chrono::seconds(options.timeout_seconds);
+  for (;; co_await env.executor().sleep(1s)) {
+    Result<StatusReport> report = co_await ask_status(env, *cluster.rpc, *cluster.router).result();
+    const bool is_final =
+        report ? is_awaited_state(*report, options.wait) : !is_retryable(report.error().code);
+    if (is_final || options.wait.empty() || stop || env.now() >= deadline) co_return report;
+  }
+}
+
 runtime::Task<Result<void>> show(runtime::Reactor& reactor, cluster::ClusterSpec spec, StatusOptions options,
                                  int& exit_code) {
   std::vector<std::string> seeds;
@@ -37,12 +56,11 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, cluster::ClusterSpec
   bool stop = false;
   reactor.on_signal([&stop](int) { stop = true; });
   do {
-    const Result<StatusReport> report =
-        co_await ask_status(reactor.env(), *cluster.rpc, *cluster.router).result();
+    const Result<StatusReport> report = co_await await_status(reactor.env(), cluster, options, stop).result();
     std::string text;
     if (report) {
       text = options.json ? status_json(*report).dump(2) + "\n" : status_text(*report);
-      exit_code = report->state == "unavailable" ? kUnavailable : 0;
+      exit_code = is_awaited_state(*report, options.wait) ? 0 : kUnavailable;
     } else {
       const bool refused = !is_retryable(report.error().code);
       text = (refused ? "the cluster refuses: " : "no node of the cluster answers: ") + report.error().text;
@@ -77,6 +95,13 @@ void add_status(Cli& cli) {
   add_option(command, "cluster", *file, "the cluster's file")->capture_default_str();
   command->add_flag("--json", options->json, "for scripts");
   command->add_flag("--watch", options->watch, "again every two seconds");
+  command->add_option("--wait", options->wait, "first wait for this state; available: healthy or degraded")
+      ->check(CLI::IsMember({"healthy", "available"}))
+      ->excludes("--watch");
+  command
+      ->add_option("--timeout", options->timeout_seconds,
+                   "with --wait: give up after so many seconds, with exit status 3 (default: never)")
+      ->needs("--wait");
 }
 
 }  // namespace claudefs::app

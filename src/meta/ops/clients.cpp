@@ -1,6 +1,9 @@
 #include "meta/clients.h"
 
+#include <algorithm>
+
 #include "base/mutant.h"
+#include "meta/client_admin.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/hlc.h"
@@ -70,9 +73,44 @@ Result<ListClients::Reply> read_clients(const ReadContext& context, const ListCl
   return out;
 }
 
+Result<ListJoinTokens::Reply> read_join_tokens(const ReadContext& context, const ListJoinTokens& op) {
+  ListJoinTokens::Reply out;
+  const std::string prefix = op.only ? token_key(*op.only) : key_of_table(Table::token);
+  context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
+    const Result<TokenRecord> token = wire::decode<TokenRecord>(as_bytes(value));
+    CFS_CHECK(token.has_value());
+    if (token->used_by != TokenHash{}) return true;
+    TokenHash hash{};
+    std::ranges::copy(as_bytes(key).last(hash.size()), hash.begin());
+    out.tokens.push_back({hash, token->enrols, token->rights, token->until});
+    return true;
+  });
+  return out;
+}
+
+Result<Nothing> apply_cancel_join_token(ApplyContext& context, const CancelJoinToken& op) {
+  const std::optional<TokenRecord> token = context.load<TokenRecord>(token_key(op.hash));
+  if (token && token->used_by != TokenHash{})
+    return fail(Errc::invalid_argument, "the token has been used: revoke the client, or remove the node");
+  context.remove(token_key(op.hash));
+  return Nothing{};
+}
+
+Result<Nothing> apply_set_client_rights(ApplyContext& context, const SetClientRights& op) {
+  std::optional<EnrolledClient> client = context.load<EnrolledClient>(client_key(op.client));
+  if (!client) return fail(Errc::not_found, "no such client was ever enrolled");
+  client->rights = op.rights;
+  context.store(client_key(op.client), *client);
+  return Nothing{};
+}
+
 }  // namespace
 
 void register_clients(OperationTable& table) {
+  table.query<ListJoinTokens>(read_join_tokens, claims_nothing);
+  table.command<CancelJoinToken>(apply_cancel_join_token, claims_nothing,
+                                 {.procedure = propose_if_known<CancelJoinToken, 3>});
+  table.command<SetClientRights>(apply_set_client_rights, claims_nothing);  // node::NodeKeeper proposes it
   table.command<MakeToken>(apply_make_token, claims_nothing, {.procedure = propose_if_known<MakeToken>});
   table.command<UseToken>(apply_use_token, claims_nothing, {.procedure = propose_if_known<UseToken>});
   table.query<ListClients>(read_clients, claims_nothing);

@@ -12,6 +12,7 @@
 #include "meta/operations.h"
 #include "meta/service/client_guard.h"
 #include "meta/service/quota_service.h"
+#include "meta/service/refused_mount.h"
 #include "meta/steps.h"
 
 namespace claudefs::meta {
@@ -79,6 +80,8 @@ Service::Service(Parts parts, u16 shard_count)
     cluster::ShardRequest message = co_await wire::decode<cluster::ShardRequest>(asked.body);
     Result<void> allowed = self->leases_.check_owner(*asked.from, message.id.session);
     if (allowed) allowed = check_rights(*asked.from, self->parts_.table, message);
+    if (!allowed)
+      allowed.error().text += explain_refused_mount(*asked.from, message, self->machine(ShardId{0}));
     const cluster::ShardReply reply =
         allowed ? co_await self->execute(std::move(message)) : reply_of(fail(allowed.error()));
     co_return net::Reply{wire::encode(reply), {}};

@@ -126,6 +126,7 @@ void Connection::dispatch(Frame frame) {
           !believed && !CFS_MUTANT(net_connection_outlives_certificate,
                                    "net: who was let in once stays, whatever becomes of its certificate"))
         return close(believed.error());
+      update_rights();
       return start_handler(std::move(frame));
     case FrameType::reply:
       return answer_call(frame, Reply{frame.body, frame.payload});

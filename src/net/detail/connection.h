@@ -10,6 +10,7 @@
 #include "net/detail/handshake.h"
 #include "net/detail/send_queue.h"
 #include "net/rpc.h"
+#include "net/server_control.h"
 #include "net/stats.h"
 
 namespace claudefs::net::detail {
@@ -31,6 +32,7 @@ struct Context {
   Limits limits;
   Stats stats;
   Result<std::shared_ptr<const TlsSettings>> tls;
+  ClientRights rights;  // see override_rights()
 };
 
 // Returns never() for a time-out that is so long that it means none.
@@ -64,8 +66,9 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   void abandon();
   const Error& closed_why() const { return why_; }
   NodeId peer() const { return peer_; }
-  // Fails if the hello holds no longer: the cluster has a format now that the other node does not read, or
-  // this process has a birth now that the other one may not have.
+  ConnectionInfo info() const { return {stream_->peer(), uses_tls_, peer_release_}; }
+  // Fails if the hello holds no longer: the cluster requires TLS now, or has a format that the other node
+  // does not read, or this process has a birth now that the other one may not have.
   Result<void> check_welcome() const;
 
   // Fails with unavailable if the call was surely not sent. The caller's frame shares the connection.
@@ -93,6 +96,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Task<Result<void>> begin_tls(Buffer received);
   // Is the peer's certificate still believed? Errors: access_denied
   Result<void> check_certificate() const;
+  void update_rights();
   runtime::Task<Result<void>> check_peer(Hello theirs);
   Hello make_hello();
   Result<void> check_birth(const Hello& theirs);
@@ -119,6 +123,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   Side side_;
   State state_ = State::hello;
   Error why_;
+  bool uses_tls_ = false;
+  std::string peer_release_;
   u32 peer_reads_ = 1;
   Birth said_birth_ = Birth::none;
   Birth peer_birth_ = Birth::none;

@@ -103,7 +103,8 @@ Hello Connection::make_hello() {
             .node = self.node,
             .reads = self.reads,
             .tls = context_->speaks_tls(),
-            .birth = said_birth_};
+            .birth = said_birth_,
+            .release = CLAUDEFS_VERSION};
   context_->env.random().fill_secret(out.challenge);
   return out;
 }
@@ -124,6 +125,8 @@ Result<void> Connection::check_birth(const Hello& theirs) {
 }
 
 Result<void> Connection::check_welcome() const {
+  if (!uses_tls_ && context_->speaks_tls() && !context_->speaks_plain())
+    return fail(Errc::wrong_version, "the cluster requires TLS now");
   TRY(check_format(peer_, peer_reads_, context_->self));
   const Birth own = context_->birth();
   if (own == said_birth_ || own == peer_birth_ ||
@@ -149,6 +152,7 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   auto tls = std::make_unique<TlsStream>(std::move(stream_), settings, side_, std::move(received));
   TlsStream& begun = *tls;
   stream_ = std::move(tls);
+  uses_tls_ = true;
   CertificateFacts peer = co_await begun.shake_hands(context_->env.wall_now());
   subject_ = std::make_shared<const Subject>(std::move(peer.subject));
   certificate_ends_ = peer.validity.until;
@@ -165,7 +169,18 @@ Result<void> Connection::check_certificate() const {
                                                is_revoked ? "was revoked" : "has ended"));
 }
 
+void Connection::update_rights() {
+  if (subject_->kind != Subject::Kind::client) return;
+  const auto current = context_->rights.find(subject_->client);
+  if (current == context_->rights.end() || current->second == subject_->rights) return;
+  Subject changed = *subject_;
+  changed.rights = current->second;
+  subject_ = std::make_shared<const Subject>(std::move(changed));
+}
+
 Task<Result<void>> Connection::check_peer(Hello theirs) {
+  // Terminals show this text.
+  peer_release_ = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
   peer_reads_ = theirs.reads;
   if (!subject_)
     subject_ = std::make_shared<const Subject>(

@@ -22,9 +22,10 @@ struct Hello {
   u32 reads = 1;     // Identity::reads
   bool tls = false;  // it would speak TLS, too
   Birth birth = Birth::first_release;
+  std::string release{};  // for people
   static auto fields(auto& self) {
     return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof, self.reads,
-                    self.tls, self.birth);
+                    self.tls, self.birth, self.release);
   }
 };
 struct ClientProof {

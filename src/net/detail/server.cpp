@@ -1,5 +1,6 @@
 #include "base/log.h"
 #include "net/detail/own_channel.h"
+#include "net/server_control.h"
 #include "runtime/accept.h"
 
 namespace claudefs::net {
@@ -27,6 +28,13 @@ class ServerImpl final : public Server {
   std::size_t connections() const override { return context_->stats.connections_open; }
   Stats stats() const override { return context_->stats; }
   std::shared_ptr<detail::OwnChannel> own_channel() override { return own_; }
+  void set_rights(ClientRights rights) { context_->rights = std::move(rights); }
+  std::vector<ConnectionInfo> list_connections() const {
+    std::vector<ConnectionInfo> out;
+    for (const auto& [id, connection] : connections_)
+      if (connection->is_open()) out.push_back(connection->info());
+    return out;
+  }
 
   Task<void> stop() override {
     stopping_ = true;
@@ -75,6 +83,14 @@ Result<std::unique_ptr<Server>> Server::start(runtime::Env& env, std::string add
   auto context = std::make_shared<detail::Context>(env, std::move(self), &methods, limits);
   TRY(context->tls);
   return std::make_unique<ServerImpl>(std::move(context), std::move(listener));
+}
+
+std::vector<ConnectionInfo> connections_of(const Server& server) {
+  return dynamic_cast<const ServerImpl&>(server).list_connections();
+}
+
+void override_rights(Server& server, ClientRights rights) {
+  dynamic_cast<ServerImpl&>(server).set_rights(std::move(rights));
 }
 
 }  // namespace claudefs::net
