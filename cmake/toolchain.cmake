@@ -21,7 +21,7 @@ if(CLAUDEFS_SANITIZE)
   add_compile_options(-fsanitize=${CLAUDEFS_SANITIZE} -fno-sanitize-recover=all -DCLAUDEFS_SANITIZED=1)
   if(NOT CLAUDEFS_SANITIZE STREQUAL "undefined")
     # These checks stand at every access to a member and take a quarter of the build. The preset `ubsan` has them, for
-    # tools/nightly. AddressSanitizer stops at a null pointer as well.
+    # `./check full`. AddressSanitizer stops at a null pointer as well.
     add_compile_options(-fno-sanitize=null,alignment,object-size,vptr,function)
   endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_BUILD_TYPE STREQUAL Debug)
