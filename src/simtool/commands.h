@@ -14,7 +14,8 @@ struct RunOptions {
   u64 seeds = 0;
   u64 from = 1;
   double minutes = 0;
-  unsigned jobs = 0;  // 0: one per core
+  unsigned jobs = 0;          // 0: one per core
+  unsigned max_unjudged = 0;  // percent of the runs
   bool dense = false, job_files = false;
   bool trace = false, logs = false, shrink = false, canary = false, json = false;
   std::string skip, mutant;

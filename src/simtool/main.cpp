@@ -47,6 +47,9 @@ int main(int argc, char** argv) {
   run->add_option("--from", run_options.from, "The first of them (default 1)");
   run->add_option("--minutes", run_options.minutes, "Run seeds for so long")->excludes(one);
   run->add_option("--jobs", run_options.jobs, "Processes at once (default: one a core)");
+  run->add_option("--max-unjudged", run_options.max_unjudged,
+                  "Fail if more than this percentage of the runs is not judged to the end (default 0)")
+      ->check(CLI::Range(0, 100));
   run->add_flag("--dense", run_options.dense, "Clients hardly pause: many operations a simulated second");
   run->add_flag("--job-files", run_options.job_files,
                 "Most clients append, use files without names, and work in several shards")

@@ -43,6 +43,15 @@ void print_failure(const RunOptions& options, const WorkItem& item, const WorkRe
   std::fflush(out);
 }
 
+// A run whose oracle gave up may hide a violation.
+bool enough_judged(const RunOptions& options, const Totals& totals) {
+  if (totals.unjudged.size() * 100 <= totals.seeds * options.max_unjudged) return true;
+  fmt::print(options.json ? stderr : stdout,
+             "FAILED: {} of {} runs were not judged to the end; --max-unjudged allows {} %\n",
+             totals.unjudged.size(), totals.seeds, options.max_unjudged);
+  return false;
+}
+
 int run_one(const RunOptions& options) {
   WorkItem item;
   item.plan = plan_of(options, *options.seed);
@@ -63,7 +72,7 @@ int run_one(const RunOptions& options) {
   totals.add(result);
   totals.print(options.json);
   fmt::print(options.json ? stderr : stdout, "trace hash {:#x}\n", result.report.trace_hash);
-  if (result.report.violations.empty()) return 0;
+  if (result.report.violations.empty()) return enough_judged(options, totals) ? 0 : 1;
   print_failure(options, item, result);
   return 1;
 }
@@ -146,7 +155,7 @@ int run_command(const RunOptions& options) {
         return true;
       });
   totals.print(options.json);
-  return totals.failed == 0 ? 0 : 1;
+  return enough_judged(options, totals) && totals.failed == 0 ? 0 : 1;
 }
 
 }  // namespace claudefs::simtool

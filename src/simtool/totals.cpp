@@ -33,7 +33,7 @@ void Totals::print(bool as_json) const {
       "{} operations answered, {} without a definite answer, {} reads failed during faults, {} events\n",
       operations, lost, reads_failed, events);
   fmt::print("{} of {} runs judged to the end\n", seeds - unjudged.size(), seeds);
-  for (const auto& [seed, why] : unjudged) fmt::print("  not seed {}: {}\n", seed, why);
+  for (const auto& [seed, why] : unjudged) fmt::print("not judged to the end: seed {}: {}\n", seed, why);
   fmt::print("faults:");
   for (const auto& [kind, count] : faults) fmt::print(" {} {};", kind, count);
   fmt::print("\n");

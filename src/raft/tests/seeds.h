@@ -8,8 +8,8 @@
 
 namespace claudefs::raft::testing {
 
-// CFS_RAFT_SEEDS=1200 is the full search for a release build (./check runs it). Without it, a test tries a
-// twelfth of that, for builds with sanitizers.
+// CFS_RAFT_SEEDS=1200 is the full search for a release build (`./check full` runs it). Without it, a test
+// tries a twelfth of that.
 inline u64 seeds(u64 of_1200) {
   const char* wanted = std::getenv("CFS_RAFT_SEEDS");
   const u64 scale = wanted != nullptr ? std::strtoull(wanted, nullptr, 10) : 100;

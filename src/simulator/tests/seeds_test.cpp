@@ -1,4 +1,5 @@
 // A fixed set of seeds, and some that once found a bug.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include "base/log.h"
@@ -24,6 +25,9 @@ void expect_good(const Plan& plan) {
   const Report report = run(plan);
   EXPECT_TRUE(report.violations.empty()) << text_of(plan, report);
   EXPECT_GT(report.operations, 10u);
+  // ./check repeats this line in its summary.
+  if (!report.namespace_unjudged.empty())
+    fmt::print("not judged to the end: seed {}: {}\n", plan.seed, report.namespace_unjudged);
 }
 
 TEST_F(Seeds, mixed_load) {
