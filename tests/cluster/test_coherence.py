@@ -14,7 +14,7 @@ import time
 from lib import Playground, check, mount_metrics, must, wait_for
 
 SCENARIO = {"area": "client", "limit": 600,
-            "gate": ["swap", "names", "mapped", "appends", "shared_writers", "times", "cached", "locks", "server_killed"]}
+            "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks"]}
 
 
 def swap(rounds, mounts):

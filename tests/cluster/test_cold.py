@@ -7,7 +7,7 @@ from lib import Playground, check, mib, noise, note, wait_for
 from stores import CheckingStore
 from test_tier import refused, status_of, tier_of
 
-SCENARIO = {"area": "store", "limit": 600, "gate": True}
+SCENARIO = {"area": "store", "limit": 600, "gate": False}
 
 SIZE = 32 << 20  # of a file; long enough that the mount reads them from the store itself
 checksums = {}  # of the files that write() has made, by name

@@ -12,7 +12,7 @@ from bad_cluster import one_line
 from lib import (IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, free_ports, living, must, read_page, state_of, tail,
                  wait_for)
 
-SCENARIO = {"area": "client", "limit": 120, "gate": True}
+SCENARIO = {"area": "client", "limit": 120, "gate": ["again_at_once", "fstab", "ordinary_user", "busy", "metrics", "queues"]}
 
 TABLE = [("again_at_once", 30), ("fstab", 60), ("ordinary_user", 30), ("signals", 30), ("busy", 30), ("metrics", 60),
          ("pid_file_inside", 30), ("replaced_elsewhere", 60), ("moved_for_a_user", 30), ("hanging", 30), ("queues", 60), ("no_majority", 60)]

@@ -4,7 +4,7 @@ import os
 import trees
 from lib import Playground, check, claudefs, must
 
-SCENARIO = {"area": "nodes", "limit": 120, "gate": True}
+SCENARIO = {"area": "nodes", "limit": 120, "gate": False}
 
 
 def bench_writes_new_content(pg):

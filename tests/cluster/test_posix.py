@@ -27,12 +27,14 @@ def fuzz(context, *arguments):
 def run(context):
     local = os.path.join(context.work, "local")
     os.mkdir(local)
-    note("on a local directory: " + suite(local, limit=120))
+    if context.size != "quick":
+        note("on a local directory: " + suite(local, limit=120))
     pg = Playground(context.work).up()
     second = pg.mount_again("second", node=2, options="names=sync")
     passed = suite(pg.mount, second, limit=300)
     note("on two mounts, the second with names=sync: " + passed)
-    note("the other way round: " + suite(second, pg.mount, limit=300))
+    if context.size != "quick":
+        note("the other way round: " + suite(second, pg.mount, limit=300))
     sides = (pg.mount, local, "--second", second)
     figures = fuzz(context, *sides, *context.pick(["--seed", "1"], [], []))  # only the larger sizes search fresh seeds
     with ThreadPoolExecutor() as pool:

@@ -8,7 +8,7 @@ import struct
 import trees
 from lib import IS_ROOT, Playground, Skip, check, mount_metrics, wait_for
 
-SCENARIO = {"area": "client", "limit": 180, "gate": False}
+SCENARIO = {"area": "client", "limit": 180, "gate": True}
 
 ON_EPOLL = "io_uring is refused (Operation not permitted), so this process uses epoll"
 

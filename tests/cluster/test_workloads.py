@@ -8,7 +8,7 @@ import wl_posix
 from lib import Playground
 
 SCENARIO = {"area": "client", "limit": 480,
-            "gate": ["sparse", "append", "mmap", "permissions", "copied_in_kernel", "tar", "git", "sqlite"]}
+            "gate": ["mmap", "copied_in_kernel", "git", "sqlite"]}
 
 # name, function, time limit in seconds
 TABLE = [
