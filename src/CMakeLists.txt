@@ -22,7 +22,8 @@ claudefs_module(simulator DEPS node access/nfs sim)
 claudefs_module(simtool DEPS simulator LIBS CLI11::CLI11 nlohmann_json::nlohmann_json)
 claudefs_module(http DEPS net LIBS Boost::headers TEST_DEPS sim)
 claudefs_module(admin DEPS client http TEST_DEPS sim)
-claudefs_module(app DEPS access/fuse access/nfs admin node objects LIBS CLI11::CLI11 nlohmann_json::nlohmann_json TEST_DEPS simulator)
+claudefs_module(web DEPS http LIBS nlohmann_json::nlohmann_json TEST_DEPS sim)
+claudefs_module(app DEPS access/fuse access/nfs admin web node objects LIBS CLI11::CLI11 nlohmann_json::nlohmann_json TEST_DEPS simulator)
 
 add_executable(claudefs app/main.cpp)
 target_link_libraries(claudefs PRIVATE cfs_app portable)
@@ -50,7 +51,7 @@ endforeach()")
 # Most code of these targets runs once in a test, and optimising it takes longer than running it. The tests of lower
 # modules are small, and have loops of their own that run long.
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND (CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS))
-  foreach(module cluster meta data node client access_fuse access_nfs simulator http admin app)
+  foreach(module cluster meta data node client access_fuse access_nfs simulator http admin web app)
     target_compile_options(test_${module} PRIVATE -O0)
   endforeach()
   if(CLAUDEFS_SANITIZE AND NOT CLAUDEFS_FUZZ)

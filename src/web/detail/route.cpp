@@ -1,0 +1,81 @@
+#include "web/route.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include <fmt/format.h>
+
+namespace claudefs::web {
+namespace {
+
+constexpr u64 kMaxPageSize = 1000;
+
+bool has_text(const Json& item, const std::string& wanted) {
+  return std::any_of(item.begin(), item.end(), [&](const Json& value) {
+    return value.is_string() && value.get_ref<const std::string&>().contains(wanted);
+  });
+}
+
+}  // namespace
+
+std::optional<std::string> Call::text(const char* field) const {
+  return body.contains(field) ? std::optional(body[field].get<std::string>()) : std::nullopt;
+}
+
+std::optional<i64> Call::number(const char* field) const {
+  return body.contains(field) ? std::optional(body[field].get<i64>()) : std::nullopt;
+}
+
+std::optional<std::string> match_path(std::string_view pattern, std::string_view path) {
+  const std::size_t at = pattern.find("{}");
+  if (at == std::string_view::npos) return pattern == path ? std::optional(std::string()) : std::nullopt;
+  if (!path.starts_with(pattern.substr(0, at))) return std::nullopt;
+  path.remove_prefix(at);
+  const std::string_view id = path.substr(0, path.find('/'));
+  if (id.empty() || path.substr(id.size()) != pattern.substr(at + 2)) return std::nullopt;
+  return std::string(id);
+}
+
+Result<Json> parse_body(std::string_view text, const std::vector<Field>& fields) {
+  Json body = text.empty() ? Json::object() : Json::parse(text, nullptr, false);
+  if (!body.is_object()) return fail(Errc::invalid_argument, "the body must be a JSON object");
+  for (const auto& [name, value] : body.get_ref<const Json::object_t&>()) {
+    const auto field = std::ranges::find(fields, name, &Field::name);
+    if (field == fields.end())
+      return fail(Errc::invalid_argument, fmt::format("unknown field '{}': see /api/v1/openapi.json", name));
+    if (field->type == Field::text && !value.is_string())
+      return fail(Errc::invalid_argument, fmt::format("'{}' must be a string", name));
+    if (field->type == Field::number && !(value.is_number_unsigned() && value.get<u64>() <= INT64_MAX))
+      return fail(Errc::invalid_argument, fmt::format("'{}' must be an integer from 0 to 2^63 - 1", name));
+  }
+  for (const Field& field : fields)
+    if (field.required && !body.contains(field.name))
+      return fail(Errc::invalid_argument, fmt::format("the field '{}' is missing", field.name));
+  return body;
+}
+
+Result<u64> parse_number(std::string_view what, std::string_view text, u64 max, int base) {
+  u64 value = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
+  if (error == std::errc() && end == text.data() + text.size() && value <= max) return value;
+  return fail(Errc::invalid_argument, fmt::format("{} must be a number up to {}, not '{}'", what, max, text));
+}
+
+Result<Json> page_of(const Call& call, Json items) {
+  http::Fields query = call.query;
+  query.insert({{"offset", "0"}, {"limit", "100"}});
+  TRY_ASSIGN(const u64 offset, parse_number("offset", query["offset"], UINT32_MAX));
+  TRY_ASSIGN(const u64 limit, parse_number("limit", query["limit"], kMaxPageSize));
+  const std::string& filter = query["q"];
+  Json page = Json::array();
+  u64 total = 0;
+  for (Json& item : items) {
+    if (!filter.empty() && !has_text(item, filter)) continue;
+    if (total++ >= offset && page.size() < limit) page.push_back(std::move(item));
+  }
+  return Json{{"items", std::move(page)}, {"total", total}};
+}
+
+std::string to_text(const Json& value) { return value.dump(-1, ' ', false, Json::error_handler_t::replace); }
+
+}  // namespace claudefs::web

@@ -1,0 +1,36 @@
+// Who is signed in. Sessions live in memory, and end with the process.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "web/users.h"
+
+namespace claudefs::web {
+
+inline constexpr std::chrono::seconds kSessionLifetime = std::chrono::hours(12);
+
+class Sessions {
+ public:
+  Sessions(runtime::Env& env, Users& users) : env_(env), users_(users) {}
+
+  // Checks a password, and limits the attempts by name and source. Errors: access_denied, overloaded.
+  runtime::Task<Result<User>> check_password(std::string name, std::string password, std::string source);
+  std::string begin(const User& user);  // returns the token
+  void end(std::string_view token);
+  // Returns the user with the current role. A session ends when its user is deleted or gets a new password.
+  runtime::Task<std::optional<User>> user_of(std::string token);
+
+ private:
+  struct Session {
+    std::string user, salt;
+    runtime::Instant expires;
+  };
+  runtime::Env& env_;
+  Users& users_;
+  std::map<std::array<std::byte, 32>, Session> sessions_;  // by the token's hash, so timing reveals nothing
+  std::map<std::array<std::byte, 32>, unsigned> attempts_;
+  runtime::Instant attempts_reset_{};
+};
+
+}  // namespace claudefs::web

@@ -1,0 +1,216 @@
+#include "web/site.h"
+
+#include <fmt/format.h>
+
+#include "base/log.h"
+#include "web/detail/assets.h"
+#include "web/detail/audit_log.h"
+#include "web/detail/user_routes.h"
+
+namespace claudefs::web {
+using http::Request;
+using http::Response;
+using runtime::Task;
+namespace {
+
+constexpr std::string_view kApiPrefix = "/api/v1";
+constexpr std::string_view kSessionCookie = "__Host-claudefs";
+constexpr const char* kContentPolicy =
+    "default-src 'self'; base-uri 'none'; object-src 'none'; form-action 'none'; frame-ancestors 'none'";
+
+unsigned status_of(Errc code) {
+  switch (code) {
+    case Errc::invalid_argument:
+    case Errc::name_too_long:
+    case Errc::out_of_range:
+      return 400;
+    case Errc::access_denied:
+    case Errc::not_permitted:
+      return 403;
+    case Errc::not_found:
+      return 404;
+    case Errc::exists:
+    case Errc::not_empty:
+    case Errc::busy:
+    case Errc::conflict:
+    case Errc::unsupported:
+      return 409;
+    case Errc::overloaded:
+      return 429;
+    default:
+      return is_retryable(code) ? 503 : 500;
+  }
+}
+
+Response json_response(const Json& body, unsigned status = 200) {
+  return http::make_response(status, to_text(body) + "\n", "application/json");
+}
+
+Response error_response(const Error& error, unsigned status) {
+  Response response =
+      json_response({{"code", claudefs::name_of(error.code)}, {"message", error.text}}, status);
+  if (status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
+  return response;
+}
+
+Response with_cookie(Response response, std::string_view token, std::chrono::seconds lifetime) {
+  response.headers.emplace_back("Set-Cookie",
+                                fmt::format("{}={}; Max-Age={}; Path=/; Secure; HttpOnly; SameSite=Strict",
+                                            kSessionCookie, token, lifetime.count()));
+  return response;
+}
+
+// Pages cannot forge these fields. Sec-Fetch-Site comes first, because a proxy may rewrite Host.
+bool is_cross_site(const Request& request) {
+  if (const std::string_view site = request.header("sec-fetch-site"); !site.empty())
+    return site != "same-origin" && site != "none";
+  const std::string_view origin = request.header("origin");
+  return !origin.empty() && origin != fmt::format("https://{}", request.header("host"));
+}
+
+Result<void> check_role(const User& user, Role needed) {
+  if (user.role >= needed) return {};
+  return fail(Errc::access_denied,
+              fmt::format("this needs the role {}, and yours is {}", name_of(needed), name_of(user.role)));
+}
+
+Reply read_json(const Request& request, const std::vector<Field>& fields) {
+  const std::string text = co_await http::read_all(request.body);
+  if (!text.empty() && !request.header("content-type").starts_with("application/json"))
+    co_return fail(Errc::invalid_argument, "send the body with Content-Type: application/json");
+  co_return parse_body(text, fields);
+}
+
+std::string source_of(const Request& request) { return request.peer.substr(0, request.peer.rfind(':')); }
+
+class SiteImpl final : public Site {
+ public:
+  SiteImpl(runtime::Env& env, Users& users, const std::string& directory, std::vector<Route> routes)
+      : env_(env), sessions_(env, users), audit_(env, directory), routes_(std::move(routes)) {
+    for (Route& route : user_routes(users, sessions_)) routes_.push_back(std::move(route));
+    routes_.push_back({"GET", "/audit", Role::admin, std::bind_front(&SiteImpl::list_audit, this)});
+  }
+
+  Task<Response> handle(Request request) override {
+    const bool is_api = request.path.starts_with(kApiPrefix) && request.path != "/api/v1/openapi.json";
+    Response response;
+    if (is_api) {
+      request.path.erase(0, kApiPrefix.size());
+      Result<Response> result = co_await handle_api(request);
+      response = result ? std::move(*result) : error_response(result.error(), status_of(result.error().code));
+    } else {
+      response = serve_asset(request);
+    }
+    response.headers.emplace_back("Cache-Control", is_api ? "no-store" : "no-cache");
+    response.headers.emplace_back("Content-Security-Policy", kContentPolicy);
+    response.headers.emplace_back("X-Content-Type-Options", "nosniff");
+    co_return response;
+  }
+
+ private:
+  Task<Result<Response>> handle_api(const Request& request) {
+    if (is_cross_site(request)) co_return fail(Errc::access_denied, "requests from other sites are refused");
+    const std::string operation = request.method + " " + request.path;
+    if (operation == "POST /session") co_return co_await sign_in(request);
+    const std::string token(request.bearer_token().empty() ? request.cookie(kSessionCookie)
+                                                           : request.bearer_token());
+    const std::optional<User> user = co_await sessions_.user_of(token);
+    if (!user) co_return error_response({Errc::access_denied, "sign in first: POST /api/v1/session"}, 401);
+    if (operation == "DELETE /session") {
+      sessions_.end(token);
+      co_return with_cookie(json_response(Json::object()), "", std::chrono::seconds(0));
+    }
+    if (operation == "GET /audit/export") co_return co_await export_audit(*user);
+    bool path_exists = false;
+    for (const Route& route : routes_) {
+      const std::optional<std::string> id = match_path(route.path, request.path);
+      path_exists = path_exists || id;
+      if (!id || route.method != request.method) continue;
+      Call call{*user, *id, request.query, Json::object()};
+      if (route.method != "GET")
+        co_return json_response(co_await run_change(route, request, std::move(call)));
+      co_await check_role(*user, route.role);
+      co_return json_response(co_await route.handler(std::move(call)));
+    }
+    co_return error_response({Errc::not_found, "no such operation: see /api/v1/openapi.json"},
+                             path_exists ? 405 : 404);
+  }
+
+  // The record is written before the change, so that neither a crash nor a full disk can hide one.
+  Reply run_change(const Route& route, const Request& request, Call call) {
+    Json record = record_of(request, call.user);
+    if (const Result<void> allowed = check_role(call.user, route.role); !allowed) {
+      co_await record_outcome(std::move(record), "denied", allowed.error().text);
+      co_return fail(allowed.error());
+    }
+    call.body = co_await read_json(request, route.fields);
+    Json& arguments = record["arguments"];
+    for (const auto& [name, value] : call.query) arguments[name] = value;
+    arguments.update(call.body);
+    for (auto& [name, value] : arguments.get_ref<Json::object_t&>())
+      if (name.contains("password")) value = "(hidden)";
+    if (const Result<void> written = co_await audit_.append(record).result(); !written)
+      co_return fail(Errc::unavailable,
+                     "nothing was changed, because the audit log cannot be written: " + written.error().text);
+    Result<Json> result = co_await route.handler(std::move(call)).result();
+    std::string error = result ? "" : result.error().text;
+    co_await record_outcome(std::move(record), result ? "done" : "failed", std::move(error));
+    co_return result;
+  }
+
+  Task<Result<Response>> sign_in(const Request& request) {
+    const std::vector<Field> fields = {{"name", Field::text, true}, {"password", Field::text, true}};
+    const Json body = co_await read_json(request, fields);
+    const Result<User> user =
+        co_await sessions_.check_password(body["name"], body["password"], source_of(request)).result();
+    if (!user) co_return error_response(user.error(), user.error().code == Errc::overloaded ? 429 : 401);
+    co_await record_outcome(record_of(request, *user), "done", "");
+    const std::string token = sessions_.begin(*user);
+    Json reply = user_json(*user);
+    reply["token"] = token;
+    co_return with_cookie(json_response(reply), token, kSessionLifetime);
+  }
+
+  Json record_of(const Request& request, const User& user) {
+    return {{"id", random_secret(env_, 8)},
+            {"time", env_.wall_now().ns / 1'000'000'000},
+            {"user", user.name},
+            {"from", source_of(request)},
+            {"action", request.method + " " + request.path.substr(0, 256)},
+            {"arguments", Json::object()},
+            {"outcome", "started"},
+            {"error", ""}};
+  }
+
+  Task<void> record_outcome(Json record, const char* outcome, std::string error) {
+    record["outcome"] = outcome;
+    record["error"] = std::move(error);
+    if (const Result<void> written = co_await audit_.append(record); !written)
+      log::error("web", "the audit log cannot be written",
+                 {log::kv("error", written.error().text), log::kv("record", to_text(record))});
+  }
+
+  Reply list_audit(Call call) { co_return page_of(call, co_await audit_.recent()); }
+
+  Task<Result<Response>> export_audit(User user) {
+    co_await check_role(user, Role::admin);
+    Response response = http::make_response(200, "", "application/jsonl");
+    response.headers.emplace_back("Content-Disposition", "attachment; filename=audit.jsonl");
+    response.stream = co_await audit_.stream();
+    co_return response;
+  }
+
+  runtime::Env& env_;
+  Sessions sessions_;
+  AuditLog audit_;
+  std::vector<Route> routes_;
+};
+
+}  // namespace
+
+std::unique_ptr<Site> Site::create(runtime::Env& env, Users& users, const std::string& directory,
+                                   std::vector<Route> routes) {
+  return std::make_unique<SiteImpl>(env, users, directory, std::move(routes));
+}
+
+}  // namespace claudefs::web

@@ -1,0 +1,54 @@
+// One operation of the REST API. web/openapi.yaml in the repository's root describes them all.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include <nlohmann/json.hpp>
+
+#include "http/message.h"
+#include "web/users.h"
+
+namespace claudefs::web {
+
+using Json = nlohmann::json;
+using Reply = runtime::Task<Result<Json>>;
+
+struct Field {                      // of a request's body
+  enum Type : u8 { text, number };  // a number is an integer from 0 to 2^63 - 1
+  std::string name;
+  Type type = text;
+  bool required = false;
+};
+
+// A request that is authorized, and whose body has only the route's fields, with their types.
+struct Call {
+  User user;
+  std::string id;  // the path segment that stands for {}
+  http::Fields query;
+  Json body;
+
+  std::optional<std::string> text(const char* field) const;
+  std::optional<i64> number(const char* field) const;
+};
+
+struct Route {
+  std::string method;
+  std::string path;  // below /api/v1; may have one segment {}
+  Role role;
+  std::function<Reply(Call)> handler;
+  std::vector<Field> fields;
+};
+
+// Returns the segment that stands for {}, or an empty string, if the path is the route's.
+std::optional<std::string> match_path(std::string_view pattern, std::string_view path);
+// Errors of these: invalid_argument.
+Result<Json> parse_body(std::string_view text, const std::vector<Field>& fields);
+Result<u64> parse_number(std::string_view what, std::string_view text, u64 max, int base = 10);
+// Applies the query parameters q, offset and limit to an array of objects. Returns {items, total}.
+Result<Json> page_of(const Call& call, Json items);
+// Replaces invalid UTF-8, which file names may have.
+std::string to_text(const Json& value);
+
+}  // namespace claudefs::web

@@ -1,0 +1,22 @@
+// Answers all requests of the management gateway: serves the UI, and puts sign-in, roles, cross-site
+// protection and the audit log in front of the API's routes. It knows nothing about the cluster. docs/web.md
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "web/route.h"
+
+namespace claudefs::web {
+
+class Site {
+ public:
+  // The audit log goes to `directory`. `env` and `users` outlive the site.
+  static std::unique_ptr<Site> create(runtime::Env& env, Users& users, const std::string& directory,
+                                      std::vector<Route> routes);
+  virtual ~Site() = default;
+  virtual runtime::Task<http::Response> handle(http::Request request) = 0;
+};
+
+}  // namespace claudefs::web

@@ -1,0 +1,163 @@
+// Goal: a change reaches its handler only from a valid session with the right role, and never without an
+// audit record. Method: a site with one counting route, in virtual time.
+#include "web/site.h"
+
+#include <gtest/gtest.h>
+
+#include "base/log.h"
+#include "runtime/replace_file.h"
+#include "sim/run.h"
+
+namespace claudefs::web {
+namespace {
+using namespace std::chrono_literals;
+
+constexpr const char* kPassword = "correct horse battery";
+
+runtime::Task<Result<Buffer>> piece_of(std::string text) { co_return Buffer::copy_of(text); }
+Reply count_change(int* changes, Call) { co_return Json(++*changes); }
+
+struct WebSite : testing::Test {
+  void SetUp() override {
+    log::set_sink([](log::Level, std::string_view) {});
+    ASSERT_TRUE(sim::run(world, node, node.disk().make_directory("/state")).value());
+    for (const Role role : {Role::viewer, Role::operator_, Role::admin})
+      ASSERT_TRUE(sim::run(world, node, users.save(std::string(name_of(role)), role, kPassword)).value());
+    restart("/state");
+  }
+  void restart(const std::string& audit_directory) {
+    site = Site::create(node, users, audit_directory,
+                        {{"POST",
+                          "/things/{}",
+                          Role::operator_,
+                          std::bind_front(count_change, &changes),
+                          {{"n", Field::number}}}});
+  }
+  unsigned send(const char* method, const std::string& path, std::string body = "",
+                http::Fields headers = {}) {
+    headers.insert(
+        {{"authorization", "Bearer " + token}, {"content-type", "application/json"}, {"host", "gateway"}});
+    http::Request request{method,     "/api/v1" + path,
+                          {},         std::move(headers),
+                          "client:1", [&body] { return piece_of(std::exchange(body, "")); }};
+    const http::Response response = sim::run(world, node, site->handle(std::move(request))).value();
+    reply = Json::parse(response.body.text());
+    return response.status;
+  }
+  unsigned sign_in(const char* name, const char* password = kPassword) {
+    const unsigned status = send("POST", "/session", to_text({{"name", name}, {"password", password}}));
+    token = reply.value("token", "");
+    return status;
+  }
+  unsigned change(http::Fields headers = {}) {
+    return send("POST", "/things/a", R"({"n":1})", std::move(headers));
+  }
+
+  sim::World world{1};
+  sim::Node& node = world.add_node("gateway");
+  Users users{node, "/state", 2};
+  std::unique_ptr<Site> site;
+  std::string token;
+  Json reply;
+  int changes = 0;
+};
+
+TEST_F(WebSite, RefusesMissingForgedExpiredForeignAndEndedTokens) {
+  const std::function<void()> spoilers[] = {
+      [&] { token.clear(); },
+      [&] { token[0] ^= 1; },
+      [&] { world.run_for(12h); },
+      [&] { restart("/state"); },
+      [&] { send("DELETE", "/session"); },
+      [&] {
+        send("PUT", "/session/password", to_text({{"old_password", kPassword}, {"password", kPassword}}));
+      },
+      [&] { (void)sim::run(world, node, users.erase("operator")); },
+  };
+  for (const auto& spoil : spoilers) {
+    sign_in("operator");
+    EXPECT_EQ(change(), 200u);
+    spoil();
+    EXPECT_EQ(change(), 401u);
+  }
+  EXPECT_EQ(changes, std::ssize(spoilers));
+}
+
+TEST_F(WebSite, ANewRoleAppliesToOpenSessions) {
+  sign_in("operator");
+  const std::string open = token;
+  sign_in("admin");
+  EXPECT_EQ(send("PATCH", "/users/admin", R"({"role":"viewer"})"), 400u);
+  EXPECT_EQ(send("PATCH", "/users/operator", R"({"role":"viewer"})"), 200u);
+  token = open;
+  EXPECT_EQ(change(), 403u);
+  EXPECT_EQ(changes, 0);
+}
+
+TEST_F(WebSite, RefusesCrossSiteRequests) {
+  sign_in("admin");
+  EXPECT_EQ(change({{"sec-fetch-site", "cross-site"}}), 403u);
+  EXPECT_EQ(change({{"sec-fetch-site", "same-site"}}), 403u);
+  EXPECT_EQ(change({{"origin", "https://gateway.example"}}), 403u);
+  EXPECT_EQ(change({{"content-type", "text/plain"}}), 400u);
+  EXPECT_EQ(changes, 0);
+  EXPECT_EQ(change({{"origin", "https://gateway"}}), 200u);
+  EXPECT_EQ(change({{"origin", "https://proxy.example"}, {"sec-fetch-site", "same-origin"}}), 200u);
+}
+
+TEST_F(WebSite, LimitsPasswordAttempts) {
+  EXPECT_EQ(sign_in("../state/admin"), 401u);
+  for (int i = 0; i < 5; ++i) EXPECT_EQ(sign_in("admin", "wrong"), 401u);
+  EXPECT_EQ(sign_in("admin"), 429u);
+  EXPECT_EQ(sign_in("viewer"), 200u);
+  world.run_for(1min);
+  EXPECT_EQ(sign_in("admin"), 200u);
+}
+
+TEST_F(WebSite, RefusesBodiesThatTheRouteDoesNotDescribe) {
+  sign_in("admin");
+  for (const char* body : {"{", "[]", R"({"m":1})", R"({"n":"1"})", R"({"n":-1})", R"({"n":1.5})",
+                           R"({"n":9223372036854775808})", "{\"\xff\":1}"})
+    EXPECT_EQ(send("POST", "/things/a", body), 400u) << body;
+  EXPECT_EQ(send("POST", "/things/a", "{\"n\":" + std::string(30'000, '[') + std::string(30'000, ']') + "}"),
+            400u);
+  EXPECT_EQ(send("POST", "/things/a/b"), 404u);
+  EXPECT_EQ(send("GET", "/things/a"), 405u);
+  EXPECT_EQ(changes, 0);
+}
+
+TEST_F(WebSite, AuditsChangesAndRefusalsWithoutPasswordsAlsoAfterATornLine) {
+  ASSERT_TRUE(sim::run(world, node,
+                       runtime::replace_file(&node.disk(), "/state/audit.jsonl", Buffer::copy_of("{\"id")))
+                  .value());
+  sign_in("viewer");
+  change();
+  sign_in("admin");
+  send("POST", "/things/\xff\n");
+  send("POST", "/users", to_text({{"name", "viewer"}, {"role", "admin"}, {"password", kPassword}}));
+  ASSERT_EQ(send("GET", "/audit"), 200u);
+  std::string summary;
+  for (const Json& record : reply["items"])
+    summary += record.value("user", "") + " " + record.value("outcome", "") + ",";
+  EXPECT_EQ(summary, "admin failed,admin done,admin done,viewer denied,viewer done,");
+  EXPECT_FALSE(to_text(reply).contains(kPassword));
+}
+
+TEST_F(WebSite, ChangesNothingIfTheAuditLogCannotBeWritten) {
+  restart("/missing");
+  EXPECT_EQ(sign_in("admin"), 200u);
+  EXPECT_EQ(change(), 503u);
+  EXPECT_EQ(changes, 0);
+}
+
+TEST(WebPage, FiltersAndThenPagesThousandsOfItems) {
+  Json items;
+  for (int i = 0; i < 3000; ++i) items.push_back({{"name", "disk" + std::to_string(i)}});
+  EXPECT_EQ(page_of({}, items).value()["items"].size(), 100u);
+  EXPECT_EQ(to_text(page_of({.query = {{"q", "disk299"}, {"offset", "2"}, {"limit", "1"}}}, items).value()),
+            R"({"items":[{"name":"disk2991"}],"total":11})");
+  EXPECT_FALSE(page_of({.query = {{"limit", "1001"}}}, items));
+}
+
+}  // namespace
+}  // namespace claudefs::web
