@@ -41,14 +41,15 @@ struct SetupFlags {
   std::string server_file() const { return directory + "/server.toml"; }
 };
 
-bool has_systemd() {
+// The unit reads its options from the default directory.
+bool uses_systemd(const SetupFlags& options) {
   std::error_code error;
-  return fs::exists("/run/systemd/system", error);
+  return options.directory == SetupFlags().directory && fs::exists("/run/systemd/system", error);
 }
 
 // The unit runs the server as a user of its own.
 Result<void> give_to_server(const std::string& path) {
-  const passwd* user = has_systemd() ? ::getpwnam("claudefs") : nullptr;
+  const passwd* user = ::getpwnam("claudefs");
   if (user == nullptr) return {};
   std::error_code error;
   std::vector<fs::path> all;
@@ -77,7 +78,7 @@ Result<void> check_service_keeps(const std::string& data) {
 }
 
 Result<void> check_place(const SetupFlags& options) {
-  if (has_systemd()) TRY(check_service_keeps(options.data));
+  if (uses_systemd(options)) TRY(check_service_keeps(options.data));
   std::error_code error;
   for (const std::string& file : {options.cluster_file(), options.server_file()})
     if (fs::exists(file, error))
@@ -106,6 +107,7 @@ Result<void> write_files(const SetupFlags& options, const cluster::ClusterSpec& 
   TRY(write_file(options.cluster_file(), cluster::format_spec(spec), 0600));
   TRY(write_file(options.server_file(), text));
   TRY(write_file(peers_file_of(options.cluster_file()), ""));
+  if (!uses_systemd(options)) return {};
   TRY(give_to_server(peers_file_of(options.cluster_file())));
   TRY(give_to_server(options.cluster_file()));
   return give_to_server(options.data);
@@ -113,10 +115,10 @@ Result<void> write_files(const SetupFlags& options, const cluster::ClusterSpec& 
 
 Result<void> start_server(const SetupFlags& options) {
   const std::string log = options.data + ".log";
-  if (!has_systemd()) {
+  if (!uses_systemd(options)) {
     TRY(start_process({own_executable(), "server", "--config", options.server_file(), "--log-file", log},
                       log));
-    fmt::print("This machine has no systemd, so the server runs until the machine stops. Its log is {}.\n",
+    fmt::print("The server was started without systemd, so it runs until the machine stops. Its log is {}.\n",
                log);
     return {};
   }
