@@ -179,7 +179,8 @@ Task<void> alert_of_data_loss(Node& node) {
       alerts.push_back(
           {"data_loss",
            fmt::format("node {} has lost acknowledged changes to a damaged log: recent files may be missing, "
-                       "and `claudefs fsck` names unreadable ones. Restore them, then remove {} on that node",
+                       "and `claudefs fsck --repair` names unreadable ones. Restore them, then remove {} on "
+                       "that node",
                        self, reports)});
   });
   for (;; co_await node.env().executor().sleep(1s)) {

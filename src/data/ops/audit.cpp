@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "data/detail/index/lost_chunks.h"
 #include "data/ops/ops.h"
 
 namespace claudefs::data {
@@ -104,6 +105,7 @@ void register_audit(meta::OperationTable& table) {
   table.query<AuditSegments>(read_segments);
   table.command<RepairChunk>(apply_repair_chunk);
   table.command<RepairSegment>(apply_repair_segment);
+  register_lost_chunks(table);
 }
 
 }  // namespace claudefs::data

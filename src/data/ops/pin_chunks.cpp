@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/promises.h"
 #include "data/ops/ops.h"
 
@@ -17,7 +18,8 @@ Result<ChunkPlaces> apply_pin_chunks(meta::ApplyContext& context, const PinChunk
     }
     record->pinned_until = std::max(record->pinned_until, until);
     context.store(chunk_key(hash), *record);
-    reply.places.push_back({true, record->location, record->chunk_length, record->base});
+    const bool is_lost = context.get(lost_chunk_key(hash)).has_value();
+    reply.places.push_back({!is_lost, record->location, record->chunk_length, record->base});
   }
   return reply;
 }

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/ops/ops.h"
@@ -47,6 +48,7 @@ Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, con
         !CFS_MUTANT(data_base_not_given_back, "data: a reclaimed delta keeps its reference to its base"))
       --effects.bases[*record->base];
     context.remove(chunk_key(entry.hash));
+    if (context.get(lost_chunk_key(entry.hash))) context.remove(lost_chunk_key(entry.hash));
     forget_want(context, entry.hash);
     context.remove(place_key(record->location.segment, record->location.offset));
     context.remove(zero_key(entry.zero_since, entry.hash));

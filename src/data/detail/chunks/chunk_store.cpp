@@ -8,6 +8,7 @@
 #include "cluster/ask_shards.h"
 #include "cluster/formats.h"
 #include "data/detail/chunks/chunk_io_impl.h"
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/promises.h"
 #include "runtime/compute.h"
 
@@ -39,8 +40,19 @@ struct ChunkIoImpl::Batch {
   u64 plain_bytes = 0;
   u64 stored_bytes = 0;  // of new chunks
   std::vector<std::size_t> fresh;
+  std::vector<std::size_t> lost;  // those of `fresh` that the index has marked as lost
   Hlc valid_until = kForever;
   std::optional<Error> failed;
+
+  std::map<ShardId, ReplaceLostChunks> replacements(u16 shards) const {
+    std::map<ShardId, ReplaceLostChunks> out;
+    for (const std::size_t i : lost) {
+      ReplaceLostChunks& op = out[meta::shard_of_chunk(chunks[i].hash, shards)];
+      op.chunks.push_back({chunks[i].hash, chunks[i].location});
+      op.valid_until = valid_until;
+    }
+    return out;
+  }
 };
 
 Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
@@ -64,6 +76,8 @@ Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
   co_await find_and_pin(batch);
   co_await seal_new(batch);
   co_await write_new(batch);
+  if (!batch->lost.empty())
+    co_await cluster::ask_shards(env_, router_, batch->replacements(router_.shard_count()));
   co_return answer(*batch);
 }
 
@@ -109,6 +123,7 @@ Task<Result<void>> ChunkIoImpl::find_and_pin(BatchPtr batch) {
       chunk.known = places.places[n].found;
       chunk.location = places.places[n].location;
       if (!chunk.known) batch->fresh.push_back(members[n]);
+      if (is_marked_lost(places.places[n])) batch->lost.push_back(members[n]);
     }
     batch->valid_until = std::min(batch->valid_until, places.valid_until);
   }

@@ -1,7 +1,9 @@
 // Names the files that have lost content, for whoever restores them from elsewhere.
 #include <set>
 
+#include "cluster/ask_shards.h"
 #include "data/detail/fsck/run.h"
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/segments/segment_reader.h"
 #include "meta/volumes.h"
 
@@ -38,6 +40,17 @@ Task<Result<Chunks>> find_lost_chunks(FsckRun& run) {
   }
   lost.merge(built_on_them);
   co_return lost;
+}
+
+Task<Result<void>> mark_chunks_lost(FsckRun& run, const Chunks& lost) {
+  constexpr std::size_t kPerRound = 4096;
+  for (auto next = lost.begin(); next != lost.end();) {
+    std::map<ShardId, MarkChunksLost> by_shard;
+    for (std::size_t n = 0; n < kPerRound && next != lost.end(); ++n, ++next)
+      by_shard[meta::shard_of_chunk(*next, run.shards())].hashes.push_back(*next);
+    co_await cluster::ask_shards(run.env, run.router, std::move(by_shard));
+  }
+  co_return Result<void>();
 }
 
 Task<Result<std::set<InodeId>>> find_files(FsckRun& run, const Chunks& lost) {
@@ -136,15 +149,21 @@ Task<Result<void>> check_lost_files(FsckRun& run) {
   if (run.lost.empty() && run.damaged.empty() && run.lost_chunks.empty()) co_return Result<void>();
   const Chunks lost = co_await find_lost_chunks(run);
   if (lost.empty()) co_return Result<void>();
+  std::string first = "run `claudefs fsck --repair`, then ";
+  if (run.options.repair) {
+    const Result<void> marked = co_await mark_chunks_lost(run, lost).result();
+    if (!marked && marked.error().code != Errc::unsupported) co_return marked;
+    first = marked ? "" : "finish the cluster's upgrade, " + first;
+  }
   const std::set<InodeId> files = co_await find_files(run, lost);
   const Ways ways = co_await find_ways(run, files);
   for (const InodeId file : files) {
     const u64 bytes = co_await count_lost_bytes(run, lost, file);
     if (bytes == 0) continue;
-    const auto tell = [&run, file, bytes](const std::string& path) {
+    const auto tell = [&run, &first, file, bytes](const std::string& path) {
       run.found("lost_content",
-                fmt::format("{} has lost {} bytes of its content: restore it from elsewhere (inode {})", path,
-                            bytes, file.value));
+                fmt::format("{} has lost {} bytes of its content: {}restore it from elsewhere (inode {})",
+                            path, bytes, first, file.value));
     };
     const auto [first, last] = ways.up.equal_range(file);
     if (first == last) tell("a file without a name");

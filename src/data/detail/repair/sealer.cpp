@@ -19,6 +19,7 @@ constexpr runtime::Duration kSealRound = 1s;
 constexpr runtime::Duration kOpenTimeMax = 3s;  // writers begin a new segment before that
 constexpr runtime::Duration kSealRetryAfter = 3s;
 constexpr runtime::Duration kSealTimeout = 30s;
+constexpr runtime::Duration kSealDamageCounts = 15s;
 constexpr std::size_t kAtOnce = 32;
 constexpr std::size_t kSealScanMax = 4096;
 
@@ -75,7 +76,7 @@ std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times&
 Task<bool> Sealer::seal(SegmentRecord record) {
   const auto permit = co_await permits_.acquire();
   Nodes& nodes = background_.nodes;
-  std::size_t empty = 0;
+  std::size_t empty = 0, damaged = 0;
   std::vector<NodeId> journals = record.journals;
   std::ranges::sort(journals, {}, [&](NodeId node) { return std::pair(!nodes.usable(node), node); });
   for (const NodeId journal : journals) {
@@ -92,6 +93,9 @@ Task<bool> Sealer::seal(SegmentRecord record) {
     message.parity_shards = layout->parity_shards;
     message.nodes = choose_nodes(record.id, candidates, shards_of(*layout), nodes.sizes(), nodes.racks());
     auto reply = co_await nodes.call(journal, message, kSealTimeout).result();
+    const bool lacks_data = reply ? reply->message.length < record.live_bytes
+                                  : reply.error().code == Errc::corrupt || reply.error().code == Errc::stale;
+    damaged += lacks_data ? 1 : 0;
     if (!reply) {
       CFS_PROBE(data_seal_failed, "a segment could not be sealed from one of its journals");
       log::debug("data", "sealing did not succeed",
@@ -114,8 +118,23 @@ Task<bool> Sealer::seal(SegmentRecord record) {
     co_await drop_journals(std::move(record));
     co_return true;
   }
+  if (damaged == journals.size() && record.live_bytes > 0) note_damaged(record.id);
   if (empty == journals.size()) co_return co_await forget_empty(std::move(record));
   co_return false;
+}
+
+// One failure proves nothing: another leader may just have sealed the segment.
+void Sealer::note_damaged(SegmentId segment) {
+  background_.forget_past(damaged_);
+  const runtime::Instant until = background_.env.now() + kSealDamageCounts;
+  if (!damaged_.insert_or_assign(segment, until).second) alert_until_ = until;
+}
+
+void Sealer::add_alerts(std::vector<cluster::Alert>& alerts) const {
+  if (background_.env.now() < alert_until_)
+    alerts.push_back({"journal_data_lost",
+                      "some data is damaged or missing in every journal that held it: `claudefs fsck` names "
+                      "the unreadable files"});
 }
 
 // The segment is closed at every journal, and all are empty, so nothing can come any more.

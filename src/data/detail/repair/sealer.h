@@ -1,6 +1,7 @@
 // Seals open segments that nobody fills any more, from any of their journals.
 #pragma once
 
+#include "cluster/alert.h"
 #include "data/detail/background/background.h"
 
 namespace claudefs::data {
@@ -9,6 +10,7 @@ class Sealer {
  public:
   explicit Sealer(Background& background) : background_(background), permits_(background.env.executor(), 8) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
+  void add_alerts(std::vector<cluster::Alert>& alerts) const;
 
  private:
   using Times = std::map<SegmentId, runtime::Instant>;
@@ -18,7 +20,11 @@ class Sealer {
   runtime::Task<bool> forget_empty(SegmentRecord record);
   runtime::Task<void> drop_journals(SegmentRecord record);
 
+  void note_damaged(SegmentId segment);
+
   Background& background_;
+  Times damaged_;  // no journal had all of these at their last attempt; until when that counts
+  runtime::Instant alert_until_{};
   runtime::Semaphore permits_;
 };
 
