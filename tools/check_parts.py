@@ -1,0 +1,113 @@
+"""What ./check runs. A part is a list of shell commands; check.py sets the variables that they use."""
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True)
+class Part:
+    name: str
+    summary: str
+    commands: list[str]
+    needs: list[str] = field(default_factory=list)  # parts that must have passed
+    background: bool = False  # runs at the lowest priority beside the parts that follow; must not depend on timing
+
+
+# Commits of earlier releases, by the variable in which cluster tests find their executables.
+RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28"}
+CLUSTER_AREAS = ["client", "nodes", "disks", "space", "nfs", "store", "admin"]
+
+SIM = "build/sim/bin/claudefs-sim"
+# In these commands "$@" stands for the --allow-skip options.
+CLUSTER = 'tests/cluster/run --strict "$@"'
+UNIT = 'tools/unit-tests "$@"'
+# These take minutes each with a sanitizer. Smaller tests cover the same code.
+SLOW_TESTS = "Seeds.*once_*:Seeds.one_seed*:Crowd.InAnHour*:Crowd.ManyNodes*:Crowd/OfSize.*/4"
+SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}'"
+
+
+def must_find_violation(arguments: str) -> str:
+    """Proves that an oracle can fail. A crash or a usage error does not count."""
+    return f"({SIM} {arguments}; [ $? = 1 ]) | grep -E ' [1-9][0-9]* (workloads )?with violations'"
+
+
+GATE = [
+    Part("setup", "install dependencies.txt, and unpack earlier releases", [
+        "tools/setup",
+        *[f'[ -z "$CLAUDEFS_RELEASES" ] || zstd -dc "$CLAUDEFS_RELEASES/claudefs-{commit}.zst"'
+          f' | install /dev/stdin "${variable}"' for variable, commit in RELEASES.items()],
+    ]),
+    Part("style", "layering, formatting, scripts and the manual", [
+        "tools/lint",
+        "tools/lint-scripts",
+        "tools/check-docs",
+        "git ls-files 'src/*.h' 'src/*.cpp' 'bench/*.cpp' | xargs -P 2 -n 200 clang-format-19 --dry-run -Werror",
+    ], needs=["setup"]),
+    Part("build", "the executable, optimised, with seeded bugs that are off", [
+        "tools/build sim $NINJA_FLAGS claudefs",
+    ], needs=["setup"]),
+    Part("build-tests", "the simulator and the unit tests", [
+        "tools/build sim $NINJA_FLAGS claudefs-sim unit_tests linked_alone",
+    ], needs=["setup"], background=True),
+    Part("simulator", "whole clusters with faults, power cuts and damage, from fixed seeds", [
+        f"{SIM} run --from 11 --seeds 8 --max-unjudged 25",  # the unit tests have some twenty more
+        f"{SIM} run --seeds 4 --dense --max-unjudged 25",
+        f"{SIM} run --seeds 2 --job-files",
+        f"{SIM} crashes --ops 1 --sample 2",
+        f"{SIM} damage --count 20 --each 10",
+    ], needs=["build-tests"], background=True),
+    Part("tidy", "clang-tidy on the files that are new since the last release", [
+        f"tools/tidy --added --since {RELEASES['CLAUDEFS_PREVIOUS']}",
+    ], needs=["build"], background=True),
+    Part("releases", "open what earlier releases stored, and upgrade from them", [
+        '"$CLAUDEFS_RELEASES/opens" tests/keep-trash',
+        '"$CLAUDEFS_RELEASES/upgrades" "$CLAUDEFS_BIN"',
+    ], needs=["build"]),
+    Part("cluster", "each capability once, on real servers and mounts", [
+        f"env -u CLAUDEFS_LAB {CLUSTER} --gate --jobs 3",
+    ], needs=["build"]),
+    Part("unit", "unit and property tests", [
+        f"{UNIT} sim --exclude '*/CoreSimulationKills.*'",  # the part `mutants` runs these searches
+    ], needs=["build-tests"]),
+]
+
+FULL = [
+    Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
+    *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
+           needs=["build", "lab"] if area == "nfs" else ["build"]) for area in CLUSTER_AREAS],
+    Part("package", "build the package, and run the gate's scenarios and the main job from it", [
+        "tools/package",
+        f"env -u CLAUDEFS_LAB {CLUSTER} --package build/package/*.deb --gate",
+        f"{CLUSTER} --package build/package/*.deb main_job",
+    ], needs=["setup"]),
+    Part("seeds", "the simulator and the consensus search, from fresh seeds", [
+        f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
+        f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",
+        f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 1200 + 1)) --max-unjudged 10 --job-files",
+        f"{SIM} probes",
+        "CFS_RAFT_SEEDS=1200 build/sim/bin/test_raft --gtest_brief=1 --gtest_filter='-*Kills*'",
+        "CFS_RAFT_FROM=$SEED CFS_RAFT_SEEDS=$((SEARCH_SECONDS * 5)) build/sim/bin/test_raft"
+        " --gtest_filter='*ManyKindsOfTrouble'",
+        "CFS_PROGRAMS=3000 build/sim/bin/test_client --gtest_filter='SameAnswers.*'",
+    ], needs=["build-tests"]),
+    Part("crashes", "power cuts and damage in the simulator, from fresh seeds", [
+        f"{SIM} crashes --from $SEED --ops 1 --sample 8",
+        f"{SIM} crashes --from $SEED --ops 2 --sample 5",
+        f"{SIM} crashes --from $SEED --ops 1 --sample 1 --servers 3",
+        f"{SIM} crashes --from $SEED --ops 1 --sample 3 --raw",
+        f"{SIM} damage --from $SEED --count 120",
+    ], needs=["build-tests"]),
+    Part("mutants", "the tests find every seeded bug", [
+        must_find_violation("run --seeds 2 --canary"),
+        must_find_violation("crashes --ops 1 --sample 4 --mutant store_log_skips_flush"),
+        f"{SIM} mutants kill --all --minutes 20",
+    ], needs=["build-tests"]),
+    # Recording only four frames of each allocation saves time. Run a failed test alone to see more.
+    Part("asan", "the unit tests with AddressSanitizer and most checks of undefined behaviour", [
+        f"tools/build asan $NINJA_FLAGS unit_tests && ASAN_OPTIONS=malloc_context_size=4 {UNIT} asan {SANITIZED}",
+    ], needs=["setup"]),
+    Part("ubsan", "the unit tests with every check of undefined behaviour", [
+        f"tools/build ubsan $NINJA_FLAGS unit_tests && {UNIT} ubsan --allow-skip 'needs tail calls'",
+    ], needs=["setup"]),
+    Part("fuzz-compile", "the fuzz targets compile", ["tools/build sim $NINJA_FLAGS fuzzers_compile"], needs=["setup"]),
+    Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["fuzz-compile"]),
+    Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
+]
