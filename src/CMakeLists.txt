@@ -48,16 +48,7 @@ install(CODE "foreach(link bin/cfs sbin/mount.claudefs sbin/mount.fuse.claudefs)
   file(CREATE_LINK ../bin/claudefs \${at} SYMBOLIC)
 endforeach()")
 
-# Most code of these targets runs once in a test, and optimising it takes longer than running it. The tests of lower
-# modules are small, and have loops of their own that run long.
-if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND (CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS))
-  foreach(module cluster meta data node client access_fuse access_nfs simulator http admin web app)
-    target_compile_options(test_${module} PRIVATE -O0)
-  endforeach()
-  if(CLAUDEFS_SANITIZE AND NOT CLAUDEFS_FUZZ)
-    target_compile_options(cfs_app PRIVATE -O0)
-  endif()
-endif()
+include(optimisation)
 
 # These take longest. ctest begins with them, so that no core is idle at the end.
 set_tests_properties(simulator data raft client store PROPERTIES COST 1000)
