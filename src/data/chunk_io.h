@@ -14,6 +14,7 @@
 namespace claudefs::data {
 
 class DiskCache;
+class SpaceReservation;
 
 struct StoredChunk {
   meta::ChunkRef ref;        // offset_in_chunk is 0
@@ -55,6 +56,9 @@ class ChunkIo {
   // the time limit it found no nodes on which the data would survive one failure; in a cluster of one node,
   // one copy is enough).
   virtual runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) = 0;
+
+  // Space on the nodes that later store() calls can rely on. nullptr: its storage needs no reservation.
+  virtual SpaceReservation* reservation() { return nullptr; }
 
   // Returns the whole plain chunk, verified against its hash. If the hint is wrong it asks the index, and if
   // a shard is missing or damaged it rebuilds that from others. Errors: corrupt, unavailable.

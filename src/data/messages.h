@@ -15,7 +15,8 @@ struct JournalAppend {  // payload: the bytes
   using Reply = net::Empty;
   SegmentId segment{};
   u32 offset = 0;
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset); }
+  SessionId writer{};  // whose reservation it may use
+  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.writer); }
 };
 struct JournalRead {  // reply payload: the bytes
   static constexpr u16 kMethod = 0x0302;
@@ -53,7 +54,26 @@ struct ShardWrite {  // payload: the shard
   static constexpr u16 kMethod = 0x0310;
   using Reply = net::Empty;
   store::ShardKey key;
-  static auto fields(auto& self) { return std::tie(self.key); }
+  SessionId writer{};  // whose reservation it may use
+  static auto fields(auto& self) { return std::tie(self.key, self.writer); }
+};
+struct ReserveSpaceReply {
+  u64 bytes = 0;         // the whole reservation; less than `min_bytes` is a refusal
+  bool is_full = false;  // even without any reservations
+  static auto fields(auto& self) { return std::tie(self.bytes, self.is_full); }
+};
+// Replaces the writer's reservation on this node: docs/data-path.md#free-space. `max_bytes` 0 ends it.
+struct ReserveSpace {
+  static constexpr u16 kMethod = 0x0315;
+  static constexpr runtime::Duration kLifetime = std::chrono::minutes(5);
+  using Reply = ReserveSpaceReply;
+  SessionId writer{};
+  u64 min_bytes = 0;
+  u64 max_bytes = 0;
+  bool is_blocked = false;  // the writer has found no space on the other nodes either
+  static auto fields(auto& self) {
+    return std::tie(self.writer, self.min_bytes, self.max_bytes, self.is_blocked);
+  }
 };
 struct ShardRead {  // reply payload: the bytes
   static constexpr u16 kMethod = 0x0311;

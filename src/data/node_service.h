@@ -75,6 +75,8 @@ class NodeService {
   // Why this node takes no data any more, by the device at fault; empty while the device is sound. A node
   // with one device calls it `data`.
   virtual std::string disk_fault(store::DeviceClass device) const = 0;
+  // True while clients want to write and the cluster has no space for them.
+  virtual bool writers_need_space() const = 0;
   virtual DataFigures figures() const = 0;
   virtual ScrubReply scrub(Scrub message) = 0;
   // What clients wrote until then goes to the object store as soon as it is sealed, if this node leads the

@@ -13,6 +13,7 @@ using namespace std::chrono_literals;
 
 constexpr runtime::Duration kReclaimedWithin = 60s;  // the space of what has left the trash is free by then
 constexpr runtime::Duration kStoredWithin = 3min;    // an object, by a store that is slow or was just away
+constexpr u64 kReliefMin = 64_KiB;                   // less is not worth a wait, however small the write
 constexpr u64 kRoomEnough = 4_GiB;                   // or a tenth of what the node may hold
 
 }  // namespace
@@ -40,56 +41,52 @@ Task<Result<meta::ShardUsageReply>> usage_of_all(ClusterSession* session) {
   co_return sum;
 }
 
-namespace {
-
-// What makes room in a full cluster without anybody's help.
-struct Relief {
-  u64 trashed_bytes = 0;
-  bool has_object_store = false;
-  u64 away_bytes = 0;  // what has left flash for the object store
-  bool comes() const { return trashed_bytes != 0 || has_object_store; }
-  bool goes_on_since(const Relief& before) const {
-    return trashed_bytes < before.trashed_bytes || away_bytes > before.away_bytes;
-  }
-};
-
-Task<Result<Relief>> find_relief(ClusterSession* session) {
+Task<Result<SpaceWait::Relief>> SpaceWait::find_relief() {
   Relief out;
-  out.trashed_bytes = (co_await usage_of_all(session)).trashed_bytes;
+  out.trashed_bytes = (co_await usage_of_all(&session_)).trashed_bytes;
   std::vector<Task<Result<data::StorageSummaryReply>>> asked;
-  for (u16 shard = 0; shard < session->router().shard_count(); ++shard)
-    asked.push_back(session->ask(ShardId{shard}, data::StorageSummary{}));
+  for (u16 shard = 0; shard < session_.router().shard_count(); ++shard)
+    asked.push_back(session_.ask(ShardId{shard}, data::StorageSummary{}));
   for (const Result<data::StorageSummaryReply>& reply :
-       co_await runtime::join_all(session->common().env.executor(), std::move(asked))) {
+       co_await runtime::join_all(session_.common().env.executor(), std::move(asked))) {
     if (!reply) continue;
     out.has_object_store = out.has_object_store || reply->store_looked != meta::Hlc{};
     out.away_bytes += reply->away_bytes;
+    out.dead_bytes += reply->reclaimable_bytes - std::min(reply->reclaimable_bytes, reply->compaction_debt);
   }
   co_return out;
 }
 
-}  // namespace
+Task<bool> SpaceWait::next_attempt() {
+  const Common& common = session_.common();
+  const Result<Relief> relief = co_await find_relief().result();
+  if (!relief) co_return false;
+  if (!before_) {
+    if (relief->has_object_store)
+      log::warn("client", "the cluster's flash is full; writes go on at the speed of its object store");
+    else if (relief->trashed_bytes + relief->dead_bytes >= std::max(bytes_, kReliefMin))
+      log::warn("client", "the cluster is full; writes wait for its trash to be emptied",
+                {log::kv("trashed_bytes", relief->trashed_bytes), log::kv("dead_bytes", relief->dead_bytes)});
+    else
+      co_return false;
+  }
+  if (!before_ || relief->trashed_bytes < before_->trashed_bytes || relief->away_bytes > before_->away_bytes)
+    give_up_ = common.env.now() + (relief->has_object_store ? kStoredWithin : kReclaimedWithin);
+  before_ = *relief;
+  if (common.env.now() >= give_up_ || common.stopping.is_set()) co_return false;
+  co_await common.env.executor().sleep(1s);
+  co_return true;
+}
 
 Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks) {
-  std::optional<Relief> before;
-  runtime::Instant give_up{};
+  u64 bytes = 0;
+  for (const Buffer& chunk : chunks) bytes += chunk.size();
+  SpaceWait wait(*session, bytes);
   for (;;) {
     const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
     Result<data::StoredChunks> stored = co_await io->store(chunks).result();
     if (stored || stored.error().code != Errc::no_space) co_return stored;
-    const Result<Relief> relief = co_await find_relief(session).result();
-    if (!relief || (!before && !relief->comes())) co_return stored;
-    if (!before && relief->has_object_store)
-      log::warn("client", "the cluster's flash is full; writes go on at the speed of its object store");
-    else if (!before)
-      log::warn("client", "the cluster is full; writes wait for its trash to be emptied",
-                {log::kv("trashed_bytes", relief->trashed_bytes)});
-    if (!before || relief->goes_on_since(*before))
-      give_up = session->common().env.now() +
-                (relief->has_object_store ? kStoredWithin : runtime::Duration(kReclaimedWithin));
-    before = *relief;
-    if (session->common().env.now() >= give_up || session->common().stopping.is_set()) co_return stored;
-    co_await session->common().env.executor().sleep(1s);
+    if (!co_await wait.next_attempt()) co_return stored;
   }
 }
 

@@ -80,8 +80,8 @@ class FakeRouter final : public cluster::Router {
     raft_.lead();
     map_.nodes.resize(1);
     map_.nodes[0].id = NodeId{1};
-    map_.nodes[0].stats.raw_total = 1_GiB;
-    map_.nodes[0].stats.raw_used = 256_MiB;
+    map_.nodes[0].stats.shard_bytes_max = 1_GiB + 68_MiB;  // with what servers keep for themselves
+    map_.nodes[0].stats.shard_bytes = 256_MiB;
   }
   Task<Result<void>> refresh() override { co_return Result<void>(); }
   const cluster::ClusterMap& map() const override { return map_; }

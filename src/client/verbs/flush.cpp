@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
+#include "client/detail/write_space.h"
 
 namespace claudefs::client {
 namespace {
@@ -21,7 +22,7 @@ Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
 Task<Result<void>> FileSystem::flush(HandleId handle) {
   const FilePtr file = co_await state_->files.file_of(handle);
   // A temporary file is most likely gone after this close, and its bytes with it.
-  if (file->is_lost_at_close() || state_->write_back.flush_behind(file))
+  if (file->is_lost_at_close() || flush_behind_if_reserved(*state_, file))
     co_return state_->files.take_failure(handle);
   co_return co_await write_back(*state_, handle, FlushMode::everything).result();
 }

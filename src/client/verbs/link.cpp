@@ -1,4 +1,5 @@
 #include "client/detail/state.h"
+#include "client/detail/write_space.h"
 
 namespace claudefs::client {
 
@@ -8,7 +9,7 @@ Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::str
   co_await state_->write_back.flush_attributes(inode);
   // A close has not written the bytes of a file without a name. With its name it must be whole.
   const FilePtr open = state_->files.find(inode);
-  if (open != nullptr && open->unlinked && !state_->write_back.flush_behind(open))
+  if (open != nullptr && open->unlinked && !flush_behind_if_reserved(*state_, open))
     co_await state_->write_back.flush(open);
   meta::Link link;
   link.inode = inode;

@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
+#include "client/detail/write_space.h"
 
 namespace claudefs::client {
 
@@ -12,7 +13,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   const bool last = file->handles == 1 && file->is_lost_at_close();
   const bool pointless =
       last || CFS_MUTANT(client_close_without_flush, "client: closing a file does not write back");
-  if (!pointless && !state.write_back.flush_behind(file))
+  if (!pointless && !flush_behind_if_reserved(state, file))
     (void)co_await state.write_back.flush(file).result();
   if (file->handles == 1 && file->quota.may_be_there) co_await state.write_back.release_quota(file);
   Result<void> failure = state.files.take_failure(handle);

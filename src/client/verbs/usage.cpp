@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "client/detail/state.h"
+#include "data/capacity.h"
 #include "meta/quota.h"
 
 namespace claudefs::client {
@@ -11,29 +12,11 @@ constexpr runtime::Duration kUsageValid{5'000'000'000};
 // `df -i` shows room for one inode per so many free bytes; there is no fixed table
 constexpr u64 kBytesPerInode = 4096;
 
-struct Fraction {
-  u64 of = 1;
-  u64 whole = 1;
-};
-// The usable part of the raw capacity under the default layouts, by number of nodes.
-Fraction usable_share(std::size_t nodes) {
-  if (nodes <= 1) return {1, 1};
-  if (nodes == 2) return {1, 2};
-  return {2, 3};
-}
-
-u64 scaled(u64 bytes, Fraction share) { return bytes / share.whole * share.of; }
-
-FileSystemUsage capacity_of(const cluster::ClusterMap& map) {
-  u64 total = 0, used = 0;
-  for (const cluster::NodeView& node : map.nodes) {
-    total += node.stats.raw_total;
-    used += std::min(node.stats.raw_used, node.stats.raw_total);
-  }
-  const Fraction share = usable_share(map.nodes.size());
+FileSystemUsage usage_by_map(const cluster::ClusterMap& map) {
+  const data::Capacity capacity = data::capacity_of(map);
   FileSystemUsage usage;
-  usage.total_bytes = scaled(total, share);
-  usage.free_bytes = scaled(total - used, share);
+  usage.total_bytes = capacity.total_bytes;
+  usage.free_bytes = capacity.free_bytes;
   usage.inodes_free = usage.free_bytes / kBytesPerInode;
   return usage;
 }
@@ -42,7 +25,7 @@ Task<Result<FileSystemUsage>> usage_of_cluster(State& state) {
   if (state.known_usage && state.env.now() - state.usage_at < kUsageValid) co_return *state.known_usage;
   co_await state.session.router().refresh();
   const meta::ShardUsageReply sum = co_await usage_of_all(&state.session);
-  FileSystemUsage usage = capacity_of(state.session.router().map());
+  FileSystemUsage usage = usage_by_map(state.session.router().map());
   usage.inodes_used = sum.inodes;
   state.known_usage = usage;
   state.usage_at = state.env.now();

@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
+#include "client/detail/write_space.h"
 #include "meta/acl.h"
 
 namespace claudefs::client {
@@ -44,6 +45,9 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   const bool past_cache = found->flags.past_cache;
   if (past_cache && !state.leases.knows_no_capability(file->id()))
     co_await drop_capability(*this, file->id(), found->flags.caller);
+  // Before the lease is taken, because this may wait for the trash for longer than a recall may.
+  WriteSpace space(state, data.size());
+  if (!space.try_reserve()) co_await space.reserve(file->id());
   Turn turn = co_await take_turn(&state, file, data.size(), past_cache);
   // After all that waiting the session may be another, which holds no lease yet.
   while (turn.use.has_ended() &&

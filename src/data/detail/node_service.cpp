@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 
+#include "data/capacity.h"
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
 #include "data/detail/holder/sweeper.h"
@@ -225,6 +226,7 @@ class NodeServiceImpl final : public NodeService {
     parts.methods.on<StoredLeave>([this](StoredLeave message, net::Request) { return give_leave(message); },
                                   net::Subject::Kind::client);
     parts.methods.on<Scrub>([this](Scrub message, net::Request) { return answer(message); });
+    parts.service.add_alert_source([this](std::vector<cluster::Alert>& out) { alert_if_full(out); });
     scope_.spawn(watch());
     scope_.spawn(sweep_journal());
     scope_.spawn(sweep_shards());
@@ -244,6 +246,7 @@ class NodeServiceImpl final : public NodeService {
   std::string disk_fault(store::DeviceClass device) const override {
     return device == store::DeviceClass::fast ? core_->fast_disk.fault() : core_->data_disk.fault();
   }
+  bool writers_need_space() const override { return handlers_.space().has_writers() && refuses_writes(); }
   DataFigures figures() const override {
     return {core_->reclaimer.reclaimed_bytes(), core_->compactor.moved_bytes(), core_->reducer.saved_bytes(),
             core_->balancer.moved_bytes()};
@@ -258,6 +261,15 @@ class NodeServiceImpl final : public NodeService {
   }
 
  private:
+  bool refuses_writes() const {
+    return handlers_.space().blocks_a_writer() || is_cluster_full(router_.map());
+  }
+  void alert_if_full(std::vector<cluster::Alert>& out) const {
+    if (refuses_writes())
+      out.push_back(
+          {"cluster_full", "the cluster is full, and writes wait or fail: delete data or add a node"});
+  }
+
   // Returns false when the service stops.
   Task<bool> pause_until(runtime::Instant until) {
     while (!core_->background.stopping && env_.now() < until) (void)co_await stopped_.wait_until(until);

@@ -66,6 +66,7 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(SealFromJournal);
   OPERATION(JournalDrop);
   OPERATION(ShardWrite);
+  OPERATION(ReserveSpace);
   OPERATION(ShardRead);
   OPERATION(ShardRemove);
   OPERATION(ShardHolds);

@@ -49,6 +49,18 @@ TEST(Scrub, FindsAndRepairsWhatNobodyReads) {
   }
 }
 
+TEST(Scrub, DamageIsRepairedThoughItsReaderReportsNothing) {
+  ServiceRig rig(3);
+  const StoredChunks stored = rig.store(noises(20, 60'000, 1));
+  rig.world.run_for(100s);
+  const SegmentRecord record = rig.segment_of(stored);
+  rig.node(record.nodes[0].value).shards.damaged.insert(record.key_of(0));
+  const ShardRead read{record.key_of(0), 0, 100};
+  ASSERT_FALSE(rig.wait(net::call(rig.client, rig.router.address_of(record.nodes[0]), read, 1s)));
+  rig.world.run_for(4s);
+  EXPECT_NE(rig.segment_of(stored).key_of(0), record.key_of(0));
+}
+
 // An interrupted seal leaves such shards behind. Returns true if damage in one does not keep the scrub
 // waiting, because the shard is removed.
 bool removes_damaged_leftovers() {

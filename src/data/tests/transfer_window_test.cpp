@@ -85,6 +85,16 @@ TEST(TransferWindow, AWriterAt20MbitQueuesForLessThanThreeSeconds) {
   EXPECT_LT(rig.client.longest_queue, 3s);
 }
 
+TEST(TransferWindow, JournalAppendsAt4MbitDoNotTimeOut) {
+  ServiceRig rig(3);
+  rig.client.time_for_byte = 2us;
+  std::vector<runtime::Task<Result<StoredChunks>>> stores;
+  for (const Buffer& chunk : noises(300, 12'000, 1)) stores.push_back(rig.io->store({chunk}));
+  const auto results = sim::run(rig.world, rig.env, runtime::join_all(rig.env.executor(), std::move(stores)));
+  for (const auto& stored : results.value()) ASSERT_TRUE(stored);
+  EXPECT_LT(rig.client.longest_queue, 3s);
+}
+
 runtime::Task<Result<void>> all_succeed(runtime::Env* env, std::vector<runtime::Task<Result<Buffer>>> reads) {
   for (Result<Buffer>& got : co_await runtime::join_all(env->executor(), std::move(reads)))
     co_await std::move(got);

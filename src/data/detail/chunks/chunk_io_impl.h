@@ -7,6 +7,7 @@
 #include "data/detail/segments/journal_writer.h"
 #include "data/detail/segments/segment_reader.h"
 #include "data/disk_cache.h"
+#include "data/space_reservation.h"
 #include "store/shard_store.h"
 
 namespace claudefs::data {
@@ -22,6 +23,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
+  SpaceReservation* reservation() override { return &reservation_; }
   u64 cache_bytes() const override { return cache_bytes_; }
   void set_codec(codec::ChunkCodecOptions how) override { codec_ = how; }
   const ChunkIoStats& stats() const override {
@@ -94,6 +96,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Semaphore memory_;
   runtime::Semaphore writing_;
   Nodes nodes_;
+  SpaceReservation reservation_;
   DirectReader direct_reader_;
   JoinedReads joined_reads_;
   SegmentReader reader_;

@@ -16,7 +16,10 @@ namespace {
 constexpr std::size_t kKeysMax = 65536;  // in one call
 constexpr runtime::Duration kSealWriteTimeout = 10s;
 constexpr u32 kShardMax = kSegmentMax + 4096;
-constexpr u64 kServersReserve = 64_MiB;
+
+SpaceLedger::Writer writer_of(const Request& request, SessionId session) {
+  return {request.from != nullptr ? request.from->client : 0, session};
+}
 
 template <class M>
 TypedReply<typename M::Reply> reply_of(typename M::Reply message = {}, Buffer payload = {}) {
@@ -43,7 +46,8 @@ Handlers::Handlers(Parts parts)
       journal_disk_(parts.journal_disk),
       shard_disk_(parts.shard_disk),
       throttle_(parts.throttle),
-      self_(parts.self) {
+      self_(parts.self),
+      space_(parts.env, parts.journal, parts.shards) {
   constexpr auto kClients = net::Subject::Kind::client;
   on<JournalAppend>(&Handlers::journal_append, kClients);
   on<JournalRead>(&Handlers::journal_read, kClients);
@@ -53,6 +57,7 @@ Handlers::Handlers(Parts parts)
   on<ShardRead>(&Handlers::shard_read, kClients);
   on<ShardRemove>(&Handlers::shard_remove);
   on<ShardHolds>(&Handlers::shard_holds);
+  on<ReserveSpace>(&Handlers::reserve_space, kClients);
 }
 
 Result<void> Handlers::check_disk() const {
@@ -62,15 +67,19 @@ Result<void> Handlers::check_disk() const {
   return {};
 }
 
-// The last of the room is kept for servers: sealing, repair and compaction need some, and compaction gives
-// room back.
-Result<void> Handlers::check_room(const Request& request) const {
-  const u64 capacity = shards_.capacity_bytes();
-  const u64 reserve = std::min<u64>(capacity / 16, kServersReserve);
-  if (request.peer != NodeId{} || shards_.used_bytes() + request.payload.size() + reserve <= capacity)
+Result<void> Handlers::admit(const Request& request, SessionId writer) {
+  const u64 bytes = request.payload.size();
+  const bool is_client = request.peer == NodeId{};
+  if (is_client ? space_.admit_client(writer_of(request, writer), bytes) : space_.admit_server(bytes))
     return {};
-  return fail(Errc::no_space, fmt::format("node {} is full: {} of {} bytes are used and {} set aside", self_,
-                                          shards_.used_bytes(), capacity, reserve));
+  return fail(Errc::no_space,
+              fmt::format("node {} is full: {} of {} bytes are used and {} reserved", self_,
+                          shards_.used_bytes(), shards_.capacity_bytes(), space_.reserved_bytes()));
+}
+
+Handlers::Answer<ReserveSpace> Handlers::reserve_space(ReserveSpace message, Request request) {
+  if (message.max_bytes != 0) co_await check_disk();
+  co_return reply_of<ReserveSpace>(space_.reserve(writer_of(request, message.writer), message));
 }
 
 void Handlers::note_traffic(const Request& request) {
@@ -83,6 +92,8 @@ Handlers::Answer<JournalAppend> Handlers::journal_append(JournalAppend message, 
     co_return fail(Errc::invalid_argument, fmt::format("append up to byte {} of a segment", end));
   note_traffic(request);
   co_await check_disk();
+  co_await admit(request, message.writer);
+  const SpaceLedger::InFlight in_flight(space_, request.payload.size());
   std::vector<Buffer> pieces;
   pieces.push_back(std::move(request.payload));
   Result<void> done = co_await journal_.append(message.segment, message.offset, std::move(pieces)).result();
@@ -139,7 +150,8 @@ Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request r
     co_return fail(Errc::invalid_argument, fmt::format("a shard of {} bytes", request.payload.size()));
   note_traffic(request);
   co_await check_disk();
-  co_await check_room(request);
+  co_await admit(request, message.writer);
+  const SpaceLedger::InFlight in_flight(space_, request.payload.size());
   std::vector<Buffer> pieces;
   pieces.push_back(std::move(request.payload));
   Result<void> done = co_await shards_.write(message.key, std::move(pieces)).result();

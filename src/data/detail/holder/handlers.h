@@ -5,6 +5,7 @@
 
 #include "data/detail/background/throttle.h"
 #include "data/detail/holder/disk_health.h"
+#include "data/detail/holder/space_ledger.h"
 #include "data/detail/segments/nodes.h"
 #include "data/messages.h"
 #include "store/journal.h"
@@ -29,8 +30,10 @@ class Handlers {
   // This node's copy is damaged or cannot be read: from now on it does not count as held. Returns false if
   // that was known.
   bool note_bad(store::ShardKey key, const Error& error);
+  const std::set<store::ShardKey>& bad_shards() const { return bad_; }
   bool is_bad(store::ShardKey key) const { return bad_.contains(key); }
   runtime::Task<Result<void>> remove(store::ShardKey key);
+  const SpaceLedger& space() const { return space_; }
 
  private:
   template <class M>
@@ -46,8 +49,9 @@ class Handlers {
   Answer<ShardRead> shard_read(ShardRead message, net::Request request);
   Answer<ShardRemove> shard_remove(ShardRemove message, net::Request request);
   Answer<ShardHolds> shard_holds(ShardHolds message, net::Request request);
+  Answer<ReserveSpace> reserve_space(ReserveSpace message, net::Request request);
   Result<void> check_disk() const;
-  Result<void> check_room(const net::Request& request) const;
+  Result<void> admit(const net::Request& request, SessionId writer);
   void note_traffic(const net::Request& request);
 
   runtime::Env& env_;
@@ -59,6 +63,7 @@ class Handlers {
   DiskHealth& shard_disk_;
   Throttle& throttle_;
   const NodeId self_;
+  SpaceLedger space_;
   // Damaged shards. They are still read where that works, but do not count as held, so that they are
   // replaced.
   std::set<store::ShardKey> bad_;

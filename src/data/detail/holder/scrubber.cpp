@@ -109,7 +109,8 @@ Task<void> Scrubber::check(store::ShardInfo shard) {
   note_verified(shard.length);
   // The shard was removed meanwhile, or could not be read now.
   if (checked || checked.error().code == Errc::cancelled || !shards_.contains(shard.key)) co_return;
-  if (!bad_shards_.try_emplace(shard.key, BadShard{background_.env.now()}).second) co_return;
+  BadShard& bad = bad_shards_.try_emplace(shard.key, BadShard{background_.env.now()}).first->second;
+  if (std::exchange(bad.counted, true)) co_return;
   CFS_PROBE(data_scrub_found_shard, "scrubbing finds a damaged shard");
   ++status_.found;
   if (!CFS_MUTANT(data_scrub_repairs_nothing, "data: damage that scrubbing finds is only counted"))
@@ -146,8 +147,10 @@ void Scrubber::note_verified(u64 bytes) {
 // Counts damage that is over. When a segment was repaired, its old shard was removed here or written again;
 // when it was sealed, its journal copy was dropped.
 void Scrubber::settle() {
-  status_.repaired += std::erase_if(bad_shards_, [this](const auto& bad) {
-    return !shards_.contains(bad.first) || !handlers_.is_bad(bad.first);
+  std::erase_if(bad_shards_, [this](const auto& bad) {
+    const bool is_over = !shards_.contains(bad.first) || !handlers_.is_bad(bad.first);
+    if (is_over && bad.second.counted) ++status_.repaired;
+    return is_over;
   });
   if (bad_journals_.empty()) return;
   std::set<SegmentId> held;
@@ -156,6 +159,9 @@ void Scrubber::settle() {
 }
 
 Task<void> Scrubber::report() {
+  // Background readers do not report the damage that they meet, and a client may die before it does.
+  for (const store::ShardKey key : handlers_.bad_shards())
+    bad_shards_.try_emplace(key, BadShard{background_.env.now()});
   settle();
   co_await look_again_at_files();
   std::vector<store::ShardKey> due;

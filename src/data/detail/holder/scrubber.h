@@ -64,6 +64,7 @@ class Scrubber {
   struct BadShard {
     runtime::Instant report_at;
     bool unneeded = false;  // the leader of its segment says that nothing refers to it
+    bool counted = false;   // in `status_`, which leaves out what only reads have found
   };
   // Damage that was found and is still there.
   std::map<store::ShardKey, BadShard> bad_shards_;

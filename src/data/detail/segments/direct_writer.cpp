@@ -30,6 +30,7 @@ void PlaceSearch::note(const std::vector<ShardFailure>& failures) {
   failed_.clear();
   for (const ShardFailure& failure : failures) {
     (failure.error.code == Errc::no_space ? full_ : failed_).insert(failure.node);
+    timed_out_ |= failure.error.code == Errc::timed_out;
     last_ = Error{Errc::unavailable,
                   fmt::format("write to node {}: {}", failure.node, failure.error.to_string())};
   }
@@ -81,7 +82,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
         granted->id, generation,
         choose_nodes(granted->id, candidates, shards_of(*layout), nodes_.sizes(), nodes_.racks())};
     const std::vector<ShardFailure> failures =
-        co_await write_shards(env_, nodes_, target, shards, kShardWriteTimeout);
+        co_await write_shards(env_, nodes_, target, shards, search.timeout(kShardWriteTimeout));
     if (failures.empty()) {
       window_->note_arrived(length);
       WrittenSegment written;

@@ -46,6 +46,8 @@ class PlaceSearch {
   // enough.
   std::vector<NodeId> candidates() const;
   void note(const std::vector<ShardFailure>& failures);
+  // Grows after a timeout: on a slow link, a retry with the same limit would fail too.
+  runtime::Duration timeout(runtime::Duration first) const { return timed_out_ ? 3 * first : first; }
   // Call this after a failure or if there are too few candidates. Waits a little, or returns the error that
   // ends the search.
   runtime::Task<Result<void>> next_round();
@@ -58,6 +60,7 @@ class PlaceSearch {
   std::set<NodeId> failed_;
   Error last_{Errc::unavailable, "too few nodes are up to write with redundancy"};
   u32 rounds_ = 0;
+  bool timed_out_ = false;
 };
 
 }  // namespace claudefs::data

@@ -12,8 +12,8 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-constexpr u32 kAppendBytes = 1u << 20;
-constexpr runtime::Duration kOpenTime = 2s;  // after that the shard's leader seals the segment
+constexpr runtime::Duration kAppendTakes = 400ms;  // on a saturated link
+constexpr runtime::Duration kOpenTime = 2s;        // after that the shard's leader seals the segment
 constexpr runtime::Duration kAppendTimeout = 5s;
 
 Task<Result<Appended>> JournalWriter::append(std::vector<Buffer> pieces) {
@@ -37,17 +37,28 @@ Task<void> JournalWriter::lane() {
     while (queue_.empty()) co_await wake_.wait();
     ++busy_;
     Batch batch = take_batch();
+    const runtime::Instant began = env_.now();
     Result<void> written = co_await write_batch(open, batch).result();
+    fit_window(batch, env_.now() - began);
     if (!written)
       for (auto& pending : batch) pending->done.set(fail(written.error()));
     --busy_;
   }
 }
 
+// Larger appends would only queue in the network, where they time out and delay the renewal of the session.
+void JournalWriter::fit_window(const Batch& batch, runtime::Duration took) {
+  i64 bytes = 0;
+  for (const auto& pending : batch) bytes += pending->bytes;
+  i64 fitting = bytes * kAppendTakes / std::max(took, kAppendTakes / 2);
+  if (took < kAppendTakes) fitting = std::max<i64>(fitting, window_);
+  window_ = static_cast<u32>(std::clamp<i64>(fitting, kWindowMin, kWindowMax));
+}
+
 JournalWriter::Batch JournalWriter::take_batch() {
   Batch batch;
   u32 bytes = 0;
-  while (!queue_.empty() && (batch.empty() || bytes + queue_.front()->bytes <= kAppendBytes)) {
+  while (!queue_.empty() && (batch.empty() || bytes + queue_.front()->bytes <= window_)) {
     bytes += queue_.front()->bytes;
     batch.push_back(std::move(queue_.front()));
     queue_.pop_front();
@@ -76,7 +87,8 @@ Task<Result<void>> JournalWriter::write_batch(std::optional<Open>& open, Batch& 
       }
       open = co_await open_segment(candidates);
     }
-    const std::vector<ShardFailure> failures = co_await append_to_all(*open, whole);
+    const std::vector<ShardFailure> failures =
+        co_await append_to_all(*open, whole, search.timeout(kAppendTimeout));
     if (failures.empty()) break;
     CFS_PROBE(data_journal_changed,
               "an append did not reach all journals: the segment ends, and the bytes go to another");
@@ -118,15 +130,18 @@ Task<Result<JournalWriter::Open>> JournalWriter::open_segment(std::vector<NodeId
   co_return open;
 }
 
-static Task<Result<void>> append_to(Nodes& nodes, NodeId node, JournalAppend message, Buffer bytes) {
-  co_await nodes.call(node, message, kAppendTimeout, std::move(bytes));
+static Task<Result<void>> append_to(Nodes& nodes, NodeId node, JournalAppend message, Buffer bytes,
+                                    runtime::Duration timeout) {
+  co_await nodes.call(node, message, timeout, std::move(bytes));
   co_return Result<void>();
 }
 
-Task<std::vector<ShardFailure>> JournalWriter::append_to_all(const Open& open, Buffer bytes) {
+Task<std::vector<ShardFailure>> JournalWriter::append_to_all(const Open& open, Buffer bytes,
+                                                             runtime::Duration timeout) {
   std::vector<Task<Result<void>>> appends;
   for (const NodeId node : open.journals)
-    appends.push_back(append_to(nodes_, node, JournalAppend{open.granted.id, open.length}, bytes));
+    appends.push_back(append_to(nodes_, node, JournalAppend{open.granted.id, open.length, nodes_.writer()},
+                                bytes, timeout));
   std::vector<Result<void>> results = co_await runtime::join_all(env_.executor(), std::move(appends));
   std::vector<ShardFailure> failures;
   if (CFS_MUTANT(data_ack_on_one_journal, "data: a write is acknowledged when one of two journals has it") &&

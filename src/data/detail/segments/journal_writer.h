@@ -43,13 +43,17 @@ class JournalWriter {
     u32 length = 0;
   };
   static constexpr std::size_t kLanesMax = 2;
+  static constexpr u32 kWindowMin = 32u << 10;
+  static constexpr u32 kWindowMax = 1u << 20;
 
   runtime::Task<void> lane();
   Batch take_batch();
+  void fit_window(const Batch& batch, runtime::Duration took);
   runtime::Task<Result<void>> write_batch(std::optional<Open>& open, Batch& batch);
   runtime::Task<Result<Open>> open_segment(std::vector<NodeId> candidates);
   std::vector<NodeId> choose_journals(std::vector<NodeId> candidates, std::size_t count);
-  runtime::Task<std::vector<ShardFailure>> append_to_all(const Open& open, Buffer bytes);
+  runtime::Task<std::vector<ShardFailure>> append_to_all(const Open& open, Buffer bytes,
+                                                         runtime::Duration timeout);
 
   runtime::Env& env_;
   Nodes& nodes_;
@@ -60,6 +64,7 @@ class JournalWriter {
   std::deque<std::shared_ptr<Pending>> queue_;
   std::size_t lanes_ = 0;
   std::size_t busy_ = 0;
+  u32 window_ = kWindowMax / 4;  // bytes of one append
 };
 
 }  // namespace claudefs::data

@@ -15,8 +15,9 @@ namespace claudefs::data {
 
 class Nodes {
  public:
-  Nodes(runtime::Env& env, net::Client& client, cluster::Router& router)
-      : env_(env), client_(client), router_(router) {}
+  Nodes(runtime::Env& env, net::Client& client, cluster::Router& router, SessionId writer = {})
+      : env_(env), client_(client), router_(router), writer_(writer) {}
+  SessionId writer() const { return writer_; }  // whose reservations writes use
 
   template <class M>
   using Answer = runtime::Task<Result<net::TypedReply<typename M::Reply>>>;
@@ -69,6 +70,7 @@ class Nodes {
   runtime::Env& env_;
   net::Client& client_;
   cluster::Router& router_;
+  SessionId writer_;
   AvoidedUntil avoided_, avoided_for_store_;
   runtime::Instant refreshed_{INT64_MIN / 2};
 };

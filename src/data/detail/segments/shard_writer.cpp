@@ -30,6 +30,7 @@ static Task<Result<void>> write_shard(Nodes& nodes, NodeId node, store::ShardKey
                                       runtime::Duration timeout) {
   ShardWrite message;
   message.key = key;
+  message.writer = nodes.writer();
   co_await nodes.call(node, message, timeout, std::move(shard));
   co_return Result<void>();
 }
