@@ -59,4 +59,16 @@ runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, clien
                         std::move(done.failures)};
 }
 
+runtime::Task<Result<TrashAnswer>> empty_trash(runtime::Env& env, client::FileSystem& files,
+                                               client::Caller caller, u64 older_than_ms) {
+  // To empty everything, use the largest time stamp, because the shards' clocks may be ahead of ours.
+  const meta::Hlc before =
+      older_than_ms == 0 ? meta::Hlc{~u64{0}} : meta::hlc_before(meta::hlc_of(env.wall_now()), older_than_ms);
+  client::Trash trash(files, std::move(caller));
+  const meta::EmptyTrashReply done = co_await trash.empty(before);
+  co_return TrashAnswer{fmt::format("emptied {} files, {}; their space is free within a minute\n", done.files,
+                                    format_size(done.bytes)),
+                        {}};
+}
+
 }  // namespace claudefs::app

@@ -28,4 +28,8 @@ struct TrashAnswer {
 runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, client::Caller caller,
                                                 TrashQuestion question);
 
+// Deletes the caller's entries that are at least so old; for root, everybody's.
+runtime::Task<Result<TrashAnswer>> empty_trash(runtime::Env& env, client::FileSystem& files,
+                                               client::Caller caller, u64 older_than_ms);
+
 }  // namespace claudefs::app

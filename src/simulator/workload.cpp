@@ -225,7 +225,9 @@ runtime::Task<Outcome> Workload::perform(Client* client, Operation operation) {
   // With quotas, a name cannot move between directories that are charged to different quotas.
   const bool crosses = seen.code == Errc::cross_device && plan_.limits != 0;
   if (crosses) CFS_PROBE(sim_quota_crossed, "a name is refused where another directory is charged for it");
-  if (seen.code == Errc::quota_exceeded || crosses) {
+  // At a limit, files leave the trash early. space_test.cpp checks which ones.
+  const bool evicted = operation.verb == Verb::restore && seen.code == Errc::not_found && plan_.limits != 0;
+  if (seen.code == Errc::quota_exceeded || crosses || evicted) {
     CFS_PROBE(sim_quota_refused, "an operation on names is refused for a quota");
     complain(names_.refused(number));
     co_return seen;

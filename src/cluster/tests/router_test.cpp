@@ -83,6 +83,7 @@ struct Rig {
   std::map<u16, std::unique_ptr<FakeNode>> nodes;
   std::map<u64, int> applied;
   Errc next_error = Errc::ok;  // the leader's answer to the next request only
+  Duration answer_after{};
   sim::Node* client_node;
   std::unique_ptr<net::Client> client;
   std::unique_ptr<Router> router;
@@ -116,6 +117,7 @@ Task<Result<net::TypedReply<ShardReply>>> FakeNode::serve(ShardRequest request) 
   }
   const Put put = co_await wire::decode<Put>(request.body);
   ++rig.applied[put.number];
+  if (rig.answer_after != Duration{}) co_await env.executor().sleep(rig.answer_after);
   Put::Reply answer{put.number, id.value};
   reply.body = wire::encode(answer);
   co_return net::TypedReply<ShardReply>{reply, {}};
@@ -139,6 +141,23 @@ TEST(Router, FindsTheLeaderAndRemembersIt) {
   const u64 calls = rig.client->stats().calls_made;
   EXPECT_TRUE(put(rig, 2).has_value());
   EXPECT_EQ(rig.client->stats().calls_made, calls + 1);
+}
+
+struct LargePut : Put {
+  std::string content = std::string(500'000, 'x');
+  static auto fields(auto& self) { return std::tie(self.number, self.content); }
+};
+TEST(Router, ALargeRequestThatIsSlowIsSentOnce) {
+  Rig rig(1);
+  rig.answer_after = 7s;
+  EXPECT_TRUE(sim::run(rig.world, *rig.client_node, rig.router->call(ShardId{2}, LargePut())).value());
+  EXPECT_EQ(rig.applied[0], 1);
+}
+TEST(Router, RetriesWaitLongerForASlowReply) {
+  Rig rig(1);
+  rig.answer_after = 7s;
+  EXPECT_TRUE(put(rig, 1));
+  EXPECT_EQ(rig.applied[1], 3);
 }
 
 TEST(Router, GivesTheOperationsOwnErrors) {

@@ -63,8 +63,9 @@ struct TrashRecord {
   u64 bytes = 0;  // of a file's data
   std::optional<Inode> directory;
   std::vector<Xattr> xattrs;  // of the directory
+  bool was_closed = false;    // level 3: the client that removed the file did not have it open
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.bytes, self.directory, self.xattrs);
+    return std::tie(self.parent, self.name, self.bytes, self.directory, self.xattrs, self.was_closed);
   }
 };
 // What a shard's inodes cost one subject, and how much the shard may use.

@@ -5,6 +5,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/pin.h"
 #include "meta/detail/records.h"
+#include "meta/level.h"
 
 namespace claudefs::meta {
 namespace {
@@ -38,6 +39,9 @@ void put_in_trash(ApplyContext& context, const KeepInTrash& part) {
   }
   if (inode.nlink != 0) return;
   record.bytes = inode.allocated_bytes;
+  if (level_of(context) >= 3)
+    if (const auto orphan = context.load<OrphanRecord>(orphan_key(inode.id)))
+      record.was_closed = !orphan->was_open;
   context.store(trash_key(context.hlc(), inode.id), record);
   context.store(trashed_key(inode.id), HlcRecord{context.hlc()});
   if (!CFS_MUTANT(meta_trash_is_purged, "meta: what goes to the trash is purged like what does not"))

@@ -6,6 +6,7 @@
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
+#include "meta/service/trash_eviction.h"
 
 namespace claudefs::meta {
 namespace {
@@ -49,6 +50,18 @@ std::string text_of(const QuotaSubject& subject, const Limit& limit, std::string
 
 QuotaLimitRecord load_limit(const ReadContext& context, const QuotaSubject& subject) {
   return context.load<QuotaLimitRecord>(quota_key(Table::quota_limit, subject)).value_or(QuotaLimitRecord{});
+}
+
+QuotaUse excess_of(const ReadContext& home, const QuotaSubject& subject, const QuotaUse& need, Hlc now) {
+  const QuotaLimitRecord record = load_limit(home, subject);
+  const auto excess = [&](i64 QuotaUse::* figure, Hlc over_since) -> i64 {
+    const QuotaLimits& limits = record.limits;
+    const i64 limit =
+        limit_now(limits.hard.*figure, limits.soft.*figure, over_since, limits.grace_seconds, now).value;
+    return limit == 0 || need.*figure <= 0 ? 0 : record.granted.*figure + need.*figure - limit;
+  };
+  return {excess(&QuotaUse::bytes, record.bytes_over_since),
+          excess(&QuotaUse::inodes, record.inodes_over_since)};
 }
 
 namespace {

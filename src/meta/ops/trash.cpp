@@ -13,6 +13,7 @@
 #include "meta/detail/volumes.h"
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
+#include "meta/service/trash_eviction.h"
 
 namespace claudefs::meta {
 namespace {
@@ -69,7 +70,7 @@ bool remove_from_trash(ApplyContext& context, const Found& found) {
   }
   if (!check_free(context, inode_lock(place.inode), true)) return false;
   leave_trash(context, place.inode);
-  context.store(orphan_key(place.inode), OrphanRecord{place.removed, true});
+  context.store(orphan_key(place.inode), OrphanRecord{place.removed, !found.record.was_closed});
   return true;
 }
 
@@ -175,6 +176,8 @@ void register_trash(OperationTable& table) {
   table.command<ExpireTrash>(apply_expire_trash, claims_nothing);
   table.command<RestoreFile>(apply_restore_file, claims_change<&RestoreFile::new_parent, &RestoreFile::inode>,
                              {.procedure = run_restore_file});
+  table.procedure<FindEvictableTrash>(find_evictable_trash, claims_nothing);
+  table.procedure<EvictTrash>(evict_trash, claims_nothing);
 }
 
 }  // namespace claudefs::meta

@@ -57,6 +57,18 @@ Result<void> check_callers(const Rights& rights, const OperationTable& table,
   return {};
 }
 
+// These name no inode, so nothing else holds them to the client's users and volumes.
+template <class Op>
+Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
+  if (request.kind != Op::kKind) return {};
+  TRY_ASSIGN(Op op, wire::decode<Op>(request.body));
+  squash_in(request.id.session, op.caller);
+  if (!rights.may_speak_for(op.caller.uid)) op.caller = Caller{kNobody, kNobody, {}};
+  if (!rights.volumes.empty()) op.volume = volume_of(request.id.session);
+  request.body = wire::encode(op);
+  return {};
+}
+
 }  // namespace
 
 Result<void> check_rights(const net::Subject& from, const OperationTable& table,
@@ -86,6 +98,8 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   TRY(check_named<FenceSession>(request));
   TRY(check_named<ReclaimLeases>(request));
   TRY(check_named<HoldOpen>(request));
+  TRY(confine_trash<ListTrash>(rights, request));
+  TRY(confine_trash<EmptyTrash>(rights, request));
   return rights.uids.empty() ? Result<void>() : check_callers(rights, table, request);
 }
 
@@ -104,7 +118,7 @@ void open_to_clients(OperationTable& table) {
       {Create::kKind, CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind, RemoveDirectory::kKind,
        Rename::kKind, Link::kKind, SetAttributes::kKind, SetXattr::kKind, RemoveXattr::kKind,
        TimedWrite::kKind, ApplySteps::kKind, GrantInodes::kKind, AcquireFree::kKind, ReserveQuota::kKind,
-       TakeAllowance::kKind, ListTrash::kKind, RestoreFile::kKind});
+       TakeAllowance::kKind, ListTrash::kKind, EmptyTrash::kKind, RestoreFile::kKind});
 }
 
 }  // namespace claudefs::meta

@@ -23,6 +23,16 @@ constexpr std::size_t kOrphansLookedAt = 4096;   // so does this
 constexpr u32 kSpaceEvery = 4;                   // seconds
 constexpr u64 kShareForSpace = 8;                // each time, the trash gives up this part of its size
 
+bool has_sessions(const ReadContext& state) {
+  bool any = false;
+  const std::string table = key_of_table(Table::session);
+  state.scan(table, table, [&](std::string_view, std::string_view) {
+    any = true;
+    return false;
+  });
+  return any;
+}
+
 }  // namespace
 
 runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
@@ -38,6 +48,9 @@ runtime::Task<void> NamespaceService::format(ShardId shard, Term) {
 runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
   runtime::Env& env = service_.env();
   OrphanSearch search{.not_before = env.now() + kHoldOpenFor};
+  trash_search(shard) = {.open_files_known_at = search.not_before};
+  if (co_await service_.barrier(shard).result() && !has_sessions(state(shard)))
+    trash_search(shard).open_files_known_at = env.now();
   runtime::Instant next = runtime::next_round(env.now(), 1s);
   for (u32 round = 1;; ++round) {
     co_await env.executor().sleep_until(next);
@@ -71,13 +84,16 @@ bool NamespaceService::is_held(ShardId shard, InodeId inode) const {
   return false;
 }
 
+bool NamespaceService::is_old_orphan(Hlc removed, bool was_open) const {
+  return removed < hlc_before(hlc_of(service_.env().wall_now()), was_open ? kOpenOrphanAge : kOrphanAge);
+}
+
 std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& search) {
   std::vector<InodeId> out;
   const runtime::Instant now = service_.env().now();
   if (now < search.not_before) return out;
   if (search.from.empty())
     std::erase_if(held_open_, [&](const auto& entry) { return now - entry.second >= kHoldOpenFor; });
-  const Hlc wall = hlc_of(service_.env().wall_now());
   const std::string table = key_of_table(Table::orphan), from = std::exchange(search.from, {});
   std::size_t looked_at = 0;
   state(shard).scan(table, from, [&](std::string_view key, std::string_view value) {
@@ -88,8 +104,7 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
     const Result<OrphanRecord> orphan = wire::decode<OrphanRecord>(as_bytes(value));
     CFS_CHECK(orphan.has_value());
     const InodeId inode{number_in(key, 1)};
-    const bool is_old = orphan->since < hlc_before(wall, orphan->was_open ? kOpenOrphanAge : kOrphanAge);
-    if (is_old && !is_held(shard, inode)) out.push_back(inode);
+    if (is_old_orphan(orphan->since, orphan->was_open) && !is_held(shard, inode)) out.push_back(inode);
     return true;
   });
   return out;

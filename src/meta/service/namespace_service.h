@@ -50,6 +50,20 @@ class NamespaceService {
   };
   InodesAhead& inodes_ahead(ShardId shard) { return inodes_ahead_[shard]; }
 
+  // What a leader remembers during its term to evict trash for quotas: service/trash_eviction.cpp.
+  struct TrashSearch {
+    struct OfSubject {
+      std::vector<TrashPlace> found;
+      TrashPlace next;
+    };
+    std::map<QuotaSubject, OfSubject> subjects;
+    runtime::Instant open_files_known_at = runtime::Instant::never();
+  };
+  TrashSearch& trash_search(ShardId shard) { return trash_searches_[shard]; }
+  bool is_held(ShardId shard, InodeId inode) const;
+  // True if every client that has a file open which was removed then has had time to report it.
+  bool is_old_orphan(Hlc removed, bool was_open) const;
+
   // Leader tasks: service/leader_tasks.cpp, service/purge_volumes.cpp.
   runtime::Task<void> format(ShardId shard, Term term);
   runtime::Task<void> clean_up(ShardId shard, Term term);
@@ -75,11 +89,11 @@ class NamespaceService {
   runtime::Task<Result<void>> purge_of_volume(ShardId shard, PurgeVolume op);
   runtime::Task<Result<void>> resolve(ShardId shard, Prepare prepared);
   std::vector<InodeId> purgeable(ShardId shard, OrphanSearch& search);
-  bool is_held(ShardId shard, InodeId inode) const;
 
   ShardService& service_;
   TrashPolicy trash_;
   std::map<ShardId, TrashPlace> trash_looked_at_;  // where the search for expired files goes on
+  std::map<ShardId, TrashSearch> trash_searches_;
   Coordinator coordinator_;
   QuotaService quota_;
   KnownGateways gateways_;

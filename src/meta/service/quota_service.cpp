@@ -6,6 +6,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
 #include "meta/ops/ops.h"
+#include "meta/service/trash_eviction.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -225,6 +226,13 @@ Task<Result<Buffer>> QuotaService::ask_quota(Asked<AskQuota> asked) {
     };
     const runtime::Instant end = service_.env().now() + kMovedWithin;
     while (!has_come(granted()) && service_.env().now() < end) co_await service_.env().executor().sleep(1ms);
+  }
+  if (!reply.granted) {
+    const ShardMachine& home = *service_.machine(asked.shard);
+    const QuotaUse excess = excess_of(home.reader(), subject, op.ask.need, home.last_hlc());
+    // The shard must try its command again: what was freed there needs no grant.
+    if (co_await evict_trash_of(service_, subject, excess))
+      co_return fail(Errc::conflict, "trash is being evicted");
   }
   if (round.use_count() == 1) rounds_.erase(subject);
   co_return wire::encode(reply);

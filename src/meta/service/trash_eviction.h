@@ -1,0 +1,47 @@
+// At a quota's limit, the oldest trash that counts for it is deleted: docs/architecture/quotas.md#trash.
+#pragma once
+
+#include <vector>
+
+#include "meta/quota.h"
+#include "meta/shard_service.h"
+#include "meta/trash.h"
+
+namespace claudefs::meta {
+
+struct EvictableTrash {
+  struct File {
+    TrashPlace place;
+    QuotaUse use;
+    static auto fields(auto& self) { return std::tie(self.place, self.use); }
+  };
+  std::vector<File> files;  // the oldest first; none that is known to be open
+  bool end = false;
+  static auto fields(auto& self) { return std::tie(self.files, self.end); }
+};
+struct FindEvictableTrash {  // procedure, from the subject's home to every shard
+  static constexpr u16 kKind = 0x0195;
+  using Reply = EvictableTrash;
+  QuotaSubject subject;
+  static auto fields(auto& self) { return std::tie(self.subject); }
+};
+struct EvictTrash {  // procedure: purges those of the files that nobody can have open
+  static constexpr u16 kKind = 0x0196;
+  struct Reply {
+    u64 files = 0;
+    static auto fields(auto& self) { return std::tie(self.files); }
+  };
+  std::vector<TrashPlace> places;
+  static auto fields(auto& self) { return std::tie(self.places); }
+};
+runtime::Task<Result<Buffer>> find_evictable_trash(NamespaceService& leader, Asked<FindEvictableTrash> asked);
+runtime::Task<Result<Buffer>> evict_trash(NamespaceService& leader, Asked<EvictTrash> asked);
+
+// By how much a grant of `need` would exceed the limits. `home` is the state of the subject's home shard.
+QuotaUse excess_of(const ReadContext& home, const QuotaSubject& subject, const QuotaUse& need, Hlc now);
+
+// One round of eviction. Returns false, and deletes nothing, if the trash is too small to make up for
+// `excess`.
+runtime::Task<Result<bool>> evict_trash_of(ShardService& service, QuotaSubject subject, QuotaUse excess);
+
+}  // namespace claudefs::meta

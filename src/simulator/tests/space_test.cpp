@@ -1,0 +1,236 @@
+// Goal: a file whose write and close succeeded is complete, however many clients fill the cluster, and the
+// trash never blocks new data. Method: whole simulated clusters of small nodes.
+#include <deque>
+#include <random>
+
+#include <gtest/gtest.h>
+
+#include "base/log.h"
+#include "client/trash.h"
+#include "meta/quota.h"
+#include "sim/run.h"
+#include "simulator/extra_mount.h"
+
+namespace claudefs::simulator {
+namespace space_test {
+
+using namespace std::chrono_literals;
+using client::Caller;
+using client::HandleId;
+using runtime::Task;
+using Names = std::vector<std::string>;
+
+constexpr u64 kFileBytes = 400'000;
+const Caller kAlice{1000, 1000, {}}, kBob{2000, 2000, {}};
+
+Buffer content_of(const std::string& name) {
+  std::mt19937_64 random(std::hash<std::string>()(name));
+  std::vector<u64> words(kFileBytes / 8);
+  for (u64& word : words) word = random();
+  return Buffer::copy_of(std::as_bytes(std::span(words)));
+}
+
+// Only the write may fail: once it is accepted, there must be space for it.
+Task<Result<void>> save(client::FileSystem* files, std::string name, Caller caller = {}) {
+  const client::NewNode node{.parent = meta::kRootInode, .name = name, .mode = 0644, .caller = caller};
+  client::OpenFlags flags;
+  flags.write = true;
+  const client::Opened opened = co_await files->create_file(node, flags);
+  Result<void> written = co_await files->write(opened.handle, 0, content_of(name)).result();
+  const Result<void> closed = co_await files->release(opened.handle).result();
+  EXPECT_TRUE(closed) << name << ": " << closed.error().to_string();
+  co_return written;
+}
+
+Task<void> save_until_full(client::FileSystem* files, std::string prefix, Names* saved, std::size_t* ended) {
+  for (int i = 0;; ++i) {
+    const std::string name = prefix + std::to_string(i);
+    const Result<void> done = co_await save(files, name);
+    if (!done) {
+      EXPECT_EQ(done.error().code, Errc::no_space);
+      break;
+    }
+    saved->push_back(name);
+  }
+  ++*ended;
+}
+
+struct Space : ::testing::Test {
+  static ClusterOptions options() {
+    ClusterOptions out;
+    out.shards = 2;
+    out.clients = 0;
+    out.trash = out.tls = true;
+    out.server_bytes = 24_MiB;
+    return out;
+  }
+  void SetUp() override {
+    log::set_sink([](log::Level, std::string_view) {});
+    for (const auto& server : cluster.servers()) cluster.start_server(*server);
+    cluster.world().run_for(10s);
+    add_mount();
+    client::AttributeChange change;
+    change.mode = 0777;
+    ASSERT_TRUE(run(files().set_attributes(meta::kRootInode, change)));
+  }
+  void TearDown() override {
+    for (ExtraMachine& machine : machines) machine.crash();
+  }
+  ExtraMachine& add_mount(const std::string& rights = {}) {
+    auto settings = cluster.mount_settings(meta::kDefaultVolumeName, client::NameSync::fast);
+    if (!rights.empty()) {
+      const net::Subject subject{
+          .kind = net::Subject::Kind::client, .node = {}, .client = 5, .rights = rights};
+      settings.identity.enrolled = std::make_shared<const net::Credentials>(
+          net::Authority::of(cluster.spec().id, cluster.spec().secret).issue_own(subject));
+      settings.identity.secret.clear();
+    }
+    ExtraMachine& machine = machines.emplace_back();
+    machine.start(cluster.world(), "mount" + std::to_string(machines.size()));
+    machine.mount = run(mount_at(machine.node, settings));
+    return machine;
+  }
+  // Both are about the newest mount.
+  client::FileSystem& files() { return machines.back().mount->files(); }
+  template <class T>
+  T run(Task<T> task) {
+    return sim::run(cluster.world(), *machines.back().node, std::move(task)).value();
+  }
+  Errc try_save(const std::string& name, const Caller& caller = {}) {
+    const Result<void> done = run(save(&files(), name, caller));
+    return done ? Errc::ok : done.error().code;
+  }
+  void remove(const std::string& name) {
+    EXPECT_TRUE(run(files().unlink(meta::kRootInode, name, {})));
+    EXPECT_TRUE(run(files().sync_all()));
+  }
+  void save_and_remove(const std::string& name, const Caller& caller) {
+    EXPECT_EQ(try_save(name, caller), Errc::ok) << name;
+    remove(name);
+  }
+  Names fill() {
+    Names saved;
+    std::size_t ended = 0;
+    for (ExtraMachine& machine : machines)
+      machine.scope->spawn(
+          save_until_full(&machine.mount->files(), machine.node->name() + "-", &saved, &ended));
+    CFS_CHECK(cluster.world().run_until([&] { return ended == machines.size(); }, 5min));
+    return saved;
+  }
+  HandleId open(const std::string& name) {
+    return run(files().open(run(files().lookup(meta::kRootInode, name)).value().id, {})).value().handle;
+  }
+  bool is_complete(HandleId handle, const std::string& name) {
+    const auto read = run(files().read(handle, 0, kFileBytes));
+    return read && Buffer::join(read->pieces).text() == content_of(name).text();
+  }
+  Names trash_of(const Caller& caller) {
+    client::Trash trash(files(), caller);
+    EXPECT_TRUE(run(trash.load()));
+    Names out;
+    for (const client::Trashed& entry : trash.entries()) out.push_back(entry.path);
+    return out;
+  }
+  void limit_alice(meta::QuotaUse hard) {
+    const meta::SetQuota op{{meta::QuotaKind::user, meta::kDefaultVolume, kAlice.uid}, {hard, {}, 60}};
+    Server& server = *cluster.servers()[0];
+    auto call = server.node->service().call_op(meta::home_of(op.subject, 2), op);
+    ASSERT_TRUE(sim::run(cluster.world(), *server.machine, std::move(call)).value());
+    cluster.world().run_for(12s);
+  }
+  bool alerts_full() {
+    return std::ranges::count(cluster.servers()[0]->node->service().alerts(), "cluster_full",
+                              &cluster::Alert::kind) != 0;
+  }
+
+  Cluster cluster{options()};
+  std::deque<ExtraMachine> machines;
+};
+
+TEST_F(Space, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
+  while (machines.size() < 12) add_mount();
+  const u64 promised = run(files().usage()).value().free_bytes;
+  EXPECT_FALSE(alerts_full());
+  const Names saved = fill();
+  EXPECT_GE(saved.size() * kFileBytes, promised);
+  cluster.world().run_for(10s);
+  add_mount();
+  for (const std::string& name : saved) EXPECT_TRUE(is_complete(open(name), name)) << name;
+  EXPECT_EQ(run(files().usage()).value().free_bytes, 0u);
+  EXPECT_TRUE(alerts_full());
+}
+
+TEST_F(Space, buffered_bytes_keep_their_space_while_their_client_is_paused) {
+  client::OpenFlags flags;
+  flags.write = true;
+  const client::NewNode node{.parent = meta::kRootInode, .name = "slow", .mode = 0644};
+  const HandleId handle = run(files().create_file(node, flags)).value().handle;
+  client::FileSystem& slow = files();
+  add_mount();
+  ASSERT_EQ(try_save("first"), Errc::ok);
+  const auto on_slow = [&](auto task) {
+    return sim::run(cluster.world(), *machines[0].node, std::move(task)).value();
+  };
+  for (u64 i = 0; i < 4; ++i)
+    ASSERT_TRUE(on_slow(slow.write(handle, i * kFileBytes, content_of("slow" + std::to_string(i)))));
+  machines[0].node->pause(4s);
+  for (int i = 0; try_save(std::to_string(i)) == Errc::ok; ++i) ASSERT_LT(i, 100);
+  EXPECT_TRUE(on_slow(slow.fsync(handle)));
+}
+
+TEST_F(Space, a_full_cluster_refuses_at_once_until_the_trash_can_help) {
+  const Names saved = fill();
+  const runtime::Instant began = cluster.world().now();
+  EXPECT_EQ(try_save("refused"), Errc::no_space);
+  EXPECT_LT(cluster.world().now() - began, 1s);
+  for (const std::string& name : saved) remove(name);
+  for (int i = 0; i < 10; ++i) ASSERT_EQ(try_save("again" + std::to_string(i)), Errc::ok) << i;
+}
+
+TEST_F(Space, at_a_quota_only_the_oldest_trash_of_its_user_is_evicted) {
+  limit_alice({4 * kFileBytes + 10'000, 0});
+  save_and_remove("bob", kBob);
+  for (int i = 0; i < 8; ++i) save_and_remove(std::to_string(i), kAlice);
+  EXPECT_EQ(trash_of({}), (Names{"/4", "/5", "/6", "/7", "/bob"}));
+  for (int i = 0; i < 4; ++i) EXPECT_EQ(try_save("kept" + std::to_string(i), kAlice), Errc::ok);
+  EXPECT_EQ(try_save("too much", kAlice), Errc::quota_exceeded);
+  EXPECT_EQ(trash_of({}), Names{"/bob"});
+}
+
+TEST_F(Space, trash_is_evicted_for_inodes_too) {
+  limit_alice({0, 2});
+  for (int i = 0; i < 4; ++i) save_and_remove(std::to_string(i), kAlice);
+  EXPECT_EQ(trash_of(kAlice), (Names{"/2", "/3"}));
+}
+
+TEST_F(Space, trash_stays_if_it_is_open_or_too_small_to_help) {
+  limit_alice({2 * kFileBytes + 10'000, 0});
+  for (const char* name : {"open", "closed"}) ASSERT_EQ(try_save(name, kAlice), Errc::ok);
+  const HandleId handle = open("open");
+  remove("open");
+  EXPECT_EQ(try_save("new", kAlice), Errc::quota_exceeded);
+  remove("closed");
+  limit_alice({kFileBytes, 0});
+  EXPECT_EQ(try_save("newer", kAlice), Errc::quota_exceeded);
+  EXPECT_EQ(trash_of(kAlice), (Names{"/closed", "/open"}));
+  EXPECT_TRUE(is_complete(handle, "open"));
+}
+
+TEST_F(Space, a_restricted_client_lists_and_empties_only_the_trash_of_its_users) {
+  save_and_remove("root", {});
+  save_and_remove("alice", kAlice);
+  save_and_remove("bob", kBob);
+  add_mount("name=restricted&uids=1000-1999");
+  EXPECT_EQ(trash_of({}), Names());
+  EXPECT_EQ(trash_of(kBob), Names());
+  EXPECT_EQ(trash_of(kAlice), Names{"/alice"});
+  for (const Caller& caller : {Caller(), kBob, kAlice}) {
+    client::Trash trash(files(), caller);
+    EXPECT_TRUE(run(trash.empty(meta::Hlc{~u64{0}})));
+  }
+  add_mount();
+  EXPECT_EQ(trash_of({}), (Names{"/bob", "/root"}));
+}
+
+}  // namespace space_test
+}  // namespace claudefs::simulator

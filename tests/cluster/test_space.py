@@ -1,0 +1,89 @@
+"""Two mounts fill a cluster and lose no closed file; the trash is evicted for a quota and for a full cluster."""
+import concurrent.futures
+import errno
+import json
+import os
+import pathlib
+
+from lib import IS_ROOT, Playground, Skip, check, claudefs, mib, must, noise, wait_for
+
+SCENARIO = {"area": "space", "limit": 400, "gate": True}
+
+FILE = 700_000
+USER = 4321
+
+
+def as_user(directory, *command):
+    return must(list(command), 90, cwd=directory, preexec=lambda: (os.setgroups([]), os.setgid(USER), os.setuid(USER)))
+
+
+def trashed(pg):
+    listing = must([claudefs(), "trash", "list", "--json", "--cluster", pg.cluster_file]).out
+    return [row["path"] for row in json.loads(listing)]
+
+
+def rotate_under_quota(pg):
+    home = os.path.join(pg.mount, "home")
+    os.mkdir(home)
+    os.chown(home, USER, USER)
+    must([claudefs(), "quota", "set", "--cluster", pg.cluster_file, "--user", str(USER), "--inodes", "4"])
+    must(["sh", "-c", "echo kept > of-root && rm of-root"], cwd=home)
+    as_user(home, "sh", "-ec", "sleep 1; for i in 1 2 3 4 5 6; do echo $i > $i; rm $i; done; sync .")
+    left = trashed(pg)
+    check("/home/1" not in left and "/home/6" in left, f"the oldest trash should be evicted; it holds {left}")
+    as_user(home, claudefs(), "trash", "empty", "--older-than", "1")
+    check(trashed(pg) == left, "`trash empty --older-than 1` deleted new entries")
+    as_user(home, claudefs(), "trash", "empty")
+    check(trashed(pg) == ["/home/of-root"], f"after a user's `trash empty` the trash holds {trashed(pg)}")
+
+
+def fill(mount, directory):
+    """Returns the files whose write and close succeeded."""
+    os.mkdir(os.path.join(mount, directory))
+    saved = []
+    while True:
+        name = f"{directory}/{len(saved)}"
+        try:
+            pathlib.Path(mount, name).write_bytes(noise(name, FILE))
+        except OSError as error:
+            check(error.errno == errno.ENOSPC, f"{name}: {error}")
+            return saved
+        saved.append(name)
+
+
+def fill_and_free(pg):
+    mounts = [pg.mount, pg.mount_again()]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        saved = [name for names in pool.map(fill, mounts, "ab") for name in names]
+    pg.umount(mounts[1])
+    pg.remount()
+    for name in saved:
+        check(pathlib.Path(pg.mount, name).read_bytes() == noise(name, FILE), f"{name} was closed and is incomplete")
+    wait_for(lambda: os.statvfs(pg.mount).f_bavail == 0, 30, "df shows no free space")
+    wait_for(lambda: any("cluster is full" in text for text in pg.status()["alerts"]), 30, "an alert")
+    check(pg.status()["cluster"]["state"] != "healthy", "a full cluster counts as healthy")
+    must(["rm", "-r", "a", "b"], cwd=pg.mount)
+    must(["dd", "if=/dev/urandom", "of=again", "bs=1M", "count=10", "conv=fsync"], 200, cwd=pg.mount)
+    return f"ENOSPC after {mib(len(saved) * FILE)}"
+
+
+def run(context):
+    if not IS_ROOT:
+        raise Skip("needs root, to mount small disks and to act as another user")
+    pg = Playground(context.work, size="256MiB", trash_hours=24).up()
+    pg.wait_level()
+    rotate_under_quota(pg)
+    pg.down()
+    # These disks are full long before the nodes reach their size.
+    disks = [pg.data(node) for node in (1, 2, 3)]
+    try:
+        for disk in disks:
+            os.rename(disk, disk + ".old")
+            os.mkdir(disk)
+            must(["mount", "-t", "tmpfs", "-o", "size=256m", "none", disk])
+            must(["cp", "-a", disk + ".old/.", disk])
+        return fill_and_free(pg.up())
+    finally:
+        pg.down()
+        for disk in filter(os.path.ismount, disks):
+            must(["umount", disk])
