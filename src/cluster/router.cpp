@@ -20,11 +20,14 @@ using namespace std::chrono_literals;
 constexpr Duration kBackOffMin = 5ms;
 constexpr Duration kBackOffMax = 500ms;
 constexpr Duration kMapTimeout = 1s;
-constexpr Duration kMapAgeMin = 250ms;  // after a failed round, the map is not fetched again before this
+constexpr Duration kMapAgeMin = 250ms;   // after a failed round, the map is not fetched again before this
+constexpr Duration kTimePerByte = 16us;  // of a request, on a link that gives it 0.5 Mbit/s
+constexpr Duration kTransferTimeMax = 6s;
 
 // One call_raw under way.
 struct Attempts {
   std::set<NodeId> asked;  // in this round; a round ends when there is nobody left to ask
+  std::multiset<NodeId> timed_out;
   Duration back_off = kBackOffMin;
   bool maybe_applied = false;
   Error last{Errc::unavailable, "nobody was asked"};
@@ -94,12 +97,15 @@ class RouterImpl final : public Router {
         continue;
       }
       const Instant began = env_.now();
-      const Duration limit = std::min(options_.attempt_timeout, deadline - began);
+      const Duration limit = std::min(timeout_of(request, node, attempts), deadline - began);
       Result<net::Reply> raw =
           co_await client_.call(address_of(node), ShardRequest::kMethod, request, {}, limit).result();
       if (!raw) {
-        // A node with a release that is too old is as good as away: others have the shard, too.
-        const bool may_ask_others = is_retryable(raw.error().code) || raw.error().code == Errc::wrong_version;
+        // A node that is too old, or whose address another cluster has now, is as good as away: others have
+        // the shard, too.
+        const bool may_ask_others = is_retryable(raw.error().code) ||
+                                    raw.error().code == Errc::wrong_version ||
+                                    raw.error().code == Errc::wrong_cluster;
         if (!may_ask_others) co_return fail(raw.error());
         CFS_PROBE(cluster_asked_another_node, "a request is sent to another node after a failure");
         note_failure(shard, node, began, raw.error(), attempts);
@@ -133,6 +139,14 @@ class RouterImpl final : public Router {
   }
 
  private:
+  // On a slow link, a copy of a request would queue behind the original and be late too. So large requests
+  // get more time, and so do retries. The connection itself notices if the node is silent.
+  Duration timeout_of(const Buffer& request, NodeId node, const Attempts& attempts) const {
+    const Duration transfer = std::min(kTimePerByte * static_cast<i64>(request.size()), kTransferTimeMax);
+    return (options_.attempt_timeout + transfer) *
+           (1 << std::min<std::size_t>(attempts.timed_out.count(node), 2));
+  }
+
   // Chooses the leader if it is known, else another replica. Nodes that failed lately are left to probes in
   // the background. So nobody waits for a dead node while a living one may already lead. But if all have
   // failed lately, they are asked all the same. Returns 0 if nobody is left.
@@ -169,6 +183,7 @@ class RouterImpl final : public Router {
     attempts.last = error;
     attempts.maybe_applied |= error.code == Errc::timed_out || error.code == Errc::connection_lost;
     if (error.code == Errc::overloaded) return;
+    if (error.code == Errc::timed_out) attempts.timed_out.insert(node);
     attempts.asked.insert(node);
     if (leaders_[shard.value] == node) leaders_[shard.value] = {};
     health_.bad(node, began, env_.now());

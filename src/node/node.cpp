@@ -122,9 +122,11 @@ std::vector<Device> Node::devices() const {
   return out;
 }
 
-// True long before writers are refused (data/detail/holder/handlers.cpp), because it takes a while to free
-// space.
-bool Node::is_space_short() const { return router_->map().is_filled_by_shards(); }
+// Freeing space takes a while, so it begins early. If other data fills the disks, it begins when writers need
+// it.
+bool Node::is_space_short() const {
+  return router_->map().is_filled_by_shards() || data_->writers_need_space();
+}
 
 runtime::Task<Result<void>> Node::start() {
   client_ = net::Client::create(env_, identity(), &methods_);

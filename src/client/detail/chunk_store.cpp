@@ -13,8 +13,9 @@ using namespace std::chrono_literals;
 
 constexpr runtime::Duration kReclaimedWithin = 60s;  // the space of what has left the trash is free by then
 constexpr runtime::Duration kStoredWithin = 3min;    // an object, by a store that is slow or was just away
-constexpr u64 kReliefMin = 64_KiB;                   // less is not worth a wait, however small the write
-constexpr u64 kRoomEnough = 4_GiB;                   // or a tenth of what the node may hold
+constexpr runtime::Duration kDeadFreedWithin = 20s;
+constexpr u64 kReliefMin = 64_KiB;  // less is not worth a wait, however small the write
+constexpr u64 kRoomEnough = 4_GiB;  // or a tenth of what the node may hold
 
 }  // namespace
 
@@ -61,19 +62,24 @@ Task<bool> SpaceWait::next_attempt() {
   const Common& common = session_.common();
   const Result<Relief> relief = co_await find_relief().result();
   if (!relief) co_return false;
-  if (!before_) {
+  const runtime::Instant now = common.env.now();
+  const u64 useful = std::max(bytes_, kReliefMin);
+  if (!before_ && (relief->has_object_store || relief->trashed_bytes >= useful)) {
     if (relief->has_object_store)
       log::warn("client", "the cluster's flash is full; writes go on at the speed of its object store");
-    else if (relief->trashed_bytes + relief->dead_bytes >= std::max(bytes_, kReliefMin))
-      log::warn("client", "the cluster is full; writes wait for its trash to be emptied",
-                {log::kv("trashed_bytes", relief->trashed_bytes), log::kv("dead_bytes", relief->dead_bytes)});
     else
-      co_return false;
+      log::warn("client", "the cluster is full; writes wait for its trash to be emptied",
+                {log::kv("trashed_bytes", relief->trashed_bytes)});
+  } else if (!before_) {
+    // New segments count as dead until their references arrive, so this is judged anew each time.
+    if (give_up_ == runtime::Instant{}) give_up_ = now + kDeadFreedWithin;
+    if (relief->dead_bytes < useful || now >= give_up_) co_return false;
+    co_return !co_await common.stopping.wait_until(now + 1s);
   }
   if (!before_ || relief->trashed_bytes < before_->trashed_bytes || relief->away_bytes > before_->away_bytes)
-    give_up_ = common.env.now() + (relief->has_object_store ? kStoredWithin : kReclaimedWithin);
+    give_up_ = now + (relief->has_object_store ? kStoredWithin : kReclaimedWithin);
   before_ = *relief;
-  if (common.env.now() >= give_up_ || common.stopping.is_set()) co_return false;
+  if (now >= give_up_ || common.stopping.is_set()) co_return false;
   co_await common.env.executor().sleep(1s);
   co_return true;
 }
