@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "objects/object_store.h"
@@ -35,6 +36,12 @@ class StoreWatch {
   // time, and say nothing of how fast the store is. What is a minute old counts a third.
   u64 put_rate() const;
   void note_failure(const Error& error);  // at most one line a minute
+  // When the first request began that has failed since the last success; nothing: the store works.
+  std::optional<runtime::Instant> failing_since() const { return failing_since_; }
+  void note_success() {
+    failing_since_.reset();
+    last_success_ = env_.now();
+  }
 
  private:
   friend class CountedStore;
@@ -42,6 +49,8 @@ class StoreWatch {
   void note_put(u64 bytes);
   double recent_puts() const;
   StoreFigures figures_;
+  std::optional<runtime::Instant> failing_since_;
+  runtime::Instant last_success_{};
   runtime::Instant quiet_until_{};
   double recent_puts_ = 0;  // bytes, as they counted at that time
   runtime::Instant recent_at_{};

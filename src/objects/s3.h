@@ -29,6 +29,8 @@ struct S3Options {
   std::string authorities;  // goes into signed requests; `http` has its own
   // A request that fails is made again after growing waits, for so long.
   runtime::Duration try_for = std::chrono::minutes(1);
+  // Called when a DELETE only hides an object, because the bucket keeps versions. May be empty.
+  std::function<void()> on_delete_marker = {};
 };
 // Errors: invalid_argument. Its text names the option.
 Result<void> check_options(const S3Options& options);

@@ -32,7 +32,8 @@ std::string element(const HttpReply& reply, std::string_view name) {
 }
 
 bool is_temporary(const HttpReply& reply) {
-  return reply.status >= 500 || reply.status == 429 || reply.status == 408;
+  return reply.status >= 500 || reply.status == 429 || reply.status == 408 ||
+         element(reply, "Code") == "RequestTimeout";
 }
 
 struct Remedy {
@@ -47,8 +48,8 @@ constexpr Remedy kRemedies[] = {
      "this machine's clock and the store's differ by more than 15 minutes: set it by NTP"},
     {"ExpiredToken", Errc::access_denied,
      "the temporary credentials have ended: get new ones, and run `claudefs tier renew`"},
-    {"AccessDenied", Errc::access_denied,
-     "the access key may not do this: allow it to get, put and delete objects in the bucket"},
+    {"InvalidObjectState", Errc::corrupt,
+     "the object is archived: restore it, and remove the lifecycle rule that archives objects"},
     {"NoSuchBucket", Errc::invalid_argument, "there is no such bucket: make it first"},
 };
 
@@ -56,10 +57,26 @@ Error refusal(const HttpReply& reply, const S3Options& options, const std::strin
   const std::string code = element(reply, "Code"), words = element(reply, "Message");
   for (const Remedy& each : kRemedies)
     if (code == each.code) return {each.means, fmt::format("{}: {} ({})", what, each.text, code)};
+  if (code == "AccessDenied")
+    return {Errc::access_denied,
+            fmt::format("{}: the access key may not do this: it needs s3:GetObject, s3:PutObject, "
+                        "s3:DeleteObject and s3:ListBucket (AccessDenied: {})",
+                        what, words)};
   std::string region = printable(reply.field("x-amz-bucket-region"));
   if (region.empty()) region = element(reply, "Region");
   if (!region.empty() && region != options.region)
-    return {Errc::invalid_argument, fmt::format("{}: the bucket is in the region {}", what, region)};
+    return {Errc::invalid_argument,
+            fmt::format("{}: the bucket is in the region {}: set --region", what, region)};
+  if (reply.status == 307)
+    return {Errc::unavailable,
+            fmt::format("{}: the store redirects to {}, as it may for a new bucket: wait, or use the "
+                        "endpoint of the bucket's region",
+                        what, element(reply, "Endpoint"))};
+  if (reply.status == 404)
+    return {
+        Errc::unavailable,
+        fmt::format("{}: 404 without NoSuchKey: a proxy has no route to the store, or the endpoint is wrong",
+                    what)};
   if (reply.status == 403)
     return {Errc::access_denied, fmt::format("{}: the store refuses it: {} {}", what, code, words)};
   return {Errc::invalid_argument,
@@ -68,12 +85,20 @@ Error refusal(const HttpReply& reply, const S3Options& options, const std::strin
 
 }  // namespace
 
+bool is_missing_object(const HttpReply& reply) {
+  return reply.status == 404 && element(reply, "Code") == "NoSuchKey";
+}
+
+bool demands_checksum(const HttpReply& reply) {
+  return reply.status == 400 && element(reply, "Message").contains("Content-MD5");
+}
+
 Error error_of(const HttpReply& reply, const HttpRequest& request, const S3Options& options) {
   const std::string what = fmt::format("{} {}", request.method, request.url);
   if (is_temporary(reply))
     return {Errc::unavailable,
             fmt::format("{}: the store answers {} {}", what, reply.status, element(reply, "Code"))};
-  if (reply.status == 404 && element(reply, "Code") != "NoSuchBucket")
+  if (is_missing_object(reply) && request.method != "PUT")
     return {Errc::not_found, fmt::format("{}: there is no such object", what)};
   if (reply.status == 416) return {Errc::out_of_range, fmt::format("{}: the object is shorter", what)};
   return refusal(reply, options, what);

@@ -1,6 +1,7 @@
 #include "objects/s3.h"
 
 #include <algorithm>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -20,7 +21,12 @@ using namespace std::chrono_literals;
 constexpr Duration kFirstWait = 200ms;
 constexpr Duration kLongestWait = 20s;
 
-std::string host_of(const std::string& endpoint) { return endpoint.substr(endpoint.find("://") + 3); }
+// Without a default port: libcurl leaves that out of the Host header, which is signed.
+std::string host_of(std::string_view endpoint) {
+  const std::string_view default_port = endpoint.starts_with("https://") ? ":443" : ":80";
+  if (endpoint.ends_with(default_port)) endpoint.remove_suffix(default_port.size());
+  return std::string(endpoint.substr(endpoint.find("://") + 3));
+}
 
 class S3Store final : public ObjectStore {
  public:
@@ -28,8 +34,10 @@ class S3Store final : public ObjectStore {
           std::function<S3Credentials()> credentials)
       : env_(env), http_(http), options_(std::move(options)), credentials_(std::move(credentials)) {
     const std::string host = host_of(options_.endpoint);
+    // A wildcard certificate does not cover a bucket name with dots.
     const bool in_host = options_.bucket_in == BucketIn::host ||
-                         (options_.bucket_in == BucketIn::any && host.ends_with(".amazonaws.com"));
+                         (options_.bucket_in == BucketIn::any && host.ends_with(".amazonaws.com") &&
+                          !options_.bucket.contains('.'));
     host_ = in_host ? fmt::format("{}.{}", options_.bucket, host) : host;
     scheme_ = options_.endpoint.substr(0, options_.endpoint.find("://") + 3);
     path_ = in_host ? "/" : fmt::format("/{}/", options_.bucket);
@@ -55,6 +63,8 @@ class S3Store final : public ObjectStore {
     HttpRequest request{.method = "DELETE", .url = {}, .fields = {}, .body = {}};
     const Result<HttpReply> reply = co_await send(std::move(name), std::move(request)).result();
     if (!reply && reply.error().code != Errc::not_found) co_return fail(reply.error());
+    if (reply && reply->field("x-amz-delete-marker") == "true" && options_.on_delete_marker)
+      options_.on_delete_marker();
     co_return Result<void>();
   }
   Result<SignedGet> sign_get(std::string name, u64 offset, u64 length) override {
@@ -83,11 +93,17 @@ class S3Store final : public ObjectStore {
     if (!request.body.empty()) co_await env_.offload().run([&] { hash = detail::hash_of(request.body); });
     const runtime::Instant end = env_.now() + options_.try_for;
     Duration wait = kFirstWait;
+    bool lacks_md5 = request.method == "PUT";
     for (;;) {
+      if (needs_md5_ && std::exchange(lacks_md5, false)) co_await add_md5(request);
       HttpRequest signed_one = request;
       detail::sign(signed_one, host_, path, hash, credentials_(), options_.region, env_.wall_now());
       Result<HttpReply> reply = co_await http_.send(std::move(signed_one)).result();
       if (reply && reply->status >= 200 && reply->status < 300) co_return reply;
+      if (reply && lacks_md5 && detail::demands_checksum(*reply)) {
+        needs_md5_ = true;
+        continue;
+      }
       const Error why = reply ? detail::error_of(*reply, request, options_) : reply.error();
       const bool again =
           why.code == Errc::unavailable || why.code == Errc::timed_out || why.code == Errc::connection_lost;
@@ -98,6 +114,12 @@ class S3Store final : public ObjectStore {
       co_await env_.executor().sleep(next);
       wait = std::min(2 * wait, kLongestWait);
     }
+  }
+
+  Task<void> add_md5(HttpRequest& request) {
+    std::string digest;
+    co_await env_.offload().run([&] { digest = detail::content_md5(request.body); });
+    if (!digest.empty()) request.fields.push_back({"content-md5", std::move(digest)});
   }
 
   // So that many who were refused at once do not come back at once.
@@ -111,6 +133,7 @@ class S3Store final : public ObjectStore {
   const S3Options options_;
   const std::function<S3Credentials()> credentials_;
   std::string scheme_, host_, path_;
+  bool needs_md5_ = false;  // MD5 is slow, so only buckets that demand it get it
 };
 
 }  // namespace
@@ -125,6 +148,9 @@ Result<void> check_options(const S3Options& options) {
   constexpr std::string_view kInBucket = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
   if (options.bucket.empty() || options.bucket.find_first_not_of(kInBucket) != std::string::npos)
     return bad(fmt::format("\"{}\" is no name of a bucket", options.bucket));
+  // HTTP clients and proxies remove such components after the path was signed.
+  if (const std::string path = "/" + options.prefix; path.contains("/./") || path.contains("/../"))
+    return bad(fmt::format("--prefix {}: leave out the components \".\" and \"..\"", options.prefix));
   return {};
 }
 

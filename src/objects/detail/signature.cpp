@@ -45,6 +45,18 @@ std::string hash_of(const std::vector<Buffer>& content) {
   return hex_of(out);
 }
 
+std::string content_md5(const std::vector<Buffer>& content) {
+  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
+  if (context == nullptr || EVP_DigestInit_ex(context.get(), EVP_md5(), nullptr) != 1) return {};
+  for (const Buffer& piece : content)
+    CFS_CHECK(EVP_DigestUpdate(context.get(), piece.data(), piece.size()) == 1);
+  std::array<unsigned char, 16> digest{};
+  CFS_CHECK(EVP_DigestFinal_ex(context.get(), digest.data(), nullptr) == 1);
+  std::array<unsigned char, 25> text{};
+  const int length = EVP_EncodeBlock(text.data(), digest.data(), digest.size());
+  return {text.begin(), text.begin() + length};
+}
+
 std::string escape_path(std::string_view path) {
   std::string out;
   for (const char each : path) {

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "objects/detail/refusal.h"
+
 namespace claudefs::objects {
 
 using namespace std::chrono_literals;
@@ -21,7 +23,7 @@ class HttpGets final : public SignedGets {
     request.on_part = std::move(on_part);
     request.reply_most = std::max<std::size_t>(length, 64_KiB);  // an error has a text
     const runtime::HttpReply reply = co_await http->send(std::move(request));
-    if (reply.status == 404)
+    if (detail::is_missing_object(reply))
       co_return fail(Errc::stale, "the object store does not have the object any more");
     // A store may answer with 200 when all of an object was asked for.
     if (reply.status != 206 && reply.status != 200)

@@ -99,6 +99,8 @@ TEST_F(S3Test, ARefusalSaysWhatToChange) {
       {answer(403, "SignatureDoesNotMatch"), Errc::access_denied, "secret key"},
       {answer(403, "RequestTimeTooSkewed"), Errc::access_denied, "NTP"},
       {answer(403), Errc::access_denied, "refuses"},
+      {answer(403, "AccessDenied"), Errc::access_denied, "s3:ListBucket"},
+      {answer(403, "InvalidObjectState"), Errc::corrupt, "archived"},
       {answer(416), Errc::out_of_range, "shorter"},
       {answer(301, "PermanentRedirect", {{"x-amz-bucket-region", "eu-west-1"}}), Errc::invalid_argument,
        "eu-west-1"},
@@ -120,6 +122,47 @@ TEST_F(S3Test, ARefusalSaysWhatToChange) {
 TEST_F(S3Test, WhatAStoreSaysCannotHarmATerminal) {
   const Error why = why_not(answer(400, "\x1b[2J\x7f\xc3\xa4 Bad"));
   EXPECT_TRUE(why.text.ends_with(": the store answers 400 ?[2J??? Bad ")) << why.text;
+}
+
+TEST_F(S3Test, RetriesAProxys404ATimeoutAndARedirect) {
+  http.answers = {HttpReply{404, {}, Buffer::copy_of("404 page not found")}, answer(400, "RequestTimeout"),
+                  answer(307, "TemporaryRedirect"), HttpReply{206, {}, Buffer::copy_of("hello")}};
+  EXPECT_EQ(get().value_or(Buffer()).text(), "hello");
+}
+
+TEST_F(S3Test, SendsContentMd5OnceTheBucketDemandsIt) {
+  http.answers = {HttpReply{400, {}, Buffer::copy_of("<Message>Content-MD5 is required</Message>")},
+                  answer(200), answer(200)};
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(sim::run(world, machine, store->put("x", {Buffer::copy_of("a"), Buffer::copy_of("bc")}))
+                    ->has_value());
+    EXPECT_EQ(http.asked.back().fields.front(),
+              (runtime::HttpField{"content-md5", "kAFQmDzST7DWlj99KOF/cg=="}));
+  }
+}
+
+TEST_F(S3Test, UrlsFitSignatureAndCertificate) {
+  const auto url_of = [this](const char* endpoint, const char* bucket) {
+    return open_s3(machine, http, {.endpoint = endpoint, .bucket = bucket}, [] { return S3Credentials(); })
+        ->sign_get("x", 0, 1)
+        ->url;
+  };
+  EXPECT_EQ(url_of("http://store:80", "b"), "http://store/b/x");
+  EXPECT_EQ(url_of("https://store:80", "b"), "https://store:80/b/x");
+  EXPECT_EQ(url_of("https://s3.amazonaws.com:443", "b"), "https://b.s3.amazonaws.com/x");
+  EXPECT_EQ(url_of("https://s3.amazonaws.com", "a.b"), "https://s3.amazonaws.com/a.b/x");
+  EXPECT_FALSE(check_options({.endpoint = "https://store", .bucket = "b", .prefix = "./a/"}).has_value());
+}
+
+TEST_F(S3Test, ReportsDeleteMarkers) {
+  int markers = 0;
+  options.on_delete_marker = [&markers] { ++markers; };
+  store = open_s3(machine, http, options, [] { return S3Credentials(); });
+  http.answers = {answer(204), answer(204, "", {{"x-amz-delete-marker", "true"}})};
+  for (const int expected : {0, 1}) {
+    EXPECT_TRUE(sim::run(world, machine, store->remove("x"))->has_value());
+    EXPECT_EQ(markers, expected);
+  }
 }
 
 TEST(S3Options, AreChecked) {

@@ -1,5 +1,8 @@
 #include "runtime/http.h"
 
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -7,6 +10,7 @@
 #include <cstring>
 #include <map>
 #include <mutex>
+#include <optional>
 
 #include <fmt/format.h>
 
@@ -140,6 +144,26 @@ long milliseconds(Duration time) {
   return std::chrono::duration_cast<std::chrono::milliseconds>(time).count();
 }
 
+// libcurl before 7.77 reads trusted certificates only from a file. If this one cannot be written, requests
+// fail with an error about the CA file.
+class CertificateFile {
+ public:
+  explicit CertificateFile(std::string_view pem) : fd_(::memfd_create("ca-file", MFD_CLOEXEC)) {
+    const bool written = fd_ >= 0 && ::write(fd_, pem.data(), pem.size()) == std::ssize(pem);
+    path_ = written ? fmt::format("/proc/self/fd/{}", fd_) : "/dev/null";
+  }
+  CertificateFile(const CertificateFile&) = delete;
+  CertificateFile& operator=(const CertificateFile&) = delete;
+  ~CertificateFile() {
+    if (fd_ >= 0) ::close(fd_);
+  }
+  const char* path() const { return path_.c_str(); }
+
+ private:
+  const int fd_;
+  std::string path_;
+};
+
 class CurlHttp final : public Http {
  public:
   CurlHttp(const CurlLibrary& curl, Env& env, HttpOptions options)
@@ -210,7 +234,7 @@ class CurlHttp final : public Http {
     CURL* const handle = curl_.easy_init();
     CFS_CHECK(handle != nullptr);
     const auto set = [this, handle](CURLoption option, auto value) {
-      curl_.easy_setopt(handle, option, value);
+      return curl_.easy_setopt(handle, option, value);
     };
     const HttpRequest& request = transfer.request;
     set(CURLOPT_URL, request.url.c_str());
@@ -224,7 +248,10 @@ class CurlHttp final : public Http {
     if (!options_.authorities.empty()) {
       std::string& text = options_.authorities;
       curl_blob trusted{text.data(), text.size(), CURL_BLOB_NOCOPY};
-      set(CURLOPT_CAINFO_BLOB, &trusted);
+      if (set(CURLOPT_CAINFO_BLOB, &trusted) != CURLE_OK) {
+        if (!certificates_) certificates_.emplace(text);
+        set(CURLOPT_CAINFO, certificates_->path());
+      }
     }
     if (request.method == "PUT") {
       std::size_t size = 0;
@@ -280,6 +307,7 @@ class CurlHttp final : public Http {
   std::vector<std::shared_ptr<Transfer>> queued_;         // guarded by the lock
   bool stopping_ = false;                                 // likewise
   std::map<CURL*, std::shared_ptr<Transfer>> under_way_;  // the thread's
+  std::optional<CertificateFile> certificates_;           // the thread's
   std::thread thread_;
 };
 
