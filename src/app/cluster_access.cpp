@@ -1,5 +1,6 @@
 #include "app/cluster_access.h"
 
+#include <openssl/evp.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,6 +18,16 @@
 namespace claudefs::app {
 
 namespace {
+
+// All certificates of a cluster use it.
+Result<void> check_ed25519() {
+  EVP_SIGNATURE* algorithm = EVP_SIGNATURE_fetch(nullptr, "ED25519", nullptr);
+  if (algorithm == nullptr)
+    return fail(Errc::unsupported,
+                "OpenSSL offers no Ed25519 on this machine: ClaudeFS cannot run in FIPS mode");
+  EVP_SIGNATURE_free(algorithm);
+  return {};
+}
 
 // A user who lost the file must not be led to create a new cluster, because the data is in the old one.
 std::string where_to_look(const std::string& missing) {
@@ -43,6 +54,7 @@ void warn_of_readers(const std::string& path) {
 }  // namespace
 
 Result<cluster::ClusterSpec> load_cluster_file(const std::string& path) {
+  TRY(check_ed25519());
   Result<std::string> text = read_file(path);
   if (!text && text.error().code == Errc::not_found)
     return fail(Errc::not_configured,
@@ -105,6 +117,7 @@ std::vector<std::string> addresses_of(const cluster::ClusterSpec& spec) {
 
 Result<cluster::ClusterSpec> make_cluster(std::string name, std::vector<cluster::NodeSpec> nodes, u16 shards,
                                           u32 trash_hours) {
+  TRY(check_ed25519());
   cluster::ClusterSpec spec;
   spec.name = std::move(name);
   spec.nodes = std::move(nodes);

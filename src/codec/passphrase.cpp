@@ -21,7 +21,9 @@ Result<SecretKey> key_from_passphrase(std::string_view passphrase, ByteSpan salt
                      reinterpret_cast<const unsigned char*>(salt.data()), salt.size(), u64{1} << cost.log_n,
                      cost.r, cost.p, kMemoryMost + 16_MiB, reinterpret_cast<unsigned char*>(out.bytes.data()),
                      out.bytes.size()) != 1)
-    return fail(Errc::unsupported, "there is too little memory to make a key from the passphrase");
+    return fail(Errc::unsupported,
+                "no key can be derived from the passphrase: too little memory, or OpenSSL forbids scrypt "
+                "(FIPS mode)");
   return out;
 }
 

@@ -251,6 +251,10 @@ Error TlsStream::why_failed(WallTime now) {
   if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_UNSUPPORTED_PROTOCOL ||
       reason == SSL_R_HTTP_REQUEST || reason == SSL_R_UNEXPECTED_MESSAGE)
     return {Errc::unsupported, fmt::format("{} does not speak TLS 1.3: {}", peer(), text)};
+  if (reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
+    return {Errc::corrupt,
+            fmt::format("{}: TLS failed: {}; OpenSSL's policy must allow Ed25519 on both machines", peer(),
+                        text)};
   return {Errc::corrupt, fmt::format("{}: TLS failed: {}", peer(), text)};
 }
 
