@@ -66,6 +66,7 @@ std::string newest_copy_text(const node::AskCopiesReply& copies, u64 now) {
   std::string out = kept.empty() ? "no copy of the metadata yet"
                                  : "newest copy of the metadata: " +
                                        span_text(now - std::min(now, unix_seconds(kept.back().at))) + " old";
+  if (!kept.empty() && !kept.back().is_complete()) out += ", incomplete";
   if (!copies.error.empty()) out += "; the last try failed: " + copies.error;
   return out + "\n";
 }
@@ -78,7 +79,7 @@ std::string copies_text(const node::AskCopiesReply& copies, u64 now) {
     std::vector<std::vector<std::string>> rows = {{"time", "age", "rows"}};
     for (const node::KeptCopy& copy : copies.copies.kept)
       rows.push_back({copy_time(copy.at), span_text(now - std::min(now, unix_seconds(copy.at))),
-                      format_size(copy.bytes)});
+                      format_size(copy.bytes) + (copy.is_complete() ? "" : " (incomplete)")});
     out = format_table(rows);
   }
   if (copies.keep != 0) out += fmt::format("Copies are kept for {}.\n", span_text(copies.keep));
@@ -89,7 +90,10 @@ std::string copies_text(const node::AskCopiesReply& copies, u64 now) {
 nlohmann::json copies_json(const node::AskCopiesReply& copies) {
   nlohmann::json list = nlohmann::json::array();
   for (const node::KeptCopy& copy : copies.copies.kept)
-    list.push_back({{"time", copy_time(copy.at)}, {"seconds", unix_seconds(copy.at)}, {"bytes", copy.bytes}});
+    list.push_back({{"time", copy_time(copy.at)},
+                    {"seconds", unix_seconds(copy.at)},
+                    {"bytes", copy.bytes},
+                    {"complete", copy.is_complete()}});
   return {{"copies", list}, {"keep", copies.keep}, {"last_error", copies.error}};
 }
 

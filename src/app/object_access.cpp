@@ -1,6 +1,8 @@
 #include "app/object_access.h"
 
 #include <cstdlib>
+#include <cstring>
+#include <ctime>
 #include <nlohmann/json.hpp>
 
 #include <fmt/format.h>
@@ -31,6 +33,33 @@ Result<objects::S3Credentials> ask_for_credentials() {
   if (out.key.empty() || out.secret.empty())
     return fail(Errc::not_configured, "the store needs an access key and its secret key");
   return out;
+}
+
+// The credentials file comes first, as with the AWS tools. In the config file, sections have other names.
+Result<StoreProfile> find_aws_profile(const std::string& credentials_file) {
+  const std::string name = variable("AWS_PROFILE", "default");
+  const Result<std::string> file = read_file(credentials_file);
+  Result<StoreProfile> found = file ? read_profile(*file, name) : fail(file.error());
+  if (found) return found;
+  const std::string config =
+      read_file(variable("AWS_CONFIG_FILE", variable("HOME", "/root") + "/.aws/config")).value_or("");
+  const Result<StoreProfile> configured = read_profile(config, name == "default" ? name : "profile " + name);
+  return configured ? configured : found;
+}
+
+// `printed` is the output of a credential_process.
+void print_expiration(const std::string& printed) {
+  constexpr i64 kRenewalMinutes = 20;  // of claudefs-renew.timer
+  nlohmann::json all = nlohmann::json::parse(printed, nullptr, false);
+  if (!all.is_object() || !all["Expiration"].is_string()) return;
+  const std::string text = all["Expiration"].get<std::string>();
+  std::tm time{}, zone{};
+  const char* rest = ::strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S", &time);
+  if (rest == nullptr || ::strptime(rest + std::strspn(rest, ".0123456789"), "%z", &zone) == nullptr) return;
+  const i64 minutes = std::max<i64>(0, ::timegm(&time) - zone.tm_gmtoff - std::time(nullptr)) / 60;
+  fmt::print(
+      stderr, "The credentials expire in {} min{}.\n", minutes,
+      minutes <= kRenewalMinutes ? ", too soon for claudefs-renew.timer: ask for a longer duration" : "");
 }
 
 }  // namespace
@@ -101,13 +130,12 @@ Result<objects::S3Credentials> find_credentials() {
   if (is_whole(out)) return out;
   const std::string path =
       variable("AWS_SHARED_CREDENTIALS_FILE", variable("HOME", "/root") + "/.aws/credentials");
-  const Result<std::string> file = read_file(path);
-  const Result<StoreProfile> found =
-      file ? read_profile(*file, variable("AWS_PROFILE", "default")) : fail(file.error());
+  const Result<StoreProfile> found = find_aws_profile(path);
   if (found && is_whole(found->keys)) return found->keys;
   if (found) {
     TRY_ASSIGN(const std::string printed, output_of(found->command));
     Result<objects::S3Credentials> keys = parse_printed_keys(printed);
+    print_expiration(printed);
     return keys ? keys : fail(keys.error().code, fmt::format("`{}`: {}", found->command, keys.error().text));
   }
   if (has_terminal()) return ask_for_credentials();

@@ -60,6 +60,10 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
     gauge("claudefs_metadata_copy_timestamp_seconds",
           "The time of the newest copy of the metadata in the object store. Only one node says it.",
           static_cast<u64>(meta::time_of(copier->newest()).seconds));
+  if (const auto age = node.copier() != nullptr ? node.copier()->backup_age() : std::nullopt)
+    gauge("claudefs_backup_age_seconds",
+          "Age of the newest complete backup in the object store. Only one node reports it.",
+          static_cast<u64>(*age / std::chrono::seconds(1)));
   const meta::SplitFigures& directories = *node.options().split.figures;
   counter("claudefs_directory_splits_total", "Directories that this node, as a leader, split.",
           directories.splits);
@@ -88,8 +92,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
             static_cast<double>(status.commit.value), labels);
     // A gauge, because the name of a counter must end in _total.
     set.add(MetricKind::gauge, "claudefs_raft_commit_index",
-            "The former name of claudefs_raft_commit_index_total.",
-            static_cast<double>(status.commit.value), labels);
+            "The former name of claudefs_raft_commit_index_total.", static_cast<double>(status.commit.value),
+            labels);
   }
   gauge("claudefs_raft_lagging_members", "Followers of led shards that do not follow closely.", lagging);
   gauge("claudefs_raft_replicas_stopped", "Replicas that wait for a newer release on this node.", stopped);

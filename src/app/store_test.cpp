@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 
 namespace claudefs::app {
 namespace {
@@ -71,12 +72,32 @@ class StoreTest {
   bool written_ = false;
 };
 
+// Without ListBucket, S3 answers a GET of a missing object with 403.
+std::string bucket_policy(const objects::S3Options& options) {
+  const std::string bucket = "arn:aws:s3:::" + options.bucket;
+  const nlohmann::json on_objects = {{"Effect", "Allow"},
+                                     {"Action", {"s3:GetObject", "s3:PutObject", "s3:DeleteObject"}},
+                                     {"Resource", fmt::format("{}/{}*", bucket, options.prefix)}};
+  const nlohmann::json on_bucket = {{"Effect", "Allow"}, {"Action", "s3:ListBucket"}, {"Resource", bucket}};
+  const nlohmann::json policy = {{"Version", "2012-10-17"}, {"Statement", {on_objects, on_bucket}}};
+  return policy.dump(2, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
 }  // namespace
 
-Task<Result<void>> test_store(runtime::Env& env, ObjectStore& store, u64 size,
+Task<Result<void>> test_store(runtime::Env& env, StoreAccess access, u64 size,
                               std::vector<StoreStep>& passed) {
-  StoreTest test(env, store, size, passed);
-  co_return co_await test.run().result();
+  access.options.on_delete_marker = [] {
+    fmt::print(stderr,
+               "Warning: this bucket keeps versions, so deleted objects still take space. Add a lifecycle "
+               "rule that expires noncurrent versions and delete markers.\n");
+  };
+  const OpenedStore opened = co_await open_store(env, access);
+  StoreTest test(env, *opened.store, size, passed);
+  const Result<void> done = co_await test.run().result();
+  if (!done && done.error().text.contains("AccessDenied"))
+    fmt::print(stderr, "The access key needs this policy:\n{}\n", bucket_policy(access.options));
+  co_return done;
 }
 
 }  // namespace claudefs::app

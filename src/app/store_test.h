@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "objects/object_store.h"
+#include "app/object_access.h"
 #include "runtime/env.h"
 
 namespace claudefs::app {
@@ -16,8 +16,9 @@ struct StoreStep {
   u64 bytes = 0;
   double seconds = 0;
 };
-// Writes an object of `size` bytes, reads it, and removes it. `passed` gets the steps that succeed.
-runtime::Task<Result<void>> test_store(runtime::Env& env, objects::ObjectStore& store, u64 size,
+// Writes an object of `size` bytes, reads it, and removes it. `passed` gets the steps that succeed. Prints
+// advice on the bucket's settings to standard error.
+runtime::Task<Result<void>> test_store(runtime::Env& env, StoreAccess access, u64 size,
                                        std::vector<StoreStep>& passed);
 
 }  // namespace claudefs::app

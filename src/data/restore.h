@@ -1,7 +1,10 @@
 // The content of a lost cluster, for a new one whose shards are being restored (meta/restore.h).
 #pragma once
 
+#include <set>
+
 #include "cluster/shard_call.h"
+#include "meta/restore.h"
 #include "net/certificates.h"
 #include "objects/object_store.h"
 
@@ -9,13 +12,25 @@ namespace claudefs::data {
 
 inline constexpr std::string_view kObjectCounter =
     "blob";  // a shard's row with the number of its last object
+
+// What a shard's rows say about uploads at the backup's moment. Give it all rows in the order of the backup.
+struct UploadsAtBackup {
+  void put(const meta::Row& row);
+  void remove(std::string_view key);
+  u64 last = 0;             // number of the last one that had begun
+  std::set<u64> in_flight;  // numbers of those that had not ended
+};
+
 struct LaterObjects {
-  u64 last = 0;          // what the counter stood at in the copy of the shard's rows
+  UploadsAtBackup uploads;
+  u64 awaited = 0;       // the backup waited for objects up to here
   u64 until = 0;         // objects up to here may be there, with any gaps
   bool and_more = true;  // and later ones, too
+  // Of another generation, whose segment ids mean other content. They are only entered, to be deleted one
+  // day.
+  bool foreign = false;
 };
-// Objects that went to the store after the copy of this shard's rows was made. Router and store outlive the
-// call.
+// Objects that reached the store after the backup's moment. Router and store outlive the call.
 runtime::Task<Result<void>> adopt_later_objects(cluster::Router& router, objects::ObjectStore& store,
                                                 net::ClusterId cluster, ShardId shard, LaterObjects later);
 

@@ -21,10 +21,24 @@ u64 span_of(runtime::Duration age) {
   return static_cast<u64>(out / 1ms);
 }
 
+Task<Result<std::set<CopyObject>>> objects_of_first_readable(CopyStore objects, std::vector<u64> numbers) {
+  for (const u64 number : numbers)
+    if (const std::optional<MetadataCopy> copy = co_await objects.find_copy(number))
+      co_return objects_of(*copy);
+  co_return std::set<CopyObject>();
+}
+
 }  // namespace
+
+const KeptCopy* newest_complete(const std::vector<KeptCopy>& kept) {
+  const auto found =
+      std::find_if(kept.rbegin(), kept.rend(), [](const KeptCopy& copy) { return copy.is_complete(); });
+  return found == kept.rend() ? nullptr : &*found;
+}
 
 std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep) {
   std::vector<KeptCopy> stay, go;
+  const KeptCopy* const complete = newest_complete(kept);
   for (std::size_t i = 0; i < kept.size(); ++i) {
     const KeptCopy& copy = kept[i];
     const u64 at = milliseconds_of(copy.at);
@@ -32,25 +46,27 @@ std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, r
     const runtime::Duration age = std::chrono::milliseconds(milliseconds_of(std::max(now, copy.at)) - at);
     const u64 span = span_of(age);
     const bool is_first = stay.empty() || milliseconds_of(stay.back().at) / span != at / span;
-    (i + kLeast >= kept.size() || (age <= keep && is_first) ? stay : go).push_back(copy);
+    (i + kLeast >= kept.size() || (age <= keep && (is_first || &copy == complete)) ? stay : go)
+        .push_back(copy);
   }
   kept = std::move(stay);
   return go;
 }
 
 Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> others) {
-  const Result<MetadataCopy> copy = co_await objects.get_copy(number).result();
-  if (!copy && copy.error().code == Errc::not_found) co_return Result<void>();  // an earlier call has done it
-  if (!copy) co_return fail(copy.error());
+  const std::optional<MetadataCopy> copy = co_await objects.find_copy(number);
+  if (!copy) co_return Result<void>();  // an earlier call has done it
   std::set<CopyObject> gone = objects_of(*copy);
-  for (const u64 other : others) {
-    const Result<MetadataCopy> stays = co_await objects.get_copy(other).result();
-    if (!stays && stays.error().code == Errc::not_found) continue;  // nobody can open that one any more
-    if (!stays) co_return fail(stays.error());
+  std::ranges::sort(others);
+  const auto [first, last] = std::ranges::equal_range(others, number);
+  const std::vector<std::vector<u64>> sides{{std::make_reverse_iterator(first), others.rend()},
+                                            {last, others.end()}};
+  for (const std::vector<u64>& side : sides) {
+    const std::set<CopyObject> shared = co_await objects_of_first_readable(objects, side);
     if (CFS_MUTANT(node_copy_takes_shared_objects,
                    "node: a copy that goes takes along objects that others name"))
       continue;
-    for (const CopyObject& object : objects_of(*stays)) gone.erase(object);
+    for (const CopyObject& object : shared) gone.erase(object);
   }
   gone.erase(description_of(number));
   for (const CopyObject& object : gone) co_await objects.remove(object);

@@ -7,12 +7,15 @@ namespace claudefs::node {
 
 // Takes out of `kept` what need not stay. These stay: the two newest, and of those that are younger than
 // `keep` one every ten minutes of the last hour, one an hour of the last day, and one a day before that.
+// So does the newest complete one, while it is younger than `keep`.
 std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep);
 
-// Deletes the objects that only this copy names. A copy shares objects with the ones before and after it, so
-// `others` are these two, as far as they exist. May be called again if it fails.
+// Deletes the objects that only this copy names. It shares objects with its nearest readable neighbours
+// among `others`. May be called again if it fails.
 runtime::Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> others);
 // Deletes what there is of a copy that was begun and has no description.
 runtime::Task<Result<void>> remove_unfinished_copy(CopyStore objects, u64 number, u16 shards);
+
+const KeptCopy* newest_complete(const std::vector<KeptCopy>& kept);  // or nullptr
 
 }  // namespace claudefs::node

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "node/backup_guard.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::node {
@@ -15,33 +16,40 @@ using runtime::Task;
 namespace {
 
 constexpr runtime::Duration kCopyRound = 1s;
-constexpr runtime::Duration kFailedWait = 1min;
+constexpr runtime::Duration kFailedWait = 15s;
+constexpr runtime::Duration kAlertFailingAfter = 1min;
+constexpr runtime::Duration kAlertStaleAfter = 5min;
 constexpr u64 kMomentAhead = 3000;  // milliseconds, in which all leaders hear of it
 constexpr runtime::Duration kShardWithin = 1h;
 constexpr runtime::Duration kContentWithin = 10min;
 
-CopiesRecord known_copies(const meta::ReadContext& state) {
-  const std::optional<meta::NoteCopies> row = meta::noted_copies(state);
-  return row ? wire::decode<CopiesRecord>(row->record).value_or(CopiesRecord{}) : CopiesRecord{};
-}
-
 std::vector<Buffer> one_piece(const Buffer& piece) { return std::vector<Buffer>(1, piece); }
 
-// The copies before and after `number` that exist.
-std::vector<u64> beside(const CopiesRecord& copies, u64 number) {
-  std::vector<u64> all, out;
+std::vector<u64> backup_numbers(const CopiesRecord& copies) {
+  std::vector<u64> all;
   for (const auto* list : {&copies.kept, &copies.going})
     for (const KeptCopy& copy : *list) all.push_back(copy.number);
-  std::ranges::sort(all);
-  const auto at = std::ranges::lower_bound(all, number);
-  if (at != all.begin()) out.push_back(*std::prev(at));
-  if (at != all.end() && std::next(at) != all.end()) out.push_back(*std::next(at));
-  return out;
+  return all;
+}
+
+// Only the operator gives backups up, by naming a new store. What a store answers never does.
+void abandon_before(CopiesRecord& copies, u64 number) {
+  const auto end = std::ranges::lower_bound(copies.kept, number, {}, &KeptCopy::number);
+  copies.going.insert(copies.going.end(), copies.kept.begin(), end);
+  copies.kept.erase(copies.kept.begin(), end);
 }
 
 }  // namespace
 
+MetadataCopier::MetadataCopier(CopierParts parts, CopyPace pace)
+    : parts_(std::move(parts)),
+      pace_(pace),
+      guard_(std::make_shared<BackupGuard>(parts_)),
+      store_since_(parts_.env.now()) {}
+
 void MetadataCopier::add_to(meta::ShardService& service, const std::shared_ptr<MetadataCopier>& self) {
+  BackupGuard::add_to(service, self->guard_);
+  service.add_alert_source([self](std::vector<cluster::Alert>& alerts) { self->add_alerts(alerts); });
   service.add_leader_task([self](ShardId shard, Term) { return self->lead(shard); });
   service.add_procedure(AskCopies::kKind, [self](ShardId shard, cluster::RequestId, Buffer) {
     return self->say_copies(shard);
@@ -50,20 +58,29 @@ void MetadataCopier::add_to(meta::ShardService& service, const std::shared_ptr<M
 
 Task<void> MetadataCopier::lead(ShardId shard) {
   if (shard != ShardId{0}) co_return;
-  last_.reset();
+  place_.reset();
+  failing_since_.reset();
+  store_since_ = parts_.env.now();
   error_.clear();
   runtime::Instant next = parts_.env.now();
   for (;;) {
     co_await runtime::sleep_until_round(parts_.env.executor(), kCopyRound);
-    if (parts_.env.now() < next || !parts_.store || parts_.store() == nullptr) continue;
+    if (parts_.store() == nullptr) {
+      store_since_ = parts_.env.now();
+      failing_since_.reset();
+      continue;
+    }
+    if (parts_.env.now() < next) continue;
     const meta::ReadContext& state = parts_.service.machine(shard)->reader();
     if (meta::level_of(state) < 2) continue;
     CopiesRecord known = known_copies(state);
     if (!known.kept.empty() && !is_due(known.kept.back().at)) continue;
+    gathering_ = {};
     const Result<void> done = co_await copy_all(std::move(known)).result();
     error_ = done ? "" : done.error().text;
+    failing_since_ = done ? std::nullopt : std::optional(failing_since_.value_or(parts_.env.now()));
     // Copies of much that changes take at most half of the time.
-    next = parts_.env.now() + (done ? gathering_ : kFailedWait);
+    next = parts_.env.now() + (done ? gathering_ : gathering_ + kFailedWait);
     if (!done)
       log::warn("tier", "the metadata could not be copied to the object store; it will be tried again",
                 {log::kv("error", done.error().to_string())});
@@ -90,6 +107,30 @@ meta::Hlc MetadataCopier::newest() const {
   return copies.kept.empty() ? meta::Hlc{} : copies.kept.back().at;
 }
 
+std::optional<runtime::Duration> MetadataCopier::backup_age() const {
+  if (!parts_.service.leads(ShardId{0}) || parts_.store() == nullptr) return std::nullopt;
+  const CopiesRecord copies = known_copies(parts_.service.machine(ShardId{0})->reader());
+  const auto age_of = [now = meta::time_of(meta::hlc_of(parts_.env.wall_now()))](const KeptCopy& copy) {
+    return runtime::Duration(
+        std::chrono::seconds(std::max<i64>(0, now.seconds - meta::time_of(copy.at).seconds)));
+  };
+  if (const KeptCopy* complete = newest_complete(copies.kept)) return age_of(*complete);
+  return copies.kept.empty() ? parts_.env.now() - store_since_ : age_of(copies.kept.front());
+}
+
+void MetadataCopier::add_alerts(std::vector<cluster::Alert>& alerts) const {
+  const std::optional<runtime::Duration> age = backup_age();
+  if (!age) return;
+  if (*age > kAlertStaleAfter)
+    alerts.push_back(
+        {"backup_stale",
+         fmt::format(
+             "the object store has no complete backup of the last {} minutes: {}", *age / 1min,
+             error_.empty() ? "uploads are behind; `claudefs tier status` shows by how much" : error_)});
+  else if (failing_since_ && parts_.env.now() - *failing_since_ > kAlertFailingAfter)
+    alerts.push_back({"backup_failing", "backups to the object store fail: " + error_});
+}
+
 Task<Result<Buffer>> MetadataCopier::say_copies(ShardId shard) {
   co_await parts_.service.barrier(shard);
   const meta::ReadContext& state = parts_.service.machine(shard)->reader();
@@ -108,19 +149,16 @@ Task<Result<void>> MetadataCopier::note(CopiesRecord copies, std::optional<meta:
 }
 
 // The last copy that was begun may be done though the record does not say so, if the leader ended in between.
-// And the operator may have chosen another place, where the copies are not.
 Task<Result<CopiesRecord>> MetadataCopier::with_last(CopyStore objects, CopiesRecord known) {
-  const bool is_done = known.begun != 0 && !known.kept.empty() && known.kept.back().number == known.begun;
-  if (is_done && last_) co_return known;
-  Result<CopiesRecord> stored = co_await objects.get_record().result();
-  if (!stored && stored.error().code != Errc::not_found) co_return fail(stored.error());
-  // A new cluster with the file of a lost one must not write over what is left of that.
-  if (stored && known.begun == 0)
+  if (known.begun == 0) {
+    // A new cluster with the file of a lost one must not write over what is left of that.
+    if (!co_await objects.has(backup_list(0))) co_return known;
     co_return fail(Errc::exists,
                    "the object store has metadata of this cluster that the cluster does not know: bring "
                    "them back first (`claudefs repair --from-s3`), or take another prefix");
-  if (!stored) known = CopiesRecord{known.begun, {}, {}};
-  if (known.begun == 0 || is_done) co_return known;
+  }
+  if (!known.kept.empty() && known.kept.back().number == known.begun) co_return known;
+  std::optional<CopiesRecord> stored = co_await objects.find_record(generation_of(known.begun));
   if (stored && stored->begun == known.begun) co_return std::move(*stored);
   co_await remove_unfinished_copy(objects, known.begun, parts_.service.shard_count());
   co_return known;
@@ -128,21 +166,19 @@ Task<Result<CopiesRecord>> MetadataCopier::with_last(CopyStore objects, CopiesRe
 
 // What the next copy adds to. Without it, all shards write all of their rows.
 Task<Result<MetadataCopy>> MetadataCopier::base(CopyStore objects, CopiesRecord known) {
-  if (known.kept.empty()) co_return MetadataCopy{};
-  const u64 number = known.kept.back().number;
-  if (last_ && last_->about.number == number) co_return *last_;
-  Result<MetadataCopy> stored = co_await objects.get_copy(number).result();
-  if (!stored && stored.error().code != Errc::not_found) co_return fail(stored.error());
-  co_return stored ? std::move(*stored) : MetadataCopy{};
+  if (known.kept.empty() || generation_of(known.kept.back().number) != generation_of(known.begun))
+    co_return MetadataCopy{};
+  std::optional<MetadataCopy> intact = co_await guard_->verify(objects, known.kept.back().number);
+  co_return intact ? std::move(*intact) : MetadataCopy{};
 }
 
 Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   const std::shared_ptr<objects::ObjectStore> store = parts_.store();
   if (store == nullptr) co_return Result<void>();
   const CopyStore objects = objects_in(*store);
-  if (place_.lock() != store) last_.reset();
-  place_ = store;
+  const std::optional<StoreClaim> claim = co_await guard_->confirm_owner();
   known = co_await with_last(objects, std::move(known));
+  if (claim) abandon_before(known, claim->first_backup);
   MetadataCopy before = co_await base(objects, known);
   ++known.begun;
   co_await note(known, meta::hlc_of(parts_.env.wall_now()));
@@ -150,13 +186,19 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   MetadataCopy copy = co_await gather(objects, known.begun, std::move(before));
   gathering_ = parts_.env.now() - began;
   co_await wait_for_content(copy);
+  co_await guard_->confirm_owner();
   co_await objects.put(description_of(known.begun), one_piece(wire::encode(copy)));
+  if (place_.lock() != store) {  // some nodes may still have written to the previous store
+    if (!co_await guard_->verify(objects, known.begun))
+      co_return fail(Errc::corrupt, "a part of the new backup is not in the store");
+    place_ = store;
+  }
   known.kept.push_back(copy.about);
   const runtime::Duration stay = keep(parts_.service.machine(ShardId{0})->reader());
   for (const KeptCopy& old : take_surplus(known.kept, copy.about.at, stay)) known.going.push_back(old);
-  co_await objects.put(kNewestCopy, one_piece(wire::encode(known)));
+  co_await objects.put(backup_list(generation_of(known.begun)), one_piece(wire::encode(known)));
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");
-  last_ = std::move(copy);
+  guard_->note_backup(copy);
   co_await note(known, std::nullopt);
   co_return co_await drop(objects, std::move(known)).result();
 }
@@ -165,7 +207,8 @@ Task<Result<void>> MetadataCopier::drop(CopyStore objects, CopiesRecord known) {
   if (known.going.empty()) co_return Result<void>();
   while (!known.going.empty()) {
     const u64 number = known.going.front().number;
-    co_await remove_copy(objects, number, beside(known, number));
+    co_await guard_->confirm_owner();
+    co_await remove_copy(objects, number, backup_numbers(known));
     known.going.erase(known.going.begin());
   }
   co_return co_await note(known, std::nullopt).result();  // content that only they needed may go now
@@ -210,8 +253,8 @@ Task<Result<ShardCopyReply>> MetadataCopier::wait_for(ShardId shard, u64 number)
 }
 
 // The copy counts when the content that it names is in the store as well. If that takes too long, an older
-// state of everything would be worse than a newer one that lacks something.
-Task<void> MetadataCopier::wait_for_content(MetadataCopy& copy) {
+// state of everything would be worse than a newer one that lacks something, so it is listed as incomplete.
+Task<Result<void>> MetadataCopier::wait_for_content(MetadataCopy& copy) {
   const runtime::Instant end = parts_.env.now() + kContentWithin;
   meta::Hlc stamp{};  // objects that were begun later have nothing that the copy names
   std::vector<ShardId> left;
@@ -223,6 +266,7 @@ Task<void> MetadataCopier::wait_for_content(MetadataCopy& copy) {
     const auto answers = co_await runtime::join_all(parts_.env.executor(), std::move(asked));
     std::vector<ShardId> still;
     for (std::size_t i = 0; i < left.size(); ++i) {
+      if (!answers[i] && answers[i].error().code == Errc::conflict) co_return fail(answers[i].error());
       if (answers[i]) copy.shards[left[i].value].last_object = answers[i]->last_object;
       if (answers[i]) stamp = std::max(stamp, answers[i]->stamp);
       if (!answers[i] || !answers[i]->stored) still.push_back(left[i]);
@@ -231,6 +275,7 @@ Task<void> MetadataCopier::wait_for_content(MetadataCopy& copy) {
     if (!left.empty()) co_await parts_.env.executor().sleep(1s);
   }
   copy.about.complete = left.empty() ? stamp : meta::Hlc{~u64{0}};
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::node

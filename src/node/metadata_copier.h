@@ -30,17 +30,23 @@ struct CopyPace {
   runtime::Duration keep = std::chrono::hours(24);  // unless the operator has said how long
 };
 
+class BackupGuard;
+
 class MetadataCopier {
  public:
-  MetadataCopier(CopierParts parts, CopyPace pace) : parts_(std::move(parts)), pace_(pace) {}
+  MetadataCopier(CopierParts parts, CopyPace pace);
   // Registers its part with the service, which it must outlive.
   static void add_to(meta::ShardService& service, const std::shared_ptr<MetadataCopier>& self);
   // Of the newest copy, as far as this node knows; 0: it does not lead shard 0, or there is none.
   meta::Hlc newest() const;
+  // Of the newest complete backup; without one, for how long one is awaited. Nothing: this node does not lead
+  // shard 0, or there is no store.
+  std::optional<runtime::Duration> backup_age() const;
 
  private:
   runtime::Task<void> lead(ShardId shard);
   runtime::Task<Result<Buffer>> say_copies(ShardId shard);
+  void add_alerts(std::vector<cluster::Alert>& alerts) const;
   bool is_due(meta::Hlc last) const;
   runtime::Duration keep(const meta::ReadContext& state) const;
   CopyStore objects_in(objects::ObjectStore& store) const {
@@ -54,14 +60,16 @@ class MetadataCopier {
   runtime::Task<Result<MetadataCopy>> base(CopyStore objects, CopiesRecord known);
   runtime::Task<Result<MetadataCopy>> gather(CopyStore objects, u64 number, MetadataCopy before);
   runtime::Task<Result<ShardCopyReply>> wait_for(ShardId shard, u64 number);
-  runtime::Task<void> wait_for_content(MetadataCopy& copy);
+  runtime::Task<Result<void>> wait_for_content(MetadataCopy& copy);
 
   const CopierParts parts_;
   const CopyPace pace_;
-  std::optional<MetadataCopy> last_;           // that this leader has made
-  std::weak_ptr<objects::ObjectStore> place_;  // where it is
+  const std::shared_ptr<BackupGuard> guard_;
+  std::weak_ptr<objects::ObjectStore> place_;  // of the last copy that this leader has made
   std::string error_;
-  runtime::Duration gathering_{};  // how long that took the last time
+  std::optional<runtime::Instant> failing_since_;
+  runtime::Instant store_since_{};  // since when this leader has a store
+  runtime::Duration gathering_{};   // how long that took the last time
 };
 
 }  // namespace claudefs::node

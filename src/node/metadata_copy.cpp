@@ -65,6 +65,13 @@ Result<T> only_piece(const std::vector<Buffer>& pieces) {
   return wire::decode<T>(pieces.front());
 }
 
+template <class T>
+Result<std::optional<T>> only_piece_if_any(const std::optional<std::vector<Buffer>>& pieces) {
+  if (!pieces) return std::nullopt;
+  TRY_ASSIGN(T value, only_piece<T>(*pieces));
+  return value;
+}
+
 }  // namespace
 
 std::set<CopyObject> objects_of(const MetadataCopy& copy) {
@@ -79,7 +86,8 @@ std::set<CopyObject> objects_of(const MetadataCopy& copy) {
 
 std::string newest_copy_name(const net::ClusterId& cluster) { return hex_text(cluster) + "/newest-metadata"; }
 std::string name_of(const net::ClusterId& cluster, const CopyObject& object) {
-  if (object == kNewestCopy) return newest_copy_name(cluster);
+  if (const u64 generation = generation_of(object.copy); object == backup_list(generation))
+    return newest_copy_name(cluster) + (generation == 0 ? "" : fmt::format("-{}", generation));
   return fmt::format("{}/metadata/{:016x}/{:04x}-{:04x}", hex_text(cluster), object.copy, object.shard.value,
                      object.object);
 }
@@ -98,6 +106,25 @@ Task<Result<void>> CopyStore::put(CopyObject which, std::vector<Buffer> pieces) 
 
 Task<Result<std::vector<Buffer>>> CopyStore::get(CopyObject which) const {
   const Buffer object = co_await store_->get(name_of(cluster_, which), 0, kCopyObjectMost);
+  co_return co_await open(which, object).result();
+}
+
+Task<Result<std::optional<std::vector<Buffer>>>> CopyStore::find(CopyObject which) const {
+  using Found = std::optional<std::vector<Buffer>>;
+  const std::string name = name_of(cluster_, which);
+  std::optional<Buffer> before;
+  for (int attempt = 0; attempt < 3; ++attempt) {
+    const Result<Buffer> object = co_await store_->get(name, 0, kCopyObjectMost).result();
+    if (!object && !means_lost(object.error())) co_return fail(object.error());
+    if (!object || before == *object) co_return Found();  // one wrong reply may be the network's fault
+    Result<std::vector<Buffer>> pieces = co_await open(which, *object).result();
+    if (pieces) co_return Found(std::move(*pieces));
+    before = *object;
+  }
+  co_return fail(Errc::unavailable, fmt::format("the store returns different bytes each time for {}", name));
+}
+
+Task<Result<std::vector<Buffer>>> CopyStore::open(CopyObject which, Buffer object) const {
   const auto out = std::make_shared<Result<std::vector<Buffer>>>();
   co_await runtime::compute(*env_, 1, object.size(),
                             [=, secret = secret_](std::size_t) { *out = unpack(secret, which, object); });
@@ -106,7 +133,7 @@ Task<Result<std::vector<Buffer>>> CopyStore::get(CopyObject which) const {
 
 Task<Result<bool>> CopyStore::has(CopyObject which) const {
   const Result<Buffer> there = co_await store_->get(name_of(cluster_, which), 0, 1).result();
-  if (!there && there.error().code != Errc::not_found) co_return fail(there.error());
+  if (!there && !means_lost(there.error())) co_return fail(there.error());
   co_return there.has_value();
 }
 
@@ -114,14 +141,24 @@ Task<Result<void>> CopyStore::remove(CopyObject which) const {
   co_return co_await store_->remove(name_of(cluster_, which)).result();
 }
 
-Task<Result<CopiesRecord>> CopyStore::get_record() const {
-  const std::vector<Buffer> pieces = co_await get(kNewestCopy);
+Task<Result<CopiesRecord>> CopyStore::get_record(u64 generation) const {
+  const std::vector<Buffer> pieces = co_await get(backup_list(generation));
   co_return only_piece<CopiesRecord>(pieces);
 }
 
 Task<Result<MetadataCopy>> CopyStore::get_copy(u64 number) const {
   const std::vector<Buffer> pieces = co_await get(description_of(number));
   co_return only_piece<MetadataCopy>(pieces);
+}
+
+Task<Result<std::optional<CopiesRecord>>> CopyStore::find_record(u64 generation) const {
+  const auto pieces = co_await find(backup_list(generation));
+  co_return only_piece_if_any<CopiesRecord>(pieces);
+}
+
+Task<Result<std::optional<MetadataCopy>>> CopyStore::find_copy(u64 number) const {
+  const auto pieces = co_await find(description_of(number));
+  co_return only_piece_if_any<MetadataCopy>(pieces);
 }
 
 }  // namespace claudefs::node

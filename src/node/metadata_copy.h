@@ -14,6 +14,12 @@
 
 namespace claudefs::node {
 
+// Each restore begins a new generation. It is the high half of the numbers of backups and blobs, so a
+// restored cluster and its original never write the same name.
+inline constexpr u64 kGenerationMax = 4095;  // a blob's number has 44 bits
+constexpr u64 generation_of(u64 number) { return number >> 32; }
+constexpr u64 first_of_generation(u64 generation) { return generation << 32; }
+
 struct CopyPart {   // what a shard has written for one copy
   u64 copy = 0;     // for which
   u32 objects = 0;  // 0: it is so little that it lies in the copy's object of small parts
@@ -30,6 +36,7 @@ struct KeptCopy {
   meta::Hlc at{};        // it has all changes up to then, and none after
   meta::Hlc complete{};  // when the content that it names was in the store; the highest: some was missing
   u64 bytes = 0;         // of all rows that it names
+  bool is_complete() const { return complete != meta::Hlc{~u64{0}}; }
   static auto fields(auto& self) { return std::tie(self.number, self.at, self.complete, self.bytes); }
 };
 struct MetadataCopy {
@@ -57,7 +64,13 @@ struct CopyObject {
   auto operator<=>(const CopyObject&) const = default;
   static auto fields(auto& self) { return std::tie(self.copy, self.shard, self.object); }
 };
-inline constexpr CopyObject kNewestCopy{0, ShardId{0xffff}, 0};  // a CopiesRecord; the only one that changes
+// Only these two ever change: a CopiesRecord, and a sign that the cluster runs.
+inline CopyObject backup_list(u64 generation) {
+  return {first_of_generation(generation), ShardId{0xffff}, 0};
+}
+inline CopyObject heartbeat_of(u64 generation) {
+  return {first_of_generation(generation), ShardId{0xfffd}, 0};
+}
 inline CopyObject description_of(u64 copy) { return {copy, ShardId{0xffff}, 0}; }  // a MetadataCopy
 inline CopyObject small_parts_of(u64 copy) { return {copy, ShardId{0xfffe}, 0}; }  // pieces: each a SmallPart
 // All objects of which a copy consists, its description too.
@@ -65,6 +78,11 @@ std::set<CopyObject> objects_of(const MetadataCopy& copy);
 
 std::string newest_copy_name(const net::ClusterId& cluster);
 std::string name_of(const net::ClusterId& cluster, const CopyObject& object);  // behind the settings' prefix
+
+// The object is missing, empty or archived, as opposed to a store that fails.
+inline bool means_lost(const Error& error) {
+  return error.code == Errc::not_found || error.code == Errc::out_of_range || error.code == Errc::corrupt;
+}
 
 // The objects of a cluster's copies: compressed, and sealed with its secret. All of that is done on another
 // thread.
@@ -78,14 +96,23 @@ class CopyStore {
   // Errors: access_denied (another secret, or the object was changed), corrupt (another object), and those of
   // the store: not_found.
   runtime::Task<Result<std::vector<Buffer>>> get(CopyObject which) const;
+  // The same, but nothing if the object is missing or damaged for certain.
+  runtime::Task<Result<std::optional<std::vector<Buffer>>>> find(CopyObject which) const;
   runtime::Task<Result<bool>> has(CopyObject which) const;
   runtime::Task<Result<void>> remove(CopyObject which) const;
 
   // Objects of one piece.
-  runtime::Task<Result<CopiesRecord>> get_record() const;  // not_found: there are no copies
+  runtime::Task<Result<CopiesRecord>> get_record(u64 generation) const;  // not_found: there are no copies
   runtime::Task<Result<MetadataCopy>> get_copy(u64 number) const;
+  runtime::Task<Result<std::optional<CopiesRecord>>> find_record(u64 generation) const;
+  runtime::Task<Result<std::optional<MetadataCopy>>> find_copy(u64 number) const;
+
+  objects::ObjectStore& store() const { return *store_; }
+  const net::ClusterId& cluster() const { return cluster_; }
 
  private:
+  runtime::Task<Result<std::vector<Buffer>>> open(CopyObject which, Buffer object) const;
+
   runtime::Env* env_;
   objects::ObjectStore* store_;
   net::ClusterId cluster_;

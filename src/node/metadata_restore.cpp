@@ -2,7 +2,12 @@
 
 #include <algorithm>
 
+#include "base/hex.h"
 #include "data/restore.h"
+#include "meta/clients.h"
+#include "meta/restored_rows.h"
+#include "node/kept_copies.h"
+#include "node/store_claim.h"
 
 namespace claudefs::node {
 
@@ -18,25 +23,35 @@ class Restore {
       : parts_(std::move(parts)), objects_(parts_.env, parts_.store, parts_.spec.id, parts_.spec.secret) {}
 
   Task<Result<RestoreReport>> run() {
-    found_ = co_await find_copies(objects_, parts_.until);
+    const u64 generation = co_await newest_generation(objects_);
+    signs_ = co_await signs_of_life(objects_, generation);
+    found_ = co_await find_copies(objects_, parts_.until, true);
     const MetadataCopy& copy = found_.chosen;
     if (copy.shards.size() != parts_.spec.shards)
       co_return fail(Errc::invalid_argument,
                      fmt::format("the lost cluster had {} metadata shards, and the cluster file says {}",
                                  copy.shards.size(), parts_.spec.shards));
     report_.at = copy.about.at;
+    report_.damaged_backups = found_.damaged;
+    if (const KeptCopy* complete = newest_complete(found_.all.kept);
+        complete != nullptr && !copy.about.is_complete())
+      report_.complete_at = complete->at;
     co_await for_all_shards("looking for files", &Restore::look);
     if (!full_.empty() && !begun_) co_return fail(Errc::not_empty, full_);
     if (!full_.empty()) {  // an earlier try had brought everything, and ended some shards
       co_await for_all_shards("ending", &Restore::end);
       co_return report_;
     }
+    if (!parts_.only_reads && !parts_.take_over) co_await watch_original();
+    if (!parts_.only_reads) co_await take_over_store();
     co_await for_all_shards("emptying", &Restore::begin);
     co_await bring_rows();
     co_await for_all_shards("newer content", &Restore::adopt_later_objects);
     co_await for_all_shards("content", &Restore::forget_flash);
+    if (parts_.tier) co_await set_tier(*parts_.tier);
     if (!parts_.only_reads) co_await note_copies();
     co_await for_all_shards("ending", &Restore::end);
+    if (!parts_.only_reads) co_await restore_access_rules();
     co_return report_;
   }
 
@@ -52,6 +67,46 @@ class Restore {
       parts_.progress(what, shard, parts_.spec.shards);
       co_await (this->*step)(ShardId{shard});
     }
+    co_return Result<void>();
+  }
+
+  // The age of the newest backup proves nothing: backups may be slow, and this machine's clock wrong.
+  Task<Result<void>> watch_original() {
+    constexpr std::chrono::seconds kStep{5};
+    const u64 generation = generation_of(found_.all.begun);
+    for (std::chrono::seconds waited{0}; waited < kWatchOwnerFor; waited += kStep) {
+      parts_.progress("checking that the original cluster is gone", waited.count(), kWatchOwnerFor.count());
+      co_await parts_.env.executor().sleep(kStep);
+      if (co_await signs_of_life(objects_, generation) != signs_)
+        co_return fail(
+            Errc::busy,
+            "the original cluster still writes to this store, and a restore would take the store "
+            "away from it. To rehearse, use `claudefs tier open`, or restore from a copy of the bucket. To "
+            "replace the original, stop it, or pass --take-over");
+    }
+    co_return Result<void>();
+  }
+
+  // The list of a new generation fences the original, should it run or come back.
+  Task<Result<void>> take_over_store() {
+    const u64 unfinished = found_.all.begun + 1;
+    const u64 generation = generation_of(unfinished) + 1;
+    if (generation > kGenerationMax)
+      co_return fail(Errc::too_big,
+                     "this cluster was restored too often: copy its files with `claudefs tier open`");
+    const std::optional<StoreClaim> before = co_await check_store_owner(objects_, generation - 1);
+    for (const KeptCopy& kept : found_.all.kept)
+      if (kept.number >= found_.chosen.about.number)
+        last_of_generation_[generation_of(kept.number)].about = kept;
+    for (auto& [number, last] : last_of_generation_)
+      if (auto read = co_await objects_.find_copy(last.about.number)) last = std::move(*read);
+    found_.all.begun = first_of_generation(generation) + 1;
+    co_await objects_.put(backup_list(generation), std::vector<Buffer>(1, wire::encode(found_.all)));
+    StoreClaim claim = before.value_or(StoreClaim{hex_text(parts_.spec.id), parts_.spec.name});
+    claim.generation = generation;
+    co_await write_claim(&parts_.store, std::move(claim));
+    if (!co_await objects_.has(description_of(unfinished)))
+      co_await remove_unfinished_copy(objects_, unfinished, parts_.spec.shards);
     co_return Result<void>();
   }
 
@@ -116,9 +171,14 @@ class Restore {
     meta::PutRows op;
     op.removed = std::move(changed.removed);
     std::size_t bytes = 0;
-    for (const std::string& key : op.removed) bytes += key.size();
+    for (const std::string& key : op.removed) {
+      bytes += key.size();
+      uploads_[shard].remove(key);
+    }
     for (meta::Row& row : changed.rows) {
-      if (const auto last = meta::counter_in(row, data::kObjectCounter)) last_object_[shard] = *last;
+      uploads_[shard].put(row);
+      if (auto tier = meta::tier_in(row)) tier_ = std::move(*tier);
+      if (auto nodes = meta::node_map_in(row)) lost_nodes_ = std::move(*nodes);
       bytes += row.key.size() + row.value.size();
       op.rows.push_back(std::move(row));
       if (bytes < kRowBytesAtOnce) continue;
@@ -132,25 +192,65 @@ class Restore {
   // What the copy names may have got to the store later. A cluster that goes on must know all objects that
   // there are: it deletes them one day, and must not give their names to others.
   Task<Result<void>> adopt_later_objects(ShardId shard) {
-    const MetadataCopy& upto = parts_.only_reads ? found_.chosen : found_.newest;
-    const bool is_all = parts_.only_reads && upto.about.complete != meta::Hlc{~u64{0}};
-    co_return co_await data::adopt_later_objects(
-        parts_.router, parts_.store, parts_.spec.id, shard,
-        {last_object_[shard], upto.shards[shard.value].last_object, !is_all})
-        .result();
+    // AdoptBlob would count up to each object's number, one by one.
+    co_await set_blob_counter(shard, generation_of(found_.all.begun) + 1);
+    const MetadataCopy& chosen = found_.chosen;
+    const u64 own = generation_of(chosen.about.number);
+    const u64 end = parts_.only_reads ? own + 1 : generation_of(found_.all.begun);
+    for (u64 generation = own; generation < end; ++generation) {
+      data::LaterObjects later;
+      later.foreign = generation != own;
+      later.uploads =
+          later.foreign ? data::UploadsAtBackup{first_of_generation(generation), {}} : uploads_[shard];
+      later.until = later.awaited = later.foreign ? 0 : chosen.shards[shard.value].last_object;
+      if (const auto& last = last_of_generation_[generation].shards; shard.value < last.size())
+        later.until = std::max(later.until, last[shard.value].last_object);
+      later.and_more = !parts_.only_reads || !chosen.about.is_complete();
+      co_await data::adopt_later_objects(parts_.router, parts_.store, parts_.spec.id, shard,
+                                         std::move(later));
+    }
+    co_return Result<void>();
+  }
+  Task<Result<void>> set_blob_counter(ShardId shard, u64 generation) {
+    return put_row(shard, meta::counter_row(data::kObjectCounter, first_of_generation(generation)));
+  }
+  Task<Result<void>> put_row(ShardId shard, meta::Row row) {
+    meta::PutRows op;
+    op.rows.push_back(std::move(row));
+    co_await parts_.router.call(shard, std::move(op));
+    co_return Result<void>();
   }
   Task<Result<void>> forget_flash(ShardId shard) {
     const data::LostContent lost = co_await data::forget_flash(parts_.router, shard);
     report_.lost_segments += lost.segments;
     report_.lost_bytes += lost.bytes;
+    if (!parts_.only_reads) co_await set_blob_counter(shard, generation_of(found_.all.begun));
     co_return Result<void>();
   }
 
-  // The other copies stay, and the cluster keeps what they name. One more may have been begun.
+  // The backup names the original's bucket and credentials. No node must ever see those.
+  Task<Result<void>> set_tier(const meta::SetTier& given) {
+    tier_.state = meta::TierState::on;
+    ++tier_.version;
+    tier_.place = given.place;
+    tier_.credentials = given.credentials;
+    return put_row(ShardId{0}, meta::tier_row(tier_));
+  }
+
+  // These are part of the list of nodes, which is not restored.
+  Task<Result<void>> restore_access_rules() {
+    for (const cluster::NodeMap::Revoked& revoked : lost_nodes_.revoked) {
+      const meta::RevokeClient op{revoked.client};
+      co_await parts_.router.call(ShardId{0}, op);
+    }
+    if (lost_nodes_.tls_only) co_await parts_.router.call(ShardId{0}, meta::RequireTls());
+    co_return Result<void>();
+  }
+
+  // The other copies stay, and the cluster keeps what they name.
   Task<Result<void>> note_copies() {
     meta::NoteCopies op;
-    CopiesRecord& copies = found_.all;
-    ++copies.begun;
+    const CopiesRecord& copies = found_.all;
     for (const auto* list : {&copies.kept, &copies.going})
       for (const KeptCopy& copy : *list) op.copies.push_back({copy.at, copy.complete});
     op.record = wire::encode(copies);
@@ -165,9 +265,13 @@ class Restore {
 
   const RestoreParts parts_;
   const CopyStore objects_;
+  std::string signs_;  // of the original cluster, before its backups were listed
   FoundCopies found_;
   RestoreReport report_;
-  std::map<ShardId, u64> last_object_;
+  std::map<ShardId, data::UploadsAtBackup> uploads_;
+  std::map<u64, MetadataCopy> last_of_generation_;
+  meta::Tier tier_;
+  cluster::NodeMap lost_nodes_;
   std::string full_;    // why some shard cannot begin; empty: all can
   bool begun_ = false;  // some shard is being restored already
 };

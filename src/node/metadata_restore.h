@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "cluster/shard_call.h"
+#include "meta/tier.h"
 #include "node/metadata_copy.h"
 #include "objects/object_store.h"
 
@@ -21,6 +22,8 @@ struct RestoreParts {  // all outlive the call
   // The cluster is there only to read this copy. It never writes to the store, and need not know what came
   // there later.
   bool only_reads = false;
+  std::optional<meta::SetTier> tier = {};  // how the restored cluster reaches `store`
+  bool take_over = false;                  // even if the original cluster still runs
 };
 struct RestoreReport {
   meta::Hlc at{};  // the names and attributes are those of then
@@ -28,18 +31,21 @@ struct RestoreReport {
   // Content that had not got to the store when the cluster was lost.
   u64 lost_segments = 0;
   u64 lost_bytes = 0;
+  u32 damaged_backups = 0;  // newer ones that were skipped
+  meta::Hlc complete_at{};  // of the newest complete backup, if the restored one is incomplete; else 0
 };
 // Afterwards all servers must be restarted. If it fails, it can be called again. Errors: not_found (the store
 // has no copy, or none of that time), access_denied (of another secret), not_empty (the new cluster has
-// files).
+// files), busy (the original cluster still writes to the store).
 runtime::Task<Result<RestoreReport>> restore_metadata(RestoreParts parts);
 
 struct FoundCopies {
   CopiesRecord all;
   MetadataCopy chosen;
-  MetadataCopy newest;
+  u32 damaged = 0;  // newer ones that were skipped
 };
 // Which copies the store has, and the newest one up to `until`. Errors: like those of restore_metadata().
-runtime::Task<Result<FoundCopies>> find_copies(CopyStore objects, std::optional<meta::Hlc> until);
+runtime::Task<Result<FoundCopies>> find_copies(CopyStore objects, std::optional<meta::Hlc> until,
+                                               bool checks_parts = false);
 
 }  // namespace claudefs::node

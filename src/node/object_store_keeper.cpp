@@ -1,6 +1,7 @@
 #include "node/object_store_keeper.h"
 
 #include "base/log.h"
+#include "node/store_claim.h"
 #include "node/tier_credentials.h"
 #include "objects/s3.h"
 
@@ -13,6 +14,7 @@ using runtime::Task;
 namespace {
 
 constexpr runtime::Duration kAskForTierEvery = 10s;
+constexpr runtime::Duration kAlertStoreAfter = 1min;
 
 struct OpenStore {
   std::unique_ptr<runtime::Http> http;  // outlives the store
@@ -28,6 +30,22 @@ void ObjectStoreKeeper::start() {
   if (!parts_.open_http) return;
   scope_.emplace(parts_.env.executor());
   scope_->spawn(follow());
+  scope_->spawn(probe());
+  parts_.service.add_alert_source([watch = watch_, &env = parts_.env](std::vector<cluster::Alert>& alerts) {
+    if (const auto since = watch->failing_since(); since && env.now() - *since >= kAlertStoreAfter)
+      alerts.push_back(
+          {"store_failing", "the object store fails, so backups stop and evicted files cannot be read: " +
+                                watch->figures().last_error});
+  });
+}
+
+// An idle node would never notice that the store works again.
+Task<void> ObjectStoreKeeper::probe() {
+  for (;;) {
+    co_await parts_.env.executor().sleep(kAskForTierEvery);
+    const std::shared_ptr<objects::ObjectStore> store = store_;
+    if (store && watch_->failing_since()) (void)co_await store->get(kClaimName, 0, 1).result();
+  }
 }
 
 Task<void> ObjectStoreKeeper::follow() {
@@ -40,6 +58,7 @@ Task<void> ObjectStoreKeeper::follow() {
 }
 
 void ObjectStoreKeeper::take(const Tier& tier) {
+  if (tier.state != meta::TierState::on) watch_->note_success();
   if (tier.version == version_) return;
   if (tier.state != meta::TierState::on) {
     if (store_) log::info("tier", "the object store is not used any more");

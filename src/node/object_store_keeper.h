@@ -52,6 +52,7 @@ class ObjectStoreKeeper {
 
  private:
   runtime::Task<void> follow();
+  runtime::Task<void> probe();
   runtime::Task<Result<net::TypedReply<AskObjectStore::Reply>>> say_figures();
   void take(const meta::Tier& tier);
   Result<void> open(const meta::Tier& tier);

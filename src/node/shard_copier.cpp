@@ -4,7 +4,7 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "data/operations.h"
+#include "data/backup.h"
 #include "data/restore.h"
 #include "node/part_writer.h"
 #include "runtime/compute.h"
@@ -131,12 +131,14 @@ Task<Result<Buffer>> ShardCopier::answer(ShardId shard, Buffer body) {
 
 Task<Result<Buffer>> ShardCopier::say_content(ShardId shard, Buffer body) {
   const AskCopiedContent op = co_await wire::decode<AskCopiedContent>(body);
-  const data::StorageSummaryReply summary = co_await parts_.service.call_op(shard, data::StorageSummary());
+  const auto job = jobs_.find(shard);
+  // A backup that builds on none is the first in this store, or follows damage.
+  const data::AskBackupContent request{op.at, job != jobs_.end() && job->second->order.since == 0};
+  const data::AskBackupContent::Reply content = co_await parts_.service.call_op(shard, request);
   const meta::ShardMachine* machine = parts_.service.machine(shard);
   if (machine == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
-  co_return wire::encode(CopiedContentReply{summary.store_looked > op.at && summary.oldest_unstored > op.at,
-                                            meta::count_of(machine->reader(), data::kObjectCounter),
-                                            machine->last_hlc()});
+  co_return wire::encode(CopiedContentReply{
+      content.stored, meta::count_of(machine->reader(), data::kObjectCounter), machine->last_hlc()});
 }
 
 Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {

@@ -41,4 +41,13 @@ objects::S3Options options_of(const meta::TierPlace& place) {
           .authorities = place.authorities};
 }
 
+meta::TierPlace tier_place(const objects::S3Options& options, std::string authorities) {
+  return {options.endpoint,
+          options.bucket,
+          options.prefix,
+          options.region,
+          static_cast<u8>(options.bucket_in),
+          std::move(authorities)};
+}
+
 }  // namespace claudefs::node

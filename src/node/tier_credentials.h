@@ -15,5 +15,6 @@ Buffer seal_credentials(runtime::Random& random, std::string_view secret,
 // Errors: access_denied (another secret), corrupt
 Result<objects::S3Credentials> unseal_credentials(std::string_view secret, const Buffer& sealed);
 objects::S3Options options_of(const meta::TierPlace& place);
+meta::TierPlace tier_place(const objects::S3Options& options, std::string authorities);
 
 }  // namespace claudefs::node

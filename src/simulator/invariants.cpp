@@ -9,6 +9,7 @@
 #include "data/redundancy.h"
 #include "meta/census.h"
 #include "meta/hlc.h"
+#include "node/store_claim.h"
 #include "sim/run.h"
 #include "simulator/detail/device_shards.h"
 #include "simulator/detail/stored_rows.h"
@@ -310,7 +311,7 @@ std::optional<std::string> untidy_store(Cluster& cluster) {
     if (auto why = unstored(*state, rows, cluster.options().tier->evict_above == 0)) return why;
   }
   for (const auto& [name, content] : cluster.store()->objects())
-    if (!known.contains(name) && !name.contains("metadata"))
+    if (!known.contains(name) && !name.contains("metadata") && name != node::kClaimName)
       return fmt::format("nothing refers to object {}", name);
   return std::nullopt;
 }

@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include <fmt/format.h>
 
@@ -13,6 +14,7 @@
 #include "app/process.h"
 #include "base/log.h"
 #include "base/progress_line.h"
+#include "node/backup_guard.h"
 
 namespace claudefs::app {
 using namespace std::chrono_literals;
@@ -70,6 +72,19 @@ void print(const data::FsckReport& report, bool repair) {
     fmt::print("{} things are wrong; `claudefs fsck --repair` mends what can be mended\n", report.found());
 }
 
+runtime::Task<void> verify_newest_backup(cluster::Router& router, data::FsckReport& report) {
+  std::set<std::string> problems;
+  for (node::VerifyBackup request;;) {
+    const auto reply = co_await router.call(ShardId{0}, request).result();
+    if (reply) problems.insert(reply->problems.begin(), reply->problems.end());
+    if (!reply && reply.error().code != Errc::unsupported)  // which nodes of an older release answer
+      problems.insert("the newest backup cannot be verified: " + reply.error().text);
+    if (!reply || !reply->next) break;
+    request.from = *reply->next;
+  }
+  for (const std::string& problem : problems) report.findings.push_back({"backup", problem});
+}
+
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec spec, FsckFlags options,
                                 data::FsckReport& out) {
   std::vector<std::string> seeds;
@@ -85,6 +100,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec 
                             line.show(progress.phase, progress.done, progress.total);
                           })
           .result();
+  if (report && options.asks_store) co_await verify_newest_backup(*cluster.router, *report);
   line.end();
   co_await cluster.rpc->stop();
   if (!report)
@@ -117,7 +133,8 @@ void add_fsck(Cli& cli) {
                       "HOST:PORT of any node (default: those of the cluster file)");
   add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
   command->add_flag("--repair", options->repair, "mend what is wrong");
-  command->add_flag("--store", options->asks_store, "ask the object store for every object, too");
+  command->add_flag("--store", options->asks_store,
+                    "also check every object in the store, and the newest backup");
   command->add_flag("--json", options->json, "for scripts");
   command->add_flag("--quiet", options->quiet, "no progress on standard error");
 }

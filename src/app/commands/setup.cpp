@@ -14,6 +14,7 @@
 #include "app/enrolment.h"
 #include "app/peers_file.h"
 #include "app/process.h"
+#include "app/restore.h"
 #include "app/text.h"
 #include "base/log.h"
 #include "cluster/address.h"
@@ -37,6 +38,7 @@ struct SetupFlags {
   std::string size = "0";
   std::string directory = "/etc/claudefs";
   unsigned machines = 3;
+  RestoreFlags restore;
   std::string cluster_file() const { return directory + "/cluster.toml"; }
   std::string server_file() const { return directory + "/server.toml"; }
 };
@@ -163,14 +165,18 @@ Result<std::string> first_token(const SetupFlags& options) {
 
 Result<void> set_up(SetupFlags options) {
   log::set_level(log::Level::error);
-  TRY(parse_capacity("--size", options.size, 128_MiB));
+  TRY_ASSIGN(const u64 size, parse_capacity("--size", options.size, 128_MiB));
   options.address = with_default_port(options.address.empty() ? host_name() : options.address);
   TRY(cluster::check_node_address(options.address));
   options.directory = absolute_path(options.directory);
   options.data = absolute_path(options.data);
   TRY(check_place(options));
   Arrived own;
-  if (options.join.empty()) {
+  if (options.restore.wanted) {
+    own.node = NodeId{1};
+    TRY_ASSIGN(own.spec, restore_first_node(options.restore, {own.node, options.address, options.rack},
+                                            options.data, size));
+  } else if (options.join.empty()) {
     own.node = NodeId{1};
     TRY_ASSIGN(own.spec, make_cluster(options.name, {{own.node, options.address, options.rack}}, kShards));
   } else {
@@ -219,6 +225,7 @@ void add_setup(Cli& cli) {
   add_option(command, "size", options->size, "how much that may hold, as 500GiB (default: its disk)");
   command->add_option("--directory", options->directory, "where cluster.toml and server.toml are written")
       ->capture_default_str();
+  add_setup_restore(command, options->restore);
 }
 
 }  // namespace claudefs::app

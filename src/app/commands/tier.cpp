@@ -19,12 +19,6 @@ struct TestFlags {
   bool json = false;
 };
 
-runtime::Task<Result<void>> test(runtime::Reactor& reactor, StoreAccess access, u64 size,
-                                 std::vector<StoreStep>& passed) {
-  const OpenedStore opened = co_await open_store(reactor.env(), access);
-  co_return co_await test_store(reactor.env(), *opened.store, size, passed).result();
-}
-
 void print(const std::vector<StoreStep>& passed, bool json) {
   nlohmann::json all = nlohmann::json::array();
   std::vector<std::vector<std::string>> rows = {{"", "bytes", "time", "speed"}};
@@ -44,8 +38,8 @@ Result<void> run_test(const TestFlags& options) {
   if (size == 0 || size > 5_GiB) return fail(Errc::invalid_argument, "--size must be 4KiB to 5GiB");
   TRY_ASSIGN(const StoreAccess access, find_access(options.store));
   std::vector<StoreStep> passed;
-  const Result<void> done =
-      run_on_reactor([&](runtime::Reactor& reactor) { return test(reactor, access, size, passed); });
+  const Result<void> done = run_on_reactor(
+      [&](runtime::Reactor& reactor) { return test_store(reactor.env(), access, size, passed); });
   print(passed, options.json);
   if (done && !options.json) fmt::print("This store does all that ClaudeFS needs.\n");
   return done;

@@ -9,6 +9,7 @@
 #include "app/cluster_access.h"
 #include "app/copy_list.h"
 #include "app/object_access.h"
+#include "app/restore.h"
 #include "base/log.h"
 #include "node/metadata_restore.h"
 
@@ -18,6 +19,7 @@ namespace {
 struct CopiesFlags {
   std::string file = kClusterFile;
   StoreFlags store;
+  std::string key_file;
   std::string keep;
   bool json = false;
 };
@@ -30,10 +32,13 @@ runtime::Task<Result<void>> read_store(runtime::Reactor& reactor, const cluster:
   co_return Result<void>();
 }
 
-Result<node::AskCopiesReply> ask(const CopiesFlags& options, const cluster::ClusterSpec& spec) {
-  if (options.store.store.endpoint.empty() && options.store.store.bucket.empty())
+Result<node::AskCopiesReply> ask(const CopiesFlags& options) {
+  if (options.store.store.endpoint.empty() && options.store.store.bucket.empty()) {
+    TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
     return call_cluster(spec, node::AskCopies());
+  }
   TRY_ASSIGN(const StoreAccess access, find_access(options.store));
+  TRY_ASSIGN(const cluster::ClusterSpec spec, find_backup_cluster(options.file, options.key_file, access));
   node::AskCopiesReply out;
   TRY(run_on_reactor([&](runtime::Reactor& reactor) { return read_store(reactor, spec, access, out); }));
   return out;
@@ -41,15 +46,15 @@ Result<node::AskCopiesReply> ask(const CopiesFlags& options, const cluster::Clus
 
 Result<void> run_copies(const CopiesFlags& options) {
   log::set_level(log::Level::error);
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
   if (!options.keep.empty()) {
+    TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
     TRY_ASSIGN(const u64 seconds, parse_span("--keep", options.keep));
     const auto set = call_cluster(spec, meta::KeepCopies{seconds});
     if (!set) return fail(explained(set.error(), options.file));
     fmt::print("Copies are kept for {} from now on.\n", span_text(seconds));
     return {};
   }
-  const Result<node::AskCopiesReply> copies = ask(options, spec);
+  const Result<node::AskCopiesReply> copies = ask(options);
   if (!copies) return fail(explained(copies.error(), options.file));
   const std::string text = options.json ? copies_json(*copies).dump(2) + "\n"
                                         : copies_text(*copies, static_cast<u64>(std::time(nullptr)));
@@ -67,6 +72,8 @@ void add_tier_copies(Cli& cli, CLI::App* group) {
   add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
   command->add_option("--keep", options->keep, "how long copies stay from now on: 90m, 36h, 7d");
   command->add_flag("--json", options->json, "for scripts");
+  add_option(command, "key-file", options->key_file,
+             "its first line is the passphrase, which then replaces the cluster's file");
   add_store_options(command, options->store);
   for (const char* name : {"--endpoint", "--bucket"}) command->get_option(name)->required(false);
 }

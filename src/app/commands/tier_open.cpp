@@ -15,6 +15,7 @@
 #include "app/log_output.h"
 #include "app/mount_daemon.h"
 #include "app/process.h"
+#include "app/restore.h"
 #include "app/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
@@ -26,6 +27,7 @@ struct OpenFlags {
   std::string mount_point;
   std::string copy;
   std::string file = kClusterFile;
+  std::string key_file;
   std::string volume = "default";
   std::string directory = "/var/tmp";
   std::string log_file;
@@ -50,6 +52,9 @@ runtime::Task<Result<void>> show(runtime::Reactor& reactor, CopyServer& server, 
                                  ProgressLine& line, std::function<bool(meta::Hlc)> on_mounted) {
   const node::RestoreReport report = co_await server.start();
   line.end();
+  if (report.damaged_backups != 0)
+    fmt::print(stderr, "Newer backups that were skipped because they lack objects: {}.\n",
+               report.damaged_backups);
   MountDaemonOptions mount = mount_options(options, server.spec());
   mount.on_mounted = [on_mounted, at = report.at] { return on_mounted(at); };
   co_return co_await serve_mount(reactor, std::move(mount)).result();
@@ -79,8 +84,8 @@ Result<void> run_open(OpenFlags options) {
   if (!options.copy.empty()) {
     TRY_ASSIGN(until, parse_copy_time(options.copy));
   }
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
   TRY_ASSIGN(const StoreAccess access, find_access(options.store));
+  TRY_ASSIGN(const cluster::ClusterSpec spec, find_backup_cluster(options.file, options.key_file, access));
   TRY(access::fuse::check_mount_point({.mount_point = options.mount_point, .flags = MS_RDONLY}));
   TRY_ASSIGN(const std::string directory, make_private_directory(options.directory));
   Daemonizer background = Daemonizer::foreground();
@@ -126,6 +131,8 @@ void add_tier_open(Cli& cli, CLI::App* group) {
       ->capture_default_str();
   command->add_option("--log-file", options->log_file, "append the log to this file");
   command->add_flag("--foreground", options->foreground, "do not go to the background");
+  add_option(command, "key-file", options->key_file,
+             "its first line is the passphrase, which then replaces the cluster's file");
   add_store_options(command, options->store);
 }
 

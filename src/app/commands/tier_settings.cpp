@@ -11,13 +11,13 @@
 #include "app/cluster_access.h"
 #include "app/object_access.h"
 #include "app/process.h"
-#include "app/store_claim.h"
 #include "app/store_test.h"
 #include "app/text.h"
 #include "app/tier_report.h"
+#include "base/hex.h"
 #include "base/log.h"
 #include "base/progress_line.h"
-#include "node/metadata_copy.h"
+#include "node/store_claim.h"
 #include "node/tier_credentials.h"
 #include "node/wrapped_keys.h"
 
@@ -60,13 +60,12 @@ Result<void> run_for_tier(const std::string& file, const TierWork& work) {
 }
 
 // A new cluster with the file of a lost one would write over what is left of that.
-Task<Result<void>> check_unknown(objects::ObjectStore* store, cluster::ClusterSpec spec) {
-  const Result<Buffer> copy = co_await store->get(node::newest_copy_name(spec.id), 0, 1).result();
-  if (copy)
+Task<Result<void>> check_unknown(node::CopyStore objects) {
+  const u64 generation = co_await node::newest_generation(objects);
+  if (co_await objects.has(node::backup_list(generation)))
     co_return fail(Errc::exists,
                    "the files of this cluster lie there, and the cluster is new: bring them back with "
                    "`claudefs repair --from-s3`, or choose another --prefix");
-  if (copy.error().code != Errc::not_found) co_return fail(copy.error());
   co_return Result<void>();
 }
 
@@ -112,7 +111,7 @@ Task<Result<void>> check_unneeded(Session session, std::string where) {
       fmt::format("{} of data lie only in the {}, and could not be read any more. Keep it, delete "
                   "files, or copy all objects to the new place first, with {}. If they are lost for good, "
                   "use `claudefs tier set --after-loss`",
-                  format_size(away), where, kClaimName));
+                  format_size(away), where, node::kClaimName));
 }
 
 // No node uses the store when this succeeds. If data lie only there, all stays as it was.
@@ -146,28 +145,38 @@ void print_late_nodes(const TierReport& report) {
                  node.says ? node.says->figures.last_error : "it does not answer");
 }
 
-Task<Result<void>> set(Session session, StoreAccess access, std::string passphrase, bool lost) {
+// Makes the place the cluster's. Returns whether the wrapped keys are there.
+Task<Result<bool>> claim_store(Session session, StoreAccess access, std::string passphrase, bool lost) {
   cluster::Router& router = *session.cluster.router;
   const meta::Tier before = co_await router.call(ShardId{0}, meta::FindTier());
-  bool has_keys = false;
-  {
-    const OpenedStore opened = co_await open_store(session.env, access);
-    std::vector<StoreStep> passed;
-    co_await test_store(session.env, *opened.store, kStoreTestLeast, passed);
-    const bool claimed = co_await is_claimed(opened.store.get(), session.spec);
-    if (claimed && before.version == 0) co_await check_unknown(opened.store.get(), session.spec);
-    if (claimed && lost)
-      co_return fail(Errc::exists, "the cluster's objects lie there: leave out --after-loss");
-    if (!claimed && before.state != TierState::off && !lost) co_await leave(session, where_of(before.place));
-    if (!claimed) co_await make_claim(opened.store.get(), session.spec);
-    has_keys = co_await store_keys(session, opened.store.get(), std::move(passphrase));
-  }
-  meta::TierPlace place{access.options.endpoint,
-                        access.options.bucket,
-                        access.options.prefix,
-                        access.options.region,
-                        static_cast<u8>(access.options.bucket_in),
-                        access.authorities};
+  const Result<node::AskCopiesReply> backups = co_await router.call(ShardId{0}, node::AskCopies()).result();
+  if (!backups && before.version != 0) co_return fail(backups.error());
+  const u64 last_backup = backups ? backups->copies.begun : 0, generation = node::generation_of(last_backup);
+  const OpenedStore opened = co_await open_store(session.env, access);
+  const node::CopyStore objects(session.env, *opened.store, session.spec.id, session.spec.secret);
+  if (before.version == 0) co_await check_unknown(objects);
+  const std::optional<node::StoreClaim> found = co_await node::check_store_owner(objects, generation);
+  if (found && lost) co_return fail(Errc::exists, "the cluster's objects lie there: leave out --after-loss");
+  bool is_new = !found;
+  // In the store that is in use, the claim alone may be lost.
+  if (is_new && !lost && where_of(before.place) == where_of(node::tier_place(access.options, "")))
+    is_new = !co_await objects.has(node::backup_list(generation));
+  if (is_new && before.state != TierState::off && !lost) co_await leave(session, where_of(before.place));
+  node::StoreClaim claim = found.value_or(node::StoreClaim{hex_text(session.spec.id), session.spec.name});
+  claim.generation = generation;
+  if (is_new) claim.first_backup = last_backup + 1;
+  claim.has_keys = co_await store_keys(session, opened.store.get(), std::move(passphrase));
+  co_await node::write_claim(opened.store.get(), claim);
+  co_await node::check_store_owner(objects, generation);  // another cluster may have come at the same time
+  co_return claim.has_keys;
+}
+
+Task<Result<void>> set(Session session, StoreAccess access, std::string passphrase, bool lost) {
+  cluster::Router& router = *session.cluster.router;
+  std::vector<StoreStep> passed;
+  co_await test_store(session.env, access, kStoreTestLeast, passed);
+  const bool has_keys = co_await claim_store(session, access, std::move(passphrase), lost);
+  meta::TierPlace place = node::tier_place(access.options, access.authorities);
   const std::string where = where_of(place);
   const TierReport after = co_await tell_nodes(session, std::move(place), access.credentials);
   fmt::print("Cold data goes to the {}.\n", where);
@@ -186,7 +195,7 @@ Task<Result<void>> set(Session session, StoreAccess access, std::string passphra
   co_return Result<void>();
 }
 
-// For keys that end. Nothing else changes.
+// For keys that end. It only reads, so it works when the bucket is full.
 Task<Result<void>> renew(Session session, objects::S3Credentials credentials) {
   const meta::Tier now = co_await session.cluster.router->call(ShardId{0}, meta::FindTier());
   if (now.state != TierState::on) co_return fail(Errc::not_found, "the cluster uses no object store");
@@ -194,10 +203,9 @@ Task<Result<void>> renew(Session session, objects::S3Credentials credentials) {
   access.options.try_for = kTryStoreFor;
   {
     const OpenedStore opened = co_await open_store(session.env, access);
-    std::vector<StoreStep> passed;
-    co_await test_store(session.env, *opened.store, kStoreTestLeast, passed);
+    const std::optional<node::StoreClaim> claim = co_await node::find_claim(opened.store.get());
     // Another account of the same store may have a bucket of the same name.
-    if (!co_await is_claimed(opened.store.get(), session.spec))
+    if (!claim || claim->cluster != hex_text(session.spec.id))
       co_return fail(Errc::access_denied,
                      "with these keys the bucket is another one: the cluster's data are not there");
   }

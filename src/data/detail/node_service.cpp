@@ -15,6 +15,7 @@
 #include "data/detail/space/balancer.h"
 #include "data/detail/space/compactor.h"
 #include "data/detail/space/reclaimer.h"
+#include "data/detail/tier/backup_requests.h"
 #include "data/detail/tier/blob_checker.h"
 #include "data/detail/tier/blob_keeper.h"
 #include "data/detail/tier/blob_rewriter.h"
@@ -203,6 +204,7 @@ class NodeServiceImpl final : public NodeService {
       add_task(parts.service, core_, &Core::blob_rewriter);
       add_task(parts.service, core_, &Core::warmer);
       add_task(parts.service, core_, &Core::flash_keeper);
+      serve_backup_requests(parts.service, {core_, core_->cold, core_->uploader, core_->blob_checker});
     }
     add_procedure(parts.service, core_, StorageSummary::kKind, summarize);
     add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);

@@ -34,6 +34,7 @@ void register_data(meta::OperationTable& table) {
   table.command<GiveUpBlobs>(apply_give_up_blobs);
   table.command<RemoveBlobs>(apply_remove_blobs);
   table.command<LoseBlob>(apply_lose_blob);
+  table.command<MarkBlobLost>(apply_mark_blob_lost);
   table.query<FindStored>(read_find_stored);
   table.command<AdoptBlob>(apply_adopt_blob);
   table.command<ForgetFlash>(apply_forget_flash);

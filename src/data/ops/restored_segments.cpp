@@ -11,7 +11,8 @@ constexpr std::size_t kRecordsAtOnce = 2000;
 constexpr u64 kNamesLeftOut = 4096;
 
 Result<meta::Nothing> apply_adopt_blob(meta::ApplyContext& context, const AdoptBlob& op) {
-  if (context.load<BlobRecord>(blob_key(op.blob))) return meta::Nothing{};
+  const std::optional<BlobRecord> known = context.load<BlobRecord>(blob_key(op.blob));
+  if (known && (known->settled || !op.awaited)) return meta::Nothing{};
   while (context.next(kObjectCounter) < (op.blob.value & InodeId::kLocalMask)) {
   }
   BlobRecord blob;
@@ -20,7 +21,10 @@ Result<meta::Nothing> apply_adopt_blob(meta::ApplyContext& context, const AdoptB
   blob.length = op.length;
   for (const AdoptBlob::Segment& segment : op.segments) {
     std::optional<SegmentRecord> record = context.load<SegmentRecord>(segment_key(segment.id));
-    if (!record || record->state == SegmentState::away || context.get(stored_key(segment.id))) continue;
+    if (!record) continue;
+    const auto before = context.load<StoredPlace>(stored_key(segment.id));
+    if (before ? !op.awaited || before->blob > op.blob : record->state == SegmentState::away) continue;
+    forget_stored(context, segment.id);
     forget_kept(context, segment.id);
     leave_flash(*record);
     record->length = segment.length;

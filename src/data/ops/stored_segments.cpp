@@ -109,6 +109,14 @@ Result<meta::Nothing> apply_lose_blob(meta::ApplyContext& context, const LoseBlo
   return meta::Nothing{};
 }
 
+Result<meta::Nothing> apply_mark_blob_lost(meta::ApplyContext& context, const MarkBlobLost& op) {
+  if (op.lost && context.get(blob_key(op.blob)))
+    context.put(lost_blob_key(op.blob), {});
+  else
+    context.remove(lost_blob_key(op.blob));
+  return meta::Nothing{};
+}
+
 Result<FindStoredReply> read_find_stored(const meta::ReadContext& context, const FindStored& op) {
   FindStoredReply reply;
   for (const SegmentId segment : op.segments)

@@ -42,6 +42,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(GiveUpBlobs);
   OPERATION(RemoveBlobs);
   OPERATION(LoseBlob);
+  OPERATION(SuspectBlob);
+  OPERATION(MarkBlobLost);
   OPERATION(FindStored);
   OPERATION(WarmSegments);
   OPERATION(KeepSegments);

@@ -8,6 +8,7 @@
 #include "data/detail/tier/flash_rules.h"
 #include "data/residence.h"
 #include "data/tests/service_rig.h"
+#include "meta/commands.h"
 #include "meta/pin.h"
 #include "meta/tier_policy.h"
 

@@ -8,6 +8,7 @@
 #include "meta/level.h"
 #include "meta/operation_table.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/restored_rows.h"
 
 namespace claudefs::meta {
 namespace {
@@ -111,6 +112,15 @@ void register_restore(OperationTable& table) {
 std::optional<u64> counter_in(const Row& row, std::string_view name) {
   if (row.key != counter_key(name)) return std::nullopt;
   return wire::decode<NumberRecord>(as_bytes(row.value)).value_or(NumberRecord{}).value;
+}
+
+Row counter_row(std::string_view name, u64 value) {
+  return {counter_key(name), std::string(wire::encode(NumberRecord{value}).text())};
+}
+
+std::optional<cluster::NodeMap> node_map_in(const Row& row) {
+  if (row.key != nodes_key()) return std::nullopt;
+  return wire::decode<cluster::NodeMap>(as_bytes(row.value)).value_or(cluster::NodeMap{});
 }
 
 u64 count_of(const ReadContext& context, std::string_view name) {

@@ -4,6 +4,7 @@
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/restored_rows.h"
 
 namespace claudefs::meta {
 namespace {
@@ -60,6 +61,13 @@ Result<Tier> find_tier(const ReadContext& context, const FindTier&) {
 }
 
 }  // namespace
+
+std::optional<Tier> tier_in(const Row& row) {
+  if (row.key != kTierRow) return std::nullopt;
+  return wire::decode<Tier>(Buffer::copy_of(row.value)).value_or(Tier{});
+}
+
+Row tier_row(const Tier& tier) { return {kTierRow, std::string(wire::encode(tier).text())}; }
 
 void register_tier(OperationTable& table) {
   table.command<SetTier>(apply_set_tier, claims_nothing, {.procedure = propose_if_known<SetTier>});

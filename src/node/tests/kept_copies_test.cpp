@@ -78,13 +78,27 @@ TEST(KeptCopies, ACopyThatGoesLeavesWhatOthersName) {
   EXPECT_TRUE(has({1, ShardId{0}, 0}) && has({1, ShardId{0}, 1}) && has(small_parts_of(1)));
   EXPECT_FALSE(has(description_of(1)));
   run(remove_copy(copies, 1, {2}));  // again, after an interruption
-  run(remove_copy(copies, 2, {3}));
+  run(remove_copy(copies, 2, {1, 2, 3, 4}));
   EXPECT_FALSE(has({1, ShardId{0}, 0}) || has({1, ShardId{0}, 1}) || has({2, ShardId{0}, 0}));
   EXPECT_TRUE(has(small_parts_of(1)));
   run(remove_copy(copies, 4, {3}));
   EXPECT_TRUE(has({3, ShardId{0}, 0}) && has(small_parts_of(1)));
   run(remove_copy(copies, 3, {}));
   EXPECT_TRUE(store.all.empty());
+}
+
+TEST(KeptCopies, ALostNeighbourDoesNotHideWhatLaterCopiesNeed) {
+  sim::World world(1);
+  sim::Node& env = world.add_node("host");
+  testing::Objects store;
+  const CopyStore copies(env, store, net::ClusterId(), "secret");
+  for (const u64 number : {1, 3}) {
+    const MetadataCopy copy{{.number = number}, {{{{1, 0, 0}}, 0}}};
+    for (const CopyObject& object : objects_of(copy))
+      ASSERT_TRUE(sim::run(world, env, copies.put(object, {wire::encode(copy)}))->has_value());
+  }
+  ASSERT_TRUE(sim::run(world, env, remove_copy(copies, 1, {2, 3}))->has_value());
+  EXPECT_TRUE(store.all.contains(name_of(net::ClusterId(), small_parts_of(1))));
 }
 
 TEST(KeptCopies, WhatAnUnfinishedCopyWroteGoes) {

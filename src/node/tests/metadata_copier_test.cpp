@@ -4,7 +4,9 @@
 
 #include <gtest/gtest.h>
 
+#include "base/hex.h"
 #include "base/log.h"
+#include "node/backup_guard.h"
 #include "node/node.h"
 #include "node/tests/objects.h"
 #include "sim/run.h"
@@ -36,6 +38,7 @@ struct MetadataCopierTest : ::testing::Test {
     node = std::make_unique<Node>(machine, options);
     const auto started = sim::run(world, machine, node->start());
     ASSERT_TRUE(started && started->has_value());
+    claim(0);
     world.run_for(20s);
   }
   void TearDown() override { EXPECT_TRUE(sim::run(world, machine, node->stop()).has_value()); }
@@ -51,6 +54,25 @@ struct MetadataCopierTest : ::testing::Test {
     const auto done =
         sim::run(world, machine, node->service().call_op(ShardId{0}, meta::Create{meta::kRootInode, name}));
     ASSERT_TRUE(done && done->has_value());
+  }
+  void claim(u64 first_backup, bool has_keys = false) {
+    const StoreClaim own{hex_text(node->options().spec.id), "test", 0, first_backup, has_keys};
+    ASSERT_TRUE(sim::run(world, machine, write_claim(&store, own))->has_value());
+  }
+  std::string name(CopyObject object) { return name_of(node->options().spec.id, object); }
+  std::string alerts() {
+    std::string kinds;
+    for (const cluster::Alert& alert : node->service().alerts())
+      if (alert.kind.starts_with("backup") || alert.kind.starts_with("store")) kinds += alert.kind;
+    return kinds;
+  }
+  bool alerts_within(runtime::Duration limit, std::string_view kind) {
+    for (const runtime::Instant end = world.now() + limit; world.now() < end; world.run_for(1s))
+      if (alerts().contains(kind)) return true;
+    return false;
+  }
+  std::vector<std::string> verify() {
+    return sim::run(world, machine, node->service().call_op(ShardId{0}, VerifyBackup()))->value().problems;
   }
   std::size_t parts_of_root() { return newest().shards[0].parts.size(); }
 
@@ -107,6 +129,49 @@ TEST_F(MetadataCopierTest, KeepsCopiesAsLongAsItIsTold) {
   world.run_for(130s);
   EXPECT_LE(ask().copies.kept.size(), 3u);
   EXPECT_TRUE(ask().copies.going.empty());
+}
+
+TEST_F(MetadataCopierTest, ReplacesALostPart) {
+  world.run_for(1min);
+  ASSERT_EQ(store.all.erase(name(small_parts_of(newest().shards[2].parts.front().copy))), 1u);
+  EXPECT_TRUE(alerts_within(1min, "backup_damaged"));
+  world.run_for(20s);
+  EXPECT_EQ(alerts(), "");
+  for (const CopyObject& object : objects_of(newest())) EXPECT_TRUE(store.all.contains(name(object)));
+}
+
+TEST_F(MetadataCopierTest, VerifiesContentsOnRequest) {
+  EXPECT_TRUE(verify().empty());
+  store.all.at(name(small_parts_of(newest().about.number))).data()[20] ^= std::byte{1};
+  EXPECT_EQ(verify().size(), 1u);
+  world.run_for(1min);
+  EXPECT_TRUE(verify().empty());
+  claim(0, true);
+  EXPECT_TRUE(alerts_within(1min, "backup_keys_missing"));
+}
+
+TEST_F(MetadataCopierTest, ForgetsBackupsOnlyWhenTheOperatorSaysSo) {
+  const u64 first = ask().copies.kept.front().number;
+  store.all.clear();
+  world.run_for(2min);
+  EXPECT_EQ(ask().copies.kept.front().number, first);
+  EXPECT_EQ(alerts(), "backup_keys_missing");
+  const u64 next = ask().copies.begun + 1;
+  claim(next);
+  world.run_for(2min);
+  EXPECT_EQ(ask().copies.kept.front().number, next);
+  EXPECT_TRUE(verify().empty());
+}
+
+TEST_F(MetadataCopierTest, AlertsWhileBackupsFail) {
+  store.is_away = true;
+  EXPECT_TRUE(alerts_within(2min, "backup_failing"));
+  EXPECT_TRUE(alerts_within(5min, "backup_stale"));
+  EXPECT_GT(node->copier()->backup_age(), 5min);
+  store.is_away = false;
+  world.run_for(40s);
+  EXPECT_EQ(alerts(), "");
+  EXPECT_LT(node->copier()->backup_age(), 1min);
 }
 
 TEST_F(MetadataCopierTest, SaysThatAClockWasAhead) {

@@ -4,6 +4,8 @@
 
 #include <gtest/gtest.h>
 
+#include "data/backup.h"
+#include "node/backup_guard.h"
 #include "node/metadata_copier.h"
 #include "node/tests/objects.h"
 #include "sim/run.h"
@@ -55,6 +57,7 @@ TEST(MetadataCopy, ObjectsHaveTheNamesOfTheirPage) {
   net::ClusterId cluster{};
   cluster[0] = std::byte{0xab};
   EXPECT_EQ(newest_copy_name(cluster), "ab000000000000000000000000000000/newest-metadata");
+  EXPECT_EQ(name_of(cluster, backup_list(2)), "ab000000000000000000000000000000/newest-metadata-2");
   EXPECT_EQ(name_of(cluster, {7, ShardId{3}, 1}),
             "ab000000000000000000000000000000/metadata/0000000000000007/0003-0001");
   EXPECT_EQ(name_of(cluster, description_of(7)),
@@ -71,6 +74,9 @@ TEST(Golden, CopiesOfMetadata) {
   lines.check_with_reply<AskShardCopy>("AskShardCopy");
   lines.check_with_reply<AskCopiedContent>("AskCopiedContent");
   lines.check_with_reply<AskCopies>("AskCopies");
+  lines.check_with_reply<VerifyBackup>("VerifyBackup");
+  lines.check_with_reply<data::AskBackupContent>("AskBackupContent");
+  lines.check_with_reply<data::ConfirmStoreOwner>("ConfirmStoreOwner");
 }
 
 }  // namespace metadata_copy_test

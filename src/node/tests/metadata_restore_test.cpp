@@ -103,14 +103,16 @@ struct Rig {
     co_await objects.put(small_parts_of(record.begun), std::move(small));
     co_await objects.put(description_of(record.begun), std::vector<Buffer>(1, wire::encode(copy)));
     record.kept.push_back(copy.about);
-    co_await objects.put(kNewestCopy, std::vector<Buffer>(1, wire::encode(record)));
+    co_await objects.put(backup_list(0), std::vector<Buffer>(1, wire::encode(record)));
     co_return Result<void>();
   }
   void make_copy(Shards& from) { ASSERT_TRUE(sim::run(world, env, copy(&from))->has_value()); }
   Result<RestoreReport> restore(Shards& to, std::optional<meta::Hlc> until = {}) {
-    return *sim::run(world, env,
-                     restore_metadata({env, to, store, spec, [](const char*, u64, u64) {}, until}));
+    return *sim::run(
+        world, env,
+        restore_metadata({env, to, store, spec, [](const char*, u64, u64) {}, until, false, tier}));
   }
+  std::optional<meta::SetTier> tier;
   CopiesRecord record;
   std::vector<ShardCopy> parts = std::vector<ShardCopy>(kShards);
 };
@@ -169,7 +171,7 @@ TEST(MetadataRestore, BringsWhatChangedAndEarlierCopies) {
   const std::optional<meta::NoteCopies> noted = meta::noted_copies(earlier.all[0]->machine->reader());
   ASSERT_TRUE(noted.has_value());
   EXPECT_EQ(wire::decode<CopiesRecord>(noted->record)->kept.size(), 3u);
-  EXPECT_EQ(wire::decode<CopiesRecord>(noted->record)->begun, 4u);
+  EXPECT_EQ(wire::decode<CopiesRecord>(noted->record)->begun, first_of_generation(2) + 1);
 }
 
 TEST(MetadataRestore, FindsTheNewestWhenTheListIsOld) {
@@ -185,6 +187,30 @@ TEST(MetadataRestore, FindsTheNewestWhenTheListIsOld) {
   Shards other;
   rig.store.all.erase(name_of(rig.spec.id, description_of(2)));
   EXPECT_EQ(rig.restore(other)->at, rig.record.kept[0].at);
+}
+
+TEST(MetadataRestore, UsesTheStoreThatItWasRestoredFrom) {
+  Rig rig;
+  Shards lost, fresh;
+  ASSERT_TRUE(
+      lost.all[0]->run(meta::SetTier{{"https://a", "production"}, Buffer::copy_of("old")}).has_value());
+  rig.make_copy(lost);
+  rig.tier = meta::SetTier{{"https://b", "replica"}, Buffer::copy_of("new")};
+  ASSERT_TRUE(rig.restore(fresh).has_value());
+  const meta::Tier tier = fresh.all[0]->ask(meta::OpenTier()).value();
+  EXPECT_EQ(tier.place, rig.tier->place);
+  EXPECT_EQ(tier.credentials.text(), "new");
+}
+
+TEST(MetadataRestore, SkipsABackupThatLacksAnObject) {
+  Rig rig;
+  Shards lost, fresh;
+  rig.make_copy(lost);
+  rig.make_copy(lost);
+  rig.store.all.erase(name_of(rig.spec.id, small_parts_of(2)));
+  const RestoreReport report = rig.restore(fresh).value();
+  EXPECT_EQ(report.at, rig.record.kept[0].at);
+  EXPECT_EQ(report.damaged_backups, 1u);
 }
 
 TEST(MetadataRestore, NeedsTheFileOfTheLostCluster) {

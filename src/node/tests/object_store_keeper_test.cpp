@@ -37,7 +37,7 @@ class FakeHttp final : public runtime::Http {
     if (reply.status == 200 && request.method == "GET") {
       const auto found = objects_.by_url.find(request.url);
       if (found == objects_.by_url.end())
-        reply.status = 404;
+        reply = {404, {}, Buffer::copy_of("<Code>NoSuchKey</Code>")};
       else
         reply.body = found->second;
     }
@@ -135,6 +135,22 @@ TEST_F(ObjectStoreTest, SaysOnceAMinuteThatItFails) {
   world.run_for(1min);
   (void)sim::run(world, machine, keeper->store()->remove("x"));
   EXPECT_EQ(warnings.size(), 2u);
+}
+
+TEST_F(ObjectStoreTest, AlertsFromAMinuteOfFailuresUntilItWorks) {
+  const auto alerts = [this] {
+    return std::ranges::count(node->service().alerts(), "store_failing", &cluster::Alert::kind);
+  };
+  ASSERT_TRUE(set("0011223344556677"));
+  objects.status = 403;
+  (void)sim::run(world, machine, keeper->store()->remove("x"));
+  world.run_for(50s);
+  EXPECT_EQ(alerts(), 0);
+  world.run_for(15s);
+  EXPECT_EQ(alerts(), 1);
+  objects.status = 200;
+  world.run_for(15s);
+  EXPECT_EQ(alerts(), 0);
 }
 
 TEST_F(ObjectStoreTest, DoesNotUseCredentialsOfAnotherCluster) {

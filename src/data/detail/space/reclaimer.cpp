@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "cluster/ask_shards.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/tier/cold_store.h"
 #include "meta/operations.h"
 #include "runtime/rounds.h"
 
@@ -95,7 +96,9 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
   });
   for (const SegmentId id : dead) {
     const std::optional<SegmentRecord> record = state->load<SegmentRecord>(segment_key(id));
-    if (record && removable(*record, safe, background_.wall())) out.push_back(id);
+    if (record && removable(*record, safe, background_.wall()) &&
+        !background_.cold.keeps_for_backup(background_, *record))
+      out.push_back(id);
     if (out.size() == kReclaimedAStep) break;
   }
   return out;

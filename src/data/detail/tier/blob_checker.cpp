@@ -1,10 +1,12 @@
 #include "data/detail/tier/blob_checker.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "meta/level.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -12,8 +14,9 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-constexpr runtime::Duration kCheckLook = 10s;
-constexpr runtime::Duration kCheckRetry = 1min;
+constexpr runtime::Duration kCheckLook = 2s;
+constexpr runtime::Duration kCheckRetry = 20s;
+constexpr u64 kSamplesPerBackup = 16;        // objects, over all shards
 constexpr u64 kRoundsForAll = u64{14} * 24;  // as often as flash is scrubbed
 
 // Rounds are counted by the clock, so a new leader goes on where the last one was.
@@ -22,17 +25,21 @@ Task<void> BlobChecker::run(ShardId shard) {
     return static_cast<u64>(background_.env.wall_now().ns / store_.pace.check_round.count());
   };
   u64 done = round_now();
-  std::weak_ptr<objects::ObjectStore> checked_in;
+  Progress& progress = progress_[shard] = Progress();
+  load_lost(shard);
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kCheckLook);
     const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
     const u64 round = round_now();
-    if (objects == nullptr || (round == done && checked_in.lock() == objects)) continue;
+    if (objects == nullptr) continue;
+    if (progress.samples) co_await sample(shard);
+    if (round == done && progress.checked_in.lock() == objects && progress.suspects.empty()) continue;
     const Result<void> checked =
         co_await check(shard, round == done ? std::nullopt : std::optional(round)).result();
     if (checked) {
       done = round;
-      checked_in = objects;
+      progress.checked_in = objects;
+      progress.checked_at = background_.env.now();
       continue;
     }
     log::debug("tier", "objects cannot be checked now; it will be tried again",
@@ -41,23 +48,103 @@ Task<void> BlobChecker::run(ShardId shard) {
   }
 }
 
+void BlobChecker::suspect(ShardId shard, BlobId blob) {
+  if (Progress& progress = progress_[shard]; !progress.lost.contains(blob)) progress.suspects.insert(blob);
+}
+
+std::optional<runtime::Instant> BlobChecker::check_for_backup(ShardId shard, const AskBackupContent& backup) {
+  Progress& progress = progress_[shard];
+  if (std::exchange(progress.backup, backup.at) != backup.at) {
+    progress.checked_at = background_.env.now();  // all shards have passed the moment by now
+    if (backup.recheck) progress.checked_in.reset();
+    progress.samples =
+        background_.env.random().between(1, background_.router.shard_count()) <= kSamplesPerBackup;
+  }
+  const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
+  if (objects == nullptr || progress.checked_in.lock() != objects || !progress.suspects.empty())
+    return std::nullopt;
+  return progress.checked_at;
+}
+
+bool BlobChecker::has_lost_objects(ShardId shard) const {
+  const meta::ReadContext* state = background_.state(shard);
+  const auto progress = progress_.find(shard);
+  return state != nullptr && progress != progress_.end() &&
+         std::ranges::any_of(progress->second.lost, [state](BlobId blob) {
+           return state->load<BlobRecord>(blob_key(blob)).value_or(BlobRecord{}).segments != 0;
+         });
+}
+
+void BlobChecker::load_lost(ShardId shard) {
+  const meta::ReadContext* state = background_.state(shard);
+  if (state == nullptr) return;
+  state->scan(kLostBlobPrefix, kLostBlobPrefix, [&](std::string_view key, std::string_view) {
+    if (const auto id = parse_segment_key(key)) progress_[shard].lost.insert(BlobId{id->value});
+    return true;
+  });
+}
+
+// Requests the next object in turn. In a small cluster that finds a loss within minutes.
+Task<void> BlobChecker::sample(ShardId shard) {
+  Progress& progress = progress_[shard];
+  progress.samples = false;
+  const std::string from = blob_key(BlobId{std::exchange(progress.sampled, {}).value + 1});
+  background_.state(shard)->scan(kBlobPrefix, from, [&progress](std::string_view, std::string_view value) {
+    const Result<BlobRecord> blob = wire::decode<BlobRecord>(as_bytes(value));
+    if (blob && blob->segments != 0) progress.sampled = blob->id;
+    return progress.sampled == BlobId{};
+  });
+  if (progress.sampled == BlobId{}) co_return;
+  const Result<void> there =
+      co_await check_object(&store_, progress.sampled, std::vector<StoredSegment>()).result();
+  if (!there && there.error().code == Errc::corrupt) suspect(shard, progress.sampled);
+  if (there && progress.lost.contains(progress.sampled)) progress.suspects.insert(progress.sampled);
+}
+
+Task<Result<void>> BlobChecker::mark_lost(ShardId shard, BlobId blob, bool lost) {
+  std::set<BlobId>& known = progress_[shard].lost;
+  if (!lost && !known.contains(blob)) co_return Result<void>();
+  const meta::ReadContext* state = background_.state(shard);
+  const MarkBlobLost op{blob, lost};
+  if (state != nullptr && meta::level_of(*state) >= 3 && state->get(lost_blob_key(blob)).has_value() != lost)
+    co_await background_.router.call(shard, op);
+  if (lost)
+    known.insert(blob);
+  else
+    known.erase(blob);
+  co_return Result<void>();
+}
+
 // A store seldom loses one object alone. So after a loss this asks for all objects that flash can replace. It
 // begins with the oldest: that finds a store that was emptied, and goes on where another leader has ended.
 Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
+  Progress& progress = progress_[shard];
+  const std::set<BlobId> suspects = progress.suspects;
   std::optional<BlobContents> blobs = co_await find_blob_contents(&background_, shard);
   if (!blobs) co_return fail(Errc::unavailable, "the shard has moved away");
   bool is_first = true, asks_all = false;
+  bool retries_lost = true;  // the operator may have put them back
   for (auto& [blob, inside] : *blobs) {
-    const bool on_flash = std::ranges::any_of(
-        inside, [](const StoredSegment& one) { return one.record.state == SegmentState::sealed; });
+    const auto is_on_flash = [](const StoredSegment& one) {
+      return one.record.state == SegmentState::sealed;
+    };
+    const bool on_flash = std::ranges::any_of(inside, is_on_flash);
+    const bool replaceable = std::ranges::all_of(inside, is_on_flash);
+    const bool was_lost = progress.lost.contains(blob);
     const bool has_turn = round && blob.value % kRoundsForAll == *round % kRoundsForAll;
-    const bool is_asked = has_turn || (on_flash && (is_first || asks_all));
+    const bool is_asked = has_turn || suspects.contains(blob) || (was_lost && retries_lost) ||
+                          (on_flash && (is_first || asks_all));
     is_first = is_first && !on_flash;
     if (!is_asked || background_.stopping) continue;
-    if (co_await confirm_object(&background_, shard, blob, std::move(inside))) continue;
+    const bool there = co_await confirm_object(&background_, shard, blob, std::move(inside));
+    co_await mark_lost(shard, blob, !there && !replaceable);
+    if (was_lost && !there) retries_lost = false;
+    if (was_lost || there) continue;
     CFS_PROBE(data_lost_object_found, "a lost object is found before anybody needs it");
+    progress.checked_in.reset();  // backups wait for the rest
     asks_all = !CFS_MUTANT(data_one_loss_at_a_time, "data: after a lost object nobody asks for the others");
   }
+  for (const BlobId blob : suspects) progress.suspects.erase(blob);
   co_return Result<void>();
 }
 

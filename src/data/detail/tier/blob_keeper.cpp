@@ -40,12 +40,15 @@ Task<Result<void>> BlobKeeper::tidy(ShardId shard) {
   for (const BlobRecord& blob : empty) {
     if (!blob.settled && later(blob.begun, kWritingMost) > background_.wall()) continue;
     if (copies.may_name(blob.begun, blob.emptied)) continue;
-    if (!blob.settled) unfinished.blobs.push_back(blob.id);
-    dead.blobs.push_back(blob.id);
+    (blob.settled ? dead.blobs : unfinished.blobs).push_back(blob.id);
   }
-  if (dead.blobs.empty()) co_return Result<void>();
+  // These are deleted in the next round, unless a slow upload ends before this command.
   if (!unfinished.blobs.empty()) co_await background_.router.call(shard, std::move(unfinished));
-  for (const BlobId blob : dead.blobs) co_await objects->remove(blob_name(store_.cluster, blob));
+  if (dead.blobs.empty()) co_return Result<void>();
+  for (const BlobId blob : dead.blobs) {
+    co_await confirm_store_owner(&background_.router);
+    co_await objects->remove(blob_name(store_.cluster, blob));
+  }
   CFS_PROBE(data_objects_deleted, "objects in which nothing lives are deleted");
   co_await background_.router.call(shard, std::move(dead));
   co_return Result<void>();

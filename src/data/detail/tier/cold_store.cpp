@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
+#include "data/backup.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/flash_rules.h"
 #include "meta/level.h"
@@ -10,6 +12,41 @@ namespace claudefs::data {
 
 // If the store is away for longer, space has to come back all the same.
 constexpr runtime::Duration kStoredWithin = std::chrono::minutes(10);
+
+// A commit's references reach the segment table by messages. Segments without any are awaited for so long.
+constexpr runtime::Duration kReferenceDelayMax = std::chrono::seconds(30);
+
+Hlc ColdStore::backup_at(ShardId shard) const {
+  const auto found = backups.find(shard);
+  return found == backups.end() ? Hlc{} : found->second;
+}
+
+bool ColdStore::backup_may_need(const Background& background, const SegmentRecord& record) const {
+  const Hlc at = backup_at(shard_of(record.id));
+  if (at == Hlc{} || record.granted > at) return false;
+  if (CFS_MUTANT(data_backup_skips_deleted, "data: a backup lacks content that is deleted after it"))
+    return false;
+  if (record.ever_live && record.changed > at) return true;  // it died after the moment
+  if (later(record.granted, kGrantUse + kReferenceDelayMax) < at) return false;
+  if (record.is_final()) return record.may_be_needed();
+  return !record.journals.empty() && background.wall() < later(at, kReferenceDelayMax);
+}
+
+bool ColdStore::keeps_for_backup(const Background& background, const SegmentRecord& record) const {
+  const ShardId shard = shard_of(record.id);
+  if (record.state != SegmentState::sealed || !backup_may_need(background, record) ||
+      of(background, shard) == nullptr)
+    return false;
+  const meta::ReadContext& state = *background.state(shard);
+  return !state.get(stored_key(record.id)) && kept_apart_for(state, record) == VolumeId{};
+}
+
+runtime::Task<Result<void>> confirm_store_owner(cluster::Router* router) {
+  const auto confirmed = co_await router->call(ShardId{0}, ConfirmStoreOwner()).result();
+  // During an upgrade shard 0's leader may not know the request.
+  if (!confirmed && confirmed.error().code != Errc::unsupported) co_return fail(confirmed.error());
+  co_return Result<void>();
+}
 
 std::shared_ptr<objects::ObjectStore> ColdStore::of(const Background& background, ShardId shard) const {
   const meta::ReadContext* state = background.state(shard);

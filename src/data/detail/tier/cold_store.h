@@ -12,6 +12,14 @@ struct ColdStore {
   ObjectStoreNow now;
   TierPace pace;
   net::ClusterId cluster{};
+  // The moment of the newest backup, for shards that this node has led since that backup began.
+  mutable std::map<ShardId, Hlc> backups = {};
+
+  Hlc backup_at(ShardId shard) const;  // 0: there is none
+  // True if that backup may refer to a segment in which nothing lives now.
+  bool backup_may_need(const Background& background, const SegmentRecord& record) const;
+  // Such a segment must not be reclaimed before it is uploaded.
+  bool keeps_for_backup(const Background& background, const SegmentRecord& record) const;
 
   // The object store, if this shard may use it already.
   std::shared_ptr<objects::ObjectStore> of(const Background& background, ShardId shard) const;
@@ -21,5 +29,8 @@ struct ColdStore {
                           std::vector<SegmentRecord>& records) const;
   bool is_room_short(const Background& background) const;  // segments are to leave flash
 };
+
+// Comes before the store is changed, or trusted with the only copy. Errors: see ConfirmStoreOwner.
+runtime::Task<Result<void>> confirm_store_owner(cluster::Router* router);
 
 }  // namespace claudefs::data

@@ -89,6 +89,7 @@ Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chos
   for (auto& [blob, inside] : by_blob) {
     const std::shared_ptr<objects::ObjectStore> objects = store_.now();
     if (objects == nullptr) co_return Result<void>();  // it was just turned off
+    co_await confirm_store_owner(&background_.router);
     forget_other_store(objects);
     EvictSegments op;
     for (const StoredSegment& one : inside) op.segments.push_back(one.record.id);

@@ -9,6 +9,7 @@ static std::string key_of_blob(std::string_view prefix, BlobId blob) {
   return std::string(prefix) + big_endian(blob.value);
 }
 std::string blob_key(BlobId blob) { return key_of_blob(kBlobPrefix, blob); }
+std::string lost_blob_key(BlobId blob) { return key_of_blob(kLostBlobPrefix, blob); }
 std::string stored_key(SegmentId segment) { return std::string(kStoredPrefix) + big_endian(segment.value); }
 
 // Clients of the first release do not know the state. With this layout they answer reads with an error.
@@ -30,6 +31,7 @@ void put_blob(meta::ApplyContext& context, const BlobRecord& record) {
 
 void remove_blob(meta::ApplyContext& context, BlobId blob) {
   context.remove(blob_key(blob));
+  if (context.get(lost_blob_key(blob))) context.remove(lost_blob_key(blob));
   context.remove(key_of_blob(kEmptyBlobPrefix, blob));
 }
 

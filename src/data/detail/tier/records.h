@@ -94,6 +94,21 @@ struct LoseBlob {
   std::vector<SegmentId> segments;
   static auto fields(auto& self) { return std::tie(self.blob, self.segments); }
 };
+// To a blob's leader: a reader did not find its object.
+struct SuspectBlob {
+  static constexpr u16 kKind = 0x01ea;
+  using Reply = meta::Nothing;
+  BlobId blob{};
+  static auto fields(auto& self) { return std::tie(self.blob); }
+};
+// Command of level 3: the object had the only copy of content and is gone, or it is back.
+struct MarkBlobLost {
+  static constexpr u16 kKind = 0x0252;
+  using Reply = meta::Nothing;
+  BlobId blob{};
+  bool lost = true;
+  static auto fields(auto& self) { return std::tie(self.blob, self.lost); }
+};
 struct FindStoredReply {
   std::vector<StoredPlace> places;  // in the order of the request
   static auto fields(auto& self) { return std::tie(self.places); }
@@ -147,7 +162,10 @@ struct AdoptBlob {
   BlobId blob{};
   u64 length = 0;
   std::vector<Segment> segments;
-  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments); }
+  // The backup waited for this upload. It settles a blob that was in flight, and replaces older objects of
+  // its segments, which may be lost. Only for nodes that read format 3.
+  bool awaited = false;
+  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments, self.awaited); }
 };
 // Command for such a shard, after all others: what only the lost nodes had is gone for good.
 struct ForgetFlashReply {
@@ -173,16 +191,19 @@ Result<SegmentsReply> apply_evict_segments(meta::ApplyContext& context, const Ev
 Result<meta::Nothing> apply_give_up_blobs(meta::ApplyContext& context, const GiveUpBlobs& op);
 Result<meta::Nothing> apply_remove_blobs(meta::ApplyContext& context, const RemoveBlobs& op);
 Result<meta::Nothing> apply_lose_blob(meta::ApplyContext& context, const LoseBlob& op);
+Result<meta::Nothing> apply_mark_blob_lost(meta::ApplyContext& context, const MarkBlobLost& op);
 Result<meta::Nothing> apply_share_segments(meta::ApplyContext& context, const ShareSegments& op);
 Result<meta::Nothing> apply_keep_segments(meta::ApplyContext& context, const KeepSegments& op);
 Result<FindStoredReply> read_find_stored(const meta::ReadContext& context, const FindStored& op);
 
 inline constexpr std::string_view kBlobPrefix = "B";
 inline constexpr std::string_view kEmptyBlobPrefix = "D";  // a mark: no segment is in it
+inline constexpr std::string_view kLostBlobPrefix = "L";   // a mark: see MarkBlobLost
 inline constexpr std::string_view kStoredPrefix = "b";
 inline constexpr std::string_view kKeptPrefix = "k";  // until when a segment stays on flash
 void leave_flash(SegmentRecord& record);              // the record of a segment that is away from now on
 std::string blob_key(BlobId blob);
+std::string lost_blob_key(BlobId blob);
 std::string stored_key(SegmentId segment);
 std::string kept_key(SegmentId segment);
 void put_blob(meta::ApplyContext& context, const BlobRecord& record);

@@ -1,5 +1,9 @@
 #include "data/restore.h"
 
+#include <algorithm>
+
+#include "base/mutant.h"
+#include "data/detail/index/records.h"
 #include "data/detail/tier/blob_format.h"
 
 namespace claudefs::data {
@@ -21,25 +25,48 @@ Task<Result<std::optional<BlobHead>>> look_for(objects::ObjectStore* store, net:
   co_return std::optional(std::move(*head));
 }
 
+// Returns false if the store does not have the object.
+Task<Result<bool>> adopt_object(cluster::Router& router, objects::ObjectStore& store, net::ClusterId cluster,
+                                ShardId shard, u64 number, const LaterObjects& later) {
+  AdoptBlob op;
+  op.blob = BlobId{make_segment_id(SiteId{0}, shard, number).value};
+  op.awaited = number <= std::max(later.awaited, later.uploads.last);
+  const std::optional<BlobHead> head = co_await look_for(&store, cluster, op.blob);
+  if (!head) co_return false;
+  for (const BlobHead::Part& part : head->parts) {
+    if (!later.foreign) op.segments.push_back({part.segment, part.offset, part.length});
+    op.length = u64{part.offset} + part.length;
+  }
+  co_await router.call(shard, std::move(op));
+  co_return true;
+}
+
 }  // namespace
+
+void UploadsAtBackup::put(const meta::Row& row) {
+  if (const auto counter = meta::counter_in(row, kObjectCounter)) last = *counter;
+  if (!row.key.starts_with(kBlobPrefix)) return;
+  remove(row.key);
+  if (const auto blob = wire::decode<BlobRecord>(as_bytes(row.value)); blob && !blob->settled)
+    in_flight.insert(blob->id.value & InodeId::kLocalMask);
+}
+
+void UploadsAtBackup::remove(std::string_view key) {
+  if (!key.starts_with(kBlobPrefix)) return;
+  if (const auto id = parse_segment_key(key)) in_flight.erase(id->value & InodeId::kLocalMask);
+}
 
 Task<Result<void>> adopt_later_objects(cluster::Router& router, objects::ObjectStore& store,
                                        net::ClusterId cluster, ShardId shard, LaterObjects later) {
+  if (CFS_MUTANT(data_restore_drops_uploads, "data: a restore drops uploads that were in flight"))
+    later.uploads.in_flight.clear();
+  for (const u64 number : later.uploads.in_flight)
+    co_await adopt_object(router, store, cluster, shard, number, later);
   u64 missing = 0;
-  for (u64 number = later.last + 1; number <= later.until || (later.and_more && missing < kMissingMost);
-       ++number) {
-    const BlobId blob{make_segment_id(SiteId{0}, shard, number).value};
-    const std::optional<BlobHead> head = co_await look_for(&store, cluster, blob);
-    ++missing;
-    if (!head) continue;
-    missing = 0;
-    AdoptBlob op;
-    op.blob = blob;
-    for (const BlobHead::Part& part : head->parts) {
-      op.segments.push_back({part.segment, part.offset, part.length});
-      op.length = u64{part.offset} + part.length;
-    }
-    co_await router.call(shard, std::move(op));
+  for (u64 number = later.uploads.last + 1;
+       number <= later.until || (later.and_more && missing < kMissingMost); ++number) {
+    const bool found = co_await adopt_object(router, store, cluster, shard, number, later);
+    missing = found || number <= later.until ? 0 : missing + 1;
   }
   co_return Result<void>();
 }

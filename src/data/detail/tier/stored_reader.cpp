@@ -118,7 +118,12 @@ Task<Result<Buffer>> StoredReader::fetch_range(StoredReader* self, StoredPlace p
   const std::shared_ptr<objects::ObjectStore> objects = self->store_.now();
   if (objects == nullptr) co_return no_store();
   const std::string name = blob_name(self->store_.cluster, place.blob);
-  Buffer bytes = co_await objects->get(name, u64{place.offset} + offset, length);
+  Result<Buffer> got = co_await objects->get(name, u64{place.offset} + offset, length).result();
+  if (!got && (got.error().code == Errc::not_found || got.error().code == Errc::corrupt)) {
+    const SuspectBlob report{place.blob};
+    (void)co_await self->background_.router.call(shard_of(SegmentId{place.blob.value}), report).result();
+  }
+  Buffer bytes = co_await std::move(got);
   if (bytes.size() != length) co_return fail(Errc::corrupt, fmt::format("object {} ends early", name));
   co_return std::move(bytes);
 }

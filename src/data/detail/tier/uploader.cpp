@@ -17,9 +17,10 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr runtime::Duration kStoreRound = 2s;
-constexpr runtime::Duration kWaitMost = 5min;  // after failures, between two tries
+constexpr runtime::Duration kWaitMost = 1min;  // after failures, between two tries
 
 Task<void> Uploader::run(ShardId shard) {
+  store_.backups.erase(shard);  // another leader may have reclaimed content meanwhile
   runtime::Duration wait = kStoreRound;
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), wait);
@@ -28,6 +29,7 @@ Task<void> Uploader::run(ShardId shard) {
     wait = kStoreRound;
     if (store_.of(background_, shard) == nullptr) {
       figures_.erase(shard);
+      store_.backups.erase(shard);
       continue;
     }
     for (Batch& batch : co_await choose(shard)) {
@@ -36,6 +38,8 @@ Task<void> Uploader::run(ShardId shard) {
       if (done) continue;
       log::warn("tier", "cold segments could not be copied to the object store; it will be tried again",
                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
+      // Deleting files must free space while the store fails, so the backup is abandoned.
+      if (store_.is_room_short(background_)) store_.backups.erase(shard);
       wait = longer;
       break;
     }
@@ -53,6 +57,12 @@ void Uploader::summarize(ShardId shard, StorageSummaryReply& reply) const {
   reply.oldest_unstored = figures->second.oldest_unstored;
 }
 
+bool Uploader::has_stored_backup(ShardId shard, runtime::Instant since) const {
+  const auto figures = figures_.find(shard);
+  return figures != figures_.end() && figures->second.scanned > since &&
+         figures->second.oldest_unstored > store_.backup_at(shard);
+}
+
 bool Uploader::lags(ShardId shard) const {
   const auto figures = figures_.find(shard);
   return figures != figures_.end() && figures->second.unstored != 0 && store_.is_room_short(background_);
@@ -62,6 +72,7 @@ bool Uploader::lags(ShardId shard) const {
 Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
   Figures figures;
   figures.began = background_.wall();
+  figures.scanned = background_.env.now();
   std::vector<Batch> batches(1);
   Hlc oldest{~u64{0}};  // in the last batch
   SegmentWalk walk(background_, shard);
@@ -71,8 +82,10 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
     const std::map<SegmentId, StoredPlace> stored = load_stored(*state, walk.segments);
     FlashRules rules(*state, walk.segments, background_.wall());
     for (SegmentRecord& record : walk.segments) {
-      if (record.live_bytes <= 0) continue;
-      if (!stored.contains(record.id) &&
+      const bool is_stored = stored.contains(record.id);
+      if (record.live_bytes <= 0 && (is_stored || !store_.backup_may_need(background_, record))) continue;
+      if (record.state == SegmentState::away && !is_stored) continue;  // lost before a restore
+      if (!is_stored &&
           (rules.is_awaited_in_store(record) ||
            CFS_MUTANT(data_copies_wait_for_flash,
                       "data: copies of the metadata wait for content that stays out of the object store")))
@@ -98,7 +111,7 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
     }
   }
   if (!walk.saw_all()) co_return std::vector<Batch>();
-  const Hlc wanted = wanted_[shard];
+  const Hlc wanted = store_.backup_at(shard);
   const bool is_wanted = oldest <= wanted && wanted < figures.began && wanted < figures.oldest_open;
   figures_[shard] = std::move(figures);
   // When room is short, nothing waits for company.
@@ -113,8 +126,8 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
 // waited for longer goes all the same, and so does what a copy of the metadata waits for.
 Task<void> Uploader::wait_for_turn(ShardId shard, Hlc granted, u64 length) {
   constexpr runtime::Duration kLookAgain = 100ms;
-  while (background_.throttle.busy() && granted > wanted_[shard] && !store_.is_room_short(background_) &&
-         later(granted, store_.pace.gives_way) > background_.wall() &&
+  while (background_.throttle.busy() && granted > store_.backup_at(shard) &&
+         !store_.is_room_short(background_) && later(granted, store_.pace.gives_way) > background_.wall() &&
          !CFS_MUTANT(data_uploads_disturb_clients, "data: uploads do not wait while clients move data"))
     co_await background_.env.executor().sleep(kLookAgain);
   co_await background_.throttle.pay(length);
@@ -124,6 +137,7 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   const auto permit = co_await permits_.acquire();
   const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
   if (objects == nullptr) co_return Result<void>();
+  co_await confirm_store_owner(&background_.router);
   BlobHead head;
   head.cluster = store_.cluster;
   std::vector<Buffer> content(1);
@@ -172,8 +186,9 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   const Result<meta::Nothing> told = co_await background_.router.call(shard, std::move(op)).result();
   if (told) co_return Result<void>();
   // It was given up meanwhile, and nobody else would delete an object that came so late.
-  if (told.error().code == Errc::conflict)
-    (void)co_await objects->remove(blob_name(store_.cluster, begun.blob)).result();
+  if (told.error().code != Errc::conflict) co_return fail(told.error());
+  co_await confirm_store_owner(&background_.router);
+  (void)co_await objects->remove(blob_name(store_.cluster, begun.blob)).result();
   co_return fail(told.error());
 }
 

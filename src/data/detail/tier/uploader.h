@@ -13,7 +13,9 @@ class Uploader {
       : background_(background), store_(store), permits_(background.env.executor(), kAtOnce) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Segments up to then go as soon as all of them are sealed, together.
-  void store_soon(ShardId shard, Hlc until) { wanted_[shard] = until; }
+  void store_soon(ShardId shard, Hlc until) { store_.backups[shard] = until; }
+  // True if a scan that began after `since` found nothing left to upload for that backup.
+  bool has_stored_backup(ShardId shard, runtime::Instant since) const;
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply) const;
   bool lags(ShardId shard) const;  // room is short, and segments wait
@@ -30,6 +32,7 @@ class Uploader {
     u64 stored = 0, away = 0, unstored = 0;  // bytes of segments
     std::set<BlobId> blobs;
     Hlc began{};
+    runtime::Instant scanned{};  // the same time, by the monotonic clock
     Hlc oldest_unstored{~u64{0}};
     Hlc oldest_open{~u64{0}};
   };
@@ -40,7 +43,6 @@ class Uploader {
   const ColdStore& store_;
   runtime::Semaphore permits_;
   std::map<ShardId, Figures> figures_;
-  std::map<ShardId, Hlc> wanted_;
 };
 
 }  // namespace claudefs::data
