@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "node/metadata_restore.h"
+#include "simulator/backup_writer.h"
 #include "simulator/detail/stored_rows.h"
 
 namespace claudefs::simulator {
@@ -99,6 +100,34 @@ Task<void> restore(Cluster* cluster, sim::Node* machine, std::optional<Result<no
   co_await rpc->stop();
 }
 
+// Returns the moment of the backup.
+Result<meta::Hlc> destroy_and_restore(Cluster& cluster) {
+  sim::World& world = cluster.world();
+  const u64 lost_at_most = kept_back(cluster);
+  for (const auto& server : cluster.servers()) {
+    cluster.crash_server(*server);
+    cluster.wipe_server(*server);
+  }
+  world.count_fault("all servers lost");
+  for (const auto& server : cluster.servers()) cluster.start_server(*server);
+  const auto serve_again = [&] { return world.run_until([&] { return cluster.all_serve(); }, kServeWithin); };
+  if (!serve_again()) return fail(Errc::corrupt, "new servers do not serve");
+  world.run_for(20s);  // until all of them use the newest format
+  Client& operator_ = cluster.add_client();
+  std::optional<Result<node::RestoreReport>> report;
+  runtime::Scope scope(operator_.machine->executor());
+  scope.spawn(restore(&cluster, operator_.machine, &report));
+  if (!world.run_until([&] { return report.has_value(); }, kRestoredWithin))
+    return fail(Errc::corrupt, "the metadata do not come back from the object store");
+  if (!*report) return fail(Errc::corrupt, "the metadata cannot be restored: " + report->error().to_string());
+  if ((*report)->lost_segments > lost_at_most)
+    return fail(Errc::corrupt, fmt::format("{} segments with {} bytes are lost with the servers",
+                                           (*report)->lost_segments, (*report)->lost_bytes));
+  for (const auto& server : cluster.servers()) cluster.restart_server(*server);
+  if (!serve_again()) return fail(Errc::corrupt, "restored servers do not serve");
+  return (*report)->at;
+}
+
 }  // namespace
 
 void lose_all_servers(Cluster& cluster, const Complain& complain) {
@@ -116,28 +145,31 @@ void lose_all_servers(Cluster& cluster, const Complain& complain) {
           cluster.servers(), [](const auto& server) { return server->node->stamps_ahead() > 1s; });
       return are_stamps_ahead ? void() : complain("no copies of the metadata are made");
     }
-  const u64 lost_at_most = kept_back(cluster);
-  for (const auto& server : cluster.servers()) {
-    cluster.crash_server(*server);
-    cluster.wipe_server(*server);
-  }
-  world.count_fault("all servers lost");
-  for (const auto& server : cluster.servers()) cluster.start_server(*server);
-  const auto serve_again = [&] { return world.run_until([&] { return cluster.all_serve(); }, kServeWithin); };
-  if (!serve_again()) return complain("new servers do not serve");
-  world.run_for(20s);  // until all of them use the newest format
-  Client& operator_ = cluster.add_client();
-  std::optional<Result<node::RestoreReport>> report;
-  runtime::Scope scope(operator_.machine->executor());
-  scope.spawn(restore(&cluster, operator_.machine, &report));
-  if (!world.run_until([&] { return report.has_value(); }, kRestoredWithin))
-    return complain("the metadata do not come back from the object store");
-  if (!*report) return complain("the metadata cannot be restored: " + report->error().to_string());
-  if ((*report)->lost_segments > lost_at_most)
-    complain(fmt::format("{} segments with {} bytes are lost with the servers", (*report)->lost_segments,
-                         (*report)->lost_bytes));
-  for (const auto& server : cluster.servers()) cluster.restart_server(*server);
-  if (!serve_again()) complain("restored servers do not serve");
+  if (const Result<meta::Hlc> restored = destroy_and_restore(cluster); !restored)
+    complain(restored.error().text);
+}
+
+void lose_all_under_load(Cluster& cluster, const Complain& complain) {
+  sim::World& world = cluster.world();
+  const std::string round = std::to_string(cluster.clients().size());  // each restore adds one
+  sim::RandomStream random(cluster.options().seed, "loss under load " + round);
+  cluster.store()->set_bandwidth(random.between(10'000, 80'000));
+  BackupWriter results(cluster, "result" + round, false), checkpoints(cluster, "checkpoint" + round, true);
+  world.run_for(random.between_times(0s, 90s));
+  if (random.coin())
+    cluster.restart_server(*cluster.servers()[random.between(0, cluster.servers().size() - 1)]);
+  world.run_for(random.between_times(10s, 90s));
+  meta::Hlc reported{};
+  for (const auto& server : cluster.servers())
+    if (server->serves()) reported = std::max(reported, server->node->copier()->newest());
+  results.crash();
+  checkpoints.crash();
+  if (newest_copy(cluster).empty()) return;  // nothing was promised
+  const Result<meta::Hlc> restored = destroy_and_restore(cluster);
+  if (!restored) return complain(restored.error().text);
+  if (*restored < reported) complain("an older backup comes back than the cluster had reported");
+  results.check(*restored, complain);
+  checkpoints.check(*restored, complain);
 }
 
 }  // namespace claudefs::simulator

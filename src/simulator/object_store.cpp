@@ -13,7 +13,6 @@ constexpr runtime::Duration kTriesFor = 1min;   // like S3Options::try_for
 constexpr runtime::Duration kSilentFor = 10s;   // until one request fails
 constexpr runtime::Duration kLatestPut = 2min;  // a PUT may arrive so long after its sender gave it up
 constexpr runtime::Duration kLostWithin = 5min;
-constexpr u64 kBytesASecond = 200'000'000;
 
 Buffer content_of(const std::vector<Buffer>& pieces) {
   std::string out;
@@ -173,8 +172,9 @@ void SimulatedStore::apply_put(const std::string& name, const Buffer& content) {
 }
 
 runtime::Duration SimulatedStore::time_for(u64 bytes) {
-  const runtime::Duration time =
-      random_.between_times(5ms, 50ms) + runtime::Duration(1s) * static_cast<i64>(bytes) / kBytesASecond;
+  const runtime::Duration time = random_.between_times(5ms, 50ms) + runtime::Duration(1s) *
+                                                                        static_cast<i64>(bytes) /
+                                                                        static_cast<i64>(bandwidth_);
   return strikes(faults_.slow, "store: slow answer") ? time * 100 : time;
 }
 

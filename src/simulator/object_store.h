@@ -34,7 +34,8 @@ class SimulatedStore {
   std::unique_ptr<objects::SignedGets> open_signed_gets(sim::Node& machine);
 
   void set_faults(StoreFaults faults) { faults_ = faults; }
-  void go_out(runtime::Duration time);      // it answers nobody
+  void set_bandwidth(u64 bytes_per_second) { bandwidth_ = bytes_per_second; }  // of each request
+  void go_out(runtime::Duration time);                                         // it answers nobody
   void refuse_all(runtime::Duration time);  // it takes nobody's credentials
   void heal();
   std::string_view state() const;  // in a word
@@ -53,6 +54,7 @@ class SimulatedStore {
   sim::World& world_;
   sim::RandomStream random_;
   StoreFaults faults_;
+  u64 bandwidth_ = 200'000'000;
   runtime::Instant out_until_{}, refuses_until_{};
   std::map<std::string, Buffer> objects_;
   std::set<std::string> lost_;

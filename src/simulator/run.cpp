@@ -79,6 +79,7 @@ class Run {
     }
     if (report_.violations.empty()) await_tidy_store(cluster_, kTidyWithin, complain());
     workload_.judge_suspicions();
+    if (report_.violations.empty() && plan_.loses_all) lose_all_under_load(cluster_, complain());
   }
 
  private:

@@ -21,9 +21,10 @@ def is_all_there(pg, store):
 
 def drill(pg, store):
     """The steps of docs/tier-failures.md, with nothing but the store and the passphrase."""
-    file, where = os.path.join(pg.work, "drill.toml"), os.path.join(pg.work, "drill")
-    options = [*store.options(), "--prefix", "a/", "--cluster", file]
-    must([claudefs(), "repair", "--from-s3", *options], 60, env=store.environment(CLAUDEFS_PASSPHRASE=PASSPHRASE))
+    file, where = os.path.join(pg.work, "passphrase"), os.path.join(pg.work, "drill")
+    with open(file, "w") as out:
+        out.write(PASSPHRASE)
+    options = [*store.options(), "--prefix", "a/", "--key-file", file]
     os.mkdir(where)
     must([claudefs(), "tier", "open", *options, "--directory", pg.work, "--log-file", os.path.join(pg.work, "open.log"), where], 120,
          env=store.environment())
@@ -47,6 +48,9 @@ def run(context):
         refused(store.tier("set", "--after-loss", *place), "leave out --after-loss")
 
         shutil.rmtree(os.path.join(context.work, "s3", "cold", "a"))
+        known = copies_of(pg)[-1]
+        wait_for(lambda: copies_of(pg)[-1] != known, 180, "a backup into the emptied bucket", 1)
+        check(pg.status()["cluster"]["state"] == "degraded", "status does not alert about an emptied bucket")
         began = time.time()
         done = store.tier("set", "--after-loss", *place, CLAUDEFS_PASSPHRASE=PASSPHRASE)
         check(done.code == 0 and "goes there again" in done.out, "tier set --after-loss: %s%s" % (done.out, done.err))

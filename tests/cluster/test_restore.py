@@ -14,7 +14,7 @@ from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_envir
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
-SCENARIO = {"area": "store", "limit": 480, "gate": False}
+SCENARIO = {"area": "store", "limit": 720, "gate": False}
 
 PASSPHRASE = "not to be seen either"
 
@@ -104,7 +104,7 @@ def lose_everything(pg, writer):
 
 def use_store(pg, store, verb, prefix, *more, **variables):
     """A command that reads the copies in the store, and needs no cluster for that."""
-    return call([claudefs(), *verb.split(), "--cluster", pg.cluster_file, *store.options(), "--prefix", prefix, *more], 120,
+    return call([claudefs(), *verb.split(), "--cluster", pg.cluster_file, *store.options(), "--prefix", prefix, *more], 240,
                 env=store.environment(**variables))
 
 

@@ -1,0 +1,103 @@
+// Goal: a backup holds what was synced before it, whenever the cluster is lost, and a restore beside the
+// original harms neither. Method: simulated clusters with a slow object store.
+#include <gtest/gtest.h>
+
+#include "base/log.h"
+#include "node/metadata_restore.h"
+#include "sim/run.h"
+#include "simulator/backup_writer.h"
+#include "simulator/detail/image_kv.h"
+#include "simulator/lost_cluster.h"
+
+namespace claudefs::simulator {
+namespace backup_test {
+
+using namespace std::chrono_literals;
+
+struct BackedUp {
+  explicit BackedUp(u64 seed, u32 servers, double evict_above = 0.8)
+      : cluster({.seed = seed,
+                 .servers = servers,
+                 .clients = 0,
+                 .shards = 2,
+                 .tier = data::TierPace{.store_after = 5s, .evict_above = evict_above}}) {
+    log::set_sink([](log::Level, std::string_view) {});
+    for (const auto& server : cluster.servers()) cluster.start_server(*server);
+    world.run_for(30s);
+  }
+  node::Node& first() { return *cluster.servers().front()->node; }
+  bool alerts(std::string_view kind) {
+    return std::ranges::count(first().service().alerts(), kind, &cluster::Alert::kind) != 0;
+  }
+
+  Cluster cluster;
+  sim::World& world = cluster.world();
+};
+
+TEST(Backup, HoldsWhatWasSyncedWheneverTheClusterIsLost) {
+  for (u64 seed = 1; seed <= 4; ++seed) {
+    BackedUp rig(seed, seed == 1 ? 3 : 1);
+    for (int loss = 0; loss < 2; ++loss)
+      lose_all_under_load(
+          rig.cluster, [seed](const std::string& why) { ADD_FAILURE() << "seed " << seed << ": " << why; });
+  }
+}
+
+TEST(Backup, ARestoreRefusesOrFencesTheRunningOriginal) {
+  BackedUp rig(1, 1);
+  BackupWriter writer(rig.cluster, "checkpoint", true);
+  sim::Node& machine = rig.world.add_node("twin");
+  node::Options options;
+  options.spec = rig.cluster.spec();
+  options.spec.nodes = {{NodeId{1}, "twin:7000"}};
+  options.self = NodeId{1};
+  options.directories.data = kDataDirectory;
+  options.open_kv = ImageKv::open;
+  node::Node twin(machine, options);
+  ASSERT_TRUE(sim::run(rig.world, machine, twin.start())->has_value());
+  rig.world.run_for(40s);
+  const auto rpc = net::Client::create(machine, {options.spec.id, NodeId{}, options.spec.secret});
+  const auto router = cluster::Router::create(machine, *rpc, {"twin:7000"});
+  const auto store = rig.cluster.store()->open(machine);
+  node::RestoreParts parts{machine, *router, *store, options.spec, [](const char*, u64, u64) {}};
+  const Result<node::RestoreReport> refused =
+      sim::run(rig.world, machine, node::restore_metadata(parts)).value();
+  EXPECT_TRUE(!refused && refused.error().code == Errc::busy);
+  EXPECT_FALSE(rig.alerts("store_taken_over"));
+
+  parts.take_over = true;
+  EXPECT_TRUE(sim::run(rig.world, machine, node::restore_metadata(parts)).value().has_value());
+  rig.world.run_for(10s);
+  const std::map<std::string, Buffer> before = rig.cluster.store()->objects();
+  rig.world.run_for(3min);
+  EXPECT_TRUE(rig.cluster.store()->objects() == before) << "the original still changes the store";
+  EXPECT_TRUE(rig.alerts("store_taken_over"));
+  writer.crash();
+  sim::run(rig.world, machine, rpc->stop());
+  sim::run(rig.world, machine, twin.stop());
+}
+
+TEST(Backup, ALostObjectAlertsUntilItIsBack) {
+  BackedUp rig(1, 1, 0);
+  BackupWriter writer(rig.cluster, "result", false);
+  rig.world.run_for(3s);
+  writer.crash();
+  rig.world.run_for(1min);
+  sim::Node& machine = rig.world.add_node("operator");
+  const auto store = rig.cluster.store()->open(machine);
+  const auto [name, content] = *rig.cluster.store()->objects().begin();
+  ASSERT_FALSE(name.contains("metadata") || rig.alerts("object_lost"));
+  sim::run(rig.world, machine, store->remove(name));
+  rig.world.run_for(2min);
+  EXPECT_TRUE(rig.alerts("object_lost"));
+  rig.cluster.store()->go_out(20s);  // so only the shard's rows can tell
+  rig.cluster.restart_server(*rig.cluster.servers().front());
+  rig.world.run_for(15s);
+  EXPECT_TRUE(rig.alerts("object_lost"));
+  sim::run(rig.world, machine, store->put(name, {content}));
+  rig.world.run_for(2min);
+  EXPECT_FALSE(rig.alerts("object_lost"));
+}
+
+}  // namespace backup_test
+}  // namespace claudefs::simulator
