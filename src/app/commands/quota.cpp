@@ -21,6 +21,7 @@
 #include "app/mount_table.h"
 #include "app/process.h"
 #include "app/text.h"
+#include "app/volume_admin.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 #include "meta/hlc.h"
@@ -121,9 +122,7 @@ Result<meta::QuotaLimits> changed(meta::QuotaLimits limits, const QuotaFlags& op
   limits.hard.inodes = options.inodes.value_or(limits.hard.inodes);
   limits.soft.inodes = options.soft_inodes.value_or(limits.soft.inodes);
   if (options.grace_days) limits.grace_seconds = static_cast<u64>(*options.grace_days * 86400);
-  const auto is_above = [](i64 soft, i64 hard) { return hard != 0 && soft > hard; };
-  if (is_above(limits.soft.bytes, limits.hard.bytes) || is_above(limits.soft.inodes, limits.hard.inodes))
-    return fail(Errc::invalid_argument, "a soft limit above the hard one would never be met; lower it");
+  TRY(check_soft_limits(limits));
   return limits;
 }
 

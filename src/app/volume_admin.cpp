@@ -1,0 +1,140 @@
+#include "app/volume_admin.h"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+namespace claudefs::app {
+namespace {
+
+constexpr runtime::Duration kPatience{30'000'000'000};
+
+// Waits until every shard knows what was set, so that it applies from the first written byte on.
+template <class Read>
+runtime::Task<Result<void>> wait_until_told(runtime::Env& env, cluster::Router& router) {
+  for (const runtime::Instant end = env.now() + kPatience; env.now() < end;) {
+    const typename Read::Reply now = co_await router.call(ShardId{0}, Read());
+    if (std::ranges::all_of(now.rows, &Read::Reply::Row::told)) co_return Result<void>();
+    co_await env.executor().sleep(std::chrono::milliseconds(50));
+  }
+  co_return fail(Errc::timed_out,
+                 "some shards of metadata do not answer, and will hear of it when they do; `claudefs status` "
+                 "shows them");
+}
+
+// What shard 0 tells all others of a volume.
+struct Told {
+  meta::Redundancy redundancy;
+  meta::TierPolicy tier;
+};
+using ToldOfVolumes = std::map<VolumeId, Told>;
+
+runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
+  ToldOfVolumes out;
+  const meta::ReadRedundancyReply redundancies = co_await router.call(ShardId{0}, meta::ReadRedundancy());
+  for (const auto& row : redundancies.rows) out[row.volume].redundancy = row.redundancy;
+  const auto tiers = co_await router.call(ShardId{0}, meta::ReadTierPolicies()).result();
+  // A server of an older release does not know the question, and has no such policies.
+  if (!tiers && tiers.error().code != Errc::unsupported) co_return fail(tiers.error());
+  if (tiers)
+    for (const auto& row : tiers->rows) out[row.volume].tier = row.policy;
+  co_return out;
+}
+
+// Sets what every shard has to know.
+runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std::string name,
+                                 VolumeId volume, PolicyWords policy) {
+  if (policy.redundancy) {
+    co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
+    co_await wait_until_told<meta::ReadRedundancy>(env, router);
+  }
+  if (!policy.tier && !policy.tier_after_seconds) co_return Result<void>();
+  ToldOfVolumes now = co_await read_told(router);
+  const std::optional<meta::TierPolicy> tier = co_await policy.tier_policy(now[volume].tier);
+  co_await router.call(ShardId{0}, meta::SetTierPolicy{name, *tier});
+  co_return co_await wait_until_told<meta::ReadTierPolicies>(env, router).result();
+}
+
+// A server of an older release passes over this policy, and refuses nothing.
+Result<void> check_names_taken(const meta::PolicyChange& asked, const meta::Volume& volume) {
+  if (asked.names.value_or(volume.policy.names) == volume.policy.names) return {};
+  return fail(Errc::unsupported, meta::kNamesNeedUpgrade);
+}
+
+runtime::Task<Result<VolumeInfo>> describe_volume(cluster::Router& router, meta::Volume volume) {
+  ToldOfVolumes told = co_await read_told(router);
+  co_return VolumeInfo{volume, told[volume.id].redundancy, told[volume.id].tier};
+}
+
+}  // namespace
+
+nlohmann::json volume_json(const VolumeInfo& info) {
+  const meta::Volume& volume = info.volume;
+  nlohmann::json out = {{"name", volume.name},
+                        {"id", volume.id.value},
+                        {"root", fmt::format("{:x}", volume.root)},
+                        {"created", volume.created.seconds},
+                        {"state", volume.state == meta::VolumeState::active ? "active" : "deleting"},
+                        {"shards_to_go", volume.holding.size()}};
+  for (const auto& [key, value] : info.policy())
+    if (!value.empty()) out[key] = value;
+  return out;
+}
+
+runtime::Task<Result<std::vector<VolumeInfo>>> describe_volumes(cluster::Router& router) {
+  ToldOfVolumes told = co_await read_told(router);
+  const meta::ListVolumesReply listed = co_await router.call(ShardId{0}, meta::ListVolumes());
+  std::vector<VolumeInfo> all;
+  for (const meta::Volume& volume : listed.whole())
+    all.push_back({volume, told[volume.id].redundancy, told[volume.id].tier});
+  co_return all;
+}
+
+runtime::Task<Result<std::map<VolumeId, VolumeUsage>>> read_volume_usage(cluster::Router& router) {
+  const auto is_volume = [](const auto& row) { return row.subject.kind == meta::QuotaKind::volume; };
+  std::map<VolumeId, VolumeUsage> usage;
+  for (ShardId shard{0}; shard.value < router.shard_count(); ++shard.value) {
+    for (meta::ListQuota ask{.rows_max = 128};;) {  // volumes come first
+      const meta::ListQuotaReply page = co_await router.call(shard, ask);
+      for (const auto& row : page.rows)
+        if (is_volume(row)) usage[row.subject.volume].used += row.use;
+      if (page.end || page.rows.empty() || !is_volume(page.rows.back())) break;
+      ask.after = page.rows.back().subject;
+    }
+    const meta::ListLimitsReply limits = co_await router.call(shard, meta::ListLimits());
+    for (const auto& row : limits.rows)
+      if (is_volume(row)) usage[row.subject.volume].limit = row.limits.hard;
+  }
+  co_return usage;
+}
+
+Result<void> check_soft_limits(const meta::QuotaLimits& limits) {
+  const auto is_above = [](i64 soft, i64 hard) { return hard != 0 && soft > hard; };
+  if (is_above(limits.soft.bytes, limits.hard.bytes) || is_above(limits.soft.inodes, limits.hard.inodes))
+    return fail(Errc::invalid_argument, "a soft limit above the hard one would never be met; lower it");
+  return {};
+}
+
+runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string name, PolicyWords policy) {
+  co_await policy.tier_policy({});
+  // What it shares with others would go to the store with theirs.
+  if (policy.tier == meta::TierUse::off && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::volume;
+  const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);
+  Result<void> asked = check_names_taken(policy.change, volume);
+  if (asked) asked = co_await tell(admin.env, admin.router, name, volume.id, policy).result();
+  if (!asked) {  // create the volume completely or not at all
+    (void)co_await admin.files.delete_volume(name, false).result();
+    co_return fail(asked.error().code, fmt::format("volume '{}' is not made: {}", name, asked.error().text));
+  }
+  co_return co_await describe_volume(admin.router, volume);
+}
+
+runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string name, PolicyWords policy) {
+  const meta::Volume volume = co_await admin.files.set_volume(name, policy.change);
+  co_await check_names_taken(policy.change, volume);
+  co_await tell(admin.env, admin.router, name, volume.id, policy);
+  co_return co_await describe_volume(admin.router, volume);
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,41 @@
+// Administration of volumes, for `claudefs volume` and the REST API. docs/volumes.md
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "app/volume_policy.h"
+#include "client/file_system.h"
+
+namespace claudefs::app {
+
+struct VolumeInfo {
+  meta::Volume volume;
+  meta::Redundancy redundancy;
+  meta::TierPolicy tier;
+  auto policy() const { return policy_text(volume.policy, redundancy, tier); }
+};
+nlohmann::json volume_json(const VolumeInfo& info);
+
+struct VolumeUsage {
+  meta::QuotaUse used, limit;  // a limit of 0 is none
+};
+
+struct VolumeAdmin {
+  runtime::Env& env;
+  cluster::Router& router;
+  client::FileSystem& files;
+};
+
+runtime::Task<Result<std::vector<VolumeInfo>>> describe_volumes(cluster::Router& router);
+// Unlike client::read_quotas, this does not read the usage of every user.
+runtime::Task<Result<std::map<VolumeId, VolumeUsage>>> read_volume_usage(cluster::Router& router);
+Result<void> check_soft_limits(const meta::QuotaLimits& limits);
+// Creates the volume with its whole policy, or not at all.
+runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string name, PolicyWords policy);
+runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string name, PolicyWords policy);
+
+}  // namespace claudefs::app
