@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "admin/activity.h"
 #include "admin/describe.h"
 #include "admin/metrics.h"
 #include "app/enrolment.h"
@@ -83,11 +84,15 @@ std::string default_metrics_address(const std::string& listen) {
 
 std::string host_of(const std::string& address) { return address.substr(0, address.rfind(':')); }
 
-MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options) {
+MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
+                                 const admin::ActivityTable& activity) {
   node::Node* at = &node;
   const std::string name = node.address_of(options.node);
-  return {node.env(), [at](admin::MetricSet& set) { collect_server(*at, set); },
-          default_metrics_address(cluster::listen_address(options.listen, name)),
+  const auto collect = [at, &activity](admin::MetricSet& set) {
+    collect_server(*at, set);
+    activity.collect(set);
+  };
+  return {node.env(), collect, default_metrics_address(cluster::listen_address(options.listen, name)),
           [spec = &options.spec, hosts = std::vector{host_of(name), host_of(node.address()), host_name(),
                                                      std::string("localhost")}] {
             return net::Authority::of(spec->id, spec->secret).issue_for_hosts(hosts);
@@ -137,14 +142,14 @@ runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& optio
 }
 
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
-                                std::optional<MetricsPage>& metrics) {
+                                const admin::ActivityTable& activity, std::optional<MetricsPage>& metrics) {
   runtime::Event stopping(reactor.env().executor());
   reactor.on_signal([&stopping](int signal) {
     log::info("server", "stopping", {log::kv("signal", signal)});
     stopping.set();
   });
   co_await node.start();
-  metrics.emplace(metrics_parts(node, options));
+  metrics.emplace(metrics_parts(node, options, activity));
   co_await metrics->apply(options.metrics);
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
@@ -168,9 +173,16 @@ runtime::Duration reduce_after(const ServerOptions& options) {
 }
 
 runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions options) {
-  node::Node node(reactor.env(), node_options(options, reactor.on_io_uring()));
+  admin::ActivityTable activity(reactor.env());
+  node::Options settings = node_options(options, reactor.on_io_uring());
+  settings.register_methods = [&activity, others = settings.register_methods](node::Node& node,
+                                                                              net::MethodTable& methods) {
+    others(node, methods);
+    activity.register_methods(methods);
+  };
+  node::Node node(reactor.env(), std::move(settings));
   std::optional<MetricsPage> metrics;
-  Result<void> outcome = co_await run(reactor, options, node, metrics).result();
+  Result<void> outcome = co_await run(reactor, options, node, activity, metrics).result();
   if (metrics) co_await metrics->stop();
   co_await node.stop();
   co_return outcome;

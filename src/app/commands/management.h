@@ -1,0 +1,11 @@
+// Subcommands for monitoring and remote management. See app/cli.h.
+#pragma once
+
+#include "app/cli.h"
+
+namespace claudefs::app {
+
+void add_top(Cli& cli);  // top and why
+void add_web(Cli& cli);
+
+}  // namespace claudefs::app

@@ -1,0 +1,126 @@
+#include "app/diagnosis.h"
+
+#include <algorithm>
+#include <set>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <nlohmann/json.hpp>
+
+#include "app/clock_report.h"
+#include "app/text.h"
+
+namespace claudefs::app {
+namespace {
+
+constexpr runtime::Duration kSlowRoundTrip = std::chrono::milliseconds(20);
+constexpr double kContendedRecallsPerSecond = 10;
+
+using Problems = std::vector<Problem>;
+
+void diagnose_node(const StatusReport& status, std::size_t index, Problems& out) {
+  const cluster::NodeView& node = status.map.nodes[index];
+  if (node.state != cluster::NodeState::up) {
+    const bool planned = std::ranges::count(status.map.maintained, node.id) != 0;
+    out.push_back(
+        {planned ? "node_maintenance" : "node_down",
+         fmt::format("Node {} is down{}", node.id, planned ? " for maintenance" : ""),
+         fmt::format("No heartbeat from {}. Reads of its data use the redundancy on other nodes.",
+                     node.address),
+         fmt::format("Start it, or check its log. If it is lost, run `claudefs node replace {}`.", node.id)});
+  }
+  for (const admin::Device& device : status.devices[index]) {
+    if (!device.fault.empty())
+      out.push_back({"disk_failed", fmt::format("A disk of node {} has failed", node.id),
+                     fmt::format("{}: {}", device.directory, device.fault), "Replace the disk."});
+    else if (device.is_nearly_full())
+      out.push_back({"disk_full", fmt::format("A disk of node {} is nearly full", node.id),
+                     fmt::format("{} has {} left of {}.", device.directory, format_size(device.available()),
+                                 format_size(device.total)),
+                     "Delete data, or add a disk or a node."});
+  }
+}
+
+void diagnose_background(const StatusReport& status, Problems& out) {
+  const data::StorageSummaryReply& storage = status.storage;
+  if (storage.repair_bytes != 0)
+    out.push_back({"rebuild", "A rebuild is using the disks and the network",
+                   fmt::format("{} left, at {}/s.", format_size(storage.repair_bytes),
+                               format_size(storage.repair_rate)),
+                   "Wait for it, and stop no node meanwhile."});
+  if (!status.draining.is_empty())
+    out.push_back(
+        {"drain", "Draining a node is using the disks and the network",
+         fmt::format("{} left on node {}.", to_string(status.draining), fmt::join(status.map.draining, ", ")),
+         "Wait for it, or cancel it with `claudefs node use`."});
+}
+
+void diagnose_links(const admin::LoadReport& load, Problems& out) {
+  runtime::Duration best = runtime::Duration::max();
+  for (const auto& [node, time] : load.round_trips) best = std::min(best, time);
+  for (const auto& [node, time] : load.round_trips)
+    if (time > kSlowRoundTrip && time > 5 * best)
+      out.push_back({"slow_node", fmt::format("Node {} responds slowly", node),
+                     fmt::format("A round trip takes {}, and {} to the fastest node.", format_time_span(time),
+                                 format_time_span(best)),
+                     "Check its network link and its CPU load."});
+}
+
+void diagnose_contention(const admin::LoadReport& load, Problems& out) {
+  const auto worst = std::ranges::max_element(load.clients, {}, &admin::LoadRow::lease_recalls);
+  if (worst == load.clients.end() || worst->lease_recalls < kContendedRecallsPerSecond) return;
+  out.push_back({"contention", "Clients compete for the same files or directories",
+                 fmt::format("{:.0f} leases a second are recalled, {:.0f} of them from {}.",
+                             load.total.lease_recalls, worst->lease_recalls, worst->name),
+                 "Give each client its own files and directories to write to."});
+}
+
+void diagnose_status(const StatusReport& status, Problems& out) {
+  if (status.shards_without_leader != 0)
+    out.push_back({"no_quorum", "Metadata operations are blocked",
+                   fmt::format("{} of {} shards have no leader.", status.shards_without_leader,
+                               status.map.shards.size()),
+                   "Bring back a majority of their nodes."});
+  if (status.storage.unreadable_segments != 0)
+    out.push_back({"data_unreadable", "Some data cannot be read",
+                   fmt::format("{} segments have too few good shards.", status.storage.unreadable_segments),
+                   "Bring back the disks that held them, then run `claudefs fsck`."});
+  for (std::size_t i = 0; i < status.map.nodes.size(); ++i) diagnose_node(status, i, out);
+  for (const std::string& text : clock_alerts(status.map))
+    out.push_back({"clock_skew", "A clock is wrong", text, ""});
+  std::set<std::string> seen;
+  for (const cluster::Alert& reported : status.node_alerts)  // their texts include the fix
+    if (seen.insert(reported.text).second)
+      out.push_back({reported.kind, "A node reports " + reported.kind, reported.text, ""});
+  diagnose_background(status, out);
+  if (out.empty() && status.state != "healthy")
+    out.push_back({"degraded", "The cluster is " + status.state,
+                   status.alerts.empty() ? format_size(status.storage.degraded) + " lack redundancy."
+                                         : status.alerts.front(),
+                   "See `claudefs status`."});
+}
+
+}  // namespace
+
+std::vector<Problem> diagnose(const Result<StatusReport>& status, const admin::LoadReport& load) {
+  if (!status)
+    return {{"unreachable", "No node of the cluster answers", status.error().text,
+             "Start the nodes, or check the network between this machine and them."}};
+  Problems out;
+  if (status->state != "starting") diagnose_status(*status, out);
+  diagnose_links(load, out);
+  diagnose_contention(load, out);
+  return out;
+}
+
+nlohmann::json problems_json(const std::vector<Problem>& problems) {
+  nlohmann::json all = nlohmann::json::array();
+  for (const Problem& problem : problems)
+    all.push_back({{"kind", problem.kind},
+                   {"cause", problem.cause},
+                   {"evidence", problem.evidence},
+                   {"fix", problem.fix}});
+  return all;
+}
+
+}  // namespace claudefs::app
