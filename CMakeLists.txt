@@ -8,6 +8,7 @@ include(module)
 
 enable_testing()
 add_subdirectory(src)
+include(web)
 include(version)
 
 string(COMPARE EQUAL "${CMAKE_BUILD_TYPE}" Release is_release)

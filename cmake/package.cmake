@@ -3,6 +3,12 @@
 include(GNUInstallDirs)
 install(FILES deploy/systemd/claudefs-server.service deploy/systemd/claudefs-nfs.service deploy/systemd/claudefs-address.service
   deploy/systemd/claudefs-renew.service deploy/systemd/claudefs-renew.timer DESTINATION lib/systemd/system)
+install(FILES deploy/systemd/claudefs-web.service DESTINATION lib/systemd/system)
+install(FILES deploy/prometheus/alerts.yml DESTINATION share/claudefs/prometheus)
+install(DIRECTORY deploy/grafana DESTINATION share/claudefs)
+foreach(package node-chart.js node-react node-react-dom)  # bundled in the web UI
+  install(FILES /usr/share/doc/${package}/copyright RENAME ${package} DESTINATION share/doc/claudefs/libraries OPTIONAL)
+endforeach()
 install(FILES deploy/sysusers/claudefs.conf DESTINATION lib/sysusers.d)
 install(FILES deploy/tmpfiles/claudefs.conf DESTINATION lib/tmpfiles.d)
 install(FILES deploy/logrotate/claudefs RENAME logrotate DESTINATION share/doc/claudefs)

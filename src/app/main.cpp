@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "app/cli.h"
+#include "app/commands/management.h"
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
 #include "app/signals.h"
@@ -56,6 +57,8 @@ int main(int argc, char** argv) {
   add_mount(cli);
   add_umount(cli);
   add_status(cli);
+  add_top(cli);
+  add_web(cli);
   add_bench(cli);
   add_server(cli);
   add_cluster(cli);

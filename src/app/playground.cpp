@@ -13,6 +13,7 @@
 #include "access/fuse/mount.h"
 #include "app/cluster_access.h"
 #include "app/mount_table.h"
+#include "app/playground_web.h"
 #include "app/process.h"
 #include "app/text.h"
 #include "app/upgrade_report.h"
@@ -282,6 +283,7 @@ Result<void> Playground::down() {
     if (is_claudefs_mount(options_.mount)) TRY(access::fuse::unmount(options_.mount));
     if (client) stop({*client});
   }
+  if (const std::optional<pid_t> web = playground_web_process(options_.directory)) stop({*web});
   std::vector<pid_t> nodes;
   for (unsigned n = 1; n <= options_.nodes; ++n)
     if (const std::optional<pid_t> pid = node_process(n)) nodes.push_back(*pid);

@@ -10,6 +10,7 @@ PAGE = "docs/metrics.md"
 NAME = re.compile(r"\b(?:claudefs|process)_[a-z0-9_]+\b")
 TABLES = {
     "src/app/server_metrics.cpp": "metric of a server",
+    "src/app/cluster_metrics.cpp": "metric of the cluster",
     "src/app/client_metrics.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
     "src/admin/detail/activity_metrics.cpp": "metric of file operations",

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/playground_web.h"
 #include "app/show_status.h"
 #include "app/text.h"
 #include "base/log.h"
@@ -23,6 +24,7 @@ struct PlaygroundFlags {
   unsigned trash_hours = 24;
   unsigned reduce_minutes = PlaygroundOptions().reduce_minutes;
   int first_port = 0;
+  bool web = false;
   unsigned node = 0;
   StatusOptions status;
   int* exit_code = nullptr;
@@ -79,8 +81,12 @@ Result<void> up(const PlaygroundFlags& options) {
   say_what_stays(options, wanted, playground.options());
   if (options.up->count("--mount") != 0) TRY(playground.mount_at(wanted.mount));
   TRY_ASSIGN(const bool changed, playground.up());
-  if (!changed) fmt::print("Already up, nothing changed.\n");
+  const bool starts_web = options.web && !playground_web_process(wanted.directory);
+  if (!changed && !starts_web) fmt::print("Already up, nothing changed.\n");
   fmt::print("{}", playground.summary());
+  if (!options.web) return {};
+  TRY_ASSIGN(const std::string sign_in, start_playground_web(playground));
+  fmt::print("{}", sign_in);
   return {};
 }
 
@@ -154,6 +160,7 @@ void add_playground(Cli& cli) {
                    "look for free ports from this one on (when it is made)")
       ->check(CLI::Range(1024, 31'000))
       ->envname("CLAUDEFS_FIRST_PORT");
+  verb->add_flag("--web", options->web, "also start the web UI, and print how to sign in");
   options->up = verb;
   verb = add_verb(cli, group, options, "status", "show its health", status);
   verb->add_flag("--json", options->status.json, "for scripts");

@@ -1,0 +1,115 @@
+#include <algorithm>
+
+#include "app/api/api.h"
+#include "app/load_text.h"
+#include "app/tier_report.h"
+#include "meta/remove_node.h"
+
+namespace claudefs::app::api {
+using web::Call;
+using web::Json;
+using web::Reply;
+namespace {
+
+constexpr std::size_t kLoadRows = 50;
+
+Result<Json> current_status(const ClusterView& view) {
+  if (!view.status)
+    return fail(Errc::unavailable, "no node of the cluster answers: " + view.status.error().text);
+  return status_json(*view.status);
+}
+
+Reply get_health(Context* context, Call) {
+  const ClusterView& view = context->view;
+  co_return Json{{"name", context->spec.name},
+                 {"state", view.status ? view.status->state : "unreachable"},
+                 {"problems", problems_json(diagnose(view.status, view.load))}};
+}
+
+Reply get_status(Context* context, Call) {
+  Json status = co_await current_status(context->view);
+  status.erase("nodes");  // these are paged
+  status["counts"]["nodes"] = context->view.status->map.nodes.size();
+  status["counts"]["nodes_up"] = context->view.status->map.up().size();
+  co_return status;
+}
+
+Reply get_load(Context* context, Call) { co_return load_json(context->view.load, kLoadRows); }
+
+Reply get_load_history(Context* context, Call) {
+  Json samples = Json::array();
+  for (const ClusterView::Sample& sample : context->view.history)
+    samples.emplace_back(load_json(sample.load))["time"] = sample.time.ns / 1'000'000'000;
+  co_return samples;
+}
+
+Reply list_nodes(Context* context, Call call) {
+  Json status = co_await current_status(context->view);
+  const cluster::ClusterMap& map = context->view.status->map;
+  for (Json& node : status["nodes"]) {
+    const NodeId id{node["id"].get<u16>()};
+    const auto is_among = [id](const std::vector<NodeId>& nodes) {
+      return std::ranges::count(nodes, id) != 0;
+    };
+    node["mode"] = is_among(map.draining) ? "draining" : is_among(map.maintained) ? "maintenance" : "active";
+    node.erase("devices");
+  }
+  co_return web::page_of(call, std::move(status["nodes"]));
+}
+
+Reply list_disks(Context* context, Call call) {
+  Json status = co_await current_status(context->view);
+  Json disks = Json::array();
+  for (Json& node : status["nodes"])
+    for (Json& device : node["devices"]) disks.emplace_back(std::move(device))["node"] = node["id"];
+  co_return web::page_of(call, std::move(disks));
+}
+
+Result<NodeId> node_of(const Call& call) {
+  TRY_ASSIGN(const u64 id, web::parse_number("the node", call.id, UINT16_MAX));
+  return NodeId{static_cast<u16>(id)};
+}
+
+Reply set_draining(Context* context, bool drain, Call call) {
+  const NodeId node = co_await node_of(call);
+  co_await context->router.call(ShardId{0}, meta::DrainNode{node, drain, false});
+  co_return Json::object();
+}
+
+Reply begin_maintenance(Context* context, Call call) {
+  const NodeId node = co_await node_of(call);
+  const i64 hours = call.number("hours").value_or(4);
+  if (hours < 1 || hours > 168) co_return fail(Errc::invalid_argument, "'hours' must be from 1 to 168");
+  co_await context->router.call(ShardId{0}, meta::MaintainNode{node, static_cast<u64>(hours) * 3600});
+  co_return Json::object();
+}
+
+Reply get_tier(Context* context, Call) {
+  co_await context->router.refresh();
+  co_return tier_json(co_await ask_tier(context->env, context->rpc, context->router));
+}
+
+}  // namespace
+
+std::vector<web::Route> cluster_routes(Context* context) {
+  using std::bind_front;
+  using web::Role;
+  return {
+      {"GET", "/health", Role::viewer, bind_front(get_health, context)},
+      {"GET", "/status", Role::viewer, bind_front(get_status, context)},
+      {"GET", "/load", Role::viewer, bind_front(get_load, context)},
+      {"GET", "/load/history", Role::viewer, bind_front(get_load_history, context)},
+      {"GET", "/nodes", Role::viewer, bind_front(list_nodes, context)},
+      {"GET", "/disks", Role::viewer, bind_front(list_disks, context)},
+      {"GET", "/tier", Role::viewer, bind_front(get_tier, context)},
+      {"POST", "/nodes/{}/drain", Role::operator_, bind_front(set_draining, context, true)},
+      {"POST", "/nodes/{}/use", Role::operator_, bind_front(set_draining, context, false)},
+      {"POST",
+       "/nodes/{}/maintenance",
+       Role::operator_,
+       bind_front(begin_maintenance, context),
+       {{"hours", web::Field::number}}},
+  };
+}
+
+}  // namespace claudefs::app::api

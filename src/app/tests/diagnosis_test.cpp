@@ -1,0 +1,63 @@
+// Goal: each fault gives its own kind of problem, and the metrics never look better than the cluster is.
+#include "app/diagnosis.h"
+
+#include <gtest/gtest.h>
+
+#include "app/cluster_metrics.h"
+
+namespace claudefs::app {
+namespace {
+using namespace std::chrono_literals;
+
+struct Diagnosis : testing::Test {
+  Diagnosis() {
+    status.state = "healthy";
+    for (const NodeId id : {NodeId{1}, NodeId{2}, NodeId{3}}) {
+      status.map.nodes.push_back({id, "host:7700", cluster::NodeState::up, {}});
+      status.devices.push_back({{"data", "/data", 10, 100, 90, ""}});
+      load.round_trips[id] = 1ms;
+    }
+  }
+  std::string kinds() const {
+    std::string all;
+    for (const Problem& problem : diagnose(status, load)) all += problem.kind + " ";
+    return all;
+  }
+  std::string exported() const {
+    admin::MetricSet set;
+    collect_cluster({status, load}, set);
+    return set.to_text();
+  }
+  StatusReport status;
+  admin::LoadReport load;
+};
+
+TEST_F(Diagnosis, NamesEachFaultOnceAndTheGravestFirst) {
+  EXPECT_EQ(kinds(), "");
+  status.state = "degraded";
+  EXPECT_EQ(kinds(), "degraded ");
+  status.storage.repair_bytes = 1;
+  status.node_alerts.assign(2, {"backup_stale", "old"});
+  status.devices[2][0].used = 95;
+  status.devices[1][0].fault = "I/O error";
+  status.map.nodes[0].state = cluster::NodeState::down;
+  status.shards_without_leader = 1;
+  EXPECT_EQ(kinds(), "no_quorum node_down disk_failed disk_full backup_stale rebuild ");
+}
+
+TEST_F(Diagnosis, BlamesASlowNodeButNotADistantObserver) {
+  load.round_trips[NodeId{2}] = 80ms;
+  EXPECT_EQ(diagnose(status, load).at(0).cause, "Node 2 responds slowly");
+  load.round_trips[NodeId{1}] = load.round_trips[NodeId{3}] = 70ms;
+  EXPECT_EQ(kinds(), "");
+}
+
+TEST_F(Diagnosis, MetricsOmitSumsThatLackShards) {
+  EXPECT_TRUE(exported().contains("claudefs_cluster_at_risk_bytes 0\n"));
+  status.shards_without_leader = 2;
+  EXPECT_FALSE(exported().contains("claudefs_cluster_at_risk_bytes"));
+  EXPECT_TRUE(exported().contains("claudefs_cluster_leaderless_shards 2\n"));
+}
+
+}  // namespace
+}  // namespace claudefs::app

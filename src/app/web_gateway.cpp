@@ -1,0 +1,108 @@
+#include "app/web_gateway.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <fmt/format.h>
+
+#include "app/api/api.h"
+#include "app/cluster_metrics.h"
+#include "app/enrolment.h"
+#include "app/process.h"
+#include "base/log.h"
+#include "http/server.h"
+#include "net/self_signed.h"
+#include "web/site.h"
+
+namespace claudefs::app {
+namespace {
+
+// Files that root wrote there would be unreadable for the service.
+Result<void> prepare_web_state(const std::string& state) {
+  TRY(make_writable_directory(state));
+  struct stat about{};
+  if (::stat(state.c_str(), &about) != 0 || about.st_uid == ::geteuid()) return {};
+  return fail(Errc::access_denied,
+              fmt::format("{} belongs to another user: run this with sudo -u '#{}'", state, about.st_uid));
+}
+
+std::vector<std::string> certificate_hosts(const std::string& address) {
+  return {address.substr(0, address.rfind(':')), host_name(), "localhost"};
+}
+
+Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options) {
+  if (options.certificate.empty() != options.key.empty())
+    return fail(Errc::invalid_argument, "--certificate and --key belong together: give both");
+  if (options.certificate.empty()) {
+    options.certificate = options.state + "/certificate.pem";
+    options.key = options.state + "/key.pem";
+    if (::access(options.certificate.c_str(), F_OK) != 0) {
+      const net::Credentials made = net::make_self_signed(certificate_hosts(options.listen));
+      TRY(write_file(options.key, made.key, 0600));
+      TRY(write_file(options.certificate, made.certificate));
+    }
+  }
+  TRY_ASSIGN(const std::string certificate, read_file(options.certificate));
+  TRY_ASSIGN(const std::string key, read_file(options.key));
+  auto tls = net::TlsServer::create(certificate, key);
+  if (!tls) tls.error().text = fmt::format("{}, {}: {}", options.certificate, options.key, tls.error().text);
+  return tls;
+}
+
+runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptions& options,
+                                       api::Context& context, MetricsPage& metrics) {
+  runtime::Env& env = reactor.env();
+  http::ServerOptions http_options{.address = options.listen};
+  http_options.tls = co_await load_web_tls(options);
+  web::Users users(env, options.state);
+  if ((co_await users.list()).empty()) {
+    co_await reset_web_admin(env, options.state);
+    log::info("web", "sign in as admin", {log::kv("password_file", options.state + kInitialPasswordFile)});
+  }
+  std::vector<web::Route> routes = api::cluster_routes(&context);
+  for (web::Route& route : api::volume_routes(&context)) routes.push_back(std::move(route));
+  const auto site = web::Site::create(env, users, options.state, std::move(routes));
+  co_await metrics.apply(options.metrics);
+  const auto server =
+      co_await http::Server::start(env, http_options, std::bind_front(&web::Site::handle, site.get()));
+  runtime::Event stopping(env.executor());
+  reactor.on_signal([&stopping](int) { stopping.set(); });
+  log::info("web", "serving",
+            {log::kv("url", "https://" + server->address()), log::kv("metrics", metrics.address())});
+  co_await stopping.wait();
+  reactor.on_signal(nullptr);
+  co_await server->stop();
+  co_return Result<void>();
+}
+
+}  // namespace
+
+runtime::Task<Result<std::string>> reset_web_admin(runtime::Env& env, std::string state) {
+  co_await prepare_web_state(state);
+  const std::string password = web::random_secret(env, 12);
+  co_await write_file(state + kInitialPasswordFile, password + "\n", 0600);
+  web::Users users(env, state);
+  co_await users.save("admin", web::Role::admin, password);
+  co_return password;
+}
+
+runtime::Task<Result<void>> serve_web(runtime::Reactor& reactor, WebOptions options) {
+  runtime::Env& env = reactor.env();
+  co_await prepare_web_state(options.state);
+  ClusterMonitor monitor(env, options.spec);
+  const ClusterClient cluster = connect_cluster(env, options.spec, {}, std::chrono::seconds(10));
+  api::Context context{env, options.spec, *cluster.rpc, *cluster.router, monitor.view()};
+  const auto issue = [&options] {
+    return net::Authority::of(options.spec.id, options.spec.secret)
+        .issue_for_hosts(certificate_hosts(options.metrics.address));
+  };
+  MetricsPage metrics(
+      {env, [&monitor](admin::MetricSet& set) { collect_cluster(monitor.view(), set); }, "", issue});
+  const Result<void> outcome = co_await serve_site(reactor, options, context, metrics).result();
+  co_await metrics.stop();
+  co_await cluster.rpc->stop();
+  co_await monitor.stop();
+  co_return outcome;
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,110 @@
+"""A playground's management gateway, an API client that checks replies against the OpenAPI description, and load."""
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import ssl
+import threading
+
+import jsonschema
+from lib import call, check, claudefs, clean_environment, metrics, noise, wait_for
+
+
+class Gateway:
+    def __init__(self, pg):
+        self.pg, self.state = pg, os.path.join(pg.directory, "web")
+        self.start()
+        self.description = json.loads(self.send("GET", "/api/v1/openapi.json")[1])
+        self.succeeded = set()
+
+    def start(self):
+        printed = self.pg.verb("up", "--web").out
+        found = re.search(r"https://127.0.0.1:(\d+) +user admin, initial password (\w+)", printed)
+        check(found, f"playground up does not say how to sign in:\n{printed}")
+        self.port, self.password, self.token = int(found[1]), found[2], ""
+        self.metrics_address = f"127.0.0.1:{self.port + 1}"
+        self.trust = ssl.create_default_context(cafile=os.path.join(self.state, "certificate.pem"))
+
+    def send(self, method, target, body=None):
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=60, context=self.trust)
+        with contextlib.closing(connection):
+            connection.request(method, target, body and json.dumps(body), headers)
+            response = connection.getresponse()
+            return response.status, response.read()
+
+    def operations(self):
+        return [(method.upper(), path, operation) for path, methods in self.description["paths"].items()
+                for method, operation in methods.items() if method != "parameters"]
+
+    def validate(self, value, described):
+        schema = described["content"]["application/json"]["schema"]
+        jsonschema.Draft4Validator({**schema, "components": self.description["components"]}).validate(value)
+
+    def api(self, method, target, expect=200, **body):
+        status, text = self.send(method, "/api/v1" + target, body or None)
+        check(status == expect, f"{method} {target}: status {status} instead of {expect}: {text}")
+        reply = json.loads(text)
+        if status != 200:
+            self.validate(reply, self.description["components"]["responses"]["Error"])
+            return reply["message"]
+        (operation,) = (operation for verb, path, operation in self.operations()
+                        if verb == method and re.fullmatch(re.sub(r"{\w+}", "[^/]+", path), target.split("?")[0]))
+        if body:
+            self.validate(body, operation["requestBody"])
+        self.validate(reply, operation["responses"]["200"])
+        self.succeeded.add(operation["operationId"])
+        return reply
+
+    def sign_in(self, name="admin", password=None):
+        self.token = self.api("POST", "/session", name=name, password=password or self.password)["token"]
+        return self
+
+    def metrics(self):
+        return metrics(self.metrics_address)
+
+    def command(self, *words):
+        return call([claudefs(), *words, "--cluster", self.pg.cluster_file], env=clean_environment(self.pg.work))
+
+    def wait_for_problem(self, kind, state):
+        """Until the metrics, the API and `claudefs why` all name it."""
+        def named():
+            health = self.api("GET", "/health")
+            check(health["state"] == state and kind in [each["kind"] for each in health["problems"]], str(health))
+            series = (f'claudefs_cluster_problems{{kind="{kind}"}}', f'claudefs_cluster_state{{state="{state}"}}')
+            check(all(map(self.metrics().get, series)), f"the metrics lack one of {series}")
+            why = self.command("why", "--json")
+            return why.code == 3 and kind in [each["kind"] for each in json.loads(why.out)["problems"]]
+
+        wait_for(named, 90, f"the problem {kind}", 0.5)
+
+
+@contextlib.contextmanager
+def repeating(action, pause):
+    """Calls action(0), action(1) and so on in a thread."""
+    done = threading.Event()
+
+    def loop():
+        for turn in itertools.takewhile(lambda _: not done.wait(pause), itertools.count()):
+            action(turn)
+
+    thread = threading.Thread(target=loop, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join(60)
+
+
+def light_load(directory, pause=0.1):
+    def write_and_read(turn):
+        with open(os.path.join(directory, f"load-{turn % 200}"), "w+b", buffering=0) as file:
+            file.write(noise(turn, 65536))
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            os.pread(file.fileno(), 65536, 0)
+
+    return repeating(write_and_read, pause)

@@ -1,0 +1,132 @@
+"""Every REST operation works as described and needs its role; `top` shows load; `why`, API and metrics name faults."""
+import errno
+import json
+import os
+import re
+import shutil
+from pathlib import Path
+
+from gateway import Gateway, light_load
+from lib import Failure, Playground, check, living, wait_for
+
+SCENARIO = {"area": "admin", "limit": 400, "gate": True}
+ROLES = ["viewer", "operator", "admin"]
+PASSWORD = "correct horse battery"
+
+
+def roles(web):
+    for role in [None, *ROLES[:2]]:
+        web.token = ""
+        if role:
+            web.sign_in().api("POST", "/users", name=role, role=role, password=PASSWORD)
+            web.sign_in(role, PASSWORD)
+        for method, path, operation in web.operations():
+            if operation["operationId"] in ("signIn", "signOut"):
+                continue
+            # The unknown field stops each permitted change.
+            status, _ = web.send(method, "/api/v1" + re.sub(r"{\w+}", "1", path), {"unknown": 1})
+            permitted = role and ROLES.index(role) >= ROLES.index(operation["x-role"])
+            expected = (200 if method == "GET" else 400) if permitted else 403 if role else 401
+            check(status == expected, f"{method} {path} as {role}: status {status} instead of {expected}")
+    web.api("PUT", "/session/password", old_password=PASSWORD, password=PASSWORD + "!")
+    check(web.sign_in("operator", PASSWORD + "!").api("GET", "/session")["role"] == "operator", "wrong role")
+    web.api("DELETE", "/session")
+    web.sign_in().api("PATCH", "/users/operator", role="viewer")
+    web.api("DELETE", "/users/viewer")
+    check(web.api("GET", "/users")["items"][1:] == [{"name": "operator", "role": "viewer"}], "wrong users")
+
+
+def volumes_and_quotas(web):
+    web.api("POST", "/volumes", name="lab", compression="zstd:5")
+    web.api("POST", "/volumes", 409, name="lab")
+    check("lz4" in web.api("PATCH", "/volumes/lab", 400, compression="zip"), "the error names no valid value")
+    changed = web.api("PATCH", "/volumes/lab", trash="2d")
+    check((changed["compression"], changed["trash"]) == ("zstd:5", "2d"), f"the policy is {changed}")
+    check(changed in json.loads(web.command("volume", "list", "--json").out), "API and command line differ")
+    web.api("PATCH", "/volumes/lab/quota", 400, kind="volume", limit_bytes=1, soft_bytes=2)
+    web.api("PATCH", "/volumes/lab/quota", kind="volume", limit_bytes=2**20)
+    web.api("PATCH", "/volumes/lab/quota", kind="user", id="1234", limit_inodes=7)
+    check(web.api("GET", "/quotas?q=1234")["items"][0]["limit_inodes"] == 7, "the user's quota is not listed")
+    with web.pg.fresh_mount(volume="lab") as mount:
+        Path(mount, "fits").write_bytes(b"x" * 2**19)
+        try:
+            Path(mount, "too-large").write_bytes(b"x" * 2**21)
+            raise Failure("the quota does not hold")
+        except OSError as error:
+            check(error.errno == errno.EDQUOT, str(error))
+    (listed,) = web.api("GET", "/volumes?q=lab")["items"]
+    check(2**19 <= listed["bytes"] <= listed["limit_bytes"] == 2**20, f"the volume is listed as {listed}")
+    web.api("DELETE", "/volumes/lab", 409)
+    web.api("DELETE", "/volumes/lab?purge=true")
+    record = web.api("GET", "/audit")["items"][0]
+    check((record["user"], record["action"], record["arguments"], record["outcome"])
+          == ("admin", "DELETE /volumes/lab", {"purge": "true"}, "done"), f"the newest audit record is {record}")
+    check(json.loads(web.send("GET", "/api/v1/audit/export")[1].splitlines()[-1]) == record, "the export differs")
+
+
+def trash(web):
+    file = Path(web.pg.mount, "not utf-8 \udcff", 'line\n"<b>')
+    file.parent.mkdir()
+    file.write_text("content")
+    with web.pg.fresh_mount() as mount:
+        shutil.rmtree(Path(mount, file.parent.name))
+    directory, _ = web.api("GET", "/volumes/default/trash?q=utf-8")["items"]
+    web.api("POST", "/volumes/default/trash/restore", id=directory["id"])
+    check(file.read_text() == "content", "the restored file differs")
+    web.api("GET", "/volumes/none/trash", 404)
+
+
+def load(web):
+    def shows_load(report):
+        check([row["name"] for row in report["volumes"]] == ["default"], f"the load is {report}")
+        return report["clients"][0]["name"].endswith(web.pg.mount) and any(
+            row["name"] == str(os.geteuid()) and row["written_bytes_per_second"] and row["read_bytes_per_second"]
+            for row in report["users"])
+
+    def written():
+        name = 'claudefs_%s_written_bytes_total{volume="default"}'
+        on_nodes = sum(web.pg.node_metrics(node).get(name % "volume", 0) for node in (1, 2, 3))
+        return on_nodes == web.pg.client_metrics()[name % "client"] >= 65536
+
+    with light_load(web.pg.mount):
+        wait_for(lambda: shows_load(json.loads(web.command("top", "--json").out)), 60, "load in top", 1)
+        wait_for(lambda: web.pg.mount in web.command("top").out, 60, "the mount in top's table", 1)
+        wait_for(lambda: shows_load(web.api("GET", "/load")), 60, "load in the API", 0.5)
+    check(any(sample["operations_per_second"] for sample in web.api("GET", "/load/history")), "no load in history")
+    wait_for(written, 30, "the same bytes in the metrics of the mount and of the nodes", 0.5)
+
+
+def nodes(web):
+    check(web.api("GET", "/status")["counts"]["nodes"] == web.api("GET", "/disks")["total"] == 3, "not 3 nodes")
+    check(web.api("GET", "/tier")["state"] == "off", "there is an object store")
+    web.api("POST", "/nodes/65539/drain", 400)
+    web.api("POST", "/nodes/3/drain", 400)  # two nodes would be too few
+    web.pg.wait_whole()
+    web.api("POST", "/nodes/3/maintenance", hours=1)
+    wait_for(lambda: web.api("GET", "/nodes?offset=2")["items"][0]["mode"] == "maintenance", 60, "maintenance", 0.5)
+    web.api("POST", "/nodes/3/use")
+
+
+def faults(web):
+    web.pg.umount(web.pg.mount)
+    for node, kind, state in ((3, "node_down", "degraded"), (2, "no_quorum", "unavailable"),
+                              (1, "unreachable", "unreachable")):
+        web.pg.kill(node)
+        web.wait_for_problem(kind, state)
+    web.password = web.command("web", "--state", web.state, "--reset-admin").out.strip()
+    web.api("GET", "/health", 401)
+    check("no node" in web.sign_in().api("GET", "/status", 503), "the API does not say that the cluster is down")
+
+
+def run(context):
+    pg = Playground(context.work, size="1GiB", trash_hours=1).up()
+    web = Gateway(pg).sign_in()
+    wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
+    wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
+    for part in (roles, volumes_and_quotas, trash, load, nodes, faults):
+        part(web)
+    untested = {operation["operationId"] for _, _, operation in web.operations()} - web.succeeded
+    check(untested == {"exportAudit", "drainNode"}, f"not compared with the description: {untested}")
+    pg.down()
+    check(not living(os.path.join(web.state, "pid")), "playground down leaves the gateway running")
+    pg.destroy()

@@ -1,0 +1,58 @@
+// Calls the REST API. URLs are relative and pages poll, so the UI works behind any reverse proxy.
+import type { components } from "api-schema";
+import { createContext, useContext, useEffect, useState } from "react";
+
+export type Schema = components["schemas"];
+export type Page<T> = { items: T[]; total: number };
+
+// "changed": something was modified. "signed-out": the session has ended.
+export const events = new EventTarget();
+
+export async function request<T>(method: string, path: string, body?: object): Promise<T> {
+  const headers = { "Content-Type": "application/json" };
+  const response = await fetch(`api/v1${path}`, { method, headers, body: body && JSON.stringify(body) }).catch(() => {
+    throw new Error("The gateway does not answer.");
+  });
+  if (response.status === 401) events.dispatchEvent(new Event("signed-out"));
+  if (!response.ok) {
+    const error: Schema["Error"] | null = await response.json().catch(() => null);
+    throw new Error(error?.message ?? `HTTP status ${response.status}`);
+  }
+  if (method !== "GET") events.dispatchEvent(new Event("changed"));
+  return response.json();
+}
+
+// Loads `path` now, after each change, and every so many seconds. An error replaces the data, which would be stale.
+export function usePoll<T>(path: string, seconds?: number): { data?: T; error?: string } {
+  const [state, setState] = useState({});
+  useEffect(() => {
+    let timer: number | undefined;
+    let latest = 0;
+    async function load() {
+      clearTimeout(timer);
+      const attempt = ++latest;
+      const result = await request<T>("GET", path).then(
+        (data) => ({ data }),
+        (error: Error) => ({ error: error.message }),
+      );
+      if (attempt !== latest) return;
+      setState(result);
+      if (seconds) timer = window.setTimeout(load, seconds * 1000);
+    }
+    load();
+    events.addEventListener("changed", load);
+    return () => {
+      ++latest;
+      clearTimeout(timer);
+      events.removeEventListener("changed", load);
+    };
+  }, [path, seconds]);
+  return state;
+}
+
+export const roles: Schema["Role"][] = ["viewer", "operator", "admin"];
+export const UserContext = createContext<Schema["User"]>({ name: "", role: "viewer" });
+
+export function useHasRole(role: Schema["Role"]): boolean {
+  return roles.indexOf(useContext(UserContext).role) >= roles.indexOf(role);
+}

@@ -1,0 +1,40 @@
+import { useEffect, useState } from "react";
+import { createRoot } from "react-dom/client";
+import { events, request, type Schema, UserContext } from "./api";
+import { Form, Input } from "./form";
+import { Brand, Shell } from "./shell";
+
+function SignIn({ done }: { done: (user: Schema["User"]) => void }) {
+  return (
+    <main className="card sign-in">
+      <Brand />
+      <Form verb="Sign in" submit={(values) => request<Schema["Session"]>("POST", "/session", values).then(done)}>
+        <Input label="User name" name="name" autoComplete="username" autoCapitalize="none" required autoFocus />
+        <Input label="Password" name="password" type="password" autoComplete="current-password" required />
+      </Form>
+      <p className="muted">
+        First time? Sign in as <code>admin</code>, with the password in the gateway's <code>initial-password</code>{" "}
+        file.
+      </p>
+    </main>
+  );
+}
+
+function App() {
+  const [user, setUser] = useState<Schema["User"] | null>();
+  useEffect(() => {
+    const signOut = () => setUser(null);
+    request<Schema["User"]>("GET", "/session").then(setUser, signOut);
+    events.addEventListener("signed-out", signOut);
+    return () => events.removeEventListener("signed-out", signOut);
+  }, []);
+  if (user === undefined) return null;
+  if (user === null) return <SignIn done={setUser} />;
+  return (
+    <UserContext.Provider value={user}>
+      <Shell />
+    </UserContext.Provider>
+  );
+}
+
+createRoot(document.getElementById("root") as HTMLElement).render(<App />);

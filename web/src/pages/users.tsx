@@ -1,0 +1,63 @@
+import { useContext } from "react";
+import { request, roles, type Schema, UserContext } from "../api";
+import { Action, Input, NewPassword, Select } from "../form";
+import { List } from "../table";
+
+const rights = {
+  viewer: "See health, load and usage",
+  operator: "Also create volumes, set quotas and service nodes",
+  admin: "Everything",
+};
+
+function UserActions({ user }: { user: Schema["User"] }) {
+  const path = `/users/${encodeURIComponent(user.name)}`;
+  if (useContext(UserContext).name === user.name) return <span className="muted">you</span>;
+  return (
+    <>
+      <Action
+        needs="admin"
+        label="Edit"
+        verb="Save"
+        title={`Edit ${user.name}`}
+        submit={(values) => request("PATCH", path, values)}
+      >
+        <Select label="Role" name="role" options={roles} initial={user.role} />
+        <NewPassword required={false} />
+      </Action>
+      <Action needs="admin" danger verb="Delete" title={`Delete ${user.name}`} submit={() => request("DELETE", path)}>
+        <p>The user's sessions end at once. Files and audit records stay.</p>
+      </Action>
+    </>
+  );
+}
+
+export function Users() {
+  const create = (
+    <Action
+      needs="admin"
+      primary
+      label="New user"
+      verb="Create"
+      title="New user"
+      submit={(values) => request("POST", "/users", values)}
+    >
+      <Input label="Name" name="name" required />
+      <Select label="Role" name="role" options={roles} />
+      <NewPassword />
+    </Action>
+  );
+  return (
+    <List<Schema["User"]>
+      title="Who may sign in"
+      path="/users"
+      tools={create}
+      rowKey={(user) => user.name}
+      columns={{
+        Name: (user) => <strong>{user.name}</strong>,
+        Role: (user) => user.role,
+        Rights: (user) => rights[user.role],
+        "": (user) => <UserActions user={user} />,
+      }}
+    />
+  );
+}

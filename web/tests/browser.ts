@@ -1,0 +1,168 @@
+// Uses the UI as an administrator would. tests/cluster/test_web_ui.py provides the cluster.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import https from "node:https";
+import type { AddressInfo } from "node:net";
+import { chromium } from "playwright-core";
+
+const settings: Record<"port" | "password" | "state" | "part" | "chromium" | "screenshots", string> = JSON.parse(
+  process.argv[2] ?? "",
+);
+
+// A reverse proxy under a subpath, which rewrites Host and passes no WebSockets. Returns its URL.
+async function startProxy() {
+  const [cert, key] = ["certificate", "key"].map((name) => readFileSync(`${settings.state}/${name}.pem`));
+  const proxy = https.createServer({ cert, key }, (request, response) => {
+    const path = /^\/storage(\/.*)/.exec(request.url ?? "")?.[1];
+    assert(path, `${request.url} is outside the subpath`);
+    const options = { method: request.method, headers: { ...request.headers, host: "localhost" }, ca: cert };
+    request.pipe(
+      https.request(`https://127.0.0.1:${settings.port}${path}`, options, (reply) =>
+        reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
+      ),
+    );
+  });
+  await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+  return `https://127.0.0.1:${(proxy.address() as AddressInfo).port}/storage/`;
+}
+
+const browser = await chromium.launch({
+  executablePath: settings.chromium,
+  args: ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--disable-gpu"],
+});
+const page = await browser.newPage({
+  ignoreHTTPSErrors: true,
+  viewport: { width: 1280, height: 790 },
+  locale: "en-GB",
+});
+page.setDefaultTimeout(60_000);
+const errors: string[] = [];
+page.on("pageerror", (error) => errors.push(error.message));
+page.on("console", (message) => message.text().includes("Content Security Policy") && errors.push(message.text()));
+
+const see = (text: string | RegExp) => page.getByText(text).first().waitFor();
+const shoot = (name: string) => page.screenshot({ path: `${settings.screenshots}/${name}.png`, caret: "initial" });
+const visit = (name: string) => page.getByRole("navigation").getByText(name).click();
+const row = (hasText: string | RegExp) => page.getByRole("row").filter({ hasText }).first();
+const press = (name: string, within = page.locator("body")) => within.getByRole("button", { name }).press("Enter");
+
+async function submit(fields: Record<string, string> = {}) {
+  for (const [name, value] of Object.entries(fields)) await page.locator(`form [name=${name}]`).fill(value);
+  await page.locator("form [type=submit]").press("Enter");
+}
+
+async function confirm(fields?: Record<string, string>) {
+  await submit(fields);
+  await page.locator("form").waitFor({ state: "detached" });
+}
+
+async function signInThroughDeepLink() {
+  await page.goto(`${await startProxy()}#/volumes`);
+  await submit({ name: "admin", password: "wrong" });
+  await see("wrong user name or password");
+  await shoot("sign-in");
+  await confirm({ password: settings.password });
+  await page.reload();
+  await see("All volumes");
+  assert.equal(await page.evaluate(() => document.cookie), "");
+}
+
+async function volumesAndQuotas() {
+  await press("New volume");
+  await confirm({ name: "scratch", compression: "zstd:5" });
+  await press("Edit", row("zstd:5"));
+  await confirm({ trash: "7d" });
+  await row("7d").waitFor();
+  await shoot("volumes");
+  await visit("Usage and quotas");
+  await press("Limit", row(/default.*whole volume/));
+  await confirm({ bytes: "1.5 GiB" });
+  await see("of 1.5 GiB");
+  await shoot("quotas");
+  await visit("Volumes");
+  await press("Delete", row("zstd:5"));
+  await submit({ confirmation: "default" });
+  await see("Nothing was deleted");
+  await shoot("delete");
+  await confirm({ confirmation: "scratch" });
+  await row("scratch").getByRole("button", { name: "Edit" }).waitFor({ state: "detached" });
+}
+
+async function trash() {
+  await visit("Trash");
+  await see("<img src=x onerror=alert(1)>");
+  assert.equal(await page.locator("table img").count(), 0);
+  await shoot("trash");
+  await press("Next");
+  await see("26–31 of 31");
+  await page.getByLabel("Filter").fill("<img");
+  await press("Restore", row("<img"));
+  await confirm();
+  await see("Nothing found");
+}
+
+async function reports() {
+  const expected = {
+    Activity: "pg.mnt",
+    "Object store": "No object store",
+    "Audit log": "DELETE /volumes/scratch",
+    Overview: "4 of 4",
+  };
+  for (const [title, text] of Object.entries(expected)) {
+    await visit(title);
+    await see(text);
+    if (title === "Overview") await page.getByRole("region", { name: "Write" }).getByText(/iB\/s/).waitFor();
+    await shoot(title.toLowerCase().replace(" ", "-"));
+  }
+}
+
+async function drain() {
+  await visit("Nodes and disks");
+  await press("Drain", row(/^4/));
+  await see("less raw capacity");
+  await confirm();
+  await see("Resume");
+  await shoot("nodes");
+}
+
+async function viewerSeesNoActions() {
+  const viewer = { name: "guest", password: "correct horse battery" };
+  await visit("Users");
+  await press("New user");
+  await confirm(viewer);
+  await row("guest").waitFor();
+  await shoot("users");
+  await press("Sign out");
+  await confirm(viewer);
+  await visit("Volumes");
+  await row("default").waitFor();
+  assert.deepEqual(await page.getByRole("button").allTextContents(), ["Password", "Sign out"]);
+}
+
+async function outageInDarkModeAndOnAPhone() {
+  await page.emulateMedia({ colorScheme: "dark" });
+  await page.goto(`https://127.0.0.1:${settings.port}/#/alerts`);
+  await confirm({ name: "admin", password: settings.password });
+  for (const text of ["Metadata operations are blocked", "Node 2 is down", "unavailable"]) await see(text);
+  await shoot("alerts");
+  await page.setViewportSize({ width: 390, height: 790 });
+  for (const [title, text] of Object.entries({ "Nodes and disks": "Shards led", Overview: "Unknown" })) {
+    await visit(title);
+    await see(text);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
+  }
+  await shoot("phone");
+}
+
+const healthy = [signInThroughDeepLink, volumesAndQuotas, trash, reports, drain, viewerSeesNoActions];
+try {
+  for (const step of settings.part === "healthy" ? healthy : [outageInDarkModeAndOnAPhone]) await step();
+  assert.deepEqual(errors, []);
+} catch (failure) {
+  console.error(errors);
+  await shoot("failure");
+  throw failure;
+} finally {
+  await browser.close();
+}
