@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/alert.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
@@ -28,10 +29,28 @@ struct Export {  // cannot grow, because it stands inside others
   }
 };
 using Securities = std::vector<Security>;  // that clients may choose from, the best first; none: sys
+
+// The source ports from which AUTH_SYS is accepted. Only root can bind reserved ones. Stored: never renumber.
+enum class ClientPorts : u8 { unset = 0, reserved = 1, any = 2 };  // unset: any, and `status` warns
+
+struct ExportOptions {  // level 3; cannot grow, because it stands inside others
+  ClientPorts ports = ClientPorts::unset;
+  u32 anonymous_uid = 65534, anonymous_gid = 65534;  // of squashed users
+  std::vector<std::string> read_only_networks = {};  // further clients, which may only read
+  bool operator==(const ExportOptions&) const = default;
+  static auto fields(auto& self) {
+    return std::tie(self.ports, self.anonymous_uid, self.anonymous_gid, self.read_only_networks);
+  }
+};
 struct Exports {
-  std::vector<Export> all;           // in the order of volume and directory
-  std::vector<Securities> security;  // of each in `all`; if there are fewer, the rest has none
-  static auto fields(auto& self) { return std::tie(self.all, self.security); }
+  std::vector<Export> all;                         // in the order of volume and directory
+  std::vector<Securities> security;                // of each in `all`; if there are fewer, the rest has none
+  std::vector<ExportOptions> options = {};         // likewise
+  ClientPorts default_ports = ClientPorts::unset;  // of new exports
+  ExportOptions options_of(std::size_t i) const { return i < options.size() ? options[i] : ExportOptions(); }
+  static auto fields(auto& self) {
+    return std::tie(self.all, self.security, self.options, self.default_ports);
+  }
 };
 
 // Adds an export, or changes the one of the same directory. Errors: not_found, if there is no such volume;
@@ -41,7 +60,8 @@ struct SetExport {
   using Reply = Nothing;
   Export to;
   Securities security;
-  static auto fields(auto& self) { return std::tie(self.to, self.security); }
+  ExportOptions options = {};  // with `ports` unset, an export keeps its setting or gets the default
+  static auto fields(auto& self) { return std::tie(self.to, self.security, self.options); }
 };
 struct RemoveExport {  // not_found
   static constexpr u16 kKind = 0x01e5;
@@ -55,5 +75,11 @@ struct ListExports {  // query
   using Reply = Exports;
   static auto fields(auto&) { return std::tie(); }
 };
+
+class ApplyContext;
+class ReadContext;
+void require_reserved_ports_by_default(ApplyContext& context);  // for a new cluster
+// Warns of exports on which any user of a client can claim any uid, unless the operator chose that.
+void add_export_alerts(const ReadContext& context, std::vector<cluster::Alert>& alerts);
 
 }  // namespace claudefs::meta

@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "client/detail/state.h"
+#include "meta/nfs_locks.h"
 
 namespace claudefs::client {
 namespace {
@@ -37,6 +38,7 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   set.inode = file->id();
   set.waits = asks == Asks::waits;
   set.reclaim = asks == Asks::reclaims;
+  set.identity = lock.identity;
   set.lock = file_lock(state.session.id(), lock);
   const SessionId session = state.session.id();
   // Note the owner before the request: a lock whose answer is lost must be released too.
@@ -112,15 +114,20 @@ Task<Result<bool>> FileSystem::set_lock(HandleId handle, Lock lock) {
 // Whoever is in the way may be the dead client that had the lock. That is waited for once, not for each lock.
 Task<Result<bool>> FileSystem::reclaim_lock(HandleId handle, Lock lock) {
   State& state = *state_;
+  const runtime::Instant began = state.env.now();
   for (;;) {
-    const std::vector<meta::FileLock> others = co_await try_lock(state, handle, lock, Asks::reclaims);
+    auto tried = co_await try_lock(state, handle, lock, Asks::reclaims).result();
+    if (!tried && tried.error().code == Errc::not_found) co_return false;
+    const std::vector<meta::FileLock> others = co_await std::move(tried);
     if (others.empty()) co_return true;
     const runtime::Instant now = state.env.now();
     std::erase_if(state.met_in_reclaims, [&](const auto& met) { return now - met.second >= kMetForgotten; });
     const bool may_be_dead = std::ranges::all_of(others, [&](const meta::FileLock& other) {
       return now - state.met_in_reclaims.try_emplace(other.session, now).first->second < kSessionOver;
     });
-    if (!may_be_dead || co_await state.stopping.wait_until(now + kReclaimAgain)) co_return false;
+    // With an identity, the shard names only the owner's own locks, which its previous gateway still holds.
+    const bool waits = lock.identity != 0 ? now - began < meta::kReclaimTimeout : may_be_dead;
+    if (!waits || co_await state.stopping.wait_until(now + kReclaimAgain)) co_return false;
   }
 }
 

@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 #include "client/detail/write_space.h"
 #include "meta/acl.h"
@@ -49,6 +50,11 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   WriteSpace space(state, data.size());
   if (!space.try_reserve()) co_await space.reserve(file->id());
   Turn turn = co_await take_turn(&state, file, data.size(), past_cache);
+  if (needs_share_check(state, file->attributes, meta::kShareWrite)) {
+    turn.use.release();  // the check may wait for a recall
+    co_await check_share(state, file->id(), meta::kShareWrite);
+    turn = co_await take_turn(&state, file, data.size(), past_cache);
+  }
   // After all that waiting the session may be another, which holds no lease yet.
   while (turn.use.has_ended() &&
          !CFS_MUTANT(write_outlives_its_lease,

@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "meta/detail/context_around.h"
 #include "meta/detail/extents.h"
+#include "meta/detail/lock_table.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/ops/ops.h"
@@ -61,6 +62,7 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
   if (asked.appended_from) appended = at_the_end(asked, inode.size);
   const CommitWrite& op = appended ? *appended : asked;
   TRY(check(context, op, inode));
+  if (!op.keep_data_version) TRY(check_write_not_denied(context, inode));
 
   u64 size = std::max(inode.size, op.size_at_least.value_or(0));
   ContentEdit edit(context, inode);

@@ -4,25 +4,15 @@
 
 #include "base/mutant.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/lock_table.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
+#include "meta/level.h"
 #include "meta/ops/ops.h"
 
 namespace claudefs::meta {
 namespace {
-
-std::vector<FileLock> locks_on(const ReadContext& context, InodeId inode) {
-  std::optional<FileLocksRecord> record = context.load<FileLocksRecord>(file_locks_key(inode));
-  return record ? std::move(record->locks) : std::vector<FileLock>{};
-}
-
-void store_locks(ApplyContext& context, std::string key, std::vector<FileLock> locks) {
-  if (locks.empty())
-    context.remove(std::move(key));
-  else
-    context.store(std::move(key), FileLocksRecord{std::move(locks)});
-}
 
 bool overlap(const FileLock& a, const FileLock& b) {
   return a.flock == b.flock && a.start <= b.end && b.start <= a.end;
@@ -71,36 +61,33 @@ void replace_range(std::vector<FileLock>& locks, const FileLock& lock, bool unlo
 }
 
 void drop_locks_of(ApplyContext& context, SessionId session) {
-  std::vector<std::pair<std::string, std::vector<FileLock>>> changed;
+  std::vector<std::pair<std::string, LockTable>> changed;
   const std::string table = key_of_table(Table::file_lock);
   context.scan(table, table, [&](std::string_view key, std::string_view value) {
-    Result<FileLocksRecord> record = wire::decode<FileLocksRecord>(as_bytes(value));
+    Result<LockTable> record = wire::decode<LockTable>(as_bytes(value));
     CFS_CHECK(record.has_value());
     const std::size_t dropped =
-        std::erase_if(record->locks, [&](const FileLock& lock) { return lock.session == session; });
-    if (dropped != 0) changed.emplace_back(std::string(key), std::move(record->locks));
+        std::erase_if(record->locks, [&](const FileLock& lock) { return lock.session == session; }) +
+        std::erase_if(record->owners, [&](const NfsOwner& owner) { return owner.id.session == session; });
+    if (dropped != 0) changed.emplace_back(std::string(key), std::move(*record));
     return true;
   });
-  for (auto& [key, locks] : changed) store_locks(context, std::move(key), std::move(locks));
+  for (auto& [key, locks] : changed) store_lock_table(context, std::move(key), std::move(locks));
 }
 
 namespace {
 
-bool is_left_behind(const ReadContext& context, const FileLock& lock) {
-  const auto holder = context.load<SessionRecord>(session_key(lock.session));
-  return holder && holder->has_left_locks();
-}
-
 // Frees what ended sessions have left in the way of `wanted`, and the lock that it was. The latter need not
 // be in the way, if it is shared; then others may reclaim the like.
-void take_over(const ReadContext& context, std::vector<FileLock>& locks, const FileLock& wanted) {
+void take_over(const ReadContext& context, LockTable& table, const FileLock& wanted) {
+  std::vector<FileLock>& locks = table.locks;
   const auto it = std::ranges::find_if(locks, [&](const FileLock& lock) {
     return lock.flock == wanted.flock && lock.exclusive == wanted.exclusive && lock.start == wanted.start &&
-           lock.end == wanted.end && is_left_behind(context, lock);
+           lock.end == wanted.end && table.is_reclaimable(context, owner_of(lock));
   });
   if (it != locks.end()) locks.erase(it);
   for (FileLock other : in_the_way(locks, wanted)) {
-    if (!is_left_behind(context, other) &&
+    if (!table.is_reclaimable(context, owner_of(other)) &&
         !CFS_MUTANT(meta_reclaim_takes_any, "meta: who reclaims a lock gets it from a session that lives"))
       continue;
     other.start = wanted.start;
@@ -109,28 +96,46 @@ void take_over(const ReadContext& context, std::vector<FileLock>& locks, const F
   }
 }
 
+std::vector<FileLock> without_expired(const LockTable& table, std::vector<FileLock> locks) {
+  std::erase_if(locks, [&](const FileLock& lock) { return table.is_expired(lock); });
+  return locks;
+}
+
 Result<SetLockReply> apply_set_lock(ApplyContext& context, const SetLock& op) {
   FileLock lock = op.lock;
   if (lock.end < lock.start || lock.end > INT64_MAX)
     return fail(Errc::invalid_argument, "a lock's last byte");
-  std::vector<FileLock> locks = locks_on(context, op.inode);
+  LockTable table = load_lock_table(context, op.inode);
   if (!op.unlock) {
     TRY(load_inode(context, op.inode));
-    if (op.reclaim) take_over(context, locks, lock);
-    std::vector<FileLock> others = in_the_way(locks, lock);
+    const bool identified = op.identity != 0 && level_of(context) >= 3;
+    if (op.reclaim && identified &&
+        !CFS_MUTANT(share_lost_lock_returns, "meta: a lost lock can be reclaimed"))
+      return reclaim_kept_lock(context, op);
+    if (op.reclaim) take_over(context, table, lock);
+    const std::vector<FileLock> conflicts = table.conflicts(context, lock);
+    std::vector<FileLock> others = without_expired(table, conflicts);
     if (!others.empty() &&
         !CFS_MUTANT(lock_granted_to_two, "meta: a lock is granted though another holder is in the way"))
       return SetLockReply{std::move(others)};
-    if (locks.size() >= kLocksMax) return fail(Errc::too_big, "too many locks on one file");
+    for (const FileLock& other : conflicts)
+      if (table.is_expired(other)) table.revoke(owner_of(other));
+    if (table.locks.size() >= kLocksMax) table.revoke_expired();
+    if (table.locks.size() >= kLocksMax) return fail(Errc::too_big, "too many locks on one file");
+    if (identified) table.find_or_add(owner_of(lock)).identity = op.identity;
   }
-  replace_range(locks, lock, op.unlock);
-  store_locks(context, file_locks_key(op.inode), std::move(locks));
+  replace_range(table.locks, lock, op.unlock);
+  store_lock_table(context, file_locks_key(op.inode), std::move(table));
   return SetLockReply{};
 }
 
 Result<SetLockReply> read_lock(const ReadContext& context, const TestLock& op) {
   TRY(check_free(context, inode_lock(op.inode), false));  // promised steps may take or release locks
-  return SetLockReply{in_the_way(locks_on(context, op.inode), op.lock)};
+  const LockTable table = load_lock_table(context, op.inode);
+  std::vector<FileLock> conflicts = table.conflicts(context, op.lock);
+  // A client that is about to grant locks by itself asks without a session. It could not revoke expired ones.
+  if (op.lock.session == SessionId{}) return SetLockReply{std::move(conflicts)};
+  return SetLockReply{without_expired(table, std::move(conflicts))};
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include "meta/detail/extents.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
+#include "meta/detail/lock_table.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
@@ -100,6 +101,7 @@ Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, con
   TRY(check(context, op, inode));
   if (is_split(inode) && !op.size) return fail(Errc::cross_device, "its fragments follow");
   if (op.size) {
+    TRY(check_write_not_denied(context, inode));
     TRY(resize(context, inode, *op.size));
     inode.modified = context.now();
   }

@@ -6,6 +6,7 @@
 #include "meta/allowance.h"
 #include "meta/get_files.h"
 #include "meta/lease_operations.h"
+#include "meta/nfs_locks.h"
 #include "meta/quota.h"
 #include "meta/rights.h"
 #include "meta/session_volume.h"
@@ -112,7 +113,7 @@ void open_to_clients(OperationTable& table) {
       {Lookup::kKind, GetAttributes::kKind, ReadDirectory::kKind, ReadFragments::kKind, GetExtents::kKind,
        GetXattr::kKind, ListXattrs::kKind, HoldOpen::kKind, NoteAccessed::kKind, AttachSession::kKind,
        FenceSession::kKind, ReclaimLeases::kKind, SetLock::kKind, TestLock::kKind, WaitForLock::kKind,
-       AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind});
+       AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind, CheckShare::kKind});
   table.open_to_clients(
       ClientUse::change,
       {Create::kKind, CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind, RemoveDirectory::kKind,

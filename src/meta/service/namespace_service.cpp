@@ -2,6 +2,7 @@
 
 #include "meta/detail/namespace.h"
 #include "meta/detail/volumes.h"
+#include "meta/exports.h"
 #include "meta/service/directory_keeper.h"
 
 namespace claudefs::meta {
@@ -51,6 +52,9 @@ void background(ShardService& service, const std::shared_ptr<T>& own,
 void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy split) {
   const auto own = std::make_shared<NamespaceService>(service, std::move(trash));
   service.set_namespace(own);
+  service.add_alert_source([&service](std::vector<cluster::Alert>& alerts) {
+    if (service.leads(ShardId{0})) add_export_alerts(service.machine(ShardId{0})->reader(), alerts);
+  });
   background(service, own, &NamespaceService::format);
   background(service, own, &NamespaceService::clean_up);
   background(service, own, &NamespaceService::resolve_prepared);

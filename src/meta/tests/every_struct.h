@@ -8,6 +8,7 @@
 #include "meta/audit.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
+#include "meta/detail/lock_table.h"
 #include "meta/detail/records.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
@@ -16,6 +17,7 @@
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/move_directory.h"
+#include "meta/nfs_locks.h"
 #include "meta/nodes.h"
 #include "meta/operations.h"
 #include "meta/ops/spanning_steps.h"
@@ -33,7 +35,7 @@
 // clang-format off
 #define CFS_META_ROWS(X) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
-  X(FileLocksRecord) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
+  X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
@@ -46,6 +48,7 @@
   X(MakeQuotaDirectory) X(LimitSubject) X(ChargeInode) X(NestQuota) X(ChargeTrees) X(CountDirectory) \
   X(QuotaGranted) X(QuotaMoved) X(GrantQuota) X(AskQuota) X(ReturnQuota) X(MarkSoft) X(ReadQuotaRow) \
   X(PurgeInodes) X(PurgeExtents) X(Expire) X(RewriteContents) X(Format) X(AdmitSession) X(AttachSession) \
+  X(ReserveShare) X(CheckShare) X(DetachLocks) \
   X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \
   X(DeleteVolume) X(VolumeGone) X(TellVolume) X(PurgeVolume) X(AddNode) X(RemoveNode) X(DrainNode) X(MaintainNode) X(PutNodes) \

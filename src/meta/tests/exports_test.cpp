@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include "meta/level.h"
 #include "meta/tests/one_shard.h"
 
 namespace claudefs::meta::testing {
@@ -23,6 +24,20 @@ TEST(Exports, are_kept_in_order_and_replaced) {
   changed.squash = Squash::all;
   ASSERT_TRUE(shard.run(SetExport{changed}));
   EXPECT_EQ(shard.ask(ListExports{})->all, (std::vector{of("default", "", "10.0.0.0/8"), changed}));
+}
+
+TEST(Exports, require_reserved_ports_in_new_clusters_and_keep_their_setting) {
+  for (const bool is_new : {true, false}) {
+    OneShard shard;
+    ASSERT_TRUE(shard.run(SetLevel{3, is_new}));
+    const auto ports_after = [&](ClientPorts asked) {
+      EXPECT_TRUE(shard.run(SetExport{of("default", "", "10.0.0.0/8"), {}, {.ports = asked}}));
+      return shard.ask(ListExports{})->options_of(0).ports;
+    };
+    EXPECT_EQ(ports_after(ClientPorts::unset), is_new ? ClientPorts::reserved : ClientPorts::unset);
+    EXPECT_EQ(ports_after(ClientPorts::any), ClientPorts::any);
+    EXPECT_EQ(ports_after(ClientPorts::unset), ClientPorts::any);
+  }
 }
 
 TEST(Exports, are_removed_by_their_place) {
