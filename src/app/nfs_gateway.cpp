@@ -153,6 +153,8 @@ void collect(const access::nfs::GatewayStats& stats, admin::MetricSet& set) {
         stats.delegations);
   counter("claudefs_nfs_delegations_recalled_total", "Files that clients were asked to give back.",
           stats.delegations_recalled);
+  counter("claudefs_nfs_reclaims_refused_total",
+          "Locks and share reservations that returning clients had lost.", stats.reclaims_refused);
 }
 
 Result<net::Credentials> issue_for_page(const NfsOptions& options) {
@@ -175,14 +177,44 @@ void join_others(access::nfs::Gateway& gateway, const Result<std::string>& addre
             {log::kv("error", address.error().to_string())});
 }
 
+Task<void> close_after_timeout(runtime::Stream* stream, runtime::Event* done, runtime::Instant deadline) {
+  if (!co_await done->wait_until(deadline)) stream->close();
+}
+
+Task<Result<void>> register_with_rpcbind(runtime::Env& env, access::nfs::Gateway& gateway, std::string nfs) {
+  auto& sockets = dynamic_cast<runtime::HostSockets&>(env.network());
+  const std::unique_ptr<runtime::Stream> rpcbind = co_await sockets.connect_unix("/run/rpcbind.sock");
+  runtime::Event done(env.executor());
+  runtime::Scope scope(env.executor());
+  scope.spawn(close_after_timeout(rpcbind.get(), &done, env.now() + 5s));
+  const Result<void> outcome =
+      co_await gateway.register_ports(rpcbind.get(), port_of(nfs), nfs.starts_with('[')).result();
+  done.set();
+  co_await scope.join();
+  co_return outcome;
+}
+
 // Clients that know the port need no port mapper, and rpcbind may have its place.
-void tell_ports(runtime::Env& env, access::nfs::Gateway& gateway, const std::string& address, u16 port) {
-  if (address == "off") return;
+Task<void> tell_ports(runtime::Env& env, access::nfs::Gateway& gateway, std::string address,
+                      std::string nfs) {
+  if (address == "off") co_return;
+  const u16 port = port_of(nfs);
   Result<std::unique_ptr<runtime::Listener>> listener = env.network().listen(address);
-  if (listener) return gateway.serve_ports(std::move(*listener), port);
+  if (listener) {
+    auto udp = dynamic_cast<runtime::HostSockets&>(env.network()).listen_udp((*listener)->address());
+    if (!udp)
+      log::warn("nfs", "the port mapper serves TCP only", {log::kv("error", udp.error().to_string())});
+    co_return gateway.serve_ports(std::move(*listener), udp ? std::move(*udp) : nullptr, port);
+  }
+  std::string error = listener.error().to_string();
+  if (listener.error().code == Errc::address_in_use && port_of(address) == 111) {
+    const Result<void> registered = co_await register_with_rpcbind(env, gateway, nfs).result();
+    if (registered) co_return log::info("nfs", "registered with rpcbind");
+    error = "port 111 is in use, and " + registered.error().text;
+  }
   log::warn("nfs",
             "there is no port mapper: clients of NFS 3 must name the ports, as `mount -o port=N,mountport=N`",
-            {log::kv("port", port), log::kv("error", listener.error().to_string())});
+            {log::kv("port", port), log::kv("error", error)});
 }
 
 }  // namespace
@@ -205,12 +237,12 @@ Task<Result<void>> serve_nfs(runtime::Reactor& reactor, NfsOptions options) {
   if (outcome && !options.state.empty()) outcome = co_await gateway->recover_locks(options.state).result();
   if (outcome) {
     gateway->serve(std::move(listener));
-    tell_ports(env, *gateway, options.ports, port_of(address));
+    co_await tell_ports(env, *gateway, options.ports, address);
     Result<std::string> reached_at;
     co_await env.offload().run([&] {  // names are looked up, which may take a while
       reached_at = client_address(options.address, address, addresses_of(options.spec));
     });
-    join_others(*gateway, reached_at);
+    if (options.pnfs) join_others(*gateway, reached_at);
     log::info("nfs", "serving", {log::kv("address", address), log::kv("metrics", metrics.address())});
     co_await stopping.wait();
   }

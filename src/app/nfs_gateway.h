@@ -16,6 +16,7 @@ struct NfsOptions {
   std::string ports;    // HOST:PORT of the port mapper; "off": none
   std::string state;    // a file with the clients that have locks by NFS 3; empty: none
   std::string keytab;   // of our Kerberos services; empty: the system's
+  bool pnfs = true;
   MetricsOptions metrics;
   u64 cache_bytes = 0;  // of content that was read
   u64 dirty_bytes = 0;  // of content that is not committed

@@ -19,7 +19,10 @@ from lib import Failure, Playground, Skip, call, check, claudefs, clean_environm
 SCENARIO = {"area": "nfs", "limit": 480, "gate": True}
 
 
-def export(pg, *arguments, code=0):
+def export(pg, *arguments, code=0, ports="any"):
+    # Guests arrive through user-mode NAT, and the tests' own clients bind no reserved ports.
+    if arguments[0] == "add" and ports:
+        arguments += ("--client-ports", ports)
     done = call([claudefs(), "export", arguments[0], "--cluster", pg.cluster_file] + list(arguments[1:]), 60, env=clean_environment(pg.work))
     check(done.code == code, "claudefs export %s: exit %d\n%s%s" % (" ".join(arguments), done.code, tail(done.out), tail(done.err)))
     return done
@@ -38,9 +41,10 @@ def exported_cluster(context):
 class Gateway:
     """`claudefs nfs` at a port of its own."""
 
-    def __init__(self, pg, name="nfs", options=("--metrics", "off"), port=None, **variables):
+    def __init__(self, pg, name="nfs", options=("--metrics", "off"), port=None, mapper="off", **variables):
         self.pg, self.name, self.options, self.variables = pg, name, list(options), variables
         self.port = port or free_ports(1)[0]
+        self.mapper = mapper
         self.process = None
 
     def start(self):
@@ -48,7 +52,7 @@ class Gateway:
         if os.path.exists(log):
             os.unlink(log)
         self.process = subprocess.Popen([claudefs(), "nfs", "--cluster", self.pg.cluster_file, "--listen", "127.0.0.1:%d" % self.port,
-                                         "--ports", "off", "--log-file", log] + self.options, stdin=subprocess.DEVNULL,
+                                         "--ports", self.mapper, "--log-file", log] + self.options, stdin=subprocess.DEVNULL,
                                         env=dict(clean_environment(self.pg.work), **self.variables), start_new_session=True)
         wait_for(lambda: self.process.poll() is not None or os.path.exists(log) and "nfs serving" in open(log).read(), 30, "the NFS server")
         if self.process.poll() is not None:

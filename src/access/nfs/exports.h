@@ -42,6 +42,8 @@ struct Share {
   client::FileSystem* files = nullptr;
   VolumeId volume{};
   client::Inode root;
+  meta::ExportOptions options;
+  std::shared_ptr<const Share> read_only_view;  // for options.read_only_networks
   bool is_for(const std::string& client) const;
   bool takes(meta::Security by) const;
   // Whom the cluster sees.
@@ -69,7 +71,8 @@ class Exports {
   u64 version() const { return version_; }  // grows when they change
 
  private:
-  runtime::Task<Result<SharePtr>> find_root(meta::Export rule, meta::Securities security);
+  runtime::Task<Result<SharePtr>> find_root(meta::Export rule, meta::Securities security,
+                                            meta::ExportOptions options);
 
   Volumes& volumes_;
   std::vector<SharePtr> shares_;

@@ -20,6 +20,7 @@ struct GatewayStats {
   u64 layout_errors = 0;
   u64 delegations = 0;  // held now
   u64 delegations_recalled = 0;
+  u64 reclaims_refused = 0;
 };
 
 class Gateway {
@@ -35,7 +36,10 @@ class Gateway {
   // Serves NFS, MOUNT and what belongs to them here until stop().
   virtual void serve(std::unique_ptr<runtime::Listener> listener) = 0;
   // Tells here at which port that is.
-  virtual void serve_ports(std::unique_ptr<runtime::Listener> listener, u16 port) = 0;
+  virtual void serve_ports(std::unique_ptr<runtime::Listener> listener,
+                           std::unique_ptr<runtime::DatagramSocket> udp_or_null, u16 port) = 0;
+  // Instead, where rpcbind runs. The entries outlive the process, so that clients retry during a restart.
+  virtual runtime::Task<Result<void>> register_ports(runtime::Stream* rpcbind, u16 port, bool ipv6) = 0;
   // Lets clients of all gateways of the cluster read and write here, too, at this address.
   virtual void join(std::string address) = 0;
   // Writes back what clients have written. Call it before the destructor.

@@ -57,6 +57,7 @@ struct Call {
   Buffer arguments;
   std::weak_ptr<ClientCalls> connection;  // nothing: it has ended, or is none
   std::string at;                         // our own address at which it came; empty: not known
+  bool reserved_port = false;             // the source port is below 1024
 };
 
 // How a call ended for RPC. What the program itself says is in the body.

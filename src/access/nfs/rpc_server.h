@@ -7,6 +7,7 @@
 
 #include "access/nfs/rpc.h"
 #include "runtime/env.h"
+#include "runtime/host_sockets.h"
 #include "runtime/kerberos.h"
 #include "runtime/scope.h"
 
@@ -48,12 +49,15 @@ class RpcServer {
   ~RpcServer();
   // Serves until stop(). May be called with several listeners.
   void serve(std::unique_ptr<runtime::Listener> listener);
+  // The same over UDP, one call at a time: for the port mapper. Call it once at most.
+  void serve(std::unique_ptr<runtime::DatagramSocket> socket);
   // Waits for the calls under way.
   runtime::Task<void> stop();
   const RpcServerStats& stats() const { return stats_; }
 
  private:
   struct Connection;
+  runtime::Task<void> serve_datagrams();
   runtime::Task<void> accept(std::shared_ptr<runtime::Listener> listener);
   runtime::Task<void> serve_connection(std::shared_ptr<Connection> connection);
   runtime::Task<void> read(std::shared_ptr<Connection> connection);
@@ -71,6 +75,7 @@ class RpcServer {
   RpcServerStats stats_;
   std::vector<std::shared_ptr<runtime::Listener>> listeners_;
   std::map<u64, std::shared_ptr<Connection>> connections_;  // by number; until their last call has ended
+  std::unique_ptr<runtime::DatagramSocket> datagrams_;
   u64 last_connection_ = 0;
   std::unique_ptr<detail::GssCalls> secured_;  // nothing: without Kerberos
   runtime::Scope scope_;

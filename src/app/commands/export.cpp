@@ -1,4 +1,7 @@
 // `claudefs export` says which machines may reach what by NFS. docs/nfs.md
+#include <map>
+#include <set>
+
 #include <nlohmann/json.hpp>
 
 #include <fmt/format.h>
@@ -20,6 +23,8 @@ struct ExportFlags {
   std::vector<std::string> networks;
   std::string squash = "root";
   std::string security = "sys";
+  std::string client_ports;
+  meta::ExportOptions options;
   bool read_only = false;
   bool json = false;
 };
@@ -67,15 +72,60 @@ meta::Export export_of(const ExportFlags& flags) {
 }
 
 runtime::Task<Result<void>> check_directory(client::FileSystem& files, std::string directory) {
-  const client::Inode found = co_await files.resolve(directory);
+  Result<client::Inode> resolved = co_await files.resolve(directory).result();
+  if (!resolved && (resolved.error().code == Errc::not_found || resolved.error().code == Errc::not_directory))
+    co_return fail(resolved.error().code,
+                   fmt::format("the directory {} does not exist in this volume: create it first", directory));
+  const client::Inode found = co_await std::move(resolved);
   if (found.type != client::FileType::directory)
     co_return fail(Errc::not_directory, fmt::format("{} is no directory", directory));
   co_return Result<void>();
 }
 
+runtime::Task<Result<void>> find_missing_exports(client::FileSystem& files, std::vector<meta::Export> exports,
+                                                 std::set<std::string>* missing) {
+  for (const meta::Export& one : exports) {
+    const Result<void> found = co_await check_directory(files, one.directory).result();
+    if (!found && (found.error().code == Errc::not_found || found.error().code == Errc::not_directory))
+      missing->insert(access::nfs::path_of(one));
+  }
+  co_return Result<void>();
+}
+
+// The paths of exports whose directory or volume is known to be gone.
+std::set<std::string> missing_exports(const std::string& cluster_file, const meta::Exports& exports) {
+  std::map<std::string, std::vector<meta::Export>> by_volume;
+  for (const meta::Export& one : exports.all) by_volume[one.volume].push_back(one);
+  std::set<std::string> missing;
+  for (const auto& volume : by_volume) {
+    const Result<void> done =
+        run_on_files(cluster_file, {.volume = volume.first}, [&](runtime::Env&, client::FileSystem& files) {
+          return find_missing_exports(files, volume.second, &missing);
+        });
+    if (!done && done.error().code == Errc::not_found)
+      for (const meta::Export& one : volume.second) missing.insert(access::nfs::path_of(one));
+  }
+  return missing;
+}
+
+Result<void> store_export(const cluster::ClusterSpec& spec, const meta::SetExport& set) {
+  TRY(call_cluster(spec, set));
+  if (set.options == meta::ExportOptions()) return {};
+  // A leader of an older release ignores the options.
+  TRY_ASSIGN(const meta::Exports now, call_cluster(spec, meta::ListExports()));
+  if (!now.options.empty()) return {};
+  return fail(Errc::unsupported,
+              "exported, but without --client-ports, --ro-to, --anon-uid and --anon-gid: "
+              "repeat the command when all nodes are upgraded");
+}
+
 Result<void> add(const ExportFlags& flags) {
   const meta::Export wanted = export_of(flags);
   for (const std::string& network : wanted.networks) TRY(access::nfs::Network::parse(network));
+  meta::ExportOptions options = flags.options;
+  for (const std::string& network : options.read_only_networks) TRY(access::nfs::Network::parse(network));
+  if (!flags.client_ports.empty())
+    options.ports = flags.client_ports == "any" ? meta::ClientPorts::any : meta::ClientPorts::reserved;
   TRY_ASSIGN(const meta::Securities security, parse_security(flags.security));
   log::set_level(log::Level::error);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(flags.file));
@@ -84,7 +134,7 @@ Result<void> add(const ExportFlags& flags) {
     TRY(run_on_files(flags.file, {.volume = wanted.volume}, [&](runtime::Env&, client::FileSystem& files) {
       return check_directory(files, wanted.directory);
     }));
-  TRY(call_cluster(spec, meta::SetExport{wanted, security}));
+  TRY(store_export(spec, meta::SetExport{wanted, security, options}));
   const std::string choice = security == meta::Securities{meta::Security::sys}
                                  ? ""
                                  : fmt::format("-o sec={} ", names_of(security).front());
@@ -102,21 +152,34 @@ Result<void> remove(const ExportFlags& flags) {
 Result<void> list(const ExportFlags& flags) {
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(flags.file));
   TRY_ASSIGN(const meta::Exports exports, call_cluster(spec, meta::ListExports()));
+  log::set_level(log::Level::error);
+  const std::set<std::string> missing = missing_exports(flags.file, exports);
   nlohmann::json all = nlohmann::json::array();
-  std::vector<std::vector<std::string>> rows = {{"EXPORT", "TO", "ACCESS", "NOBODY", "SECURITY"}};
+  std::vector<std::vector<std::string>> rows = {
+      {"EXPORT", "TO", "ACCESS", "NOBODY", "SECURITY", "PORTS", "STATE"}};
   for (std::size_t i = 0; i < exports.all.size(); ++i) {
     const meta::Export& one = exports.all[i];
     const auto security = names_of(i < exports.security.size() ? exports.security[i] : meta::Securities());
     const std::string_view squash = kSquashes.at(static_cast<std::size_t>(one.squash));
+    const meta::ExportOptions options = exports.options_of(i);
+    const std::string ports = options.ports == meta::ClientPorts::reserved ? "reserved" : "any";
+    const bool is_missing = missing.contains(access::nfs::path_of(one));
+    std::vector<std::string> networks = one.networks;
+    for (const std::string& network : options.read_only_networks) networks.push_back(network + " (ro)");
     all.push_back({{"volume", one.volume},
                    {"directory", one.directory},
                    {"to", one.networks},
                    {"read_only", one.read_only},
                    {"squash", squash},
-                   {"security", security}});
-    rows.push_back({access::nfs::path_of(one), fmt::format("{}", fmt::join(one.networks, ", ")),
+                   {"security", security},
+                   {"client_ports", ports},
+                   {"read_only_to", options.read_only_networks},
+                   {"anon_uid", options.anonymous_uid},
+                   {"anon_gid", options.anonymous_gid},
+                   {"missing", is_missing}});
+    rows.push_back({access::nfs::path_of(one), fmt::format("{}", fmt::join(networks, ", ")),
                     one.read_only ? "read" : "read, write", std::string(squash),
-                    fmt::format("{}", fmt::join(security, ", "))});
+                    fmt::format("{}", fmt::join(security, ", ")), ports, is_missing ? "missing" : "ok"});
   }
   if (flags.json)
     fmt::print("{}\n", all.dump(2));
@@ -147,6 +210,15 @@ void add_export(Cli& cli) {
   verb->add_option("--to", flags->networks, "who may mount it: 10.0.0.0/8, 2001:db8::/32 or an address")
       ->required();
   verb->add_flag("--ro", flags->read_only, "they may only read");
+  verb->add_option("--ro-to", flags->options.read_only_networks, "further networks, which may only read");
+  verb->add_option(
+          "--client-ports", flags->client_ports,
+          "reserved: --sec sys only from ports below 1024, the default of new clusters; any: for NAT")
+      ->check(CLI::IsMember({"reserved", "any"}));
+  verb->add_option("--anon-uid", flags->options.anonymous_uid, "the uid of squashed users")
+      ->capture_default_str();
+  verb->add_option("--anon-gid", flags->options.anonymous_gid, "the gid of squashed users")
+      ->capture_default_str();
   verb->add_option("--squash", flags->squash, "who is nobody (65534) here: root, all or none of their users")
       ->check(CLI::IsMember({"root", "all", "none"}))
       ->capture_default_str();

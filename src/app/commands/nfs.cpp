@@ -18,6 +18,7 @@ struct NfsFlags {
   std::string listen = "0.0.0.0:2049";
   std::string address;
   std::string ports = "0.0.0.0:111";
+  std::string pnfs = "on";
   std::string keytab;
   std::string state;
   MetricsOptions metrics{.address = "127.0.0.1:9822"};
@@ -42,6 +43,7 @@ Result<void> serve(const NfsFlags& flags) {
   options.listen = flags.listen;
   options.address = flags.address;
   options.ports = flags.ports;
+  options.pnfs = flags.pnfs == "on";
   options.keytab = flags.keytab;
   if (!flags.state.empty()) options.state = std::filesystem::absolute(flags.state);
   if (!flags.keytab.empty()) TRY(runtime::system_kerberos(flags.keytab)->check());
@@ -65,7 +67,11 @@ void add_nfs(Cli& cli) {
       command, "address", flags->address,
       "HOST:PORT at which clients of all gateways reach this one; else the one in the cluster's network");
   add_option(command, "ports", flags->ports,
-             "HOST:PORT of the port mapper, which clients of NFS 3 ask first; off where rpcbind runs")
+             "HOST:PORT of the port mapper, which clients of NFS 3 ask first, or off; where rpcbind runs, it "
+             "is used")
+      ->capture_default_str();
+  add_option(command, "pnfs", flags->pnfs, "off: this gateway grants no layouts and is no data server")
+      ->check(CLI::IsMember({"on", "off"}))
       ->capture_default_str();
   add_option(command, "keytab", flags->keytab,
              "the keys for clients with Kerberos; else the system's keytab");

@@ -28,6 +28,10 @@ class AddressUse final : public ConnectionWatch {
   runtime::Task<void> locks(std::string at, std::string machine);
 
   static std::string host_of(const std::string& at);  // without the port
+  bool is_floating(const std::string& at) const {
+    const auto place = places_.find(host_of(at));
+    return place != places_.end() && place->second.floats;
+  }
 
   struct News {
     std::map<std::string, std::set<std::string>> came;  // by address: who has locks, and must be told

@@ -1,5 +1,6 @@
 #include "access/nfs/detail/context.h"
 
+#include "base/log.h"
 #include "base/mutant.h"
 #include "meta/acl.h"
 
@@ -13,6 +14,7 @@ Task<Result<Target>> Context::find(Buffer handle, const Call& call) const {
   if (!out.share->takes(call.who.by) &&
       !CFS_MUTANT(nfs_weak_call_gets_in, "nfs: an export for Kerberos takes calls without it"))
     co_return fail(Errc::access_denied, "the export needs other security");
+  co_await check_port(*out.share, call);
   out.inode = co_await out.files().get_attributes(read->inode);
   // A file that was removed can be used while it is open.
   const bool is_removed = out.inode.nlink == 0 && !open.has(out.files(), read->inode);
@@ -20,6 +22,38 @@ Task<Result<Target>> Context::find(Buffer handle, const Call& call) const {
     co_return fail(Errc::stale, "the file is gone");
   out.caller = out.share->caller_of(call.who.known, {call.who.uid, call.who.gid, call.who.groups});
   co_return out;
+}
+
+Result<void> Context::check_port(const Share& share, const Call& call) const {
+  if (call.reserved_port || call.who.by != meta::Security::sys ||
+      share.options.ports != meta::ClientPorts::reserved)
+    return {};
+  if (env.now() >= next_port_warning_) {
+    next_port_warning_ = env.now() + std::chrono::seconds(10);
+    log::warn("nfs", "request from an unprivileged port refused; see export add --client-ports",
+              {log::kv("client", call.peer), log::kv("export", path_of(share.rule))});
+  }
+  return fail(Errc::access_denied, "the export requires a source port below 1024");
+}
+
+void Context::note_refused_reclaim(const std::string& client, InodeId inode) {
+  ++reclaims_refused;
+  log::warn("nfs", "reclaim refused: the client has lost its lock",
+            {log::kv("client", client), log::kv("inode", inode)});
+}
+
+Task<Result<bool>> Context::shares_allow(const Target& target, u8 access) const {
+  if (!meta::may_deny(target.inode, access)) co_return true;
+  const client::ShareReservation none{.access = access};
+  co_return co_await target.files().reserve_share(target.inode.id, none);
+}
+
+Task<Result<void>> Context::check_shares(const Target& target, const Call& call, u8 access) const {
+  if (!meta::may_deny(target.inode, access) ||
+      nlm_shares.contains({&target.files(), target.inode.id, call.peer}))
+    co_return Result<void>();
+  if (co_await shares_allow(target, access)) co_return Result<void>();
+  co_return fail(Errc::access_denied, "another client has the file open and denies this access");
 }
 
 Result<SharePtr> Context::share_of(const Buffer& handle, const Call& call) const {

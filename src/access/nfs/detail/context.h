@@ -2,12 +2,15 @@
 #pragma once
 
 #include "access/nfs/detail/address_use.h"
+#include "access/nfs/detail/detached_locks.h"
+#include "access/nfs/detail/directory_change.h"
 #include "access/nfs/detail/file_handle.h"
 #include "access/nfs/detail/open_files.h"
 #include "access/nfs/detail/owner_names.h"
 #include "access/nfs/exports.h"
 #include "access/nfs/rpc.h"
 #include "base/mutant.h"
+#include "meta/nfs_locks.h"
 
 namespace claudefs::access::nfs::detail {
 
@@ -31,7 +34,8 @@ struct Context {
         open(env_),
         started(env_.random().next()),
         addresses(env_, volumes),
-        owners(env_, directory) {}
+        owners(env_, directory),
+        detached(env_) {}
   runtime::Env& env;
   Exports exports;
   HandleMaker handles;
@@ -39,6 +43,22 @@ struct Context {
   u64 started;  // random
   AddressUse addresses;
   OwnerNames owners;
+  DetachedLocks detached;
+  DirectoryChange::Running directory_changes;
+  // NFSv3 I/O names no owner, so machines with an NLM share reservation on a file are exempt from the check.
+  std::multiset<std::tuple<const client::FileSystem*, InodeId, std::string>> nlm_shares;
+  u64 reclaims_refused = 0;
+
+  DirectoryChange change_of(const Target& directory) {
+    return {directory_changes, directory.files(), directory.inode.id};
+  }
+  void note_refused_reclaim(const std::string& client, InodeId inode);
+  // Errors: access_denied, if the export requires a reserved source port.
+  Result<void> check_port(const Share& share, const Call& call) const;
+  // Whether the cluster's share reservations allow this access to somebody who has none.
+  Task<Result<bool>> shares_allow(const Target& target, u8 access) const;
+  // The same for NFSv3. Errors: access_denied.
+  Task<Result<void>> check_shares(const Target& target, const Call& call, u8 access) const;
 
   // Errors: wrong_cluster (nobody here made the handle), stale, access_denied; those of the cluster.
   Task<Result<Target>> find(Buffer handle, const Call& call) const;
@@ -64,6 +84,9 @@ struct Context {
             : started;
     return process + open.losses() + files.lease_stats().sessions_lost;
   }
+
+ private:
+  mutable runtime::Instant next_port_warning_{};
 };
 
 }  // namespace claudefs::access::nfs::detail

@@ -13,20 +13,35 @@ std::string path_of(const meta::Export& rule) {
   return "/" + rule.volume + (rule.directory.empty() ? "" : "/" + rule.directory);
 }
 
-bool Share::is_for(const std::string& client) const {
+static bool is_in_networks(const std::vector<Network>& networks, const std::string& client) {
   const std::optional<Address> address = Address::parse(client);
-  return address && std::ranges::any_of(clients, [&](const Network& one) { return one.has(*address); });
+  return address && std::ranges::any_of(networks, [&](const Network& one) { return one.has(*address); });
+}
+
+bool Share::is_for(const std::string& client) const {
+  return is_in_networks(clients, client) || (read_only_view != nullptr && read_only_view->is_for(client));
 }
 
 bool Share::takes(meta::Security by) const { return std::ranges::find(security, by) != security.end(); }
 
 client::Caller Share::caller_of(bool known, client::Caller caller) const {
-  if (!known || rule.squash == meta::Squash::all) return {meta::kNobody, meta::kNobody, {}};
-  if (rule.squash != meta::Squash::none) meta::squash(caller);
+  if (!known || rule.squash == meta::Squash::all) return {options.anonymous_uid, options.anonymous_gid, {}};
+  if (rule.squash == meta::Squash::none) return caller;
+  const u32 uid = caller.uid, gid = caller.gid;
+  meta::squash(caller);
+  if (uid == 0) caller.uid = options.anonymous_uid;
+  if (uid == 0 || gid == 0) caller.gid = options.anonymous_gid;
   return caller;
 }
 
 namespace {
+
+std::vector<Network> parse_networks(const std::vector<std::string>& texts) {
+  std::vector<Network> out;
+  for (const std::string& text : texts)
+    if (const Result<Network> network = Network::parse(text)) out.push_back(*network);
+  return out;
+}
 
 bool is_gone(Errc code) {
   return code == Errc::not_found || code == Errc::not_directory || code == Errc::stale;
@@ -44,14 +59,16 @@ Task<Result<void>> Exports::refresh() {
     const meta::Export& rule = rules.all[i];
     meta::Securities security = i < rules.security.size() ? rules.security[i] : meta::Securities();
     if (security.empty()) security.push_back(meta::Security::sys);
-    const Result<SharePtr> found = co_await find_root(rule, security).result();
+    const meta::ExportOptions options = rules.options_of(i);
+    const Result<SharePtr> found = co_await find_root(rule, security, options).result();
     if (found) {
       now.push_back(*found);
       continue;
     }
     // While the cluster does not answer, clients wait. They would take "no such file" for true.
-    const auto before = std::ranges::find_if(
-        shares_, [&](const SharePtr& share) { return share->rule == rule && share->security == security; });
+    const auto before = std::ranges::find_if(shares_, [&](const SharePtr& share) {
+      return share->rule == rule && share->security == security && share->options == options;
+    });
     const bool gone = is_gone(found.error().code);
     if (!gone && before != shares_.end()) now.push_back(*before);
     complete = complete && (gone || before != shares_.end());
@@ -62,7 +79,9 @@ Task<Result<void>> Exports::refresh() {
   }
   if (turn < shown_) co_return Result<void>();  // one that began later has newer rules
   shown_ = turn;
-  const auto rule_of = [](const SharePtr& share) { return std::tie(share->rule, share->security); };
+  const auto rule_of = [](const SharePtr& share) {
+    return std::tie(share->rule, share->security, share->options);
+  };
   if (!std::ranges::equal(shares_, now, {}, rule_of, rule_of)) ++version_;
   shares_ = std::move(now);
   missing_ = std::move(missing);
@@ -70,7 +89,8 @@ Task<Result<void>> Exports::refresh() {
   co_return Result<void>();
 }
 
-Task<Result<SharePtr>> Exports::find_root(meta::Export rule, meta::Securities security) {
+Task<Result<SharePtr>> Exports::find_root(meta::Export rule, meta::Securities security,
+                                          meta::ExportOptions options) {
   auto share = std::make_shared<Share>();
   share->files = co_await volumes_.open(rule.volume);
   share->volume = share->files->volume().id;
@@ -78,10 +98,16 @@ Task<Result<SharePtr>> Exports::find_root(meta::Export rule, meta::Securities se
   share->root = rule.directory.empty() ? co_await share->files->get_attributes(top)
                                        : co_await share->files->resolve(rule.directory);
   if (share->root.type != client::FileType::directory) co_return fail(Errc::not_directory);
-  for (const std::string& network : rule.networks)
-    if (const Result<Network> clients = Network::parse(network)) share->clients.push_back(*clients);
+  share->clients = parse_networks(rule.networks);
   share->rule = std::move(rule);
   share->security = std::move(security);
+  share->options = std::move(options);
+  if (!share->options.read_only_networks.empty()) {
+    auto view = std::make_shared<Share>(*share);
+    view->rule.read_only = true;
+    view->clients = parse_networks(share->options.read_only_networks);
+    share->read_only_view = std::move(view);
+  }
   co_return SharePtr(std::move(share));
 }
 
@@ -104,8 +130,9 @@ Result<Exports::Found> Exports::find(const std::string& path, const std::string&
 Result<SharePtr> Exports::find(VolumeId volume, InodeId root, const std::string& client) const {
   for (const SharePtr& share : shares_) {
     if (share->volume != volume || share->root.id != root) continue;
+    if (is_in_networks(share->clients, client)) return share;
     if (!share->is_for(client)) return fail(Errc::access_denied, "it is not exported to this client");
-    return share;
+    return share->read_only_view;
   }
   if (!complete_) return fail(Errc::unavailable, "the cluster does not answer yet");
   return fail(Errc::stale, "it is exported no more");

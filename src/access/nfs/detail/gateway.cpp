@@ -1,5 +1,7 @@
 #include "access/nfs/gateway.h"
 
+#include <list>
+
 #include "access/nfs/detail/context.h"
 #include "access/nfs/detail/mount_program.h"
 #include "access/nfs/detail/neighbours.h"
@@ -44,14 +46,23 @@ class GatewayImpl final : public Gateway {
 
   void serve(std::unique_ptr<runtime::Listener> listener) override { server_.serve(std::move(listener)); }
 
-  void serve_ports(std::unique_ptr<runtime::Listener> listener, u16 port) override {
+  void serve_ports(std::unique_ptr<runtime::Listener> listener,
+                   std::unique_ptr<runtime::DatagramSocket> udp_or_null, u16 port) override {
     const std::vector<const Program*> all = {&mount_, &nfs3_, &acl3_, &nfs4_, &locks_, &status_monitor_};
-    ports_ = std::make_unique<detail::PortProgram>(all, port);
-    port_server_ = std::make_unique<RpcServer>(context_.env, std::vector<Program*>{ports_.get()});
+    std::vector<Program*> versions;
+    for (const u32 version : {2u, 3u, 4u}) versions.push_back(&ports_.emplace_back(all, port, version));
+    port_server_ = std::make_unique<RpcServer>(context_.env, std::move(versions));
     port_server_->serve(std::move(listener));
+    if (udp_or_null != nullptr) port_server_->serve(std::move(udp_or_null));
+  }
+
+  // The status monitor's entry belongs to the system's rpc.statd.
+  Task<Result<void>> register_ports(runtime::Stream* rpcbind, u16 port, bool ipv6) override {
+    return detail::register_programs(rpcbind, {&mount_, &nfs3_, &acl3_, &nfs4_, &locks_}, port, ipv6);
   }
 
   void join(std::string address) override {
+    nfs4_.set_data_address(address);
     scope_.spawn(detail::meet_neighbours(context_.env, volumes_, std::move(address), stopping_,
                                          [this](meta::Gateways known) {
                                            nfs4_.learn(std::move(known));
@@ -85,7 +96,8 @@ class GatewayImpl final : public Gateway {
             .layouts = server.layouts_given,
             .layout_errors = server.layout_errors,
             .delegations = server.clients.delegations().size(),
-            .delegations_recalled = server.delegations_recalled};
+            .delegations_recalled = server.delegations_recalled,
+            .reclaims_refused = context_.reclaims_refused};
   }
 
  private:
@@ -101,6 +113,7 @@ class GatewayImpl final : public Gateway {
       co_await nfs4_.look_after();
       co_await nfs4_.follow_lost_sessions();
       if (finds_files) locks_.locks().look_after();
+      co_await context_.detached.expire_due();
       co_await context_.open.close_idle();
       (void)co_await stopping_.wait_until(context_.env.now() + kEvery);
     }
@@ -126,7 +139,7 @@ class GatewayImpl final : public Gateway {
   nlm::StatusMonitor status_monitor_;
   nlm::Heard heard_nfs3_;
   RpcServer server_;
-  std::unique_ptr<detail::PortProgram> ports_;
+  std::list<detail::PortProgram> ports_;
   std::unique_ptr<RpcServer> port_server_;
   runtime::Event stopping_;
   runtime::Scope scope_;

@@ -56,8 +56,10 @@ Task<Answer> MountProgram::answer(Call call) {
 }
 
 // Clients may also mount a directory below an export.
-Task<Result<MountProgram::Mounted>> MountProgram::find(std::string path, std::string client) const {
-  const Exports::Found found = co_await context_.exports.find(path, client);
+Task<Result<MountProgram::Mounted>> MountProgram::find(std::string path, const Call& call) const {
+  const Exports::Found found = co_await context_.exports.find(path, call.peer);
+  if (found.share->security.size() == 1 && found.share->takes(meta::Security::sys))
+    co_await context_.check_port(*found.share, call);
   const std::vector<u32> flavors = flavors_of(found.share->security);
   if (found.below.empty()) co_return Mounted{context_.handle_of(*found.share, found.share->root), flavors};
   std::string below = found.below;
@@ -70,7 +72,7 @@ Task<Answer> MountProgram::mount(Call call) const {
   XdrReader in(call.arguments);
   const std::optional<std::string> path = read_xdr<std::string>(in);
   if (!path || path->size() > kPathMost) co_return Answer{Accepted::bad_arguments, {}};
-  const Result<Mounted> found = co_await find(*path, call.peer).result();
+  const Result<Mounted> found = co_await find(*path, call).result();
   XdrWriter out;
   if (!found) {
     log::info("nfs", "a mount is refused",
@@ -86,8 +88,11 @@ Task<Answer> MountProgram::mount(Call call) const {
 
 Answer MountProgram::list() const {
   Chain<Exported> all;
-  for (const SharePtr& share : context_.exports.all())
-    all.items.push_back({path_of(share->rule), {share->rule.networks}});
+  for (const SharePtr& share : context_.exports.all()) {
+    std::vector<std::string> networks = share->rule.networks;
+    for (const std::string& network : share->options.read_only_networks) networks.push_back(network);
+    all.items.push_back({path_of(share->rule), {std::move(networks)}});
+  }
   XdrWriter out;
   out.put(all);
   return {Accepted::success, std::move(out).finish()};

@@ -19,7 +19,7 @@ class MountProgram final : public Program {
     std::vector<u32> flavors;
     static auto fields(auto& self) { return std::tie(self.handle, self.flavors); }
   };
-  Task<Result<Mounted>> find(std::string path, std::string client) const;
+  Task<Result<Mounted>> find(std::string path, const Call& call) const;
   Answer list() const;
 
   Context& context_;

@@ -1,6 +1,7 @@
 #include "access/nfs/rpc_server.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "access/nfs/detail/calls_back.h"
 #include "access/nfs/detail/gss_calls.h"
@@ -32,6 +33,12 @@ struct RpcServer::Connection {
 };
 
 namespace {
+
+bool has_reserved_port(const std::string& address) {
+  const std::string text = split_address(address).port;
+  u16 port = 0;
+  return std::from_chars(text.data(), text.data() + text.size(), port).ec == std::errc() && port < 1024;
+}
 
 // Closes a stream at a time, unless it is destroyed before.
 class Deadline final : public runtime::TimerNode {
@@ -68,7 +75,27 @@ void RpcServer::serve(std::unique_ptr<runtime::Listener> listener) {
   scope_.spawn(accept(listeners_.back()));
 }
 
+void RpcServer::serve(std::unique_ptr<runtime::DatagramSocket> socket) {
+  datagrams_ = std::move(socket);
+  scope_.spawn(serve_datagrams());
+}
+
+Task<void> RpcServer::serve_datagrams() {
+  while (const std::optional<runtime::Datagram> request = co_await datagrams_->receive()) {
+    auto message = detail::read_call(request->bytes);
+    Call* const call = std::get_if<Call>(&message);
+    if (call == nullptr) continue;
+    call->at = request->local;
+    const u32 id = call->id;
+    Answer answer = co_await ask_program(std::move(*call));
+    const Buffer reply = Buffer::join(detail::reply_to(id, std::move(answer)));
+    // The sender's address may be forged, so do not amplify traffic.
+    if (reply.size() <= request->bytes.size()) datagrams_->reply(reply.span());
+  }
+}
+
 Task<void> RpcServer::stop() {
+  if (datagrams_ != nullptr) datagrams_->close();
   scope_.stop_accepting();
   for (const auto& listener : listeners_) listener->close();
   for (const auto& [number, connection] : connections_) connection->stream->close();
@@ -113,6 +140,7 @@ Task<void> RpcServer::serve_connection(std::shared_ptr<Connection> connection) {
 Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
   const std::string peer = split_address(connection->stream->peer()).host;
   const std::string at = connection->stream->local();
+  const bool reserved_port = has_reserved_port(connection->stream->peer());
   detail::RecordReader records(*connection->stream, options_.record_most);
   for (;;) {
     runtime::Semaphore::Permit permit = co_await connection->calls.acquire();
@@ -127,6 +155,7 @@ Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
     if (auto* call = std::get_if<Call>(&message)) {
       call->peer = peer;
       call->at = at;
+      call->reserved_port = reserved_port;
       call->connection = connection->back;
       scope_.spawn(answer(connection, std::move(*call), std::move(permit)));
       continue;

@@ -45,6 +45,16 @@ Test copy_of(const Test& from) {
   return out;
 }
 
+Task<Result<bool>> reserve_for(LockerPtr locker, v4::Mode mode, bool reclaim) {
+  const client::ShareReservation wanted{locker->share_number(), locker->identity,
+                                        static_cast<u8>(mode.access), static_cast<u8>(mode.denies), reclaim};
+  locker->reserved |= mode.denies != 0;
+  Result<bool> granted = co_await locker->share->files->reserve_share(locker->inode, wanted).result();
+  if (!granted && granted.error().code == Errc::unsupported) granted = true;  // during an upgrade
+  if (granted && *granted) locker->reserved = mode.denies != 0;
+  co_return granted;
+}
+
 }  // namespace
 
 Status status_of(Errc code) {
@@ -119,6 +129,7 @@ LockerPtr Locks::find_or_add(const Target& file, const MachinePtr& machine, Lock
   made->inode = file.inode.id;
   const auto& [volume, inode, generation, name, process, owner] = made->key;
   made->number = detail::lock_owner(machine->number, fmt::format("{} {} {}", process, name, owner));
+  made->identity = detail::owner_identity(process, fmt::format("{} {} {}", machine->address, name, owner));
   machine->lockers[made->key] = made;
   sessions_lost_.try_emplace(file.share->files, file.share->files->lease_stats().sessions_lost);
   return made;
@@ -137,9 +148,17 @@ Task<Result<void>> Locks::open(LockerPtr locker) {
 }
 
 // Whatever is locked through the handle is free then.
-Task<void> Locks::close(LockerPtr locker) {
+Task<void> Locks::close(LockerPtr locker, detail::LockFate fate) {
   const auto turn = co_await locker->turn.lock();
   for (const WaiterPtr& waiter : std::vector(locker->waiters)) co_await waiter->ended.wait();
+  client::FileSystem* const files = locker->share->files;
+  if (!locker->held.empty())
+    (void)co_await context_.detached.keep(files, locker->inode, locker->number, fate);
+  // When the gateway stops, reservations stay with its session, as its locks do.
+  if (locker->reserved && !stopping_.is_set()) {
+    if (!co_await context_.detached.keep(files, locker->inode, locker->share_number(), fate))
+      (void)co_await reserve_for(locker, v4::Mode(), false).result();
+  }
   const std::optional<client::HandleId> handle = std::exchange(locker->handle, std::nullopt);
   if (handle && !CFS_MUTANT(nlm_locks_outlive_client, "nlm: the locks of a machine that is gone stay"))
     (void)co_await locker->share->files->release(*handle).result();
@@ -149,7 +168,7 @@ void Locks::leave(const MachinePtr& machine, const LockerPtr& locker) {
   if (!locker->ended && locker->is_idle()) end(machine, locker);
 }
 
-void Locks::end(const MachinePtr& machine, const LockerPtr& locker) {
+void Locks::end(const MachinePtr& machine, const LockerPtr& locker, detail::LockFate fate) {
   if (std::exchange(locker->ended, true)) return;
   count(*machine, -static_cast<i64>(locker->held.size()));
   for (const WaiterPtr& waiter : locker->waiters) {
@@ -158,17 +177,14 @@ void Locks::end(const MachinePtr& machine, const LockerPtr& locker) {
     --machine->waiters;
     count(*machine, -1);
   }
-  if (locker->open_as) {
-    opens_.remove(locker->file(), *locker->open_as);
-    --machine->locks;
-  }
+  set_share(*machine, *locker, std::nullopt);
   machine->lockers.erase(locker->key);
   if (machine->lockers.empty()) machines_.erase(machine->address);
-  scope_.spawn(close(locker));
+  scope_.spawn(close(locker, fate));
 }
 
-void Locks::end_all(const MachinePtr& machine) {
-  while (!machine->lockers.empty()) end(machine, LockerPtr(machine->lockers.begin()->second));
+void Locks::end_all(const MachinePtr& machine, detail::LockFate fate) {
+  while (!machine->lockers.empty()) end(machine, LockerPtr(machine->lockers.begin()->second), fate);
   machine->number = ++last_number_;
 }
 
@@ -197,9 +213,9 @@ Task<Status> Locks::lock(Target file, std::string from, LockArgs args) {
   machine->state = args.state;
   const LockerPtr locker = find_or_add(file, machine, *key);
   const Use use(*this, machine, locker);
-  const std::optional<client::Lock> wanted =
-      detail::lock_of(args.place.range, args.exclusive, locker->number);
+  std::optional<client::Lock> wanted = detail::lock_of(args.place.range, args.exclusive, locker->number);
   if (!wanted) co_return Status::range_too_big;
+  wanted->identity = locker->identity;
   if (machine->locks >= kLocksMost || !opens_.has_room()) {
     log::warn("nfs", "a lock is refused: there are too many",
               {log::kv("client", from), log::kv("its locks", machine->locks)});
@@ -222,6 +238,7 @@ Task<Status> Locks::take(MachinePtr machine, LockerPtr locker, client::Lock lock
   // What was locked through the handle went with the session. The client is told to ask for it again.
   if (!got && sessions_lost_.at(files) != files->lease_stats().sessions_lost) co_return Status::grace;
   if (!got) co_return status_of(got.error().code);
+  if (!*got && reclaim) context_.note_refused_reclaim(machine->address, locker->inode);
   if (!*got) co_return Status::denied;
   if (locker->ended) co_return Status::grace;  // the lock goes with the handle
   hold(*machine, *locker, lock);
@@ -335,7 +352,7 @@ Task<bool> Locks::give_up(MachinePtr machine, LockerPtr locker, WaiterPtr waiter
 Task<Result<std::optional<Holder>>> Locks::test(Target file, std::string from, Test args) {
   const Place& place = args.place;
   const LockerPtr locker = find(from, key_of(place.file, place.machine, place.process, place.owner));
-  const u64 number = locker == nullptr ? 0 : locker->number;
+  const u64 number = locker == nullptr ? 2 : locker->number;  // real owners are odd
   const std::optional<client::Lock> wanted = detail::lock_of(place.range, args.exclusive, number);
   if (!wanted) co_return fail(Errc::out_of_range);
   const detail::OpenFiles::Use open = co_await context_.open.get(file.files(), file.inode.id, false);
@@ -380,32 +397,50 @@ Task<Status> Locks::unlock(std::string from, Unlock args) {
   co_return Status::granted;
 }
 
-Status Locks::share(const Target& file, const std::string& from, const Share& args) {
+void Locks::set_share(Machine& machine, Locker& locker, std::optional<v4::Mode> mode) {
+  const std::tuple key(locker.file().files, locker.inode, machine.address);
+  if (const std::optional<v4::Mode> before = std::exchange(locker.open_as, mode)) {
+    opens_.remove(locker.file(), *before);
+    if (before->denies != 0) context_.nlm_shares.erase(context_.nlm_shares.find(key));
+    --machine.locks;
+  }
+  if (!mode) return;
+  opens_.add(locker.file(), *mode);
+  if (mode->denies != 0) context_.nlm_shares.insert(key);
+  ++machine.locks;
+}
+
+Task<Status> Locks::share(Target file, std::string from, Share args) {
   const v4::Mode wanted{args.access, args.denies};
   const std::optional<Locker::Key> key = key_of(args.file, args.machine, 0, args.owner);
-  if (!key || wanted.access > v4::kBoth || wanted.denies > v4::kBoth) return Status::failed;
+  if (!key || wanted.access > v4::kBoth || wanted.denies > v4::kBoth) co_return Status::failed;
   const MachinePtr machine = machine_at(from);
   const LockerPtr locker = find_or_add(file, machine, *key);
   const Use use(*this, machine, locker);
-  if (machine->locks >= kLocksMost || !opens_.has_room()) return Status::no_locks;
-  if (opens_.is_in_the_way(locker->file(), wanted, locker->open_as.value_or(v4::Mode())))
-    return Status::denied;
-  opens_.add(locker->file(), wanted);
-  if (locker->open_as)
-    opens_.remove(locker->file(), *locker->open_as);
-  else
-    ++machine->locks;
-  locker->open_as = wanted;
-  return Status::granted;
+  if (wanted.denies != 0) co_await known_.add(from);
+  const auto turn = co_await locker->turn.lock();
+  if (locker->ended) co_return Status::grace;
+  if (machine->locks >= kLocksMost || !opens_.has_room()) co_return Status::no_locks;
+  const std::optional<v4::Mode> before = locker->open_as;
+  if (opens_.is_in_the_way(locker->file(), wanted, before.value_or(v4::Mode()))) co_return Status::denied;
+  set_share(*machine, *locker, wanted);
+  if (wanted.denies == 0 && !locker->reserved && !meta::may_deny(file.inode, wanted.access))
+    co_return Status::granted;
+  const Result<bool> granted = co_await reserve_for(locker, wanted, args.reclaim).result();
+  if (locker->ended) co_return Status::grace;
+  if (granted && *granted) co_return Status::granted;
+  set_share(*machine, *locker, before);
+  co_return granted ? Status::denied : status_of(granted.error().code);
 }
 
-void Locks::unshare(const std::string& from, const Share& args) {
+Task<void> Locks::unshare(std::string from, Share args) {
   const LockerPtr locker = find(from, key_of(args.file, args.machine, 0, args.owner));
-  if (locker == nullptr || !locker->open_as) return;
+  if (locker == nullptr) co_return;
   const MachinePtr machine = machines_.at(from);
   const Use use(*this, machine, locker);
-  opens_.remove(locker->file(), *std::exchange(locker->open_as, std::nullopt));
-  --machine->locks;
+  const auto turn = co_await locker->turn.lock();
+  set_share(*machine, *locker, std::nullopt);
+  if (locker->reserved) (void)co_await reserve_for(locker, v4::Mode(), false).result();
 }
 
 void Locks::free_all(const std::string& from, const std::string& name) {
@@ -488,7 +523,7 @@ void Locks::look_after_sessions() {
   }
   for (const auto& [machine, locker] : lost) {
     to_tell_.insert(machine->address);
-    end(machine, locker);
+    end(machine, locker, detail::LockFate::detach);
   }
 }
 
@@ -520,7 +555,8 @@ void Locks::welcome(const std::string& address, const std::set<std::string>& mac
 
 void Locks::dismiss(const std::set<std::string>& machines) {
   for (const std::string& address : machines)
-    if (const auto at = machines_.find(address); at != machines_.end()) end_all(MachinePtr(at->second));
+    if (const auto at = machines_.find(address); at != machines_.end())
+      end_all(MachinePtr(at->second), detail::LockFate::detach);
 }
 
 void Locks::look_after() {

@@ -46,12 +46,15 @@ struct Locker {
   const std::string& machine() const { return std::get<3>(key); }
   SharePtr share;
   InodeId inode{};
-  u64 number = 0;  // stands for the program in the cluster, in all files
+  u64 number = 0;    // stands for the program in the cluster, in all files
+  u64 identity = 0;  // the same at every gateway
   std::optional<client::HandleId> handle;
   HeldRanges held;
   std::vector<WaiterPtr> waiters;
   std::optional<v4::Mode> open_as;
-  u32 calls = 0;  // under way
+  u64 share_number() const { return number ^ 2; }  // its share reservation is another owner in the cluster
+  bool reserved = false;                           // the cluster may have one
+  u32 calls = 0;                                   // under way
   bool ended = false;
   runtime::Mutex turn;  // to change `held` together with the cluster
   bool is_idle() const { return calls == 0 && held.empty() && waiters.empty() && !open_as; }
@@ -98,8 +101,8 @@ class Locks {
   Task<Result<std::optional<Holder>>> test(Target file, std::string from, Test args);
   Task<Status> cancel(std::string from, Cancel args);
   Task<Status> unlock(std::string from, Unlock args);
-  Status share(const Target& file, const std::string& from, const Share& args);
-  void unshare(const std::string& from, const Share& args);
+  Task<Status> share(Target file, std::string from, Share args);
+  Task<void> unshare(std::string from, Share args);
   // The machine has started anew, or its user wants to be rid of all locks.
   void free_all(const std::string& from, const std::string& machine);
 
@@ -124,10 +127,12 @@ class Locks {
   LockerPtr find_or_add(const Target& file, const MachinePtr& machine, Locker::Key key);
   MachinePtr machine_at(const std::string& address);
   Task<Result<void>> open(LockerPtr locker);
-  Task<void> close(LockerPtr locker);
+  Task<void> close(LockerPtr locker, detail::LockFate fate);
+  void set_share(Machine& machine, Locker& locker, std::optional<v4::Mode> mode);
   void leave(const MachinePtr& machine, const LockerPtr& locker);
-  void end(const MachinePtr& machine, const LockerPtr& locker);
-  void end_all(const MachinePtr& machine);
+  void end(const MachinePtr& machine, const LockerPtr& locker,
+           detail::LockFate fate = detail::LockFate::release);
+  void end_all(const MachinePtr& machine, detail::LockFate fate = detail::LockFate::release);
   void count(Machine& machine, i64 more);
 
   Task<Status> take(MachinePtr machine, LockerPtr locker, client::Lock lock, bool reclaim);

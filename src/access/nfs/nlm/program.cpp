@@ -126,10 +126,15 @@ Task<Answer> LockManager::test(Test args, Call call) {
 Task<Answer> LockManager::share(Share args, Call call, bool ends) {
   Status status = Status::granted;
   if (ends) {
-    locks_.unshare(call.peer, args);
+    co_await locks_.unshare(call.peer, args);
   } else {
     const Result<Target> file = co_await find(args.file, call).result();
-    status = file ? locks_.share(*file, call.peer, args) : status_of(file.error().code);
+    if (file) {
+      if (args.denies != 0) co_await context_.addresses.locks(call.at, call.peer);
+      status = co_await locks_.share(*file, call.peer, args);
+    } else {
+      status = status_of(file.error().code);
+    }
   }
   XdrWriter out;
   out.put(args.cookie);

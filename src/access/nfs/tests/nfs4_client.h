@@ -20,7 +20,7 @@ class Nfs4Client : public NfsServer {
   }
   // Returns what comes behind the head; `status` is that of the whole.
   XdrReader ask(Operations operations) {
-    XdrReader in = answer(nfs4, call(1, std::move(operations).finish()));
+    XdrReader in = answer(*serving, call(1, std::move(operations).finish()));
     in.get(status);
     (void)read_xdr<std::string>(in);
     results = in.number();
@@ -30,7 +30,7 @@ class Nfs4Client : public NfsServer {
     EXPECT_EQ(in.number(), static_cast<u32>(op));
     EXPECT_EQ(in.number(), 0u);
   }
-  v4::SessionId begin_session(const std::string& name, v4::Verifier incarnation = {}) {
+  v4::SessionId begin_session(const std::string& name, v4::Verifier incarnation = {}, bool reclaims = false) {
     XdrReader in =
         ask(std::move(Operations().then(Op::exchange_id, incarnation, name, u32{0}, u32{0}, u32{0})));
     EXPECT_EQ(status, Status::ok);
@@ -49,6 +49,7 @@ class Nfs4Client : public NfsServer {
     v4::SessionId out{};
     made.get(out);
     sequence_ = 0;
+    if (reclaims) return out;
     const v4::SessionId before = std::exchange(session, out);
     Operations ready = with_session();
     ready.then(Op::reclaim_complete, false);
@@ -152,6 +153,7 @@ class Nfs4Client : public NfsServer {
   }
 
   Status status = Status::ok;
+  v4::Nfs4* serving = &nfs4;
   u32 results = 0;
   v4::SessionId session{};
   Buffer file;

@@ -268,7 +268,7 @@ TEST_F(Nfs4Test, a_crowd_of_clients_has_many_files_open) {
 }
 
 TEST_F(Nfs4Test, clients_that_only_introduce_themselves_take_bounded_memory) {
-  v4::Clients clients(node);
+  v4::Clients clients(node, context.detached);
   const auto introduce = [&](int i) {
     return clients.introduce(Buffer::copy_of(fmt::format("client {}", i)), {}, who, false).client;
   };

@@ -6,6 +6,7 @@
 #include "access/nfs/v3/program.h"
 #include "access/nfs/v4/program.h"
 #include "client/tests/fake_cluster.h"
+#include "meta/level.h"
 #include "sim/run.h"
 
 namespace claudefs::access::nfs::testing {
@@ -30,6 +31,9 @@ class NfsServer : public ::testing::Test, public Volumes {
     client::Options options;
     options.names = client::NameSync::sync;
     options.silent_after = std::chrono::seconds(4);
+    options.leaves_locks = level > 1;
+    if (level > 1)
+      ASSERT_TRUE(sim::run(world, node, cluster.router.call(ShardId{0}, meta::SetLevel{level})).value());
     fs = cluster.mount(node, options);
     ASSERT_TRUE(sim::run(world, node, fs->start()).value());
     rules = {{"default", "", {"10.0.0.0/8"}, false, meta::Squash::none}};
@@ -40,7 +44,9 @@ class NfsServer : public ::testing::Test, public Volumes {
     wait(context.open.close_idle(true));
     EXPECT_TRUE(sim::run(world, node, fs->stop()).value());
   }
-  runtime::Task<Result<meta::Exports>> exports() override { co_return meta::Exports{rules, security}; }
+  runtime::Task<Result<meta::Exports>> exports() override {
+    co_return meta::Exports{rules, security, export_options};
+  }
   runtime::Task<Result<client::FileSystem*>> open(std::string) override { co_return fs.get(); }
 
   void wait(runtime::Task<void> task) { ASSERT_TRUE(sim::run(world, node, std::move(task))); }
@@ -55,6 +61,8 @@ class NfsServer : public ::testing::Test, public Volumes {
     out.procedure = procedure;
     out.who = who;
     out.peer = peer;
+    out.at = local_address;
+    out.reserved_port = reserved_port;
     out.connection = connection;
     out.arguments = Buffer::join(std::move(arguments).finish());
     return out;
@@ -71,6 +79,10 @@ class NfsServer : public ::testing::Test, public Volumes {
   std::unique_ptr<client::FileSystem> fs;
   std::vector<meta::Export> rules;
   std::vector<meta::Securities> security;  // of each rule
+  std::vector<meta::ExportOptions> export_options;
+  u32 level = 1;  // of the cluster
+  std::string local_address;
+  bool reserved_port = false;
   Directory system_users;
   detail::Context context{node, *this, "secret", &system_users};
   v3::Nfs3 nfs3{context};

@@ -160,6 +160,33 @@ TEST_F(PnfsTest, a_server_that_a_client_cannot_reach_is_left_out_for_it) {
   EXPECT_EQ(status, Status::ok);
 }
 
+TEST_F(PnfsTest, a_client_that_cannot_reach_a_live_server_gets_no_more_layouts) {
+  const Stateid id = open_file("a");
+  const Given given = get_layout(id, kWriting, 0);
+  tell_error(given.id, given.server.device, Status::no_such_address);
+  world.run_for(std::chrono::seconds(70));
+  wait(nfs4.recall_lost_layouts());
+  get_layout(id, kWriting, 0);
+  EXPECT_EQ(status, Status::no_layout);
+}
+
+TEST_F(PnfsTest, a_dead_server_does_not_end_pnfs) {
+  const Stateid id = open_file("a");
+  tell_error(get_layout(id, kWriting, 0).id, v4::DataServers::id_of({3, ""}), Status::no_such_address);
+  nfs4.learn({{{1, "10.0.0.1:2049"}, {2, "10.0.0.2:2049"}}, true});
+  world.run_for(std::chrono::seconds(70));
+  wait(nfs4.recall_lost_layouts());
+  get_layout(id, kWriting, 0);
+  EXPECT_EQ(status, Status::ok);
+}
+
+TEST_F(PnfsTest, a_writer_with_a_lock_gets_no_layout) {
+  const Stateid id = open_file("a");
+  ASSERT_EQ(lock(id, 0, 1, "program"), Status::ok);
+  get_layout(id, kWriting, 0);
+  EXPECT_EQ(status, Status::no_layout);
+}
+
 TEST_F(PnfsTest, a_file_that_data_servers_refuse_is_used_here) {
   const Given given = get_layout(open_file("a"), kWriting, 0);
   tell_error(given.id, given.server.device, Status::stale);

@@ -49,6 +49,7 @@ Told set_attributes(Context& context, Asked<SetAttributes> asked) {
   co_await context.check_writable(asked.target);
   if (asked.args.if_changed && *asked.args.if_changed != time_of(asked.target.inode.changed))
     co_return fail(Errc::wrong_version, "the file has changed since");
+  if (asked.args.to.size) co_await context.check_shares(asked.target, asked.call, meta::kShareWrite);
   const SharePtr share = asked.target.share;
   const InodeId inode = asked.target.inode.id;
   co_await detail::change_attributes(context, std::move(asked.target), change_of(asked.args.to));

@@ -13,6 +13,7 @@ constexpr u32 kBytesMost = 1 << 20;
 Told read(Context& context, Asked<Read> asked) {
   const Target& target = asked.target;
   co_await context.check_content(target, meta::kMayRead);
+  co_await context.check_shares(target, asked.call, meta::kShareRead);
   if (asked.args.offset > kOffsetMost) co_return fail(Errc::invalid_argument);
   const detail::OpenFiles::Use open = co_await context.open.get(target.files(), target.inode.id, false);
   client::ReadResult got =
@@ -32,6 +33,7 @@ Told write(Context& context, Asked<Write> asked) {
   const Target& target = asked.target;
   co_await context.check_writable(target);
   co_await context.check_content(target, meta::kMayWrite);
+  co_await context.check_shares(target, asked.call, meta::kShareWrite);
   const u64 length = std::min<u64>(asked.args.count, asked.args.data.size());
   if (asked.args.offset > kOffsetMost - length) co_return fail(Errc::file_too_big);
   const detail::OpenFiles::Use open = co_await context.open.get(target.files(), target.inode.id, true);

@@ -6,27 +6,38 @@
 namespace claudefs::access::nfs::v3 {
 namespace {
 
-client::NewNode node_of(const Target& directory, std::string name, const NewAttributes& attributes) {
+client::NewNode node_of(const Target& directory, std::string name, const NewAttributes& attributes,
+                        u32 default_mode = 0600) {
   client::NewNode node;
   node.parent = directory.inode.id;
   node.name = std::move(name);
-  node.mode = static_cast<u16>(attributes.mode.value_or(0) & 07777);
+  node.mode = static_cast<u16>(attributes.mode.value_or(default_mode) & 07777);
   node.caller = directory.caller;
   return node;
 }
 
-Told tell_new(Context* context, Target directory, client::Inode made) {
+Task<BeforeAndAfter> directory_changed(SharePtr share, const detail::DirectoryChange& change) {
+  const detail::DirectoryChange::Outcome seen = co_await change.finish();
+  BeforeAndAfter out;
+  if (seen.before)
+    out.before = Before{attributes_of(*seen.before).size, time_of(seen.before->modified),
+                        time_of(seen.before->changed)};
+  if (seen.after) out.after = attributes_of(Target{share, *seen.after, {}});
+  co_return out;
+}
+
+Told tell_new(Context* context, const detail::DirectoryChange& change, Target directory, client::Inode made) {
   XdrWriter out = success();
   out.put(std::optional(context->handle_of(*directory.share, made)));
-  const BeforeAndAfter of_directory = co_await changed(directory.share, directory.inode.id);
+  const BeforeAndAfter of_directory = co_await directory_changed(directory.share, change);
   out.put(attributes_of(Target{directory.share, std::move(made), {}}));
   out.put(of_directory);
   co_return out;
 }
 
-Told tell_changed(SharePtr share, InodeId directory) {
+Told tell_changed(SharePtr share, const detail::DirectoryChange& change) {
   XdrWriter out = success();
-  out.put(co_await changed(share, directory));
+  out.put(co_await directory_changed(share, change));
   co_return out;
 }
 
@@ -60,6 +71,8 @@ Told create(Context& context, Asked<Create> asked) {
   file.attributes = change_of(asked.args.attributes);
   file.verifier = asked.args.verifier;
   const client::AttributeChange only_size{.size = file.attributes.size};
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   detail::FileMade made = co_await detail::make_file(context, asked.target, std::move(file));
   if (made.inode.type != client::FileType::regular) co_return fail(Errc::exists);
   if (!made.is_new && only_size.size) {
@@ -67,17 +80,20 @@ Told create(Context& context, Asked<Create> asked) {
     // This call opens the file, so the mode counts for the owner, too. But a repeated call must find the
     // empty file that it has made, whatever its mode.
     if (there.inode.size != only_size.size) co_await context.check(there, meta::kMayWrite);
+    co_await context.check_shares(there, asked.call, meta::kShareWrite);
     made.inode = co_await detail::change_attributes(context, there, only_size);
   }
-  co_return co_await tell_new(&context, std::move(asked.target), std::move(made.inode)).result();
+  co_return co_await tell_new(&context, change, std::move(asked.target), std::move(made.inode)).result();
 }
 
 Told make_directory(Context& context, Asked<MakeDirectory> asked) {
   co_await context.check_writable(asked.target);
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   client::Inode made = co_await asked.target.files().make_directory(
-      node_of(asked.target, asked.args.place.name, asked.args.attributes));
+      node_of(asked.target, asked.args.place.name, asked.args.attributes, 0700));
   made = co_await detail::complete(context, asked.target, std::move(made), change_of(asked.args.attributes));
-  co_return co_await tell_new(&context, std::move(asked.target), std::move(made)).result();
+  co_return co_await tell_new(&context, change, std::move(asked.target), std::move(made)).result();
 }
 
 Told make_link(Context& context, Asked<MakeLink> asked) {
@@ -86,9 +102,11 @@ Told make_link(Context& context, Asked<MakeLink> asked) {
   node.type = client::FileType::symlink;
   node.mode = 0777;
   node.target = std::move(asked.args.target);
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   client::Inode made = co_await asked.target.files().make_node(std::move(node));
   made = co_await detail::complete(context, asked.target, std::move(made), change_of(asked.args.attributes));
-  co_return co_await tell_new(&context, std::move(asked.target), std::move(made)).result();
+  co_return co_await tell_new(&context, change, std::move(asked.target), std::move(made)).result();
 }
 
 Told make_node(Context& context, Asked<MakeNode> asked) {
@@ -105,24 +123,30 @@ Told make_node(Context& context, Asked<MakeNode> asked) {
     default:
       break;
   }
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   client::Inode made = co_await asked.target.files().make_node(std::move(node));
   made = co_await detail::complete(context, asked.target, std::move(made), change_of(asked.args.attributes));
-  co_return co_await tell_new(&context, std::move(asked.target), std::move(made)).result();
+  co_return co_await tell_new(&context, change, std::move(asked.target), std::move(made)).result();
 }
 
 Told remove(Context& context, Asked<OfPlace> asked) {
   co_await context.check_writable(asked.target);
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   const InodeId directory = asked.target.inode.id;
   co_await asked.target.files().unlink(directory, std::move(asked.args.place.name), asked.target.caller);
-  co_return co_await tell_changed(asked.target.share, directory).result();
+  co_return co_await tell_changed(asked.target.share, change).result();
 }
 
 Told remove_directory(Context& context, Asked<OfPlace> asked) {
   co_await context.check_writable(asked.target);
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
   const InodeId directory = asked.target.inode.id;
   co_await asked.target.files().remove_directory(directory, std::move(asked.args.place.name),
                                                  asked.target.caller);
-  co_return co_await tell_changed(asked.target.share, directory).result();
+  co_return co_await tell_changed(asked.target.share, change).result();
 }
 
 Told rename(Context& context, Asked<Rename> asked) {
@@ -136,10 +160,15 @@ Told rename(Context& context, Asked<Rename> asked) {
   rename.new_parent = to.inode.id;
   rename.new_name = std::move(asked.args.to.name);
   rename.caller = asked.target.caller;
+  detail::DirectoryChange change = context.change_of(asked.target);
+  co_await change.begin();
+  std::optional<detail::DirectoryChange> other;
+  if (to.inode.id != asked.target.inode.id)
+    co_await other.emplace(context.directory_changes, to.files(), to.inode.id).begin();
   co_await asked.target.files().rename(std::move(rename));
   XdrWriter out = success();
-  out.put(co_await changed(asked.target.share, asked.target.inode.id));
-  out.put(co_await changed(to.share, to.inode.id));
+  out.put(co_await directory_changed(asked.target.share, change));
+  out.put(co_await directory_changed(to.share, other ? *other : change));
   co_return out;
 }
 
@@ -147,11 +176,14 @@ Told link(Context& context, Asked<Link> asked) {
   co_await context.check_writable(asked.target);
   const Target to = co_await context.find(asked.args.place.directory, asked.call);
   if (to.share->files != asked.target.share->files) co_return fail(Errc::cross_device);
+  co_await context.check_writable(to);
+  detail::DirectoryChange change = context.change_of(to);
+  co_await change.begin();
   const client::Inode linked = co_await to.files().link(asked.target.inode.id, to.inode.id,
                                                         std::move(asked.args.place.name), to.caller);
   XdrWriter out = success();
   out.put(attributes_of(Target{to.share, linked, {}}));
-  out.put(co_await changed(to.share, to.inode.id));
+  out.put(co_await directory_changed(to.share, change));
   co_return out;
 }
 

@@ -32,8 +32,7 @@ inline std::optional<Attributes> attributes_of(const Target& target) {
   out.file_system = target.share->volume.value;
   return out;
 }
-// Never says what was before: only who holds a lease on a directory could know it for sure. Clients look
-// again.
+// Without the attributes from before, so clients look again.
 Task<BeforeAndAfter> changed(const SharePtr& share, InodeId inode);
 client::AttributeChange change_of(const NewAttributes& to);
 

@@ -84,6 +84,7 @@ Done set_attributes(Compound& c) {
     const Compound::Right right = co_await c.right_of(id);
     if ((right.access & kWrite) == 0) co_return c.refuse(Status::open_mode);
   }
+  if (wanted.change.size) co_await c.check_shares(target, id, kWrite);
   std::optional<PosixLists> lists;
   if (wanted.acl) lists = co_await lists_to_set(&c, target, &wanted);
   // The list comes last: it decides about the mode, too.

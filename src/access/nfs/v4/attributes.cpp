@@ -91,7 +91,8 @@ void put_of_server(XdrWriter& out, u32 number) {
     case kSupported:
       return out.put(supported());
     case kSupportedAtExclusive:
-      return out.put(bitmap_of(kWritable));
+      // The times hold the verifier. Left out here, they are set by the client after the OPEN.
+      return out.put(bitmap_of(std::array{kSize, kAcl, kMode, kOwner, kGroup, kModeAndUmask}));
     case kHandleExpires:
     case kReadError:
       return out.put(u32{0});  // never; none

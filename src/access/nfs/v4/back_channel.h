@@ -9,7 +9,7 @@
 
 namespace claudefs::access::nfs::v4 {
 
-enum class CallbackOp : u32 { recall = 4, recall_layout = 5, sequence = 11 };
+enum class CallbackOp : u32 { recall = 4, recall_layout = 5, sequence = 11, notify_lock = 13 };
 
 class BackChannel {
  public:

@@ -1,5 +1,7 @@
 #include "access/nfs/v4/clients.h"
 
+#include <algorithm>
+#include <bit>
 #include <cstring>
 
 #include "base/log.h"
@@ -26,9 +28,10 @@ constexpr std::size_t kSessionsMost = 16;  // of one client
 }  // namespace
 
 // RFC 8881, section 18.35.4.
-Clients::Introduced Clients::introduce(Buffer name, Verifier incarnation, const Credentials& who,
-                                       bool update) {
-  const auto at = names_.find(name.text());
+Clients::Introduced Clients::introduce(Buffer name, Verifier incarnation, const Credentials& who, bool update,
+                                       const std::string& address) {
+  const std::string key = address + " " + std::string(name.text());
+  const auto at = names_.find(key);
   const Named known = at == names_.end() ? Named() : at->second;
   const ClientPtr& confirmed = known.confirmed;
   if (update) {
@@ -45,14 +48,16 @@ Clients::Introduced Clients::introduce(Buffer name, Verifier incarnation, const 
   }
   if (known.unconfirmed != nullptr) forget(known.unconfirmed);
   if (unconfirmed_.size() >= kUnconfirmedMost) forget(clients_.at(*unconfirmed_.begin()));
-  auto made = std::make_shared<Client>(opens_);
+  auto made = std::make_shared<Client>(opens_, detached_);
   made->id = first_ | next_++;
   made->name = Buffer::copy_of(name.span());  // the call's own bytes may be many
   made->incarnation = incarnation;
+  made->key = key;
+  made->identity = detail::owner_identity(std::bit_cast<u64>(incarnation), name.text());
   made->who = who;
   made->heard = env_.now();
   clients_[made->id] = made;
-  names_[std::string(name.text())].unconfirmed = made;
+  names_[key].unconfirmed = made;
   unconfirmed_.insert(made->id);
   return {Status::ok, made};
 }
@@ -61,7 +66,7 @@ void Clients::forget(ClientPtr client) {
   client->ended = true;
   clients_.erase(client->id);
   unconfirmed_.erase(client->id);
-  const auto at = names_.find(client->name.text());
+  const auto at = names_.find(client->key);
   if (at == names_.end()) return;
   Named& named = at->second;
   if (named.confirmed == client) named.confirmed.reset();
@@ -89,7 +94,7 @@ Task<void> Clients::confirm(ClientPtr client) {
   if (client->confirmed) co_return;
   client->confirmed = true;
   unconfirmed_.erase(client->id);
-  Named& named = names_.at(std::string(client->name.text()));
+  Named& named = names_.at(client->key);
   named.unconfirmed.reset();
   ClientPtr older = std::exchange(named.confirmed, client);
   if (older != nullptr) co_await end(std::move(older));
@@ -127,11 +132,11 @@ void Clients::end(const SessionId& id) {
   sessions_.erase(at);
 }
 
-Task<void> Clients::end(ClientPtr client) {
+Task<void> Clients::end(ClientPtr client, detail::LockFate fate) {
   forget(client);
   while (!client->sessions.empty()) end(SessionId(*client->sessions.begin()));
   delegations_.end_all(client->id);
-  co_await client->opens.close_all();
+  co_await client->opens.close_all(fate);
 }
 
 Task<void> Clients::end_silent() {
@@ -155,17 +160,31 @@ Task<bool> Clients::end_expired() {
   co_return co_await end_silent_for(kLease);
 }
 
+bool Clients::has_request_running(const Client& client) const {
+  return std::ranges::any_of(client.sessions, [this](const SessionId& id) {
+    return std::ranges::any_of(find(id)->slots, &Slot::busy);
+  });
+}
+
 Task<bool> Clients::end_silent_for(runtime::Duration time) {
+  // Mounts and other gateways cannot ask us for its locks, so the cluster must know when the lease is over.
+  const auto is_due = [this, time](const Client& client) {
+    const runtime::Duration silence = env_.now() - client.heard;
+    if (client.ended || silence < kLease || has_request_running(client)) return false;
+    return !client.confirmed || silence >= time || client.opens.excludes_others();
+  };
   std::vector<ClientPtr> silent;
   for (const auto& [id, client] : clients_)
-    if (env_.now() - client->heard >= (client->confirmed ? time : kLease)) silent.push_back(client);
+    if (is_due(*client)) silent.push_back(client);
   const bool any = !silent.empty();
   for (ClientPtr& client : silent) {
-    if (client->ended) continue;  // meanwhile
+    if (!is_due(*client)) continue;  // meanwhile
     if (!client->opens.empty())
       log::warn("nfs", "a client is silent; what it had open and locked is free now",
                 {log::kv("client", client->name.text())});
-    co_await end(std::move(client));
+    if (expired_.size() >= kClientsMost) expired_.erase(expired_.begin());
+    if (client->confirmed) expired_.insert(client->identity);
+    co_await end(std::move(client), detail::LockFate::expire);
   }
   co_return any;
 }

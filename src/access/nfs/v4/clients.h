@@ -45,10 +45,12 @@ struct Session {
 };
 
 struct Client {
-  explicit Client(AllOpens& all) : opens(all) {}
+  Client(AllOpens& all, detail::DetachedLocks& detached) : opens(all, detached) {}
   u64 id = 0;
-  Buffer name;  // as the client calls itself
+  Buffer name;      // as the client calls itself
+  std::string key;  // its name and our address: each address is a server of its own
   Verifier incarnation{};
+  u64 identity = 0;  // of name and incarnation: the same at every gateway
   Credentials who;
   bool confirmed = false;
   u32 sequence = 1;             // of its next CREATE_SESSION
@@ -67,14 +69,16 @@ using ClientPtr = std::shared_ptr<Client>;
 
 class Clients {
  public:
-  explicit Clients(runtime::Env& env) : env_(env), first_(env.random().next() & ~u64{0xffffffff}) {}
+  Clients(runtime::Env& env, detail::DetachedLocks& detached)
+      : env_(env), detached_(detached), first_(env.random().next() & ~u64{0xffffffff}) {}
 
   struct Introduced {
     Status status = Status::ok;
     ClientPtr client;
   };
   // EXCHANGE_ID
-  Introduced introduce(Buffer name, Verifier incarnation, const Credentials& who, bool update);
+  Introduced introduce(Buffer name, Verifier incarnation, const Credentials& who, bool update,
+                       const std::string& address = {});
   ClientPtr find(u64 client) const;
   std::vector<ClientPtr> all() const;
   // Whether one more may be confirmed, or have one more session.
@@ -86,8 +90,8 @@ class Clients {
   // One over which the client can be called now, if any.
   std::shared_ptr<Session> find_called(const Client& client) const;
   void end(const SessionId& id);
-  runtime::Task<void> end(ClientPtr client);
-  // Ends clients that have been silent for long.
+  runtime::Task<void> end(ClientPtr client, detail::LockFate fate = detail::LockFate::release);
+  // Ends clients that have been silent for long, or for their lease if they exclude others.
   runtime::Task<void> end_silent();
   // Something is in the way of another client: ends those whose lease is over. Returns whether there were
   // any.
@@ -104,6 +108,9 @@ class Clients {
   bool relies_on_lost(const Client& client) const {
     return client.reclaims || env_.now() < client.relies_until || delegations_.has_revoked(client.id);
   }
+  // Whether it is reclaiming because its lease ran out at this gateway.
+  bool had_expired(const Client& client) const { return expired_.contains(client.identity); }
+  void reclaim_completed(const Client& client) { expired_.erase(client.identity); }
   // It has just said what it has left.
   void forgets_lost(Client& client) const { client.relies_until = env_.now() + std::chrono::seconds(10); }
   bool holds_anything(const Client& client) const {
@@ -117,8 +124,11 @@ class Clients {
   void forget(ClientPtr client);
   runtime::Task<bool> end_silent_for(runtime::Duration time);
   void forgive_own_silence();
+  bool has_request_running(const Client& client) const;
   runtime::Env& env_;
-  u64 first_;  // ids of clients and sessions of this process begin with it
+  detail::DetachedLocks& detached_;
+  std::set<u64> expired_;  // identities
+  u64 first_;              // ids of clients and sessions of this process begin with it
   u64 next_ = 1;
   AllOpens opens_;
   Delegations delegations_;

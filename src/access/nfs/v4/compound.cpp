@@ -67,10 +67,24 @@ Values describe(const Compound& c, const Target& target, const Bitmap& wanted,
   return describe(of, wanted);
 }
 
-Task<Change> change_since(const Target& directory) {
-  const client::Inode before = directory.inode;
-  const Result<client::Inode> now = co_await directory.files().get_attributes(before.id).result();
-  co_return Change{false, change_of(before), change_of(now ? *now : before)};
+Task<Change> change_since(const Target& file) {
+  const Result<client::Inode> now = co_await file.files().get_attributes(file.inode.id).result();
+  co_return Change{false, change_of(file.inode), change_of(now.value_or(file.inode))};
+}
+
+Task<Change> change_since(const Target& directory, const detail::DirectoryChange& change) {
+  const detail::DirectoryChange::Outcome seen = co_await change.finish();
+  co_return Change{seen.before.has_value(), change_of(seen.before.value_or(directory.inode)),
+                   change_of(seen.after.value_or(directory.inode))};
+}
+
+Task<Result<void>> Compound::check_shares(const Target& file, Stateid id, u8 access) {
+  if (!meta::may_deny(file.inode, access) || (id.is_bypass() && access == kRead)) co_return Result<void>();
+  // The cluster has recorded the access of an open that denies something, and keeps conflicts out.
+  const std::shared_ptr<Open> open = session->client->opens.find(id).open;
+  if (open != nullptr && open->reserved && open->inode == file.inode.id) co_return Result<void>();
+  if (co_await context.shares_allow(file, access)) co_return Result<void>();
+  co_return refuse(Status::locked);
 }
 
 static Task<Result<u32>> number_of(Compound* c, std::string name, bool is_group) {

@@ -15,13 +15,18 @@ using runtime::Task;
 
 struct Server {
   explicit Server(Context& context_)
-      : context(context_), clients(context_.env), top(context_.exports), scope(context_.env.executor()) {}
+      : context(context_),
+        clients(context_.env, context_.detached),
+        top(context_.exports),
+        scope(context_.env.executor()) {}
   Context& context;
   Clients clients;
   Top top;
   u64 next_stateid = 1;
   Stateid new_stateid();
   DataServers data_servers;
+  std::string data_address;  // of this gateway among them
+  u64 lock_waiters = 0;
   bool recalling = false;  // layouts
   u64 layouts_given = 0;
   u64 layout_errors = 0;                    // that clients have told
@@ -86,6 +91,8 @@ class Compound {
     u32 access = 0;
   };
   Result<Right> right_of(const Stateid& id);
+  // For I/O under this stateid. Errors: locked, if a share reservation denies it.
+  Task<Result<void>> check_shares(const Target& file, Stateid id, u8 access);
   // Replaces the special "current" one.
   Stateid real(const Stateid& id) const { return id.is_current() ? stateid : id; }
 
@@ -174,7 +181,7 @@ Values describe(const Compound& c, const Target& target, const Bitmap& wanted,
 // the mode in `wanted` lets nobody else in. Errors: attribute_unsupported, bad_owner
 Result<std::optional<PosixLists>> lists_of_new(Compound& c, NewAttributes& wanted, client::FileType type,
                                                const client::Caller& maker);
-// What changed in a directory. It is never told to be atomic: another client may have changed it, too.
-Task<Change> change_since(const Target& directory);
+Task<Change> change_since(const Target& file);  // never atomic
+Task<Change> change_since(const Target& directory, const detail::DirectoryChange& change);
 
 }  // namespace claudefs::access::nfs::v4

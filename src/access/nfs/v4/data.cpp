@@ -29,6 +29,7 @@ Task<Result<Used>> use(Compound* c, Buffer file, Stateid id, bool write) {
       co_return c->refuse(Status::bad_stateid);
     if (write && (right.access & kWrite) == 0) co_return c->refuse(Status::open_mode);
   }
+  co_await c->check_shares(target, id, write ? meta::kShareWrite : meta::kShareRead);
   detail::OpenFiles::Use open = co_await c->context.open.get(target.files(), target.inode.id, write);
   co_return Used{std::move(target), std::move(open)};
 }
@@ -164,12 +165,14 @@ Done copy(Compound& c) {
   co_await c.read<bool>();  // whether the client wants to wait; here it always does
   const u32 servers = co_await c.read<u32>();
   if (servers != 0) co_return c.refuse(Status::unsupported);
-  const u64 copied = co_await copy_range(&c, args);
   const Target to = co_await c.target();
+  // Taken first, so that the COMMIT reveals a loss during the copy.
+  const u64 verifier = c.context.write_verifier(to.files());
+  const u64 copied = co_await copy_range(&c, args);
   c.out.put(std::vector<Stateid>());
   c.out.put(copied);
   c.out.put(u32{kUnstable});
-  c.out.put(detail::verifier_of(c.context.write_verifier(to.files())));
+  c.out.put(detail::verifier_of(verifier));
   c.out.put(true);
   c.out.put(true);
   co_return Result<void>();

@@ -63,6 +63,14 @@ Buffer body_of(const DataServers::Part& part, const Buffer& handle, DataUser use
   return xdr_of(FlexibleFile{0, {Mirror{{std::move(server)}}}, kNoLayoutCommit, 0});
 }
 
+// After a failover nobody could recall this gateway's layouts. So they name it by the address that moves.
+std::string data_address_for(const Compound& c, const meta::Gateway& server) {
+  if (server.address != c.server.data_address || !c.context.addresses.is_floating(c.call.at))
+    return server.address;
+  const std::string host = detail::AddressUse::host_of(c.call.at);
+  return (host.contains(':') ? "[" + host + "]" : host) + ":" + split_address(c.call.at).port;
+}
+
 void note_errors(Compound& c, const Target& file, const std::vector<DeviceError>& errors) {
   for (const DeviceError& error : errors) {
     if (error.status == Status::ok) continue;
@@ -80,7 +88,7 @@ Done get_device(Compound& c) {
   co_await c.read<Bitmap>();  // which news of it the client wants; there are none
   if (type != kFlexibleFiles) co_return c.refuse(Status::unknown_layout_type);
   const meta::Gateway* server = c.server.data_servers.find(id);
-  const auto address = server == nullptr ? std::nullopt : network_address_of(server->address);
+  const auto address = server == nullptr ? std::nullopt : network_address_of(data_address_for(c, *server));
   if (!address) co_return c.refuse(Status::no_entry);
   const Buffer body = xdr_of(Device{{*address}, {DeviceVersion()}});
   if (most != 0 && most < body.size() + 8) {
@@ -113,6 +121,8 @@ Done get_layout(Compound& c) {
   // Data servers know a removed file no more, and clients do not use Kerberos there.
   if (!part || file.inode.nlink == 0 || !file.share->takes(meta::Security::sys) ||
       layouts.is_avoided(key_of(file), now))
+    co_return c.refuse(Status::no_layout);
+  if (layouts.is_suspended(now) || c.session->client->opens.forbids_layout(key_of(file)))
     co_return c.refuse(Status::no_layout);
   if (part->length != kEndOfLayout && args.length_least > part->offset + part->length - args.offset)
     co_return c.refuse(Status::no_layout);

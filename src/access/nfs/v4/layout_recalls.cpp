@@ -2,6 +2,7 @@
 // once.
 #include "access/nfs/v4/compound.h"
 #include "access/nfs/v4/layout_types.h"
+#include "base/log.h"
 
 namespace claudefs::access::nfs::v4 {
 namespace {
@@ -48,7 +49,14 @@ Task<void> recall_lost_layouts(Server& server) {
   if (std::exchange(server.recalling, true)) co_return;
   std::vector<Task<void>> recalls;
   for (const ClientPtr& client : server.clients.all()) {
-    std::vector<AllOpens::File> files = client->layouts.at_lost(server.data_servers);
+    const runtime::Instant now = server.context.env.now();
+    if (const meta::Gateway* other = client->layouts.suspend_if_unreachable(server.data_servers, now))
+      log::warn("nfs", "a client cannot reach a data server; set its --address, or use --pnfs off",
+                {log::kv("client", client->name.text()), log::kv("server", other->address)});
+    std::vector<AllOpens::File> files =
+        client->layouts.to_recall(server.data_servers, [&](const AllOpens::File& file) {
+          return client->layouts.is_suspended(now) || client->opens.forbids_layout(file);
+        });
     if (!files.empty()) recalls.push_back(recall_from(&server, client, std::move(files)));
   }
   co_await runtime::join_all(server.context.env.executor(), std::move(recalls));

@@ -10,6 +10,9 @@ namespace {
 constexpr std::size_t kLayoutsMost = 16'384;  // of one client
 constexpr std::size_t kAvoidedMost = 1024;
 constexpr runtime::Duration kAvoidFor = std::chrono::seconds(60);
+// A dead gateway has left the list by then, even if the leader of shard 0 died with it.
+constexpr runtime::Duration kAliveAfter = std::chrono::seconds(15);
+constexpr runtime::Duration kSuspendFor = std::chrono::hours(1);
 
 template <class Key>
 void avoid_one(std::map<Key, runtime::Instant>& all, const Key& key, runtime::Instant now) {
@@ -35,10 +38,23 @@ Layouts::Held* Layouts::add(const AllOpens::File& file, Held held) {
   return held_.size() >= kLayoutsMost ? nullptr : &(held_[file] = std::move(held));
 }
 
-std::vector<AllOpens::File> Layouts::at_lost(const DataServers& there) const {
+const meta::Gateway* Layouts::suspend_if_unreachable(const DataServers& there, runtime::Instant now) {
+  std::erase_if(unreachable_, [&](const auto& one) { return there.find(one.first) == nullptr; });
+  const auto alive =
+      std::ranges::find_if(unreachable_, [now](const auto& one) { return now - one.second >= kAliveAfter; });
+  if (alive == unreachable_.end()) return nullptr;
+  const meta::Gateway* server = there.find(alive->first);
+  unreachable_.clear();
+  suspended_until_ = now + kSuspendFor;
+  return server;
+}
+
+std::vector<AllOpens::File> Layouts::to_recall(
+    const DataServers& there, const std::function<bool(const AllOpens::File&)>& is_forbidden) const {
   std::vector<AllOpens::File> out;
   for (const auto& [file, held] : held_)
-    if (std::ranges::any_of(held.servers, [&](const DeviceId& id) { return there.find(id) == nullptr; }))
+    if (std::ranges::any_of(held.servers, [&](const DeviceId& id) { return there.find(id) == nullptr; }) ||
+        (!held.servers.empty() && is_forbidden(file)))
       out.push_back(file);
   return out;
 }
@@ -49,10 +65,9 @@ void Layouts::remove_all(const client::FileSystem* files) {
 
 void Layouts::avoid(const AllOpens::File& file, const DeviceId& server, Status why, runtime::Instant now) {
   // That is what clients say when they cannot reach a server. Anything else is about the file.
-  if (why == Status::no_such_address)
-    avoid_one(avoided_servers_, server, now);
-  else
-    avoid_one(avoided_files_, file, now);
+  if (why != Status::no_such_address) return avoid_one(avoided_files_, file, now);
+  avoid_one(avoided_servers_, server, now);
+  if (unreachable_.size() < kAvoidedMost) unreachable_.try_emplace(server, now);
 }
 
 bool Layouts::is_avoided(const AllOpens::File& file, runtime::Instant now) const {

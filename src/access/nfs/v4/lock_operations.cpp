@@ -8,6 +8,9 @@ namespace {
 
 enum Kind : u32 { kReadLock = 1, kWriteLock = 2, kReadLockWait = 3, kWriteLockWait = 4 };
 constexpr u64 kToTheEnd = ~u64{0};  // as a length
+constexpr u64 kLockWaitersMax = 4096;
+constexpr runtime::Duration kLockPollMax = std::chrono::milliseconds(500);
+constexpr runtime::Duration kLockWatchedFor = std::chrono::seconds(35);  // Linux asks again after 30 s
 
 using detail::ByteRange;
 struct NewLocker {
@@ -60,7 +63,54 @@ Task<Result<std::shared_ptr<Locks>>> locks_for(Compound* c, bool is_new) {
   made.owner = Buffer::copy_of(args.owner.name.span());
   made.open = found.open;
   made.number = detail::lock_owner(c->session->client->id, args.owner.name.text());
+  made.identity = detail::owner_identity(c->session->client->identity, args.owner.name.text());
   co_return opens.add(std::move(made));
+}
+
+// Under a delegation a client takes read locks locally, so the cluster cannot have kept them. Such a lock is
+// as good as kept if the file has not changed during the failover.
+Task<Result<bool>> reclaim_range(Compound* c, std::shared_ptr<Open> open, client::Lock wanted) {
+  client::FileSystem& files = *open->share->files;
+  if (co_await files.reclaim_lock(open->use.handle(), wanted)) co_return true;
+  if (wanted.exclusive || !open->was_delegated || c->server.clients.had_expired(*c->session->client))
+    co_return false;
+  if (!co_await files.set_lock(open->use.handle(), wanted)) co_return false;
+  const Result<client::Inode> now = co_await files.get_attributes(open->inode).result();
+  const i64 failover = (c->context.env.wall_now().ns - meta::kLocksLeft.count()) / 1'000'000'000;
+  if (now && now->changed.seconds < failover) co_return true;
+  co_await files.unlock(open->use.handle(), wanted);
+  co_return false;
+}
+
+// CB_NOTIFY_LOCK. It polls, because waiting in the cluster would take the lock.
+Task<void> notify_when_free(Server* server, ClientPtr client, std::shared_ptr<Locks> locks, Buffer handle) {
+  runtime::Env& env = server->context.env;
+  const Open& open = *locks->open;
+  bool is_free = false;
+  for (runtime::Duration pause = std::chrono::milliseconds(20); !is_free;
+       pause = std::min(pause * 2, kLockPollMax)) {
+    co_await env.executor().sleep(pause);
+    if (server->ends || open.closed || env.now() >= locks->awaited_until) break;
+    const auto other = co_await open.share->files->test_lock(open.use.handle(), *locks->awaited).result();
+    is_free = !other || !*other;
+  }
+  locks->awaited.reset();
+  --server->lock_waiters;
+  const std::shared_ptr<Session> session = server->clients.find_called(*client);
+  if (!is_free || session == nullptr) co_return;
+  XdrWriter arguments;
+  arguments.put(handle);
+  arguments.put(Owner{client->id, locks->owner});
+  (void)co_await session->back.ask(CallbackOp::notify_lock, std::move(arguments)).result();
+}
+
+void watch_lock(Compound& c, const std::shared_ptr<Locks>& locks, const client::Lock& wanted) {
+  if (c.server.ends || c.server.lock_waiters >= kLockWaitersMax) return;
+  locks->awaited_until = c.context.env.now() + kLockWatchedFor;
+  if (std::exchange(locks->awaited, wanted)) return;
+  ++c.server.lock_waiters;
+  c.server.scope.spawn(
+      notify_when_free(&c.server, c.session->client, locks, Buffer::copy_of(c.handle.span())));
 }
 
 }  // namespace
@@ -72,19 +122,26 @@ Done lock(Compound& c) {
   const bool is_new = co_await c.read<bool>();
   const std::shared_ptr<Locks> locks = co_await locks_for(&c, is_new);
   if (reclaim && !c.session->client->reclaims) co_return c.refuse(Status::no_grace);
-  const client::Lock wanted = co_await lock_of(c, range, kind, locks->number);
+  client::Lock wanted = co_await lock_of(c, range, kind, locks->number);
+  wanted.identity = locks->identity;
+  locks->open->locked = true;
   const u32 needed = wanted.exclusive ? kWrite : kRead;
   if ((locks->open->mode.access & needed) == 0) co_return c.refuse(Status::open_mode);
   client::FileSystem& files = *locks->open->share->files;
   const bool takes_left =
       reclaim && !CFS_MUTANT(nfs_restart_shuts_out_holder, "nfs: after a restart own locks are in the way");
-  bool got = takes_left ? co_await files.reclaim_lock(locks->open->use.handle(), wanted)
+  bool got = takes_left ? co_await reclaim_range(&c, locks->open, wanted)
                         : co_await files.set_lock(locks->open->use.handle(), wanted);
+  if (!got && reclaim) {
+    c.context.note_refused_reclaim(c.call.peer, locks->open->inode);
+    co_return c.refuse(Status::reclaim_bad);
+  }
   if (!got && co_await c.server.clients.end_expired())
     got = co_await files.set_lock(locks->open->use.handle(), wanted);
   if (!got) {
     const std::optional<client::Lock> other = co_await files.test_lock(locks->open->use.handle(), wanted);
     put_denied(c, other.value_or(wanted));
+    if (kind >= kReadLockWait) watch_lock(c, locks, wanted);
     co_return c.refuse(Status::denied);
   }
   // It was closed while the cluster gave the lock: nobody else would end it.
@@ -93,7 +150,8 @@ Done lock(Compound& c) {
     co_await files.unlock(locks->open->use.handle(), wanted);
     co_return c.refuse(Status::bad_stateid);
   }
-  ++locks->held;
+  locks->held.add({wanted.start, wanted.end});
+  locks->awaited_until = {};
   ++locks->id.sequence;
   c.stateid = locks->id;
   c.out.put(locks->id);
@@ -126,8 +184,7 @@ Done unlock(Compound& c) {
   if (found.locks == nullptr) co_return c.refuse(Status::bad_stateid);
   const client::Lock which = co_await lock_of(c, range, kind, found.locks->number);
   co_await found.open->share->files->unlock(found.open->use.handle(), which);
-  const bool all = which.start == 0 && which.end == detail::kLastByte;
-  if (all) found.locks->held = 0;
+  found.locks->held.remove({which.start, which.end});
   ++found.locks->id.sequence;
   c.stateid = found.locks->id;
   c.out.put(found.locks->id);

@@ -27,6 +27,8 @@ struct ReadDirectory {
 
 // What a LOOKUP above the exports leads to.
 Done go_down(Compound& c, const std::string& path) {
+  // It may have been exported a moment ago. After ENOENT, mount would fall back to NFSv3.
+  if (!c.server.top.find(path, c.call.peer)) co_await c.context.exports.refresh();
   const std::optional<Top::Found> found = c.server.top.find(path, c.call.peer);
   if (!found) co_return c.refuse(Status::no_entry);
   if (found->share != nullptr) {
@@ -215,12 +217,14 @@ Done create(Compound& c) {
   node.umask = wanted.umask;
   node.caller = directory.caller;
   const bool is_directory = node.type == client::FileType::directory;
+  detail::DirectoryChange change = c.context.change_of(directory);
+  co_await change.begin();
   client::Inode made = is_directory ? co_await directory.files().make_directory(std::move(node))
                                     : co_await directory.files().make_node(std::move(node));
   made = co_await detail::complete(c.context, directory, std::move(made), std::move(wanted.change));
   if (lists) co_await detail::set_lists({directory.share, made, directory.caller}, std::move(*lists));
   c.set_current(directory, made);
-  c.out.put(co_await change_since(directory));
+  c.out.put(co_await change_since(directory, change));
   c.out.put(wanted.set);
   co_return Result<void>();
 }
@@ -230,6 +234,8 @@ Done remove(Compound& c) {
   const Target directory = co_await c.writable_target();
   if (directory.inode.type != client::FileType::directory) co_return c.refuse(Status::not_directory);
   client::FileSystem& files = directory.files();
+  detail::DirectoryChange change = c.context.change_of(directory);
+  co_await change.begin();
   for (;;) {
     const Result<void> unlinked = co_await files.unlink(directory.inode.id, name, directory.caller).result();
     if (unlinked) break;
@@ -240,7 +246,7 @@ Done remove(Compound& c) {
     // Somebody has put a file there meanwhile.
     if (removed.error().code != Errc::not_directory) co_return fail(removed.error());
   }
-  c.out.put(co_await change_since(directory));
+  c.out.put(co_await change_since(directory, change));
   co_return Result<void>();
 }
 
@@ -257,9 +263,14 @@ Done rename(Compound& c) {
   rename.old_parent = from.inode.id;
   rename.new_parent = to.inode.id;
   rename.caller = to.caller;
+  detail::DirectoryChange change = c.context.change_of(from);
+  co_await change.begin();
+  std::optional<detail::DirectoryChange> other;
+  if (to.inode.id != from.inode.id)
+    co_await other.emplace(c.context.directory_changes, to.files(), to.inode.id).begin();
   co_await to.files().rename(std::move(rename));
-  c.out.put(co_await change_since(from));
-  c.out.put(co_await change_since(to));
+  c.out.put(co_await change_since(from, change));
+  c.out.put(co_await change_since(to, other ? *other : change));
   co_return Result<void>();
 }
 
@@ -270,8 +281,11 @@ Done link(Compound& c) {
   if (file.inode.type == client::FileType::directory) co_return c.refuse(Status::is_directory);
   if (directory.inode.type != client::FileType::directory) co_return c.refuse(Status::not_directory);
   if (file.share->files != directory.share->files) co_return c.refuse(Status::cross_device);
+  co_await c.context.check_writable(file);
+  detail::DirectoryChange change = c.context.change_of(directory);
+  co_await change.begin();
   co_await directory.files().link(file.inode.id, directory.inode.id, name, directory.caller);
-  c.out.put(co_await change_since(directory));
+  c.out.put(co_await change_since(directory, change));
   co_return Result<void>();
 }
 

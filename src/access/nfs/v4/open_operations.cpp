@@ -1,4 +1,5 @@
 // OPEN, CLOSE, and what belongs to them.
+#include "access/nfs/detail/byte_range.h"
 #include "access/nfs/detail/changes.h"
 #include "access/nfs/detail/new_file.h"
 #include "access/nfs/v4/compound.h"
@@ -15,7 +16,7 @@ enum class Claim : u32 {
   file = 4,            // the current one
   delegated_file = 5,  // the same, opened by the client itself
 };
-constexpr u32 kPosixLocks = 4;
+constexpr u32 kPosixLocks = 4, kMayNotifyLock = 0x20;
 // What a client says of a delegation.
 enum Wish : u32 {
   kNothing = 0,
@@ -100,30 +101,45 @@ Task<Result<std::shared_ptr<Open>>> take_open(Compound* c, Target file, const Op
     co_await c->context.env.executor().sleep(runtime::Duration(1'000'000));
   if (client->ended) co_return c->refuse(Status::expired);
   if (open != nullptr) {
-    if ((wanted.access & ~open->mode.access & kWrite) != 0) open->use = std::move(use);
+    if ((wanted.access & kWrite) != 0 && open->use.handle() != use.handle())
+      open->read_use = std::exchange(open->use, std::move(use));
     client->opens.change(*open, {open->mode.access | wanted.access, open->mode.denies | wanted.denies});
     ++open->id.sequence;
   } else {
     if (!c->server.clients.opens().has_room()) co_return c->refuse(Status::delay);
     open = client->opens.add(Open{c->server.new_stateid(), Buffer::copy_of(args->owner.name.span()),
                                   file.share, file.inode.id, wanted, std::move(use)});
+    open->number = detail::lock_owner(client->id, fmt::format("open {}", c->server.next_stateid));
+    open->identity = detail::owner_identity(client->identity, args->owner.name.text());
   }
   co_return open;
 }
 
+enum class Opening : u8 { plain, reclaim, truncate };
+
 // Truncates last, so that a refused open does not change the file. An empty file gets a new time, too.
-Task<Result<std::shared_ptr<Open>>> open_and_empty(Compound* c, Target* file, const OpenArgs* args,
-                                                   u32 access) {
+Task<Result<void>> complete_open(Compound* c, Target* file, std::shared_ptr<Open> open, Opening how) {
+  if (open->mode.denies != 0 || meta::may_deny(file->inode, open->mode.access)) {
+    if (!co_await update_reservation(open, how == Opening::reclaim)) {
+      if (how != Opening::reclaim) co_return c->refuse(Status::share_denied);
+      c->context.note_refused_reclaim(c->call.peer, open->inode);
+      co_return c->refuse(Status::reclaim_bad);
+    }
+  }
+  if (how == Opening::truncate)
+    file->inode = co_await detail::change_attributes(c->context, *file, {.size = 0});
+  co_return Result<void>();
+}
+
+Task<Result<std::shared_ptr<Open>>> open_or_undo(Compound* c, Target* file, const OpenArgs* args, u32 access,
+                                                 Opening how) {
   const ClientPtr client = c->session->client;
   const std::shared_ptr<Open> before = client->opens.find(args->owner.name, {&file->files(), file->inode.id});
   const Mode mode_before = before == nullptr ? Mode() : before->mode;
   const std::shared_ptr<Open> taken = co_await take_open(c, *file, args, access);
   const u32 sequence = taken->id.sequence;
-  Result<client::Inode> emptied = co_await detail::change_attributes(c->context, *file, {.size = 0}).result();
-  if (emptied) {
-    file->inode = std::move(*emptied);
-    co_return taken;
-  }
+  const Result<void> completed = co_await complete_open(c, file, taken, how).result();
+  if (completed) co_return taken;
   // The client will not close what it has not got. But another of its calls may have used the open since.
   if (client->opens.find(taken->id).open == taken && taken->id.sequence == sequence) {
     if (sequence == 1) {
@@ -131,9 +147,10 @@ Task<Result<std::shared_ptr<Open>>> open_and_empty(Compound* c, Target* file, co
     } else if (taken == before) {
       client->opens.change(*taken, mode_before);
       --taken->id.sequence;
+      if (taken->reserved) (void)co_await update_reservation(taken).result();
     }
   }
-  co_return fail(emptied.error());
+  co_return fail(completed.error());
 }
 
 void put_delegation(Compound& c, const DelegationPtr& given, u32 wish) {
@@ -173,7 +190,7 @@ Done open(Compound& c) {
     if (args.creation.wanted || (access & kWrite) != 0) co_return c.refuse(Status::invalid);
   }
   Change change;
-  bool made = false;
+  bool made = false, was_delegated = false;
   Target file;
   if (claim == Claim::name || claim == Claim::delegated) {
     const std::string name = co_await c.read_name();
@@ -185,23 +202,26 @@ Done open(Compound& c) {
     if (args.creation.wanted) {
       std::optional<PosixLists> lists =
           co_await lists_of_new(c, wanted, client::FileType::regular, directory.caller);
+      detail::DirectoryChange creation = c.context.change_of(directory);
+      co_await creation.begin();
       detail::FileMade found =
           co_await detail::make_file(c.context, directory, new_file_of(name, args.creation, wanted));
       made = found.is_new;
       file.inode = std::move(found.inode);
       if (made && lists) co_await detail::set_lists(file, std::move(*lists));
+      change = co_await change_since(directory, creation);
     } else {
       file.inode = co_await directory.files().lookup(directory.inode.id, name, directory.caller);
+      change = {false, change_of(directory.inode), change_of(directory.inode)};
     }
     if (made && args.creation.how >= How::exclusive) {
       add(wanted.set, kSetAccessed);
       add(wanted.set, kSetModified);
     }
-    change = co_await change_since(directory);
   } else if (claim == Claim::file || claim == Claim::previous || claim == Claim::delegated_file) {
     if (claim == Claim::previous) {
       // The delegation that the client had. It gets none again: the file may have changed since.
-      co_await c.read<u32>();
+      was_delegated = co_await c.read<u32>() != 0;
       if (!c.session->client->reclaims) co_return c.refuse(Status::no_grace);
     }
     file = co_await c.target();
@@ -218,8 +238,11 @@ Done open(Compound& c) {
   const u32 needed = empties ? access | kWrite : access;
   // Who makes a file may open it whatever its mode.
   if (!made) co_await check_rights(&c, &file, needed);
-  auto opening = empties ? open_and_empty(&c, &file, &args, needed) : take_open(&c, file, &args, needed);
-  const std::shared_ptr<Open> taken = co_await std::move(opening);
+  const Opening how = empties                    ? Opening::truncate
+                      : claim == Claim::previous ? Opening::reclaim
+                                                 : Opening::plain;
+  const std::shared_ptr<Open> taken = co_await open_or_undo(&c, &file, &args, needed, how);
+  taken->was_delegated |= was_delegated;
   const Stateid id = taken->id;
   const u32 wish = args.access & kWishes;
   const bool wants = wish == kNothing || wish == kForReading || wish == kForAnything;
@@ -229,7 +252,7 @@ Done open(Compound& c) {
   c.stateid = id;
   c.out.put(id);
   c.out.put(change);
-  c.out.put(kPosixLocks);
+  c.out.put(kPosixLocks | (c.session->back.is_up() ? kMayNotifyLock : 0));
   c.out.put(made ? wanted.set : Bitmap());
   put_delegation(c, given, wish);
   co_return Result<void>();
@@ -260,6 +283,7 @@ Done downgrade(Compound& c) {
   if (access == 0 || (access & ~open.mode.access) != 0 || (denies & ~open.mode.denies) != 0)
     co_return c.refuse(Status::invalid);
   c.session->client->opens.change(open, {access, denies});
+  if (open.reserved) co_await update_reservation(found.open);
   ++open.id.sequence;
   c.stateid = open.id;
   c.out.put(open.id);
@@ -278,7 +302,7 @@ Done free_stateid(Compound& c) {
   Opens& opens = c.session->client->opens;
   const Opens::Found found = opens.find(id);
   if (found.status != Status::ok) co_return c.refuse(found.status);
-  if (found.locks == nullptr || found.locks->held != 0) co_return c.refuse(Status::locks_held);
+  if (found.locks == nullptr || !found.locks->held.empty()) co_return c.refuse(Status::locks_held);
   opens.free(found.locks);
   co_return Result<void>();
 }

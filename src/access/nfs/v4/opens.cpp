@@ -76,25 +76,65 @@ std::vector<std::shared_ptr<Locks>> Opens::forget(std::shared_ptr<Open> open) {
   return out;
 }
 
-namespace {
+bool Opens::excludes_others() const {
+  return std::ranges::any_of(locks_, [](const auto& one) { return !one.second->held.empty(); }) ||
+         std::ranges::any_of(opens_, [](const auto& one) { return one.second->reserved; });
+}
 
-Task<void> unlock_all(std::vector<std::shared_ptr<Locks>> all) {
-  for (const std::shared_ptr<Locks>& locks : all) {
-    const Open& open = *locks->open;
-    if (locks->held != 0 && !CFS_MUTANT(nfs_lock_outlives_owner, "nfs: locks stay when their owner goes"))
-      (void)co_await open.share->files->unlock_all(open.use.handle(), locks->number).result();
+bool Opens::forbids_layout(const AllOpens::File& file) const {
+  for (auto at = by_owner_.lower_bound({file, {}}); at != by_owner_.end() && at->second->file() == file;
+       ++at) {
+    const Open& open = *at->second;
+    if (open.mode.denies != 0 || (open.locked && (open.mode.access & kWrite) != 0)) return true;
+  }
+  return false;
+}
+
+Task<Result<bool>> update_reservation(std::shared_ptr<Open> open, bool reclaim) {
+  const auto current = [&open] { return open->closed ? Mode() : open->mode; };
+  // Another request may change the open while the cluster answers.
+  for (;; reclaim = false) {
+    const Mode mode = current();
+    const client::ShareReservation wanted{open->number, open->identity, static_cast<u8>(mode.access),
+                                          static_cast<u8>(mode.denies), reclaim};
+    open->reserved |= mode.denies != 0;
+    const Result<bool> granted = co_await open->share->files->reserve_share(open->inode, wanted).result();
+    if (!granted && granted.error().code == Errc::unsupported) {  // during an upgrade it holds here only
+      open->reserved = false;
+      co_return true;
+    }
+    if (!granted || !*granted) co_return granted;
+    open->reserved = mode.denies != 0;
+    if (current() == mode) co_return true;
   }
 }
 
-}  // namespace
+Task<void> Opens::close_some(std::vector<std::shared_ptr<Open>> opens, detail::LockFate fate) {
+  std::vector<std::shared_ptr<Locks>> all;
+  for (const std::shared_ptr<Open>& open : opens)
+    for (std::shared_ptr<Locks>& each : forget(open)) all.push_back(std::move(each));
+  for (const std::shared_ptr<Locks>& locks : all) {
+    const Open& open = *locks->open;
+    if (locks->held.empty() || CFS_MUTANT(nfs_lock_outlives_owner, "nfs: locks stay when their owner goes"))
+      continue;
+    if (!co_await detached_.keep(open.share->files, open.inode, locks->number, fate))
+      (void)co_await open.share->files->unlock_all(open.use.handle(), locks->number).result();
+  }
+  for (const std::shared_ptr<Open>& open : opens) {
+    if (!open->reserved) continue;
+    if (!co_await detached_.keep(open->share->files, open->inode, open->number, fate))
+      (void)co_await update_reservation(open).result();
+  }
+}
 
-Task<void> Opens::close(std::shared_ptr<Open> open) { co_await unlock_all(forget(std::move(open))); }
+Task<void> Opens::close(std::shared_ptr<Open> open) {
+  return close_some({std::move(open)}, detail::LockFate::release);
+}
 
-Task<void> Opens::close_all() {
-  std::vector<std::shared_ptr<Locks>> locks;
-  while (!opens_.empty())
-    for (std::shared_ptr<Locks>& each : forget(opens_.begin()->second)) locks.push_back(std::move(each));
-  co_await unlock_all(std::move(locks));
+Task<void> Opens::close_all(detail::LockFate fate) {
+  std::vector<std::shared_ptr<Open>> all;
+  for (const auto& [id, open] : opens_) all.push_back(open);
+  return close_some(std::move(all), fate);
 }
 
 }  // namespace claudefs::access::nfs::v4

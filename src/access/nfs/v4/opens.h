@@ -9,6 +9,7 @@
 #include <tuple>
 
 #include "access/nfs/detail/context.h"
+#include "access/nfs/nlm/held_ranges.h"
 #include "access/nfs/v4/all_opens.h"
 #include "access/nfs/v4/types.h"
 
@@ -23,6 +24,12 @@ struct Open {
   Mode mode;
   detail::OpenFiles::Use use;
   bool closed = false;
+  // The handle from before an upgrade to writing. Closing it would release the locks taken through it.
+  std::optional<detail::OpenFiles::Use> read_use = {};
+  u64 number = 0, identity = 0;  // of its share reservation in the cluster
+  bool reserved = false;         // the cluster may have one
+  bool locked = false;           // the client has asked for a lock
+  bool was_delegated = false;    // before it was reclaimed
   AllOpens::File file() const { return {share->files, inode}; }
 };
 // What one program has locked in it.
@@ -31,12 +38,18 @@ struct Locks {
   Buffer owner;
   std::shared_ptr<Open> open;
   u64 number = 0;  // stands for the owner in the cluster
-  u32 held = 0;    // ranges, at least; 0: surely none
+  u64 identity = 0;
+  nlm::HeldRanges held;
+  std::optional<client::Lock> awaited;  // the client is notified when it is free
+  runtime::Instant awaited_until{};
 };
+
+// Makes the cluster's share reservation equal to the open's mode. Returns false on a conflict.
+runtime::Task<Result<bool>> update_reservation(std::shared_ptr<Open> open, bool reclaim = false);
 
 class Opens {
  public:
-  explicit Opens(AllOpens& all) : all_(all) {}
+  Opens(AllOpens& all, detail::DetachedLocks& detached) : all_(all), detached_(detached) {}
   bool empty() const { return opens_.empty(); }
   std::shared_ptr<Open> find(const Buffer& owner, const AllOpens::File& file) const;
   std::shared_ptr<Open> add(Open open);
@@ -52,13 +65,14 @@ class Opens {
   Found find(const Stateid& id) const;
   // Nobody is kept out from this call on; the locks end while it is awaited.
   runtime::Task<void> close(std::shared_ptr<Open> open);
-  runtime::Task<void> close_all();
+  runtime::Task<void> close_all(detail::LockFate fate);
   void free(std::shared_ptr<Locks> locks);
-  bool has_locks_in(const client::FileSystem& files) const {
-    return std::ranges::any_of(locks_, [&](const auto& one) {
-      return one.second->held != 0 && one.second->open->share->files == &files;
-    });
+  bool has_any_in(const client::FileSystem& files) const {
+    return std::ranges::any_of(opens_, [&](const auto& one) { return one.second->share->files == &files; });
   }
+  bool excludes_others() const;  // by a lock or a share reservation
+  // Data servers see no stateids, so they could not refuse the writes of a client that has lost its lock.
+  bool forbids_layout(const AllOpens::File& file) const;
 
  private:
   using Id = std::array<std::byte, 12>;
@@ -66,8 +80,10 @@ class Opens {
   using OfOwner = std::tuple<AllOpens::File, std::string_view>;
   using Locker = std::tuple<const Open*, std::string_view>;
   std::vector<std::shared_ptr<Locks>> forget(std::shared_ptr<Open> open);
+  runtime::Task<void> close_some(std::vector<std::shared_ptr<Open>> opens, detail::LockFate fate);
 
   AllOpens& all_;
+  detail::DetachedLocks& detached_;
   std::map<Id, std::shared_ptr<Open>> opens_;
   std::map<OfOwner, std::shared_ptr<Open>> by_owner_;
   std::map<Id, std::shared_ptr<Locks>> locks_;

@@ -171,6 +171,7 @@ Task<void> Nfs4::look_after() {
 }
 
 Task<void> Nfs4::stop() {
+  server_.ends = true;
   for (client::FileSystem* files : server_.promising) files->set_promises(nullptr);
   server_.clients.forget_all();
   co_await server_.scope.join();
@@ -195,14 +196,14 @@ Task<Answer> Nfs4::answer(Call call) {
 Task<void> Nfs4::dismiss(std::set<std::string> addresses) {
   for (ClientPtr& client : server_.clients.all())
     if (!client->ended && addresses.contains(detail::AddressUse::host_of(client->at)))
-      co_await server_.clients.end(std::move(client));
+      co_await server_.clients.end(std::move(client), detail::LockFate::detach);
 }
 
 // Has the cluster ended what the client had locked, and does it not know that yet?
 bool Nfs4::has_lost_locks(const Client& client) const {
   return client.ended || std::ranges::any_of(sessions_lost_, [&](const auto& known) {
            return known.first->lease_stats().sessions_lost != known.second &&
-                  client.opens.has_locks_in(*known.first);
+                  client.opens.has_any_in(*known.first);
          });
 }
 
@@ -213,11 +214,11 @@ Task<void> Nfs4::follow_lost_sessions() {
     const auto before = sessions_lost_.try_emplace(share->files, now).first;
     if (std::exchange(before->second, now) == now) continue;
     for (ClientPtr& client : server_.clients.all())
-      if (client->opens.has_locks_in(*share->files)) concerned.push_back(std::move(client));
+      if (client->opens.has_any_in(*share->files)) concerned.push_back(std::move(client));
   }
   if (concerned.empty()) co_return;
   for (ClientPtr& client : concerned)
-    if (!client->ended) co_await server_.clients.end(std::move(client));
+    if (!client->ended) co_await server_.clients.end(std::move(client), detail::LockFate::detach);
   // Files on which a lost session held locks cannot be used through the handles of that time.
   co_await server_.context.open.close_idle(true);
 }
@@ -317,6 +318,7 @@ Task<Answer> Nfs4::run(Call call, Head head, Buffer operations_) {
   Answer answer{Accepted::success, std::move(out).finish()};
   if (begun.slot != nullptr) {
     begun.slot->busy = false;
+    c.session->client->heard = server_.context.env.now();
     // A client says which answers it must not miss. The short ones cost little.
     // Copied, because a piece of a chunk holds the memory of all of it.
     if (size <= (begun.keep ? c.session->limits.kept_most : kShortAnswer))

@@ -14,11 +14,12 @@ class Nfs4 final : public Program {
 
   Task<void> look_after();  // every now and then
   void learn(meta::Gateways known) { server_.data_servers.learn(std::move(known)); }
+  void set_data_address(std::string address) { server_.data_address = std::move(address); }
   Task<void> recall_lost_layouts() { return v4::recall_lost_layouts(server_); }
   // These addresses of ours are at another gateway now, and so are the clients that used them.
   Task<void> dismiss(std::set<std::string> addresses);
-  // The cluster has ended a session of this gateway, and keeps its locks. Clients that had some begin anew,
-  // and ask for them.
+  // The cluster has ended a session of this gateway, and keeps its locks. Clients with open files begin
+  // anew, and reclaim.
   Task<void> follow_lost_sessions();
   const Server& server() const { return server_; }
   AllOpens& opens() { return server_.clients.opens(); }

@@ -100,8 +100,9 @@ Done exchange_id(Compound& c) {
     co_return c.refuse(Status::bad_xdr);
   if ((args.flags & ~kKnownFlags) != 0) co_return c.refuse(Status::invalid);
   const bool update = (args.flags & kUpdate) != 0;
+  const std::string address = detail::AddressUse::host_of(c.call.at);
   const Clients::Introduced known =
-      c.server.clients.introduce(args.name, args.incarnation, c.call.who, update);
+      c.server.clients.introduce(args.name, args.incarnation, c.call.who, update, address);
   if (known.status != Status::ok) co_return c.refuse(known.status);
   c.out.put(known.client->id);
   c.out.put(known.client->sequence);
@@ -110,7 +111,8 @@ Done exchange_id(Compound& c) {
   // Which server this is: each process has sessions of its own. And in which scope: file handles are the same
   // in the whole cluster. Only within one scope do clients ask another server for their locks.
   c.out.put(u64{0});
-  c.out.put(fmt::format("claudefs {:x}", c.context.started));
+  // Linux sends the mounts of all addresses with one owner to the first, which may not be the floating one.
+  c.out.put(fmt::format("claudefs {:x} {}", c.context.started, address));
   c.out.put(c.context.handles.make({}));
   c.out.put(std::vector<Implementation>{{"claudefs", "claudefs", {}}});
   co_return Result<void>();
@@ -201,6 +203,7 @@ Done reclaim_complete(Compound& c) {
   if (one_file_system) co_return Result<void>();
   if (!c.session->client->reclaims) co_return c.refuse(Status::already_complete);
   c.session->client->reclaims = false;
+  c.server.clients.reclaim_completed(*c.session->client);
   c.server.clients.forgets_lost(*c.session->client);
   co_return Result<void>();
 }

@@ -56,6 +56,7 @@ enum class Status : u32 {
   open_mode = 10038,
   bad_owner = 10039,
   no_grace = 10033,
+  reclaim_bad = 10034,
   bad_name = 10041,
   bad_range = 10042,
   illegal_operation = 10044,
