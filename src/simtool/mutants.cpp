@@ -282,6 +282,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_address_given_at_once", "test_meta", "WhoHasAddresses.a_new_leader_gives_nothing_away_*", true},
     {"nfs_restart_", "", ""},  // found by seeds
     {"nfs_", "test_access_nfs", "Nfs4Test.*", true},
+    {"share_", "test_access_nfs", "TwoGateways.*", true},
     {"pnfs_", "test_access_nfs", "PnfsTest.*", true},
     {"nlm_", "test_access_nfs", "NlmTest.*", true},
     {"client_trusts_beyond_its_end", "test_client",
