@@ -82,14 +82,15 @@ runtime::Instant KernelTrust::name_given_until(InodeId parent, const std::string
   return at == given->second.names.end() ? unlisted : std::max(at->second, unlisted);
 }
 
-Task<void> KernelTrust::moved(const LeaseCache* leases, InodeId new_parent, std::string new_name,
-                              runtime::Instant trusted_until) {
-  if (trusted_until <= common_.env.now()) co_return;
+void KernelTrust::moved(const LeaseCache& leases, InodeId new_parent, std::string new_name,
+                        runtime::Instant trusted_until) {
+  const runtime::Instant now = common_.env.now();
+  if (trusted_until <= now) return;
   const InodeId place = fragments_.place_of(new_parent, new_name);
-  if (!leases->may_promise_for(place)) {
-    co_await common_.env.executor().sleep_until(trusted_until);
-    co_return;
-  }
+  const auto contended = contended_.find(place);
+  // Not awaited: the invalidation needs the directory's lock, which the rename holds until it is answered.
+  if (!leases.may_promise_for(place) || (contended != contended_.end() && contended->second > now))
+    return common_.scope.spawn(forget_name(new_parent, std::move(new_name)));
   Given& given = given_[place];
   if (place != new_parent) given.fragment_of = new_parent;
   runtime::Instant& until = given.names[std::move(new_name)];

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -35,10 +36,10 @@ class KernelTrust {
     if (kernel_ != nullptr) content_.insert(inode);
   }
   runtime::Instant name_given_until(InodeId parent, const std::string& name) const;
-  // After a rename the kernel trusts the new name as long as it trusted the old one. Returns when a recall
-  // can take back the new name, or when that trust has run out.
-  Task<void> moved(const LeaseCache* leases, InodeId new_parent, std::string new_name,
-                   runtime::Instant trusted_until);
+  // After a rename the kernel trusts the new name as long as it trusted the old one. Records the name for a
+  // recall or, if no lease covers it, starts to invalidate it.
+  void moved(const LeaseCache& leases, InodeId new_parent, std::string new_name,
+             runtime::Instant trusted_until);
   bool has_attributes(InodeId inode) const;
   bool has_names(InodeId directory) const;
 
@@ -48,6 +49,16 @@ class KernelTrust {
   void forget_content_soon(InodeId inode);
   Task<void> forget_end(InodeId inode, u64 from);  // the pages from the one with that byte on
   Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
+  // The pages of a closed file may outlive its lease, because no program reaches them without an open. That
+  // open must invalidate them, unless the content still has `version`, and then call end_retention().
+  void retain_content(InodeId inode, u64 version) {
+    if (content_.contains(inode) || forgetting_.contains(inode)) retained_.try_emplace(inode, version);
+  }
+  std::optional<u64> retained_version(InodeId inode) const {
+    const auto at = retained_.find(inode);
+    return at == retained_.end() ? std::nullopt : std::optional(at->second);
+  }
+  void end_retention(InodeId inode) { retained_.erase(inode); }
   // Of a directory, or of a fragment. `was_used`: this client knew names there.
   Task<void> forget_names(InodeId place, bool was_used);
   // Gives the kernel no more names of this fragment's directory, and waits until it trusts none.
@@ -60,7 +71,10 @@ class KernelTrust {
   void inherit(const std::vector<InodeId>& known);
   Task<void> forget_inherited(InodeId inode);
   void lease_ended(InodeId inode) { given_.erase(inode); }  // nothing is trusted under it any more
-  void kernel_forgot(InodeId inode) { content_.erase(inode); }
+  void kernel_forgot(InodeId inode) {
+    content_.erase(inode);
+    retained_.erase(inode);
+  }
 
   // A question of the kernel for an inode's attributes, until we answer. The kernel drops the answer if a
   // notice about the inode, or the answer to another question about it, comes first (asked_since).
@@ -141,6 +155,7 @@ class KernelTrust {
   std::map<InodeId, runtime::Instant> contended_;  // directories that others change too
   std::map<InodeId, Questions> questions_;         // not answered yet
   std::map<InodeId, u32> held_up_;                 // number of HeldUp by file
+  std::map<InodeId, u64> retained_;                // data version of pages that have outlived their lease
   std::set<InodeId> inherited_;
   GivenNames more_names_;
 };

@@ -22,6 +22,15 @@ Task<void> do_then_set(Task<void> work, std::shared_ptr<runtime::Event> done) {
   done->set();
 }
 
+// A recall does not say whether the content will change. For a closed file the next open finds out.
+bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
+  const FilePtr file = files.find(inode);
+  const std::optional<u64> version = files.pages().of(inode);
+  if (!version || (file != nullptr && (file->handles != 0 || file->is_dirty()))) return false;
+  kernel.retain_content(inode, *version);
+  return true;
+}
+
 }  // namespace
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
@@ -100,7 +109,8 @@ Task<void> Recalls::give_back(meta::Recall recall) {
   // Do this while we still hold the lease: pages that a program has changed through a memory map come back as
   // writes.
   if (!recall.keep_read) co_await promises_.take_back(inode);
-  if (!recall.keep_read) co_await kernel_.forget_content_within(inode, kKernelWithin);
+  if (!recall.keep_read && !retain_pages(files_, kernel_, inode))
+    co_await kernel_.forget_content_within(inode, kKernelWithin);
   // Names must go while lookups are still answered. A lookup that waits holds the directory's lock, and the
   // kernel needs that lock to drop a name.
   if (!recall.keep_read) co_await kernel_.forget_names(inode, leases_.knows_names(inode));
@@ -124,7 +134,7 @@ Task<void> Recalls::give_back(meta::Recall recall) {
   if (!CFS_MUTANT(invalidate_skipped, "client: a recalled lease is given back but its caches stay")) {
     // The kernel may have read pages since the first notice. Drop them before the recall is answered: a later
     // notice would void the answer to a question that the kernel asks then.
-    co_await kernel_.forget_content_within(inode, kKernelVoids);
+    if (!retain_pages(files_, kernel_, inode)) co_await kernel_.forget_content_within(inode, kKernelVoids);
     if (session != session_.id()) co_return;
     kernel_.forget_attributes(inode);
     leases_.drop(inode);

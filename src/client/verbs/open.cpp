@@ -1,8 +1,11 @@
+#include "base/mutant.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
 
 namespace {
+
+constexpr runtime::Duration kRetainedPagesTimeout = std::chrono::seconds(5);
 
 // Truncates a file at an open, in order with the write-backs of its other handles.
 Task<Result<Inode>> truncate(FileSystem& fs, InodeId inode, OpenFlags flags) {
@@ -55,12 +58,37 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
   co_return reply;
 }
 
+// Pages that have outlived a lease may be used again only under a new one, and with the same content.
+bool has_stale_pages(const State& state, const Inode& inode) {
+  const std::optional<u64> retained = state.kernel.retained_version(inode.id);
+  if (!retained || CFS_MUTANT(client_keeps_stale_pages, "client: retained pages survive a write"))
+    return false;
+  const Inode* leased = state.leases.attributes(inode.id);
+  return leased == nullptr || leased->data_version != *retained;
+}
+
+// A chmod or link makes the access time due. Updating it at the open is cheaper than reading the file again.
+void update_access_time_early(State& state, const Inode& inode) {
+  Inode without_change = inode;
+  without_change.changed = {};
+  if (!state.read_times.is_due(without_change)) state.read_times.note(inode);
+}
+
 }  // namespace
 
 Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
   State& state = *state_;
   if (flags.truncate) co_await truncate(*this, inode, flags);
-  const meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
+  meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);
+  // The kernel would drop them after the reply, which is too late for a concurrent open.
+  while (has_stale_pages(state, reply.inode)) {
+    co_await state.kernel.forget_content_within(inode, kRetainedPagesTimeout);
+    state.kernel.end_retention(inode);
+    reply = co_await attributes_to_open(state, inode, flags);
+  }
+  if (state.kernel.retained_version(inode) && flags.read && !flags.keep_access_time)
+    update_access_time_early(state, reply.inode);
+  state.kernel.end_retention(inode);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
   Opened opened;
   opened.handle = state.files.add_handle(reply.inode, flags);

@@ -1,0 +1,71 @@
+// Goal: the kernel keeps cached pages and names exactly as long as they are valid. Method: a kernel that
+// records invalidations, under one of two clients of a simulated cluster.
+#include "client/tests/leases_fixture.h"
+
+namespace claudefs::client::testing {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct KernelCacheTest : LeasesTest, KernelCaches {
+  void SetUp() override {
+    a.fs->set_kernel(this);
+    const Opened made = create(b, "file");
+    file = made.inode.id;
+    ASSERT_TRUE(write(b, made.handle, 0, "old"));
+    ASSERT_TRUE(cluster.run(b, b.fs->release(made.handle)));
+    size_of(a, file);
+    cluster.world.run_for(2s);
+    reader = open(a, file, reading());
+    ASSERT_EQ(read(a, reader), "old");
+  }
+  void TearDown() override { a.fs->set_kernel(nullptr); }
+  void forget_attributes(InodeId) override {}
+  Task<void> forget_content(InodeId) override {
+    has_pages = false;
+    co_return;
+  }
+  Task<void> forget_name(InodeId, std::string name) override {
+    invalidated.push_back(std::move(name));
+    co_return;
+  }
+
+  InodeId file{};
+  HandleId reader;
+  bool has_pages = true;
+  std::vector<std::string> invalidated;
+};
+
+TEST_F(KernelCacheTest, pages_survive_a_remote_chmod_and_link) {
+  ASSERT_TRUE(cluster.run(a, a.fs->release(reader)));
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  ASSERT_TRUE(cluster.run(b, b.fs->link(file, meta::kRootInode, "second", {})));
+  const Opened again = cluster.run(a, a.fs->open(file, reading())).value();
+  EXPECT_EQ(again.inode.mode, 0600);
+  EXPECT_TRUE(again.keep_cache);
+  EXPECT_TRUE(has_pages);
+  ASSERT_TRUE(write(b, open(b, file, writing()), 0, "new"));
+  EXPECT_FALSE(has_pages) << "the file is open again";
+}
+
+TEST_F(KernelCacheTest, stale_pages_are_gone_before_an_open_returns) {
+  ASSERT_TRUE(cluster.run(a, a.fs->release(reader)));
+  ASSERT_TRUE(cluster.run(b, b.fs->set_attributes(file, {.mode = 0600})));
+  ASSERT_TRUE(write(b, open(b, file, writing()), 0, "new"));
+  open(a, file, reading());
+  EXPECT_FALSE(has_pages);
+}
+
+TEST_F(KernelCacheTest, a_rename_into_a_shared_directory_invalidates_the_name_and_does_not_wait) {
+  const InodeId shared = cluster.run(b, b.fs->make_directory(node("shared"))).value().id;
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "file")));
+  ASSERT_EQ(a.fs->give_name(meta::kRootInode, "file", file), 1s);
+  const runtime::Instant began = a.node.now();
+  ASSERT_TRUE(cluster.run(a, a.fs->rename({meta::kRootInode, "file", shared, "result"})));
+  EXPECT_LT(a.node.now() - began, 500ms);
+  ASSERT_TRUE(cluster.run(b, b.fs->unlink(shared, "result", {})));
+  EXPECT_EQ(invalidated, std::vector<std::string>{"result"});
+}
+
+}  // namespace
+}  // namespace claudefs::client::testing
