@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -39,6 +40,12 @@ struct ThreadState {
   runtime::Duration ran{0};  // its processor time, if it runs
 };
 
+struct ThreadIdentity {
+  client::Caller caller;
+  bool has_capabilities = false;  // in any user namespace
+  std::string program;            // as the thread names itself, so it must grant no rights
+};
+
 // A thread that looks up a path through the mount, as a program does. It repeats a lookup that gets ESTALE,
 // until this object is destroyed.
 class PathWalker {
@@ -57,6 +64,10 @@ struct SessionOptions {
   bool kernel_writeback = false;
   // As uname(2) returns it; some kernels cannot take back every name that they keep.
   std::string kernel_release;
+  // The mount has default_permissions. If not, every request goes to the servers with its own uid and gid.
+  bool kernel_checks_permissions = false;
+  bool allow_idmap = false;     // ID-mapped mounts; needs kernel_checks_permissions
+  u32 page_bytes = 4096;        // of the kernel
   u32 io_bytes_max = 1u << 20;  // of one read or write
   unsigned readers = 4;         // concurrent reads of the device
   Uring uring = Uring::automatic;
@@ -66,6 +77,8 @@ struct SessionOptions {
   // Returns the supplementary groups of a thread, which the kernel does not send. Must be quick. Empty: none
   // are known.
   std::function<std::vector<u32>(u32 pid)> groups_of;
+  // Returns nothing for a thread that cannot be seen. Must be quick. May be empty.
+  std::function<std::optional<ThreadIdentity>(u32 thread)> identity_of;
   // Whom this client may speak for; others are nobody to it. Empty: everybody.
   std::function<bool(u32 uid)> speaks_for;
   runtime::Duration groups_valid{1'000'000'000};
@@ -76,6 +89,8 @@ struct SessionOptions {
   std::function<ThreadState(u32 thread)> state_of;
   // Starts a walk from the mount's root. Empty: a directory that another mount has moved may give ESTALE.
   std::function<std::unique_ptr<PathWalker>(std::vector<std::string> names)> walk_to;
+  // Awaited when umount(8) is about to unmount without its helper. May be empty.
+  std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.
   std::function<void(const client::OperationSample&)> on_operation;
 };
@@ -87,6 +102,7 @@ struct SessionStats {  // totals
   u64 interrupted = 0;
   u64 known_inodes = 0;  // inodes that the kernel holds now
   bool over_uring = false;
+  bool allows_idmap = false;
 };
 
 class FuseSession {

@@ -98,7 +98,7 @@ Result<FuseQueues::Shared> FuseQueues::prepare(UringLoop& loop, OffloadPool& poo
   loop.device_tasks().spawn(cancel_entries_at_death(&loop, std::move(idle_ring)));
   // The kernel counts in its own pages, which may be larger than 4 KiB.
   const std::size_t page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
-  bytes_max = std::max<std::size_t>((bytes_max + 4095) / 4096 * page, FUSE_MIN_READ_BUFFER);
+  bytes_max = std::max<std::size_t>((bytes_max + page - 1) / page * page, FUSE_MIN_READ_BUFFER);
   Shared out(new FuseQueues(loop, pool, std::move(own), bytes_max));
   out->queues_.resize(cpus);
   out->empty_wanted_ = empty_wanted(cpus);

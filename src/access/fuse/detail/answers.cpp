@@ -100,12 +100,12 @@ fuse_attr_out attr_out_of(const Context& context, const client::Inode& inode) {
 
 Reply entry_reply(const Context& context, InodeId parent, const std::string& name,
                   const client::Inode& inode) {
-  Reply reply = Reply::of(entry_of(context, parent, name, inode));
+  const fuse_entry_out entry = entry_of(context, parent, name, inode);
+  Reply reply = Reply::of(entry);
   reply.looked_up.push_back(inode.id);
   reply.tells(inode);
   // "." and ".." come from opening a file handle, and are no places.
-  if (inode.type == client::FileType::directory && name != "." && name != "..")
-    reply.directories.emplace_back(inode.id, Place{parent, name});
+  if (!name.empty() && name != "." && name != "..") reply.tells_name({parent, name}, inode, entry);
   return reply;
 }
 
@@ -127,7 +127,40 @@ Reply attributes_reply(const Context& context, const client::Inode& inode) {
 }
 
 client::Caller caller_of(Context& context, const Request& request) {
+  if (request.substitute) return *request.substitute;
   return context.callers.find(request.header.pid, request.header.uid, request.header.gid);
+}
+
+void record_reply(Context& context, const Request& request, const Reply& reply) {
+  const runtime::Instant now = context.env.now();
+  const u32 thread = request.header.pid;
+  for (const InodeId inode : reply.looked_up) context.lookups.add(inode);
+  for (const auto& [directory, place] : reply.directories) context.places.note(directory, place);
+  for (const client::Inode& directory : reply.told)
+    if (context.lookups.count_of(directory.id) != 0) context.held.note(directory);
+  for (const auto& [inode, flags, ownership] : reply.attributes) {
+    context.lookups.note_flags(inode, flags, now + context.options.attributes_valid);
+    context.owners.set(inode, ownership, thread);
+  }
+  if (request.opcode() == FUSE_SETATTR) context.owners.settle(request.node());
+  for (const Reply::Name& name : reply.names) {
+    if (name.is_directory) context.dentries.forget(name.inode);  // a directory has only one dentry
+    // Thread 0 stands for many, so its last lookup does not tell which names they are using.
+    const bool is_cached = name.valid > runtime::Duration(0) || thread == 0;
+    context.dentries.set(name.place,
+                         {name.inode, now, is_cached ? std::optional(now + name.valid) : std::nullopt});
+  }
+}
+
+void forget_lookups(Context& context, InodeId inode, u64 count) {
+  if (!context.lookups.forget(inode, count)) return;
+  context.places.forget(inode);
+  context.dentries.forget(inode);
+  context.owners.forget(inode);
+  context.moved.forget(inode);
+  context.held.forget(inode);
+  context.growing.forget(inode);
+  context.fs.forget(inode);
 }
 
 }  // namespace claudefs::access::fuse::detail

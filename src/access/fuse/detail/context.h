@@ -1,6 +1,8 @@
 // What every handler needs: the file system, the options, and what the kernel holds.
 #pragma once
 
+#include <set>
+
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
 #include "access/fuse/detail/directory_places.h"
@@ -9,6 +11,7 @@
 #include "access/fuse/detail/lookup_table.h"
 #include "access/fuse/detail/moved_directories.h"
 #include "access/fuse/detail/name_trust.h"
+#include "access/fuse/detail/rename_races.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
 #include "access/fuse/session.h"
@@ -36,6 +39,10 @@ struct Context {
   ThreadsAtWork threads{env, options};
   GrowingFiles growing{env, threads};
   MovedDirectories moved{env, options, places};
+  DentryTable dentries{};
+  RenameRaces rename_races{env, dentries};
+  std::multiset<Place> renaming{};  // names to which a rename in progress moves a dentry
+  CachedOwners owners{env};
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);
@@ -83,5 +90,9 @@ Reply entry_reply(const Context& context, InodeId parent, const std::string& nam
 std::optional<Reply> absent_reply(const Context& context, InodeId parent, const std::string& name);
 Reply attributes_reply(const Context& context, const client::Inode& inode);
 client::Caller caller_of(Context& context, const Request& request);
+
+// Records what the kernel will have once it gets the reply.
+void record_reply(Context& context, const Request& request, const Reply& reply);
+void forget_lookups(Context& context, InodeId inode, u64 count);
 
 }  // namespace claudefs::access::fuse::detail

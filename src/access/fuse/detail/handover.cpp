@@ -56,6 +56,7 @@ void Session::take_over(const KernelState& from) {
   init.fixed = from.init;
   context_.name_trust = name_trust(init.as<fuse_init_in>(), context_.options.kernel_release);
   context_.kernel_minor = init.as<fuse_init_in>().minor;
+  stats_.allows_idmap = context_.options.allow_idmap;
   for (const KernelState::Known& known : from.known) context_.lookups.restore(known.inode, known.count);
   for (const KernelState::Directory& each : from.directories)
     context_.places.note(each.inode, {each.parent, each.name});

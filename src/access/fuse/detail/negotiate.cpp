@@ -2,11 +2,12 @@
 
 #include <fmt/format.h>
 
+#include "access/fuse/detail/newer.h"
+
 namespace claudefs::access::fuse::detail {
 namespace {
 
 constexpr u32 kMinorLeast = 28;
-constexpr u64 kPage = 4096;
 
 // Splicing is not requested, because replies are written from where the data lies. With AUTO_INVAL_DATA the
 // kernel compares its pages with the modification time whenever the attributes have expired. A file that is
@@ -34,11 +35,14 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
                                                  in.major, in.minor, kMinorLeast));
   const u64 offered = in.flags;
   out.flags = static_cast<u32>(offered & wanted(options));
+  const u32 wanted2 = (options.allow_idmap ? kAllowIdmap : 0) | (in.minor >= kMinorOfSyncfs ? kHasSyncfs : 0);
+  if ((in.flags & kInitExtended) != 0) out.flags2 = in.flags2 & wanted2;
+  if (out.flags2 != 0) out.flags |= kInitExtended;
   out.max_readahead = in.max_readahead;
   out.max_background = 128;
   out.congestion_threshold = 96;
   out.max_write = options.io_bytes_max;
-  out.max_pages = static_cast<u16>((options.io_bytes_max + kPage - 1) / kPage);
+  out.max_pages = static_cast<u16>((options.io_bytes_max + options.page_bytes - 1) / options.page_bytes);
   out.time_gran = 1;
   return out;
 }

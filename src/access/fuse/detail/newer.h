@@ -14,6 +14,11 @@ inline constexpr u32 kHasExpireOnly = 1u << 3;  // FUSE_HAS_EXPIRE_ONLY, 7.38, i
 inline constexpr u32 kInitExtended = 1u << 30;  // FUSE_INIT_EXT, 7.36: flags2 counts
 inline constexpr u32 kOverUring = 1u << 9;      // FUSE_OVER_IO_URING, 7.42 (Linux 6.14), in flags2
 inline constexpr u32 kMinorOfUring = 42;
+inline constexpr u32 kAllowIdmap = 1u << 8;  // FUSE_ALLOW_IDMAP, 7.41 (Linux 6.12), in flags2
+// FUSE_INVALID_UIDGID. With kAllowIdmap, only requests that create an inode have a uid and a gid.
+inline constexpr u32 kNoCallerId = ~u32{0};
+inline constexpr u32 kHasSyncfs = 1u << 12;  // FUSE_HAS_SYNCFS, in flags2
+inline constexpr u32 kMinorOfSyncfs = 47;
 // Since Linux 6.6, a write past the pages first writes back what a memory map has changed there.
 inline constexpr u32 kMinorOfOrderedWrites = 39;
 // In the flags of OPEN: the file will be executed (the kernel's __FMODE_EXEC).

@@ -96,7 +96,25 @@ Task<void> Session::drop_name(Place place, u32 flags) {
 
 // Makes the kernel ask for the name again. Older kernels drop the name.
 Task<void> Session::forget_name(InodeId parent, std::string name) {
-  return drop_name({parent, std::move(name)}, FUSE_EXPIRE_ONLY);
+  const Place place{parent, std::move(name)};
+  const bool follows_rename = context_.renaming.contains(place);
+  if (follows_rename) expiring_renames_.insert(parent);
+  co_await drop_name(place, FUSE_EXPIRE_ONLY);
+  if (context_.name_trust.directories)
+    context_.dentries.expire(place);
+  else
+    context_.dentries.remove(place);
+  if (!follows_rename) co_return;
+  expiring_renames_.erase(expiring_renames_.find(parent));
+  changed_.notify_all();
+}
+
+// A rename invalidates the directory's attributes, so a path walk asks for them before it uses the renamed
+// dentry. The wait has a limit, because the caller may hold the lock that the invalidation needs.
+Task<void> Session::wait_for_expiring_renames(InodeId directory) {
+  const runtime::Instant deadline = env_.now() + kUnhookWithin;
+  while (expiring_renames_.contains(directory))
+    if (!co_await changed_.wait_until(deadline)) break;
 }
 
 // If the kernel finds a directory under a second name, it moves the directory there. That needs a lock; if a

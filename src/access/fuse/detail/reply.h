@@ -1,10 +1,13 @@
 // The answer of a handler.
 #pragma once
 
+#include <linux/fuse.h>
+
 #include <memory>
 #include <type_traits>
 #include <vector>
 
+#include "access/fuse/detail/cached_owners.h"
 #include "access/fuse/detail/directory_places.h"
 #include "base/buffer.h"
 #include "base/ids.h"
@@ -20,7 +23,19 @@ struct Reply {
   // What the kernel will hold when it has the answer. It is taken back if the answer cannot be given any
   // more.
   std::vector<InodeId> looked_up;
-  std::vector<std::pair<InodeId, u32>> flags;          // meta::InodeFlag of inodes in the answer
+  struct Attributes {
+    InodeId inode{};
+    u32 flags = 0;  // meta::InodeFlag
+    Ownership ownership;
+  };
+  std::vector<Attributes> attributes;
+  struct Name {
+    Place place;
+    InodeId inode{};
+    runtime::Duration valid{0};
+    bool is_directory = false;
+  };
+  std::vector<Name> names;
   std::vector<std::pair<InodeId, Place>> directories;  // directories in the answer, with their names
   std::vector<client::Inode> told;                     // directories whose attributes are in the answer
   client::HandleId opened_file{};
@@ -29,8 +44,15 @@ struct Reply {
       question;  // FileSystem::kernel_waits_for: it lasts until the kernel has taken the answer
 
   void tells(const client::Inode& inode) {
-    flags.emplace_back(inode.id, inode.flags);
+    attributes.push_back({inode.id, inode.flags, Ownership::of(inode)});
     if (inode.type == client::FileType::directory) told.push_back(inode);
+  }
+  void tells_name(Place place, const client::Inode& inode, const fuse_entry_out& entry) {
+    const bool is_directory = inode.type == client::FileType::directory;
+    if (is_directory) directories.emplace_back(inode.id, place);
+    const runtime::Duration valid =
+        std::chrono::seconds(entry.entry_valid) + std::chrono::nanoseconds(entry.entry_valid_nsec);
+    names.push_back({std::move(place), inode.id, valid, is_directory});
   }
   static Reply with_error(int number) {
     Reply reply;

@@ -8,12 +8,14 @@
 
 #include <algorithm>
 #include <cstring>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "meta/operations.h"
 
 namespace claudefs::access::fuse::detail {
 
@@ -33,6 +35,7 @@ struct Request {
   Buffer fixed;
   std::vector<std::string> names;
   Buffer data;
+  std::optional<meta::Caller> substitute;  // goes to the servers instead of the caller: credentials.h
 
   u32 opcode() const { return header.opcode; }
   InodeId node() const { return inode; }

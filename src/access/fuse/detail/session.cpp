@@ -2,6 +2,7 @@
 
 #include <cerrno>
 
+#include "access/fuse/detail/credentials.h"
 #include "access/fuse/detail/negotiate.h"
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/sample.h"
@@ -36,14 +37,7 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
                  client::FileSystem& file_system, SessionOptions options)
     : env_(env),
       device_(std::move(device)),
-      context_{env,
-               file_system,
-               options,
-               {},
-               CallerCache(env, options.groups_of, options.groups_valid, options.speaks_for),
-               {},
-               {},
-               {}},
+      context_{env, file_system, options, {}, CallerCache(env, options), {}, {}, {}},
       changed_(env.executor()),
       scope_(env.executor()) {
   file_system.set_kernel(this);
@@ -145,6 +139,10 @@ Task<void> Session::initialise(Request request) {
     co_await send(request.header.unique, 0, Reply::of(*agreed).pieces);
     co_return;
   }
+  stats_.allows_idmap = (agreed->flags2 & kAllowIdmap) != 0;
+  if ((agreed->flags2 & kHasSyncfs) == 0)
+    log::info("fuse",
+              "the kernel does not pass sync(2) and syncfs(2) to this mount; use fsync, or `sync DIRECTORY`");
   Result<void> queues = prepare_queues(offered);
   if (queues) {
     agreed->flags |= kInitExtended;
@@ -172,6 +170,10 @@ Task<void> Session::serve(Request request, Buffer packet) {
     co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
   if (context_.moved.take_question_after_change(request)) co_await context_.moved.give_way();
   if (context_.moved.note_change(request)) forget_attributes(request.node());
+  if (request.opcode() != FUSE_LOOKUP && request.header.pid != 0)
+    context_.rename_races.reset(request.header.pid);
+  if (request.opcode() == FUSE_GETATTR && !expiring_renames_.empty())
+    co_await wait_for_expiring_renames(request.node());
   Result<Reply> outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
@@ -187,8 +189,10 @@ Task<void> Session::serve(Request request, Buffer packet) {
       co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
   if (context_.options.on_operation)
-    if (const auto sample = sample_of(request, outcome, env_.now() - pending.started))
+    if (auto sample = sample_of(request, outcome, env_.now() - pending.started)) {
+      sample->uid = context_.callers.recent_uid(request.header.pid, request.header.uid);
       context_.options.on_operation(*sample);
+    }
   if (pending.answered) {
     if (outcome) co_await discard(std::move(*outcome));
     co_return;
@@ -200,22 +204,16 @@ Task<void> Session::serve(Request request, Buffer packet) {
 Task<Result<Reply>> Session::dispatch(Request request) {
   const Handler handler = find_handler(request.opcode());
   if (handler == nullptr) co_return Reply::with_error(ENOSYS);
-  const fuse_in_header header = request.header;
-  const std::optional<fuse_in_header> program = context_.moved.program_of(header.pid);
-  if (header.uid == 0 && !program) co_return co_await handler(context_, std::move(request));
-  Result<Reply> outcome = co_await handler(context_, request).result();
-  const bool refused = !outcome && (outcome.error().code == Errc::access_denied ||
-                                    outcome.error().code == Errc::not_permitted);
-  if (refused && program) {  // root may be squashed, so the walk takes the rights of the program that waits
+  const std::optional<fuse_in_header> program = context_.moved.program_of(request.header.pid);
+  if (program) {
+    Result<Reply> outcome = co_await run_with_credentials(context_, handler, request).result();
+    if (!is_denied(outcome)) co_return outcome;
+    // Root may be squashed, so the walk takes the rights of the program that waits.
     request.header.uid = program->uid;
     request.header.gid = program->gid;
     request.header.pid = program->pid;
-    co_return co_await handler(context_, std::move(request));
   }
-  // The caller may have joined another group since we asked for its groups.
-  if (refused && context_.callers.forget(header.pid, header.uid, header.gid))
-    outcome = co_await handler(context_, std::move(request)).result();
-  co_return outcome;
+  co_return co_await run_with_credentials(context_, handler, std::move(request));
 }
 
 Task<void> Session::answer(Request request, Result<Reply> outcome) {
@@ -238,18 +236,13 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
   }
   // Count these before the answer is written, because the kernel may forget them as soon as it has the
   // answer.
-  for (const InodeId inode : outcome->looked_up) context_.lookups.add(inode);
-  for (const auto& [directory, place] : outcome->directories) context_.places.note(directory, place);
-  for (const client::Inode& directory : outcome->told)
-    if (context_.lookups.count_of(directory.id) != 0) context_.held.note(directory);
-  for (const auto& [inode, flags] : outcome->flags)
-    context_.lookups.note_flags(inode, flags, env_.now() + context_.options.attributes_valid);
+  record_reply(context_, request, *outcome);
   if (context_.growing.drops(request.header.pid))
     scope_.spawn(context_.growing.drop_if_late(request.header.pid, this));
   if (outcome->question != nullptr)
     scope_.spawn(context_.growing.keep_until_taken(request.header.pid, std::move(outcome->question)));
   if (co_await send(unique, 0, std::move(outcome->pieces))) co_return;
-  for (const InodeId inode : outcome->looked_up) context_.lookups.forget(inode, 1);
+  for (const InodeId inode : outcome->looked_up) forget_lookups(context_, inode, 1);
   co_await discard(std::move(*outcome));
 }
 

@@ -36,6 +36,7 @@ class FuseSessionTest : public ::testing::Test {
     options.is_being_killed = [this](u32 thread) { return killed_ == thread; };
     options.state_of = [this](u32 thread) { return states_[thread]; };
     options.walk_to = walk_to_;
+    options.kernel_checks_permissions = kernel_checks_permissions_;
     session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
     scope_.spawn(serve());
     initialise();
@@ -55,7 +56,7 @@ class FuseSessionTest : public ::testing::Test {
     header.opcode = opcode;
     header.unique = next_unique_ += 2;
     header.nodeid = node;
-    header.uid = 1000;
+    header.uid = uid_;
     header.gid = 100;
     header.pid = thread_;
     header.len = static_cast<u32>(sizeof(header) + body.size());
@@ -131,6 +132,8 @@ class FuseSessionTest : public ::testing::Test {
   fuse_init_out init_{};
   u64 next_unique_ = 0;
   u32 thread_ = 4711;  // that sends the requests
+  u32 uid_ = 1000;
+  bool kernel_checks_permissions_ = false;
   std::vector<u32> groups_;
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed

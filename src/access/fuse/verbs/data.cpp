@@ -11,12 +11,16 @@ constexpr u64 kOffsetMax = static_cast<u64>(INT64_MAX);
 // One writev takes at most 1024 pieces.
 constexpr std::size_t kPiecesMax = 512;
 
-Task<Result<void>> drop_set_id(Context& context, InodeId inode, client::Caller caller) {
+enum class RootKeepsSetId : bool { no, yes };
+
+Task<Result<void>> drop_set_id(Context& context, const Request& request, InodeId inode, RootKeepsSetId root) {
+  if (root == RootKeepsSetId::yes && request.header.uid == 0) co_return Result<void>();
   const bool possible = co_await context.fs.may_have_set_id(inode);
   if (!possible) co_return Result<void>();
   client::AttributeChange change;
   change.clear_set_id = true;
-  change.caller = std::move(caller);
+  change.caller = caller_of(context, request);
+  if (root == RootKeepsSetId::yes && change.caller.uid == 0) co_return Result<void>();
   co_await context.fs.set_attributes(inode, std::move(change));
   co_return Result<void>();
 }
@@ -51,7 +55,7 @@ Task<Result<Reply>> write(Context& context, Request request) {
     co_return fail(Errc::invalid_argument, "write: less data than announced");
   if (in.offset > kOffsetMax - in.size) co_return fail(Errc::file_too_big, "write: beyond the largest file");
   if ((in.write_flags & FUSE_WRITE_KILL_SUIDGID) != 0)
-    co_await drop_set_id(context, request.node(), caller_of(context, request));
+    co_await drop_set_id(context, request, request.node(), RootKeepsSetId::no);
   Buffer data = request.data.slice(0, in.size);
   // The kernel may have an old idea of where the file ends. But a write-back of its pages says where the
   // bytes belong.
@@ -109,7 +113,7 @@ Task<Result<Reply>> fallocate(Context& context, Request request) {
       co_return fail(Errc::unsupported, "fallocate: collapsing and inserting ranges is not supported");
   }
   // For fallocate the kernel leaves this to us, and does not say whether the caller may keep the bits.
-  if (request.header.uid != 0) co_await drop_set_id(context, request.node(), caller_of(context, request));
+  co_await drop_set_id(context, request, request.node(), RootKeepsSetId::yes);
   co_await context.fs.allocate(client::HandleId{in.fh}, allocate);
   co_return Reply{};
 }
@@ -126,8 +130,7 @@ Task<Result<Reply>> copy_file_range(Context& context, Request request) {
   copy.to_offset = in.off_out;
   // The answer has only 32 bits for the length.
   copy.length = std::min<u64>(in.len, 1u << 30);
-  if (request.header.uid != 0)
-    co_await drop_set_id(context, context.inode_of(in.nodeid_out), caller_of(context, request));
+  co_await drop_set_id(context, request, context.inode_of(in.nodeid_out), RootKeepsSetId::yes);
   const u64 copied = co_await context.fs.copy_range(copy);
   fuse_write_out out{};
   out.size = static_cast<u32>(copied);

@@ -52,8 +52,7 @@ class Listing {
         attributes = entry_of(context_, directory_, entry.name, *entry.attributes);
         reply_.looked_up.push_back(entry.inode);
         reply_.tells(*entry.attributes);
-        if (entry.type == client::FileType::directory)
-          reply_.directories.emplace_back(entry.inode, detail::Place{directory_, entry.name});
+        reply_.tells_name({directory_, entry.name}, *entry.attributes, attributes);
       }
       append(&attributes, sizeof(attributes));
     }

@@ -1,16 +1,34 @@
+#include <cerrno>
+
 #include "access/fuse/detail/in_turn.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
 namespace {
 
-void forget_one(Context& context, InodeId inode, u64 count) {
-  if (!context.lookups.forget(inode, count)) return;
-  context.places.forget(inode);
-  context.moved.forget(inode);
-  context.held.forget(inode);
-  context.growing.forget(inode);
-  context.fs.forget(inode);
+// Returns nothing if the lookup must fail with ESTALE: see RenameRaces.
+Task<Result<std::optional<client::Inode>>> find_child(Context& context, const Request& request) {
+  const detail::RenameRaces::Lookup lookup{
+      request.header.pid, {request.node(), request.names[0]}, context.env.now()};
+  const client::Caller caller = caller_of(context, request);
+  const auto ask = [&] { return context.fs.lookup(lookup.place.parent, lookup.place.name, caller); };
+  client::Inode inode = co_await ask();
+  if (const std::optional<detail::Place> source = context.rename_races.source_of(lookup, inode)) {
+    bool has_moved = true;
+    if (inode.type != client::FileType::directory && inode.nlink > 1) {
+      const Result<client::Inode> other =
+          co_await context.fs.lookup(source->parent, source->name, caller).result();
+      has_moved = other ? other->id != inode.id : other.error().code == Errc::not_found;
+    }
+    if (has_moved) {
+      context.rename_races.restart(lookup, *source);
+      co_return std::optional<client::Inode>();
+    }
+    inode = co_await ask();  // a lease may have been recalled meanwhile
+  }
+  inode = co_await in_turn(context, {request.header.pid}, std::move(inode), ask);
+  context.rename_races.found(lookup, inode.id);
+  co_return std::optional(std::move(inode));
 }
 
 }  // namespace
@@ -29,11 +47,14 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
     const InodeId parent = node.parent.value != 0 ? node.parent : node.id;
     co_return entry_reply(context, request.node(), name, co_await context.fs.get_attributes(parent));
   }
-  const auto ask = [&] { return context.fs.lookup(request.node(), name, caller_of(context, request)); };
-  Result<client::Inode> inode = co_await ask().result();
-  if (inode) inode = co_await in_turn(context, {request.header.pid}, std::move(*inode), ask).result();
-  if (!inode || inode->type != client::FileType::directory) context.places.vacate({request.node(), name});
-  if (inode) co_return entry_reply(context, request.node(), name, *inode);
+  const Result<std::optional<client::Inode>> inode = co_await find_child(context, request).result();
+  if (inode && !*inode) co_return Reply::with_error(ESTALE);
+  if (!inode || (*inode)->type != client::FileType::directory) context.places.vacate({request.node(), name});
+  if (inode) co_return entry_reply(context, request.node(), name, **inode);
+  if (inode.error().code != Errc::access_denied) {  // that may be retried with other credentials
+    context.rename_races.reset(request.header.pid);
+    context.dentries.remove({request.node(), name});
+  }
   if (inode.error().code == Errc::not_found)
     if (std::optional<Reply> absent = absent_reply(context, request.node(), name))
       co_return std::move(*absent);
@@ -41,7 +62,7 @@ Task<Result<Reply>> lookup(Context& context, Request request) {
 }
 
 Task<Result<Reply>> forget(Context& context, Request request) {
-  forget_one(context, request.node(), request.as<fuse_forget_in>().nlookup);
+  forget_lookups(context, request.node(), request.as<fuse_forget_in>().nlookup);
   Reply reply;
   reply.silent = true;
   co_return reply;
@@ -53,7 +74,7 @@ Task<Result<Reply>> batch_forget(Context& context, Request request) {
   for (u64 i = 0; i < count; ++i) {
     fuse_forget_one one{};
     std::memcpy(&one, request.data.data() + i * sizeof(one), sizeof(one));
-    forget_one(context, context.inode_of(one.nodeid), one.nlookup);
+    forget_lookups(context, context.inode_of(one.nodeid), one.nlookup);
   }
   Reply reply;
   reply.silent = true;

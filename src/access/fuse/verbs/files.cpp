@@ -2,6 +2,7 @@
 
 #include <cerrno>
 
+#include "access/fuse/detail/credentials.h"
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/verbs/verbs.h"
 
@@ -42,6 +43,20 @@ fuse_open_out open_out_of(const client::Opened& opened, bool past_cache) {
   return out;
 }
 
+Task<Result<Reply>> created_reply(Context& context, const Request& request, std::string name,
+                                  client::Opened file, bool past_cache) {
+  const Result<client::Inode> inode =
+      co_await assign_to_creator(context, request, file.inode, request.as<fuse_create_in>().mode).result();
+  if (!inode) {
+    (void)co_await context.fs.release(file.handle).result();
+    co_return fail(inode.error());
+  }
+  Reply reply = entry_reply(context, request.node(), name, *inode);
+  reply.add(open_out_of(file, past_cache));
+  reply.opened_file = file.handle;
+  co_return reply;
+}
+
 }  // namespace
 
 Task<Result<Reply>> open(Context& context, Request request) {
@@ -58,16 +73,13 @@ Task<Result<Reply>> open(Context& context, Request request) {
 Task<Result<Reply>> create(Context& context, Request request) {
   const auto in = request.as<fuse_create_in>();
   client::OpenFlags flags = for_new_file(context, flags_of(context, in.flags, in.open_flags));
-  flags.caller = caller_of(context, request);
-  client::NewNode node;
-  node.parent = request.node();
-  node.name = request.names[0];
-  node.mode = static_cast<u16>(in.mode & 07777);
-  node.umask = static_cast<u16>(in.umask & 0777);
-  node.caller = flags.caller;
+  const client::NewNode node = new_node_of(context, request, in.mode, in.umask);
+  flags.caller = node.caller;
   Result<client::Opened> made = co_await context.fs.create_file(node, flags).result();
   if (!made && made.error().code == Errc::exists && (in.flags & O_EXCL) == 0) {
     // Another client made the file between the kernel's lookup and this request, so this is a plain open.
+    // The kernel has not checked that, so substitute credentials must not be used for it.
+    if (request.substitute) co_return Reply::with_error(ESTALE);
     const client::Inode present = co_await context.fs.lookup(node.parent, node.name, node.caller);
     if (present.type == client::FileType::directory) co_return fail(Errc::is_directory, node.name);
     // The kernel accepts only a regular file here. ESTALE makes it look the name up again, and then it
@@ -76,28 +88,18 @@ Task<Result<Reply>> create(Context& context, Request request) {
     made = co_await context.fs.open(present.id, flags).result();
   }
   if (!made) co_return fail(std::move(made.error()));
-  Reply reply = entry_reply(context, node.parent, node.name, made->inode);
-  reply.add(open_out_of(*made, flags.past_cache));
-  reply.opened_file = made->handle;
-  co_return reply;
+  co_return co_await created_reply(context, request, node.name, std::move(*made), flags.past_cache);
 }
 
 Task<Result<Reply>> tmpfile(Context& context, Request request) {
   const auto in = request.as<fuse_create_in>();
   client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   flags.truncate = false;
-  flags.caller = caller_of(context, request);
-  client::NewNode node;
-  node.parent = request.node();
-  node.mode = static_cast<u16>(in.mode & 07777);
-  node.umask = static_cast<u16>(in.umask & 0777);
-  node.caller = flags.caller;
+  client::NewNode node = new_node_of(context, request, in.mode, in.umask);
+  flags.caller = node.caller;
   const bool linkable = (in.flags & O_EXCL) == 0;
   const client::Opened made = co_await context.fs.create_unnamed(std::move(node), flags, linkable);
-  Reply reply = entry_reply(context, request.node(), {}, made.inode);
-  reply.add(open_out_of(made, flags.past_cache));
-  reply.opened_file = made.handle;
-  co_return reply;
+  co_return co_await created_reply(context, request, "", made, flags.past_cache);
 }
 
 Task<Result<Reply>> release(Context& context, Request request) {

@@ -20,8 +20,14 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
   rename.caller = caller_of(context, request);
   const detail::Place from{rename.old_parent, rename.old_name};
   const detail::Place to{rename.new_parent, rename.new_name};
-  co_await context.fs.rename(std::move(rename));
-  context.places.moved(from, to, mode == meta::RenameMode::exchange);
+  const bool exchange = mode == meta::RenameMode::exchange;
+  std::vector targets(1, context.renaming.insert(to));
+  if (exchange) targets.push_back(context.renaming.insert(from));
+  const Result<void> renamed = co_await context.fs.rename(std::move(rename)).result();
+  for (const auto target : targets) context.renaming.erase(target);
+  if (!renamed) co_return fail(renamed.error());
+  context.places.moved(from, to, exchange);
+  context.dentries.rename(from, to, exchange, context.env.now());
   co_return Reply{};
 }
 
@@ -29,13 +35,15 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
 
 Task<Result<Reply>> unlink(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
-  co_await context.fs.unlink(request.node(), std::move(request.names[0]), caller);
+  co_await context.fs.unlink(request.node(), request.names[0], caller);
+  context.dentries.remove({request.node(), request.names[0]});
   co_return Reply{};
 }
 
 Task<Result<Reply>> rmdir(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
-  co_await context.fs.remove_directory(request.node(), std::move(request.names[0]), caller);
+  co_await context.fs.remove_directory(request.node(), request.names[0], caller);
+  context.dentries.remove({request.node(), request.names[0]});
   co_return Reply{};
 }
 

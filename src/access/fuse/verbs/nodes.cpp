@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include "access/fuse/detail/credentials.h"
 #include "access/fuse/detail/in_turn.h"
 #include "access/fuse/verbs/verbs.h"
 
@@ -24,15 +25,12 @@ client::FileType type_of(u32 mode) {
   }
 }
 
-client::NewNode node_of(Context& context, Request& request, client::FileType type, u32 mode, u32 umask) {
-  client::NewNode node;
-  node.parent = request.node();
-  node.name = std::move(request.names[0]);
-  node.type = type;
-  node.mode = static_cast<u16>(mode & 07777);
-  node.umask = static_cast<u16>(umask & 0777);
-  node.caller = caller_of(context, request);
-  return node;
+Task<Result<Reply>> create_node(Context& context, const Request& request, client::NewNode node, u32 mode) {
+  const bool is_directory = node.type == client::FileType::directory;
+  client::Inode inode =
+      co_await (is_directory ? context.fs.make_directory(node) : context.fs.make_node(node));
+  inode = co_await assign_to_creator(context, request, std::move(inode), mode);
+  co_return entry_reply(context, node.parent, node.name, inode);
 }
 
 }  // namespace
@@ -42,24 +40,24 @@ Task<Result<Reply>> mknod(Context& context, Request request) {
   const client::FileType type = type_of(in.mode);
   if (type == client::FileType::none)
     co_return fail(Errc::invalid_argument, "mknod: not a type that can be made");
-  client::NewNode node = node_of(context, request, type, in.mode, in.umask);
+  client::NewNode node = new_node_of(context, request, in.mode, in.umask);
+  node.type = type;
   node.rdev = in.rdev;
-  const client::Inode inode = co_await context.fs.make_node(node);
-  co_return entry_reply(context, node.parent, node.name, inode);
+  co_return co_await create_node(context, request, std::move(node), in.mode);
 }
 
 Task<Result<Reply>> mkdir(Context& context, Request request) {
   const auto in = request.as<fuse_mkdir_in>();
-  client::NewNode node = node_of(context, request, client::FileType::directory, in.mode, in.umask);
-  const client::Inode inode = co_await context.fs.make_directory(node);
-  co_return entry_reply(context, node.parent, node.name, inode);
+  client::NewNode node = new_node_of(context, request, in.mode, in.umask);
+  node.type = client::FileType::directory;
+  co_return co_await create_node(context, request, std::move(node), in.mode);
 }
 
 Task<Result<Reply>> symlink(Context& context, Request request) {
-  client::NewNode node = node_of(context, request, client::FileType::symlink, 0777, 0);
+  client::NewNode node = new_node_of(context, request, 0777, 0);
+  node.type = client::FileType::symlink;
   node.target = std::move(request.names[1]);
-  const client::Inode inode = co_await context.fs.make_node(node);
-  co_return entry_reply(context, node.parent, node.name, inode);
+  co_return co_await create_node(context, request, std::move(node), 0777);
 }
 
 Task<Result<Reply>> readlink(Context& context, Request request) {

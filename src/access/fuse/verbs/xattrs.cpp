@@ -65,7 +65,9 @@ Task<Result<Reply>> listxattr(Context& context, Request request) {
   const std::vector<std::string> names =
       co_await context.fs.list_xattrs(request.node(), caller_of(context, request));
   std::string all;
+  request.substitute.reset();  // the kernel does not filter the list, so the real caller counts
   for (const std::string& name : names) {
+    if (name.starts_with("trusted.") && caller_of(context, request).uid != 0) continue;
     all += name;
     all += '\0';
   }

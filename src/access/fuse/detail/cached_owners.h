@@ -1,0 +1,61 @@
+// The owner and mode of each inode as the kernel last got them, which is what its permission checks use.
+#pragma once
+
+#include <optional>
+
+#include "base/id_map.h"
+#include "client/types.h"
+#include "runtime/env.h"
+
+namespace claudefs::access::fuse::detail {
+
+struct Ownership {
+  u32 uid = 0;
+  u32 gid = 0;
+  u16 mode = 0;
+  static Ownership of(const client::Inode& inode) { return {inode.uid, inode.gid, inode.mode}; }
+  bool operator==(const Ownership&) const = default;
+};
+
+class CachedOwners {
+ public:
+  explicit CachedOwners(runtime::Env& env) : env_(env) {}
+
+  // `thread` gets the reply.
+  void set(InodeId inode, const Ownership& ownership, u32 thread) {
+    const auto [at, is_new] = rows_.try_emplace(inode);
+    Row& row = at->second;
+    if (!is_new && row.ownership.uid != ownership.uid) {
+      row.unsettled_until = env_.now() + std::chrono::seconds(2);
+      row.thread = thread;
+    }
+    row.ownership = ownership;
+  }
+  std::optional<Ownership> find(InodeId inode) const {
+    const auto at = rows_.find(inode);
+    return at == rows_.end() ? std::nullopt : std::optional(at->second.ownership);
+  }
+  // If the kernel has only just learned of a new owner, returns the thread that did. A request of another
+  // thread may have been checked against the previous owner.
+  std::optional<u32> change_seen_by(InodeId inode) const {
+    const auto at = rows_.find(inode);
+    if (at == rows_.end() || env_.now() >= at->second.unsettled_until) return std::nullopt;
+    return at->second.thread;
+  }
+  // Call this for a request that holds the inode's lock: later ones are checked after it.
+  void settle(InodeId inode) {
+    if (const auto at = rows_.find(inode); at != rows_.end()) at->second.unsettled_until = {};
+  }
+  void forget(InodeId inode) { rows_.erase(inode); }
+
+ private:
+  struct Row {
+    Ownership ownership;
+    u32 thread = 0;
+    runtime::Instant unsettled_until{};
+  };
+  runtime::Env& env_;
+  IdMap<InodeId, Row> rows_;
+};
+
+}  // namespace claudefs::access::fuse::detail

@@ -1,0 +1,278 @@
+#include "access/fuse/detail/credentials.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "access/fuse/detail/newer.h"
+#include "access/fuse/detail/permission_facts.h"
+#include "base/mutant.h"
+#include "meta/acl.h"
+#include "meta/squash.h"
+
+namespace claudefs::access::fuse::detail {
+namespace {
+
+struct InodeAccess {
+  client::Inode inode;
+  std::optional<std::string> acl;
+  bool allows(const client::Caller& caller, meta::Access access) const {
+    return meta::allows(inode, acl, caller, access);
+  }
+};
+
+Task<Result<InodeAccess>> read_inode_access(client::FileSystem& fs, InodeId inode) {
+  InodeAccess out;
+  out.inode = co_await fs.get_attributes(inode);
+  if ((out.inode.flags & meta::kHasAccessAcl) == 0) co_return out;
+  const Result<Buffer> acl = co_await fs.get_xattr(inode, std::string(meta::kAccessAcl)).result();
+  if (!acl && acl.error().code != Errc::no_data) co_return fail(acl.error());
+  if (acl) out.acl = std::string(acl->text());
+  co_return out;
+}
+
+void add_groups_of(const InodeAccess& access, client::Caller& caller) {
+  caller.groups.push_back(access.inode.gid);
+  if (const Result<meta::Acl> acl = meta::Acl::parse(access.acl.value_or("")))
+    for (const meta::Acl::Entry& entry : acl->entries())
+      if (entry.tag == meta::Acl::kGroup) caller.groups.push_back(entry.id);
+}
+
+bool is_created_by_root(const Request& request) {
+  return request.substitute && request.substitute->uid != request.header.uid;
+}
+
+// One request that the servers check.
+class CheckedRequest {
+ public:
+  CheckedRequest(Context& context, Handler handler, Request request, const PermissionFacts& facts)
+      : context_(context), handler_(handler), request_(std::move(request)), facts_(facts) {}
+  Task<Result<Reply>> run();
+
+ private:
+  Task<Result<Reply>> run_as(std::optional<client::Caller> substitute);
+  Task<Result<Reply>> run_as_caller();
+  Task<Result<Reply>> run_opendir();
+  Task<Result<Reply>> run_privileged(Error denial);
+  Task<Result<void>> check_squashed_search();
+  Task<Result<client::Caller>> with_granting_groups();
+  client::Caller privileged_caller(const Ownership& cached) const;
+  Task<Result<bool>> can_skip_caller();
+  Task<Result<bool>> is_current(InodeId inode, bool owner_matters);
+  Task<Result<bool>> is_kernel_check_current();
+  bool may_predate_owner_change(InodeId inode) const;
+
+  bool may_act_as_root() const { return !context_.fs.options().squash_root && !context_.options.speaks_for; }
+  bool is_squashed() const {
+    const u32 uid = request_.header.uid;
+    return (uid == 0 && context_.fs.options().squash_root) ||
+           (uid != kNoCallerId && context_.options.speaks_for && !context_.options.speaks_for(uid));
+  }
+  bool may_be_sticky(InodeId directory) const {
+    const std::optional<Ownership> cached = context_.owners.find(directory);
+    return !cached || (cached->mode & S_ISVTX) != 0;
+  }
+  // For a request with names, these are their directories, in the same order.
+  std::vector<InodeId> inodes() const {
+    if (!facts_.target_directory) return {request_.node()};
+    return {request_.node(), context_.inode_of(*facts_.target_directory)};
+  }
+
+  Context& context_;
+  Handler handler_;
+  Request request_;
+  PermissionFacts facts_;
+};
+
+Task<Result<Reply>> CheckedRequest::run() {
+  if (!context_.options.kernel_checks_permissions) co_return co_await run_as_caller();
+  if (is_squashed()) {
+    co_await check_squashed_search();
+    co_return co_await run_as(std::nullopt);
+  }
+  if (request_.opcode() == FUSE_OPENDIR) co_return co_await run_opendir();
+  if (const std::optional<Ownership> cached = context_.owners.find(request_.node());
+      cached && co_await can_skip_caller()) {
+    Result<Reply> outcome = co_await run_as(privileged_caller(*cached)).result();
+    if (!is_denied(outcome)) co_return outcome;
+  }
+  Result<Reply> outcome = co_await run_as_caller().result();
+  // Thread 0 is outside our PID namespace, so its groups are unknown. An ID mapping changes them, too.
+  const bool groups_may_help = may_act_as_root() ? facts_.creates : request_.header.pid == 0;
+  if (is_denied(outcome) && groups_may_help)
+    outcome = co_await run_as(co_await with_granting_groups()).result();
+  if (!is_denied(outcome) || !may_act_as_root()) co_return outcome;
+  co_return co_await run_privileged(outcome.error());
+}
+
+Task<Result<Reply>> CheckedRequest::run_as(std::optional<client::Caller> substitute) {
+  Request attempt = request_;
+  attempt.substitute = std::move(substitute);
+  return handler_(context_, std::move(attempt));
+}
+
+Task<Result<Reply>> CheckedRequest::run_as_caller() {
+  std::optional<client::Caller> member;
+  // The kernel has cleared the set-group-ID bit of a chmod if the caller may not set it.
+  const std::optional<Ownership> cached = context_.owners.find(request_.node());
+  if (facts_.sets_set_id && cached && context_.options.kernel_checks_permissions) {
+    member = caller_of(context_, request_);
+    member->groups.push_back(cached->gid);
+  }
+  Result<Reply> outcome = co_await run_as(member).result();
+  // The caller may have joined another group since we read its groups.
+  const fuse_in_header& header = request_.header;
+  if (is_denied(outcome) && context_.callers.forget(header.pid, header.uid, header.gid))
+    outcome = co_await run_as(std::nullopt).result();
+  co_return outcome;
+}
+
+// The servers check only at the first read, which is too late to try other credentials.
+Task<Result<Reply>> CheckedRequest::run_opendir() {
+  if (may_act_as_root()) co_return co_await run_as(client::Caller());
+  client::Caller caller = caller_of(context_, request_);
+  if (request_.header.pid == 0) {
+    const InodeAccess directory = co_await read_inode_access(context_.fs, request_.node());
+    if (!directory.allows(caller, meta::kMayRead)) add_groups_of(directory, caller);
+  }
+  co_return co_await run_as(std::move(caller));
+}
+
+// The kernel has allowed what the servers deny. Either the caller has rights that we cannot see, or the
+// kernel has used stale attributes.
+Task<Result<Reply>> CheckedRequest::run_privileged(Error denial) {
+  const client::Inode inode = co_await context_.fs.get_attributes(request_.node());
+  if (co_await is_kernel_check_current() ||
+      CFS_MUTANT(fuse_trusts_stale_owner, "fuse: a former owner may still change a file"))
+    co_return co_await run_as(privileged_caller(Ownership::of(inode)));
+  const std::optional<ThreadIdentity> thread = context_.callers.identity_of(request_.header.pid);
+  if (thread && !thread->has_capabilities) co_return fail(std::move(denial));
+  co_return Reply::with_error(ESTALE);  // Linux refreshes the path and checks again
+}
+
+// The kernel does not know that this caller is nobody, and cached names never reach the servers' check.
+Task<Result<void>> CheckedRequest::check_squashed_search() {
+  std::vector<Place> places;
+  if (request_.opcode() == FUSE_LOOKUP && request_.names[0] != "." && request_.names[0] != "..")
+    places.push_back({request_.node(), request_.names[0]});
+  if (request_.opcode() == FUSE_OPEN || request_.opcode() == FUSE_OPENDIR)
+    places = context_.dentries.places_of(request_.node());
+  if (places.empty()) co_return Result<void>();
+  const client::Caller nobody{meta::kNobody, meta::kNobody, {}};
+  for (const Place& place : places) {
+    const Result<InodeAccess> parent = co_await read_inode_access(context_.fs, place.parent).result();
+    if (!parent || parent->allows(nobody, meta::kMayExecute)) co_return Result<void>();
+  }
+  co_return fail(Errc::access_denied, "a squashed user may not search this directory");
+}
+
+// Adds every group through which the kernel may have granted the request.
+Task<Result<client::Caller>> CheckedRequest::with_granting_groups() {
+  client::Caller caller = caller_of(context_, request_);
+  if (facts_.new_gid) caller.groups.push_back(*facts_.new_gid);
+  std::vector<InodeId> involved = inodes();
+  // Moving a directory needs write permission on it.
+  for (std::size_t i = 0; facts_.target_directory && i < request_.names.size(); ++i)
+    if (const Dentry* named = context_.dentries.find({involved[i], request_.names[i]}))
+      involved.push_back(named->inode);
+  for (const InodeId inode : involved) add_groups_of(co_await read_inode_access(context_.fs, inode), caller);
+  co_return caller;
+}
+
+// Prefers the owner to root: the servers then deny the change atomically if the owner is another by now.
+client::Caller CheckedRequest::privileged_caller(const Ownership& cached) const {
+  if (facts_.creates) return {0, request_.header.gid, {}};
+  if (!facts_.needs_owner || facts_.new_uid.value_or(cached.uid) != cached.uid) return {};
+  return {cached.uid, cached.gid, {facts_.new_gid.value_or(cached.gid)}};
+}
+
+// A request without a uid costs a read of /proc. That is needless where the kernel's check is conclusive.
+Task<Result<bool>> CheckedRequest::can_skip_caller() {
+  if (request_.header.uid != kNoCallerId || !may_act_as_root() || facts_.creates) co_return false;
+  const Ownership cached = context_.owners.find(request_.node()).value_or(Ownership());
+  if (facts_.may_clear_set_gid && (cached.mode & S_ISGID) != 0) co_return false;
+  if (facts_.removes_names)
+    co_return std::ranges::none_of(inodes(), [this](InodeId directory) { return may_be_sticky(directory); });
+  if (facts_.needs_owner && may_predate_owner_change(request_.node())) co_return false;
+  if (facts_.new_uid.value_or(cached.uid) == cached.uid) co_return true;
+  co_return co_await is_current(request_.node(), false);
+}
+
+bool CheckedRequest::may_predate_owner_change(InodeId inode) const {
+  const std::optional<u32> thread = context_.owners.change_seen_by(inode);
+  if (!thread) return false;
+  // Threads outside our PID namespace all look alike. They pass only with changes that the previous owner
+  // could have made just before the chown, to the same effect.
+  return *thread != request_.header.pid || (*thread == 0 && (facts_.sets_set_id || facts_.new_uid));
+}
+
+Task<Result<bool>> CheckedRequest::is_current(InodeId inode, bool owner_matters) {
+  const std::optional<Ownership> cached = context_.owners.find(inode);
+  if (owner_matters && may_predate_owner_change(inode)) {
+    context_.owners.settle(inode);
+    co_return false;
+  }
+  const client::Inode now = co_await context_.fs.get_attributes(inode);
+  // Only an inode that the mount's previous process gave to the kernel is unknown.
+  co_return !cached || *cached == Ownership::of(now);
+}
+
+Task<Result<bool>> CheckedRequest::is_kernel_check_current() {
+  const std::vector<InodeId> checked = inodes();
+  for (std::size_t i = 0; i < checked.size(); ++i) {
+    if (!co_await is_current(checked[i], facts_.needs_owner)) co_return false;
+    if (!facts_.removes_names || !may_be_sticky(checked[i])) continue;
+    const Result<client::Inode> named = co_await context_.fs.lookup(checked[i], request_.names[i]).result();
+    if (!named && named.error().code == Errc::not_found) continue;
+    const Dentry* cached = context_.dentries.find({checked[i], request_.names[i]});
+    if (!named || cached == nullptr || cached->inode != named->id) co_return false;
+    if (!co_await is_current(named->id, true)) co_return false;
+  }
+  co_return true;
+}
+
+Task<Result<Reply>> run_checked(CheckedRequest request) { co_return co_await request.run(); }
+
+}  // namespace
+
+bool is_denied(const Result<Reply>& outcome) {
+  return !outcome &&
+         (outcome.error().code == Errc::access_denied || outcome.error().code == Errc::not_permitted);
+}
+
+Task<Result<Reply>> run_with_credentials(Context& context, Handler handler, Request request) {
+  const PermissionFacts facts = permission_facts(request);
+  const bool is_root = request.header.uid == 0 && !context.fs.options().squash_root;
+  if (!facts.is_checked || is_root) return handler(context, std::move(request));
+  return run_checked(CheckedRequest(context, handler, std::move(request), facts));
+}
+
+client::NewNode new_node_of(Context& context, const Request& request, u32 mode, u32 umask) {
+  client::NewNode node;
+  node.parent = request.node();
+  if (request.opcode() != kTmpfile) node.name = request.names[0];
+  // The inode must not be set-user-ID while root owns it.
+  node.mode = static_cast<u16>(mode & (is_created_by_root(request) ? 01777 : 07777));
+  node.umask = static_cast<u16>(umask & 0777);
+  node.caller = caller_of(context, request);
+  return node;
+}
+
+Task<Result<client::Inode>> assign_to_creator(Context& context, const Request& request, client::Inode inode,
+                                              u32 mode) {
+  if (!is_created_by_root(request)) co_return inode;
+  client::AttributeChange change;
+  change.uid = request.header.uid;
+  const u32 set_id = mode & (inode.gid == request.header.gid ? S_ISUID | S_ISGID : S_ISUID);
+  if (set_id != 0) change.mode = static_cast<u16>(inode.mode | set_id);
+  Result<client::Inode> assigned = co_await context.fs.set_attributes(inode.id, change).result();
+  if (assigned || request.opcode() == kTmpfile) co_return assigned;
+  if (inode.type == client::FileType::directory)
+    (void)co_await context.fs.remove_directory(request.node(), request.names[0], change.caller).result();
+  else
+    (void)co_await context.fs.unlink(request.node(), request.names[0], change.caller).result();
+  co_return assigned;
+}
+
+}  // namespace claudefs::access::fuse::detail

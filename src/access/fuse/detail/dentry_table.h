@@ -1,0 +1,40 @@
+// The positive dentries that the kernel has, as far as our replies tell. The kernel may have evicted some.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "access/fuse/detail/directory_places.h"
+#include "runtime/env.h"
+
+namespace claudefs::access::fuse::detail {
+
+struct Dentry {
+  InodeId inode{};
+  runtime::Instant replied_at{};
+  std::optional<runtime::Instant> cached_until;  // nothing: every use of it begins with a lookup
+};
+
+class DentryTable {
+ public:
+  const Dentry* find(const Place& place) const;
+  // The most recent few: a file may have thousands of links.
+  std::vector<Place> places_of(InodeId inode) const;
+
+  void set(Place place, const Dentry& dentry);
+  void expire(const Place& place);
+  std::optional<Dentry> remove(const Place& place);
+  void rename(const Place& from, const Place& to, bool exchange, runtime::Instant now);
+  void forget(InodeId inode);
+
+ private:
+  using ByInode = std::multimap<InodeId, const Place*>;
+  struct Row {
+    Dentry dentry;
+    ByInode::iterator index;
+  };
+  std::map<Place, Row> rows_;
+  ByInode by_inode_;
+};
+
+}  // namespace claudefs::access::fuse::detail
