@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "admin/activity.h"
 #include "app/client_metrics.h"
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
@@ -15,6 +16,7 @@
 #include "app/process.h"
 #include "app/signals.h"
 #include "app/thread_states.h"
+#include "app/unmount_sync.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
@@ -34,6 +36,7 @@ struct Mount {
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
   std::unique_ptr<client::ClusterMount> client;
+  admin::ActivityMeter activity;
   std::unique_ptr<access::fuse::FuseSession> session;
   MetricsPage metrics;
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
@@ -42,12 +45,15 @@ struct Mount {
   int fuse = -1;                       // another descriptor of the same /dev/fuse, to hand over
   bool owns_session = !options.taken;  // else another process does, and this one must not end it
   bool hands_over = false;
+  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
+  Result<void> umount8_sync;
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
   runtime::Scope background;
   // The loop must go on until it has ended: see detach().
   runtime::Scope unmounting;
+  runtime::Scope unmount_requests;
 
   Mount(runtime::Reactor& r, MountDaemonOptions o)
       : reactor(r),
@@ -55,13 +61,14 @@ struct Mount {
         metrics(metrics_parts(*this)),
         started(r.env().executor()),
         background(r.env().executor()),
-        unmounting(r.env().executor()) {}
+        unmounting(r.env().executor()),
+        unmount_requests(r.env().executor()) {}
 };
 
 // A program that runs for days must not fail because the cluster was away for an hour, so operations wait
 // until somebody interrupts them.
 constexpr runtime::Duration kForever = std::chrono::hours(24 * 365);
-// After the mount was told to stop, operations wait only this long.
+// Once all writes are durable or abandoned, operations of an ending mount wait only this long.
 constexpr runtime::Duration kLastPatience = std::chrono::seconds(10);
 
 client::ClusterMount::Settings settings_of(const Mount& mount) {
@@ -117,7 +124,6 @@ runtime::Task<void> detach_and_close(Mount& mount) {
 void request_stop(Mount& mount, int signal) {
   log::info("mount", "unmounting", {log::kv("signal", signal)});
   mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
-  mount.client->set_patience(kLastPatience);
   if (!mount.device.empty()) mount.unmounting.spawn(detach_and_close(mount));
 }
 
@@ -151,7 +157,8 @@ runtime::Task<Result<void>> find_cluster(Mount& mount) {
   runtime::Env& env = mount.reactor.env();
   runtime::Scope starting(env.executor());  // its destructor cancels a start that is still under way
   starting.spawn(start_client(mount));
-  const runtime::Duration limit = mount.options.connect_within;
+  // With 0 the client asks the nodes only once, but that attempt needs time too.
+  const runtime::Duration limit = mount.options.connect_within == 0s ? 30s : mount.options.connect_within;
   std::optional<Result<void>> done = co_await mount.started.wait_until(env.now() + limit);
   if (done) co_return std::move(*done);
   co_return fail(Errc::unavailable,
@@ -179,6 +186,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     if (at->disk_cache) disk_cache = at->disk_cache->stats();
     collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
                    set);
+    at->activity.collect(at->options.volume, set);
   };
   // Several mounts on one machine are normal.
   return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
@@ -233,6 +241,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
 
 runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
   MountHandover out = describe(mount.options, metrics);
+  out.allows_idmap = mount.session->stats().allows_idmap;
   co_await mount.client->files().sync_all();  // so that programs wait for little
   out.kernel = co_await mount.session->hand_over();
   Result<client::Handover> files = co_await mount.client->files().hand_over().result();
@@ -276,21 +285,37 @@ bool is_mounted(const Mount& mount) {
   return !mount.device.empty() && ::poll(&device, 1, 0) <= 0;
 }
 
-void refuse_handover(int connection) {
-  (void)send_handover(connection, -1,
-                      {.refused = "another `claudefs mount --replace` is taking this mount: wait for it"});
+void refuse_handover(int connection, std::string reason) {
+  (void)send_handover(connection, -1, {.refused = std::move(reason)});
   ::close(connection);
+}
+
+void accept_unmount(Mount& mount, const AskedMount& asked) {
+  if (asked.question.unmount == UnmountRequest::abandon) {
+    mount.abandoned = true;
+    mount.client->set_patience(kLastPatience);
+  }
+  mount.unmount_requests.spawn(serve_unmount(mount.reactor.env(), mount.client->files(), &mount.abandoned,
+                                             asked.connection, std::exchange(mount.umount8_sync, {})));
 }
 
 void open_socket(Mount& mount) {
   Mount* at = &mount;
   mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
-    if (!is_mounted(*at) || (asked.question.hand_over && !asked.may_take_over))
+    const bool unmounts = asked.question.unmount != UnmountRequest::none;
+    if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
       ::close(asked.connection);
+    else if (unmounts)
+      accept_unmount(*at, asked);
     else if (!asked.question.hand_over)
       at->background.spawn(answer_user(*at, std::move(asked)));
+    else if (at->session->stats().allows_idmap && !asked.question.supports_idmap)
+      refuse_handover(
+          asked.connection,
+          "this mount allows ID mapping, which the older release cannot serve: unmount, and mount again");
     else if (std::exchange(at->hands_over, true))
-      refuse_handover(asked.connection);
+      refuse_handover(asked.connection,
+                      "another `claudefs mount --replace` is taking this mount: wait for it");
     else
       at->background.spawn(hand_over(*at, asked.connection));
   });
@@ -356,6 +381,29 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   mount.session->close();
 }
 
+// If the statfs of umount(8) fails, it runs our helper, which must report the same error.
+runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
+  mount.umount8_sync =
+      co_await sync_until_durable(mount.reactor.env(), mount.client->files(), &mount.abandoned).result();
+  co_return mount.umount8_sync;
+}
+
+void connect_session_options(Mount& mount) {
+  access::fuse::SessionOptions& session = mount.options.session;
+  session.kernel_release = kernel_release();
+  session.page_bytes = static_cast<u32>(::sysconf(_SC_PAGESIZE));
+  session.kernel_checks_permissions = mount.options.mount.default_permissions;
+  session.groups_of = groups_of_thread;
+  session.identity_of = identity_of_thread;
+  session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
+  session.state_of = state_of_thread;
+  session.walk_to = [&mount](std::vector<std::string> names) {
+    return start_walk(mount.options.mount, mount.device, std::move(names));
+  };
+  session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
+  session.before_unmount = [&mount] { return sync_for_umount8(mount); };
+}
+
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
   co_await open_metrics(mount);
@@ -372,13 +420,10 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
                access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
     mount.device = here->device;
   runtime::Env& env = mount.reactor.env();
-  mount.options.session.kernel_release = kernel_release();
-  mount.options.session.groups_of = groups_of_thread;
-  mount.options.session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
-  mount.options.session.state_of = state_of_thread;
-  mount.options.session.walk_to = [&mount](std::vector<std::string> names) {
-    return start_walk(mount.options.mount, mount.device, std::move(names));
-  };
+  connect_session_options(mount);
+  mount.background.spawn(mount.activity.report(
+      {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
+       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; }}));
   mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
                                                     mount.client->files(), mount.options.session);
   if (taken) mount.session->take_over(taken->handover.kernel);
@@ -398,6 +443,31 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   mount.device.clear();
   mount.watchdog.reset();  // nobody answers any more, so a notice could wait for ever
   co_return served;
+}
+
+runtime::Task<void> report_pending_writes(Mount& mount) {
+  for (runtime::Duration delay = 3s;; delay = 60s) {
+    co_await mount.reactor.env().executor().sleep(delay);
+    log::warn(
+        "mount",
+        "unmounted, but writes are not durable yet: this process stays until they are; SIGKILL discards them",
+        {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
+  }
+}
+
+// Programs were told that these writes succeeded, so no outage is a reason to exit without them.
+runtime::Task<Result<void>> drain_and_stop(Mount& mount) {
+  Result<void> drained;
+  if (mount.session && !mount.abandoned) {
+    runtime::Scope reporting(mount.reactor.env().executor());
+    reporting.spawn(report_pending_writes(mount));
+    drained =
+        co_await sync_until_durable(mount.reactor.env(), mount.client->files(), &mount.abandoned).result();
+    mount.client->set_patience(kLastPatience);
+  }
+  co_await mount.unmount_requests.join();
+  co_await mount.client->stop();
+  co_return drained;
 }
 }  // namespace
 
@@ -421,7 +491,8 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   co_await close_socket(mount);
   if (mount.fuse >= 0) ::close(mount.fuse);
   Result<void> flushed;
-  if (mount.owns_session) flushed = co_await mount.client->stop().result();
+  if (mount.owns_session) flushed = co_await drain_and_stop(mount).result();
+  co_await mount.unmount_requests.join();
   if (mount.disk_cache) co_await mount.disk_cache->stop();
   reactor.on_signal(nullptr);
   co_await mount.unmounting.join();

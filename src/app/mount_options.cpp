@@ -83,6 +83,7 @@ const Setting kSettings[] = {
     {"allow_root", [](MountSettings& s, const std::string&) { s.only_owner = true; }},
     {"kernel_writeback", [](MountSettings& s, const std::string&) { s.kernel_writeback = true; }},
     {"root_squash", [](MountSettings& s, const std::string&) { s.squash_root = true; }},
+    {"no_idmap", [](MountSettings& s, const std::string&) { s.idmap = false; }},
     {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
     {"names", [](MountSettings& s, const std::string& value) { s.names = value; }},
     {"uring", [](MountSettings& s, const std::string& value) { s.uring = value; }},
@@ -164,7 +165,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
     }
   return fail(Errc::invalid_argument,
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
-                          "kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
+                          "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
                           "cache-dir=, cache-size=, log-file=",
                           text));
 }

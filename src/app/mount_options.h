@@ -17,6 +17,7 @@ struct MountSettings {
   bool only_owner = false;    // allow_root: only the user who mounts, and root, have access
   bool allow_others = false;  // the user asked for it by name
   bool kernel_writeback = false;
+  bool idmap = true;
   bool squash_root = false;
   bool keep_removed = true;  // in the trash
   unsigned read_bytes_max = 1u << 20;

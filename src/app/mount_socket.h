@@ -15,12 +15,18 @@
 
 namespace claudefs::app {
 
+enum class UnmountRequest : u8 { none = 0, sync = 1, abandon = 2 };  // app/unmount_sync.h
+
 struct MountQuestion {     // fields are only ever appended: the two processes may be of different releases
   bool hand_over = false;  // else `quota` or `flash`, if that is asked, or `trash`
   TrashQuestion trash;
   QuotaQuestion quota;
   FlashQuestion flash;
-  static auto fields(auto& self) { return std::tie(self.hand_over, self.trash, self.quota, self.flash); }
+  UnmountRequest unmount = UnmountRequest::none;  // takes precedence over the rest
+  bool supports_idmap = false;  // with `hand_over`: the new process can serve requests without a uid
+  static auto fields(auto& self) {
+    return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap);
+  }
 };
 struct MountAnswer {  // to a question of a user
   Errc code = Errc::ok;
@@ -28,8 +34,9 @@ struct MountAnswer {  // to a question of a user
   TrashAnswer trash;
   std::string quota;
   FlashAnswer flash;
+  bool unmount_accepted = false;  // an older release ignores MountQuestion::unmount
   static auto fields(auto& self) {
-    return std::tie(self.code, self.error, self.trash, self.quota, self.flash);
+    return std::tie(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted);
   }
 };
 struct AskedMount {

@@ -9,7 +9,7 @@
 
 #include <fmt/format.h>
 
-#include "app/mount_table.h"
+#include "access/fuse/mount.h"
 #include "app/process.h"
 #include "app/thread_states.h"
 #include "base/ids.h"
@@ -55,13 +55,15 @@ bool uses(int pid, const std::string& mount_point) {
   });
 }
 
-// True if its command line names another directory at which a ClaudeFS is mounted.
-bool serves_another(int pid, const std::string& mount_point) {
+// True if its command line names the mount point of another ClaudeFS.
+bool serves_another(int pid, const std::string& device) {
   const Result<std::string> command = read_file(file_of(pid, "cmdline"));
   if (!command) return false;
   std::istringstream words(*command);
   for (std::string word; std::getline(words, word, '\0');)
-    if (word.starts_with("/") && word != mount_point && is_claudefs_mount(word)) return true;
+    if (word.starts_with("/"))
+      if (const auto mounted = access::fuse::find_mount(word); mounted && mounted->device != device)
+        return true;
   return false;
 }
 
@@ -78,7 +80,7 @@ std::vector<std::string> users_of_mount(const std::string& mount_point) {
   return out;
 }
 
-bool may_be_served(const std::string& mount_point) {
+bool may_be_served(const std::string& device) {
   // In a container, the serving process may run outside, where this process cannot see it.
   std::error_code error;
   if (fs::read_symlink("/proc/self/ns/pid", error) != "pid:[4026531836]") return true;
@@ -86,7 +88,7 @@ bool may_be_served(const std::string& mount_point) {
   const auto is_device = [](const std::string& file) { return file.ends_with("/fuse"); };
   return std::ranges::any_of(all_processes(), [&](int pid) {
     return std::ranges::any_of(targets(file_of(pid, "fd")), is_device) &&
-           !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, mount_point);
+           !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, device);
   });
 }
 

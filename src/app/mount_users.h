@@ -11,7 +11,7 @@ namespace claudefs::app {
 std::vector<std::string> users_of_mount(const std::string& mount_point);
 
 // Returns false if certainly no process serves the mount any more. A process that is being killed but hangs
-// in the kernel does not count.
-bool may_be_served(const std::string& mount_point);
+// in the kernel does not count. `device`: as in access::fuse::Mounted, so that bind mounts count as the same.
+bool may_be_served(const std::string& device);
 
 }  // namespace claudefs::app

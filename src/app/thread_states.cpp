@@ -30,6 +30,11 @@ std::string value_of(const std::string& status, const std::string& key) {
   return status.substr(value, status.find('\n', value) - value);
 }
 
+std::vector<u32> status_numbers(const std::string& status, const std::string& key) {
+  std::istringstream numbers(value_of(status, key));
+  return {std::istream_iterator<u32>(numbers), {}};
+}
+
 // Only for a thread that exits.
 bool exits_by_signal(u32 thread) {
   constexpr int kFirstAfterName = 3, kExitCode = 52;  // fields as proc_pid_stat(5) numbers them
@@ -71,9 +76,17 @@ std::optional<bool> is_ending(u32 thread) {
   return has_ended || has_kill || (exits && exits_by_signal(thread));
 }
 
-std::vector<u32> groups_of_thread(u32 thread) {
-  std::istringstream numbers(value_of(status_of(thread), "Groups"));
-  return {std::istream_iterator<u32>(numbers), {}};
+std::vector<u32> groups_of_thread(u32 thread) { return status_numbers(status_of(thread), "Groups"); }
+
+std::optional<access::fuse::ThreadIdentity> identity_of_thread(u32 thread) {
+  constexpr std::size_t kFileSystemId = 3;  // after the real, effective and saved one
+  const std::string status = "\n" + status_of(thread);
+  const std::vector<u32> uids = status_numbers(status, "Uid"), gids = status_numbers(status, "Gid");
+  if (uids.size() <= kFileSystemId || gids.size() <= kFileSystemId) return std::nullopt;
+  return access::fuse::ThreadIdentity{
+      .caller = {uids[kFileSystemId], gids[kFileSystemId], status_numbers(status, "Groups")},
+      .has_capabilities = value_of(status, "CapEff").find_first_not_of('0') != std::string::npos,
+      .program = value_of(status, "Name")};
 }
 
 }  // namespace claudefs::app

@@ -13,4 +13,5 @@ std::optional<bool> is_ending(u32 thread);
 access::fuse::ThreadState state_of_thread(u32 thread);
 // Returns the supplementary groups, or none if /proc does not show the thread.
 std::vector<u32> groups_of_thread(u32 thread);
+std::optional<access::fuse::ThreadIdentity> identity_of_thread(u32 thread);
 }  // namespace claudefs::app

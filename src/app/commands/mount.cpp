@@ -165,6 +165,9 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   const auto valid = std::chrono::nanoseconds(static_cast<std::int64_t>(options.attribute_seconds * 1e9));
   out.session.entry_valid = out.session.attributes_valid = valid;
   out.session.kernel_writeback = settings.kernel_writeback;
+  // The kernel then sends most requests without a uid, so its own permission check must be sufficient.
+  out.session.allow_idmap =
+      settings.idmap && !out.squash_root && !out.session.speaks_for && options.attribute_seconds == 0;
   out.keep_removed = settings.keep_removed;
   out.access_times = access_times_of(settings.flags);
   TRY_ASSIGN(out.names, names_of(settings));
@@ -262,6 +265,7 @@ Result<void> replace(MountFlags options) {
   daemon.session.entry_valid = daemon.session.attributes_valid = runtime::Duration(from.valid_ns);
   daemon.session.kernel_writeback = from.kernel_writeback;
   daemon.session.uring = access::fuse::Uring::off;
+  daemon.session.allow_idmap = from.allows_idmap;
   TRY(keep_to_rights(daemon));
   options.log_file = from.log_file;
   options.log_level = from.log_level;
@@ -320,8 +324,9 @@ void add_mount(Cli& cli) {
                    "options as in fstab: ro, nosuid, nonempty, cluster=FILE, metrics=ADDRESS, ...")
       ->allow_extra_args(false);
   add_option(command, "cluster", options->cluster, "the cluster's file")->capture_default_str();
-  add_option(command, "timeout", options->timeout_seconds, "seconds to wait for the cluster before giving up")
-      ->check(CLI::Range(1, 31'536'000))
+  add_option(command, "timeout", options->timeout_seconds,
+             "seconds to wait for the cluster before giving up; 0: try once")
+      ->check(CLI::Range(0, 31'536'000))
       ->capture_default_str();
   add_option(command, "metrics", options->metrics.address,
              "HOST:PORT of the Prometheus page, or off; another port when taken")

@@ -1,0 +1,155 @@
+"""An unmount succeeds only when all writes are durable, and a mount process outlasts an outage to commit them."""
+import contextlib
+import ctypes
+import os
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from bad_cluster import one_line
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, noise, wait_for
+
+SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero"]}
+CLONE_NEWNS = 0x20000
+FILES = 10
+
+
+def run(context):
+    if not IS_ROOT:
+        raise Skip("needs root, for umount(8)")
+    pg = Playground(context.work, nodes=1).up()
+    for step in (killed_afterwards, helper, bind_mount, timeout_zero, previous_release, long_outage):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, pg, limit=150)
+    return f"{len(context.steps.results)} steps"
+
+
+class Job:
+    """A mount of its own, with a directory whose lease lets it write without the server."""
+
+    def __init__(self, pg, name, options=None):
+        self.pg, self.name = pg, name
+        self.mount = pg.mount_again(name, options=options)
+        self.directory = Path(self.mount, name)
+        self.directory.mkdir()
+        for number in range(20):
+            (self.directory / f"warm-{number}").write_text("x")
+        must(["sync", self.directory])
+
+    def pid(self):
+        return living(os.path.join(self.pg.directory, self.name + ".pid"))
+
+    def write(self, size=300_000):
+        self.files = {str(number): noise((self.name, number), size) for number in range(FILES)}
+        for name, content in self.files.items():
+            (self.directory / name).write_bytes(content)
+
+    def kill(self):
+        if pid := self.pid():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+    def verify(self):
+        for name, content in self.files.items():
+            path = Path(self.pg.mount, self.name, name)
+            check(path.exists() and path.read_bytes() == content, f"{self.name}: file {name} is lost")
+
+
+@contextlib.contextmanager
+def outage(pg):
+    server = pg.node_pid(1)
+    os.kill(server, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(server, signal.SIGCONT)
+
+
+def private_mounts():
+    check(ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0, "no mount namespace")
+    must(["mount", "--make-rprivate", "/"])
+
+
+def killed_afterwards(pg):
+    """From another network namespace, the command cannot reach the socket of the mount process."""
+    commands = {"umount8": ["umount"], "own": [claudefs(), "umount"], "netns": ["unshare", "-n", claudefs(), "umount"]}
+    jobs = [Job(pg, name) for name in commands]
+    for job in jobs:
+        job.write()
+        must([*commands[job.name], job.mount])
+        job.kill()
+    for job in jobs:
+        job.verify()
+
+
+def helper(pg):
+    """systemd runs `umount DIRECTORY -c`, which runs the helper."""
+    private_mounts()
+    helpers = Path(pg.work, "helpers")
+    helpers.mkdir()
+    (helpers / "umount.fuse.claudefs").symlink_to(os.path.abspath(claudefs()))
+    must(["mount", "--bind", helpers, os.path.realpath("/sbin")])
+    job = Job(pg, "helper")
+    with outage(pg):
+        job.write(1000)
+        unmount = subprocess.Popen(["umount", job.mount, "-c"])
+        one_line(call([claudefs(), "umount", "--timeout", "1", job.mount]), "still mounted", "--force", code=1)
+        check(unmount.poll() is None, "umount(8) returned during the outage")
+    check(unmount.wait(60) == 0 and not os.path.ismount(job.mount), "umount(8) failed after the outage")
+    job.verify()
+
+
+def bind_mount(pg):
+    private_mounts()
+    bound = Path(pg.work, "bound")
+    bound.mkdir()
+    for flags in ([], ["--lazy"]):
+        must(["mount", "--bind", pg.mount, bound])
+        must([claudefs(), "umount", *flags, bound])
+        check(not os.path.ismount(bound), "the bind mount is still there")
+        Path(pg.mount, "still-served").write_text("x")
+
+
+def timeout_zero(pg):
+    where = Path(pg.work, "at-once")
+    where.mkdir()
+    must([claudefs(), "mount", pg.address(1), where, "--cluster", pg.cluster_file, "--timeout", "0"])
+    pg.umount(where)
+
+
+def previous_release(pg):
+    """Its mounts are synced too. It takes over only mounts whose requests it understands."""
+    previous = os.environ.get("CLAUDEFS_PREVIOUS")
+    if not previous:
+        raise Skip("CLAUDEFS_PREVIOUS is not set")
+    where = pg.mount_again("mapped", options="uring=off")
+    replaced = call([previous, "mount", "--replace", where])
+    if replaced.code != 0:  # from Linux 6.12 on
+        one_line(replaced, "ID mapping", code=1)
+    Path(where, "private").touch(0o600)
+    Path(where, "private").unlink()
+    job = Job(pg, "previous", "uring=off,no_idmap")
+    must([previous, "mount", "--replace", job.mount])
+    job.write()
+    pg.umount(job.mount)
+    job.kill()
+    job.verify()
+
+
+def long_outage(pg):
+    """Longer than any timeout of a client. Only --force gives up."""
+    terminated, lazy, forced = jobs = [Job(pg, name) for name in ("terminated", "lazy", "forced")]
+    with outage(pg):
+        for job in jobs:
+            job.write(1000)
+        os.kill(terminated.pid(), signal.SIGTERM)
+        must([claudefs(), "umount", "--lazy", lazy.mount])
+        must([claudefs(), "umount", "--force", forced.mount])
+        time.sleep(70)
+        check(terminated.pid() and lazy.pid(), "a mount process exited with uncommitted writes")
+        check(not forced.pid(), "the process stays after --force")
+        check("not durable yet" in Path(pg.directory, "lazy.log").read_text(), "the log does not say why it stays")
+    wait_for(lambda: not terminated.pid() and not lazy.pid(), 60, "the exit of the mount processes")
+    terminated.verify()
+    lazy.verify()
