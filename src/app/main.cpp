@@ -78,6 +78,10 @@ int main(int argc, char** argv) {
   add_address(cli);
   add_completion(cli);
 
+  // umount(8) calls `umount.fuse.claudefs DIRECTORY [-flnrv] [-N NAMESPACE] [-t TYPE]`.
+  const std::string_view called = argv[0];
+  if (called.substr(called.rfind('/') + 1).starts_with("umount."))
+    arguments.insert(arguments.begin(), "umount");
   if (cli.for_mount8) {
     arguments.insert(arguments.begin(), "mount");
     set_failure_status(kMountFailed);
