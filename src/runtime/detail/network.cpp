@@ -43,7 +43,7 @@ Task<Result<std::vector<SocketAddress>>> UringNetwork::addresses_of(std::string 
 
 Task<Result<std::unique_ptr<Stream>>> UringNetwork::connect_one(SocketAddress to, Instant deadline) {
   Descriptor socket(::socket(to.storage.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  if (!socket) co_return fail_errno(errno, "open a socket");
+  if (!socket) co_return fail_transport(errno, "open a socket");
   auto connecting =
       loop_.submit([&](io_uring_sqe* sqe) { io_uring_prep_connect(sqe, socket.get(), to.get(), to.size); });
   const TimeLimit limit(loop_, connecting, deadline);
@@ -54,7 +54,7 @@ Task<Result<std::unique_ptr<Stream>>> UringNetwork::connect_one(SocketAddress to
                    fmt::format("connect to {}: no answer; is it running, and is the port open in "
                                "the firewall?",
                                name));
-  if (status < 0) co_return fail_errno(-status, "connect to " + name);
+  if (status < 0) co_return fail_transport(-status, "connect to " + name);
   co_return std::unique_ptr<Stream>(new TcpStream(loop_, std::move(socket), name));
 }
 

@@ -88,7 +88,7 @@ Task<Result<std::size_t>> TcpStream::read_from(std::shared_ptr<State> state, Mut
     });
     if (state->closed) break;
     if (got == -EINTR || got == -EAGAIN) continue;
-    if (got < 0) co_return fail_errno(-got, "read from " + state->peer);
+    if (got < 0) co_return fail_transport(-got, "read from " + state->peer);
     co_return static_cast<std::size_t>(got);
   }
   co_return fail(why_closed(*state));
@@ -107,7 +107,7 @@ Task<Result<void>> TcpStream::write_to(std::shared_ptr<State> state, std::vector
     });
     if (sent == -EINTR || sent == -EAGAIN) continue;
     if (sent < 0 && state->closed) co_return fail(why_closed(*state));
-    if (sent < 0) co_return fail_errno(-sent, "write to " + state->peer);
+    if (sent < 0) co_return fail_transport(-sent, "write to " + state->peer);
     pending.advance(static_cast<std::size_t>(sent));
   }
   co_return Result<void>();

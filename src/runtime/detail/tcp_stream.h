@@ -39,4 +39,13 @@ class TcpStream final : public Stream {
   std::shared_ptr<State> state_;
 };
 
+// For errors of sockets. A route or firewall gives EINVAL, EACCES or EPERM, which callers must not take for a
+// peer's verdict.
+inline std::unexpected<Error> fail_transport(int value, std::string_view doing) {
+  std::unexpected<Error> failure = fail_errno(value, doing);
+  Errc& code = failure.error().code;
+  if (!is_retryable(code) && code != Errc::cancelled) code = Errc::unavailable;
+  return failure;
+}
+
 }  // namespace claudefs::runtime::detail
