@@ -8,6 +8,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/level.h"
 #include "meta/ops/ops.h"
 
@@ -123,6 +124,7 @@ Result<SetLockReply> apply_set_lock(ApplyContext& context, const SetLock& op) {
     if (table.locks.size() >= kLocksMax) table.revoke_expired();
     if (table.locks.size() >= kLocksMax) return fail(Errc::too_big, "too many locks on one file");
     if (identified) table.find_or_add(owner_of(lock)).identity = op.identity;
+    note_lock_granted(context, op);
   }
   replace_range(table.locks, lock, op.unlock);
   store_lock_table(context, file_locks_key(op.inode), std::move(table));

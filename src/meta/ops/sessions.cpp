@@ -2,10 +2,12 @@
 #include "meta/detail/allowance.h"
 #include "meta/detail/file_locks.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/detail/volumes.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/ops/ops.h"
+#include "meta/replay.h"
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
 
@@ -46,7 +48,7 @@ Result<Nothing> apply_attach_session(ApplyContext& context, const AttachSession&
   return Nothing{};
 }
 
-Result<Nothing> apply_fence_session(ApplyContext& context, const FenceSession& op) {
+Result<Nothing> fence_session(ApplyContext& context, const FenceSession& op) {
   SessionRecord record = context.load<SessionRecord>(session_key(op.session)).value_or(SessionRecord{});
   if (record.fenced) return Nothing{};
   record.attached = false;
@@ -62,6 +64,49 @@ Result<Nothing> apply_fence_session(ApplyContext& context, const FenceSession& o
   drop_reserves_of(context, op.session);
   drop_allowances_of(context, op.session);
   return Nothing{};
+}
+
+Result<Nothing> apply_fence_session(ApplyContext& context, const FenceSession& op) {
+  end_suspension(context, op.session);
+  return fence_session(context, op);
+}
+
+Result<Nothing> apply_suspend_session(ApplyContext& context, const SuspendSession& op) {
+  const std::optional<SessionRecord> record = context.load<SessionRecord>(session_key(op.session));
+  if (record && record->attached && !record->leaves_locks) begin_suspension(context, op.session);
+  return fence_session(context, FenceSession{op.session});
+}
+
+bool has_prepared_transaction(const ReadContext& context, SessionId session) {
+  bool found = false;
+  const std::string table = key_of_table(Table::prepared);
+  context.scan(table, table, [&](std::string_view, std::string_view value) {
+    const Result<Prepare> prepared = wire::decode<Prepare>(as_bytes(value));
+    CFS_CHECK(prepared.has_value());
+    found = prepared->session == session;
+    return !found;
+  });
+  return found;
+}
+
+Result<ResumeSession::Reply> apply_resume_session(ApplyContext& context, const ResumeSession& op) {
+  const SessionId successor = context.request().session;
+  if (successor == SessionId{} || successor == op.expired || volume_of(successor) != volume_of(op.expired))
+    return fail(Errc::invalid_argument, "only another session of the same volume can resume one");
+  // It may still take or release locks.
+  if (has_prepared_transaction(context, op.expired))
+    return fail(Errc::busy, "a transaction of the expired session has not ended yet");
+  TRY(apply_suspend_session(context, SuspendSession{op.expired}));
+  ResumeSession::Reply reply;
+  for (const u64 sequence : op.in_doubt) {
+    const std::optional<Outcome> outcome = context.load<Outcome>(outcome_key(op.expired, sequence));
+    if (outcome && outcome->code == Errc::ok) reply.applied.push_back(sequence);
+  }
+  reply.all_revoked = !load_suspension(context, op.expired);
+  if (reply.all_revoked) return reply;
+  restore_locks(context, op.expired);
+  reply.revoked = load_suspension(context, op.expired)->revoked;
+  return reply;
 }
 
 Result<Nothing> apply_free_left_locks(ApplyContext& context, const FreeLeftLocks& op) {
@@ -100,7 +145,10 @@ Result<PurgeReply> apply_expire(ApplyContext& context, const Expire& op) {
     return true;
   });
   const bool more = gone.size() >= op.records_max;
-  for (std::string& key : gone) context.remove(std::move(key));
+  for (std::string& key : gone) {
+    if (key.starts_with(sessions)) end_suspension(context, SessionId{number_in(key, sessions.size())});
+    context.remove(std::move(key));
+  }
   return PurgeReply{more};
 }
 
@@ -125,6 +173,9 @@ void register_sessions(OperationTable& table) {
   table.command<AdmitSession>(apply_admit_session, claims_nothing);
   table.command<AttachSession>(apply_attach_session, claims_nothing);
   table.command<FenceSession>(apply_fence_session, claims_nothing);
+  table.command<SuspendSession>(apply_suspend_session, claims_nothing);
+  table.command<ResumeSession>(apply_resume_session, claims_nothing);
+  table.open_to_clients(ClientUse::read, {ResumeSession::kKind});
   table.command<FreeLeftLocks>(apply_free_left_locks, claims_nothing);
   table.command<Expire>(apply_expire, claims_nothing);
   table.procedure<HoldOpen>(hold_open, claims_nothing);

@@ -7,6 +7,7 @@
 #include "meta/move_directory.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/ops/spanning_steps.h"
+#include "meta/replay.h"
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
 
@@ -32,6 +33,9 @@ Result<bool> accept_steps(const NamespaceService& leader, ShardId shard, Session
     return fail(Errc::unsupported, "some nodes of the cluster do not know steps yet");
   bool changed = false;
   for (Step& step : steps) {
+    const bool is_of_replay = step.kind == RequireName::kKind || step.kind == RequireFile::kKind;
+    if (is_of_replay && level_of(leader.state(shard)) < kReplayLevel)
+      return fail(Errc::unavailable, kNeedsLevel);
     TRY_ASSIGN(const bool of_file, follow_trash_policy<Unlink>(leader, shard, session, step));
     TRY_ASSIGN(const bool of_directory, follow_trash_policy<RemoveDirectory>(leader, shard, session, step));
     changed |= of_file || of_directory;

@@ -8,11 +8,13 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/level.h"
 #include "meta/move_directory.h"
 #include "meta/ops/prepared_steps.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/ops/step_batch.h"
+#include "meta/replay.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -98,8 +100,12 @@ Result<Nothing> apply_commit_steps(ApplyContext& context, const CommitSteps& op)
   std::vector<Step> steps = op.steps;
   // If the session has ended since the promise, nobody would release its locks.
   const auto session = context.load<SessionRecord>(session_key(op.session));
-  if (session && session->fenced && !session->has_left_locks())
+  if (session && session->fenced && !session->has_left_locks()) {
+    for (const Step& step : steps)
+      if (step.kind == SetLock::kKind)
+        revoke_locks(context, op.session, wire::decode<SetLock>(step.body)->inode);
     std::erase_if(steps, [](const Step& step) { return step.kind == SetLock::kKind; });
+  }
   return run_each(of_session, steps, run_promised);
 }
 
@@ -154,6 +160,8 @@ bool can_be_step(u16 kind) {
     case RemoveXattr::kKind:
     case CommitWrite::kKind:
     case SetLock::kKind:
+    case RequireName::kKind:
+    case RequireFile::kKind:
       return true;
     default:
       return false;

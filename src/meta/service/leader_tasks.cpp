@@ -4,6 +4,7 @@
 #include "base/probe.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/detail/trash.h"
 #include "meta/service/namespace_service.h"
 #include "runtime/rounds.h"
@@ -15,6 +16,7 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kHoldOpenFor = 30s;  // after the last HoldOpen that names an inode
 constexpr u64 kOpenOrphanAge = 30'000;           // milliseconds; by then its holder has sent a HoldOpen
 constexpr u64 kOrphanAge = 2'000;                // milliseconds; somebody may just be opening it
+constexpr u64 kSuspendedOrphanAge = 86'400'000;  // milliseconds
 constexpr u64 kSessionIdle = 3'600'000;          // milliseconds
 constexpr u64 kTombstoneAge = 600'000;           // longer than a transaction may take to be decided
 constexpr runtime::Duration kPreparedAge = 2s;   // after that the coordinator is asked
@@ -95,6 +97,17 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
   if (search.from.empty())
     std::erase_if(held_open_, [&](const auto& entry) { return now - entry.second >= kHoldOpenFor; });
   const std::string table = key_of_table(Table::orphan), from = std::exchange(search.from, {});
+  // A suspended client may have open what was unlinked before its suspension.
+  std::optional<Hlc> kept_before;
+  const auto is_kept = [&](const OrphanRecord& orphan) {
+    if (!orphan.was_open) return false;
+    if (!kept_before) {
+      const Hlc last = last_suspension(state(shard));
+      const bool is_recent = hlc_after(last, kSuspendedOrphanAge) > hlc_of(service_.env().wall_now());
+      kept_before = is_recent && !(trash_.is_space_short && trash_.is_space_short()) ? last : Hlc{};
+    }
+    return orphan.since < *kept_before;
+  };
   std::size_t looked_at = 0;
   state(shard).scan(table, from, [&](std::string_view key, std::string_view value) {
     if (out.size() == kOrphansAtOnce || looked_at++ == kOrphansLookedAt) {
@@ -104,7 +117,8 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
     const Result<OrphanRecord> orphan = wire::decode<OrphanRecord>(as_bytes(value));
     CFS_CHECK(orphan.has_value());
     const InodeId inode{number_in(key, 1)};
-    if (is_old_orphan(orphan->since, orphan->was_open) && !is_held(shard, inode)) out.push_back(inode);
+    if (is_old_orphan(orphan->since, orphan->was_open) && !is_held(shard, inode) && !is_kept(*orphan))
+      out.push_back(inode);
     return true;
   });
   return out;

@@ -5,6 +5,8 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/records.h"
+#include "meta/ops/recovery_directories.h"
+#include "meta/replay.h"
 
 namespace claudefs::meta {
 namespace {
@@ -40,6 +42,7 @@ LeaseKeeper::LeaseKeeper(ShardService& service, raft::Host& raft, net::MethodTab
       KeepAlive::kMethod, [this](net::Request request) { return keep_alive(std::move(request)); },
       net::Subject::Kind::client);
   methods.on<AskSessions>([this](AskSessions, const net::Request&) { return describe_sessions(); });
+  service.add_alert_source([&service](auto& alerts) { add_recovery_alerts(service, alerts); });
 }
 
 void LeaseKeeper::start() {
@@ -253,7 +256,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
 bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
-         kind == WaitForLock::kKind;
+         kind == WaitForLock::kKind || kind == ResumeSession::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -263,6 +266,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return attach(std::move(request));
     case FenceSession::kKind:
       return detach(std::move(request));
+    case ResumeSession::kKind:
+      return resume(std::move(request));
     case AcquireLease::kKind:
       return acquire(std::move(request), grants);
     case AcquireFree::kKind:

@@ -4,9 +4,11 @@
 #include "base/probe.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/detail/volumes.h"
 #include "meta/level.h"
 #include "meta/nodes.h"
+#include "meta/replay.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/session_volume.h"
 #include "runtime/rounds.h"
@@ -54,7 +56,10 @@ runtime::Task<void> LeaseKeeper::fence(LedPtr led, SessionId session, std::strin
     co_await env_.executor().sleep(50ms);
     co_return;
   }
-  const Result<Nothing> done = co_await service_.propose_op(led->shard, FenceSession{session}).result();
+  const bool may_return = level_of(service_.machine(led->shard)->reader()) >= kReplayLevel;
+  auto proposal = may_return ? service_.propose_op(led->shard, SuspendSession{session})
+                             : service_.propose_op(led->shard, FenceSession{session});
+  const Result<Nothing> done = co_await std::move(proposal).result();
   led->fencing.erase(session);
   if (!done) {
     co_await env_.executor().sleep(100ms);
@@ -95,7 +100,8 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
 Result<void> LeaseKeeper::check_owner(const net::Subject& from, SessionId session) const {
   if (from.knows_secret()) return {};
   const auto heard = heard_.find(session);
-  if (heard == heard_.end() || heard->second.from == nullptr || *heard->second.from == from ||
+  if (heard == heard_.end() || heard->second.from == nullptr ||
+      (heard->second.from->kind == from.kind && heard->second.from->client == from.client) ||
       CFS_MUTANT(meta_session_of_another, "meta: a client speaks for the session of another one"))
     return {};
   return fail(Errc::access_denied, fmt::format("session {} is not of {}", session, net::name_of(from)));
@@ -175,6 +181,29 @@ runtime::Task<Result<Buffer>> LeaseKeeper::detach(cluster::ShardRequest request)
   const FenceSession op = co_await wire::decode<FenceSession>(request.body);
   Buffer reply = co_await service_.propose(request.shard, request.kind, {}, request.body);
   if (const LedPtr led = this->led(request.shard)) forget_session(*led, op.session);
+  co_return reply;
+}
+
+runtime::Task<Result<Buffer>> LeaseKeeper::resume(cluster::ShardRequest request) {
+  const ResumeSession op = co_await wire::decode<ResumeSession>(request.body);
+  const SessionId successor = request.id.session;
+  const ReadContext& state = service_.machine(request.shard)->reader();
+  if (level_of(state) < kReplayLevel) co_return fail(Errc::unavailable, kNeedsLevel);
+  if (heard_.contains(op.expired) && !is_fenced(request.shard, successor)) {
+    const auto sender = heard_.find(successor);
+    if (sender == heard_.end() || sender->second.from == nullptr)
+      co_return fail(Errc::unavailable, "the new session has sent no keep-alive yet");
+    co_await check_owner(*sender->second.from, op.expired);
+  }
+  if (const LedPtr led = this->led(request.shard); led != nullptr && led->fencing.contains(op.expired))
+    co_return fail(Errc::busy, "the session is being suspended");
+  // Holders of write leases have been told that these files are not locked, and may grant locks themselves.
+  Claims claims;
+  claims.changes = load_suspension(state, op.expired).value_or(SuspensionRecord{}).locked;
+  Guard guard;
+  if (!claims.changes.empty()) guard = co_await admit(request.shard, successor, std::move(claims));
+  Buffer reply = co_await service_.propose(request.shard, request.kind, request.id, request.body);
+  if (const LedPtr led = this->led(request.shard)) forget_session(*led, op.expired);
   co_return reply;
 }
 

@@ -10,6 +10,7 @@
 #include "meta/commands.h"
 #include "meta/detail/lock_table.h"
 #include "meta/detail/records.h"
+#include "meta/detail/suspension.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
 #include "meta/gateways.h"
@@ -20,10 +21,12 @@
 #include "meta/nfs_locks.h"
 #include "meta/nodes.h"
 #include "meta/operations.h"
+#include "meta/ops/recovery_directories.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/quota_directory.h"
 #include "meta/redundancy.h"
 #include "meta/remove_node.h"
+#include "meta/replay.h"
 #include "meta/restore.h"
 #include "meta/shard_machine.h"
 #include "meta/steps.h"
@@ -37,6 +40,7 @@
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
+  X(SuspensionRecord) X(LastLockRecord) X(RecoveryDirectoryRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
@@ -56,5 +60,6 @@
   X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(RestoreFile) \
+  X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)
 // clang-format on

@@ -1,0 +1,37 @@
+// The conflict checks of a replay.
+#include "meta/detail/locks.h"
+#include "meta/detail/namespace.h"
+#include "meta/detail/suspension.h"
+#include "meta/operation_table.h"
+#include "meta/replay.h"
+
+namespace claudefs::meta {
+namespace {
+
+Result<Nothing> apply_require_name(ApplyContext& context, const RequireName& op) {
+  TRY_ASSIGN(const std::optional<DentrySlot> slot, find_settled(context, op.parent, op.name));
+  if ((slot ? slot->dentry.inode : InodeId{}) == op.inode) return Nothing{};
+  if (!slot) return fail(Errc::not_found, "another client removed the name");
+  return fail(Errc::stale, "another client put another file there");
+}
+
+Result<Nothing> apply_require_file(ApplyContext& context, const RequireFile& op) {
+  TRY(check_free(context, inode_lock(op.inode), false));
+  const Result<Inode> file = load_inode(context, op.inode);
+  if (!file || (op.linked && file->nlink == 0)) return fail(Errc::stale, "another client removed the file");
+  if (op.data_version && *op.data_version != file->data_version)
+    return fail(Errc::stale, "another client wrote to the file");
+  if (op.unlocked_since != SessionId{} && was_locked_by_others(context, op.unlocked_since, op.inode))
+    return fail(Errc::stale, "another client locked the file");
+  return Nothing{};
+}
+
+}  // namespace
+
+// Both claim a change, so that other clients write back before the check.
+void register_preconditions(OperationTable& table) {
+  table.command<RequireName>(apply_require_name, claims_change<&RequireName::parent>);
+  table.command<RequireFile>(apply_require_file, claims_change<&RequireFile::inode>);
+}
+
+}  // namespace claudefs::meta

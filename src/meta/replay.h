@@ -1,0 +1,73 @@
+// Operations with which a client continues after its session has expired: docs/architecture/replay.md. All
+// need level 3. Kinds are on the wire: never renumber.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "meta/operations.h"
+
+namespace claudefs::meta {
+
+inline constexpr u32 kReplayLevel = 3;
+
+// Proposed by a leader for an unresponsive session. Like FenceSession, but its locks stay until another
+// client asks for them, and its unlinked open files are not purged. FenceSession ends the suspension.
+struct SuspendSession {
+  static constexpr u16 kKind = 0x0169;
+  using Reply = Nothing;
+  SessionId session{};
+  static auto fields(auto& self) { return std::tie(self.session); }
+};
+
+// Suspends `expired` if it still lives here, and moves its locks to the sender's session. May be repeated.
+struct ResumeSession {
+  static constexpr u16 kKind = 0x016a;
+  struct Reply {
+    std::vector<u64> applied;      // those of `in_doubt` that succeeded; the others never will
+    std::vector<InodeId> revoked;  // files whose locks went to another client
+    bool all_revoked = false;      // the session had ended for good
+    static auto fields(auto& self) { return std::tie(self.applied, self.revoked, self.all_revoked); }
+  };
+  SessionId expired{};
+  std::vector<u64> in_doubt;  // sequence numbers of its requests that got no reply
+  static auto fields(auto& self) { return std::tie(self.expired, self.in_doubt); }
+};
+
+// The next two are steps (meta/steps.h) that change nothing. They fail their batch if another client has
+// changed what the steps after them rely on.
+
+struct RequireName {  // not_found: the name is gone; stale: it leads to another inode
+  static constexpr u16 kKind = 0x016b;
+  using Reply = Nothing;
+  InodeId parent{};
+  std::string name;
+  InodeId inode{};  // 0: the name must not exist
+  static auto fields(auto& self) { return std::tie(self.parent, self.name, self.inode); }
+};
+struct RequireFile {  // stale
+  static constexpr u16 kKind = 0x016c;
+  using Reply = Nothing;
+  InodeId inode{};
+  std::optional<u64> data_version;
+  bool linked = false;         // it must still have a name
+  SessionId unlocked_since{};  // no other client may have locked it since this session was suspended
+  static auto fields(auto& self) {
+    return std::tie(self.inode, self.data_version, self.linked, self.unlocked_since);
+  }
+};
+
+// Makes a private directory for `caller` in the root of a volume, whatever its permissions and quotas are.
+// `status` alerts while that directory has entries. To the shard of `parent`.
+struct MakeRecoveryDirectory {
+  static constexpr u16 kKind = 0x016d;
+  using Reply = InodeReply;
+  InodeId parent{};  // the root, or its fragment for the name
+  Caller caller;
+  std::string volume_name;  // for the alert
+  static auto fields(auto& self) { return std::tie(self.parent, self.caller, self.volume_name); }
+};
+std::string recovery_directory_name(u32 uid, SessionId session);
+
+}  // namespace claudefs::meta
