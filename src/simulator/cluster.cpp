@@ -295,6 +295,7 @@ client::ClusterMount::Settings Cluster::mount_settings(std::string volume, clien
   settings.files.volume = std::move(volume);
   settings.files.names = names;
   settings.files.overtaken_after = 24h;  // the oracle knows one order of a client's changes
+  settings.files.replay = false;         // and a replay changes that order; OutageJob judges replays
   if (options_.flush_run_bytes != 0) settings.files.flush_run_bytes = options_.flush_run_bytes;
   return settings;
 }

@@ -71,4 +71,63 @@ CommitPart take_for_commit(CommitParts& parts) {
   return part;
 }
 
+std::vector<FlushRun> runs_of(const DirtySet& dirty, FlushMode mode, std::optional<u64> appended_from) {
+  std::vector<FlushRun> out;
+  const auto add = [&](u64 offset, u64 length) {
+    const bool still_written = mode == FlushMode::keep_stream && offset + length == dirty.last_write_end();
+    out.push_back({offset, dirty.chain(offset, length), still_written, mode == FlushMode::awaited});
+  };
+  for (const DirtySet::Run& run : dirty.runs()) {
+    const u64 end = run.offset + run.length;
+    const bool split = appended_from && run.offset < *appended_from && *appended_from < end;
+    if (split) add(run.offset, *appended_from - run.offset);
+    const u64 rest = split ? *appended_from : run.offset;
+    add(rest, end - rest);
+  }
+  return out;
+}
+
+void add_inline_extents(u64 offset, const Buffer& bytes, std::vector<meta::Extent>& extents) {
+  for (u64 at = 0; at < bytes.size(); at += meta::kInlineMax) {
+    const u64 length = std::min<u64>(meta::kInlineMax, bytes.size() - at);
+    extents.push_back({offset + at, length, meta::InlineData{bytes.slice(at, length)}});
+  }
+}
+
+meta::TimedWrite write_of(InodeId file, const CommitPart& part, const data::StoredChunks& stored,
+                          std::optional<u64> appended_from, meta::Time written_at) {
+  meta::TimedWrite commit;
+  commit.inode = file;
+  for (const PlannedExtent& planned : part.extents) {
+    if (planned.in_metadata)
+      add_inline_extents(planned.offset, planned.bytes, commit.extents);
+    else
+      commit.extents.push_back({planned.offset, planned.bytes.size(), meta::ChunkRef{}});
+    if (appended_from && planned.offset >= *appended_from)
+      commit.appended_from = lower(commit.appended_from, planned.offset);
+  }
+  commit.size_at_least = part.extents.back().offset + part.extents.back().bytes.size();
+  commit.modified = commit.changed = written_at;
+  set_chunks(commit, stored);
+  return commit;
+}
+
+void set_chunks(meta::TimedWrite& commit, const data::StoredChunks& stored) {
+  std::size_t next = 0;
+  for (meta::Extent& extent : commit.extents)
+    if (auto* chunk = std::get_if<meta::ChunkRef>(&extent.content)) *chunk = stored.chunks[next++].ref;
+  if (next != 0) commit.valid_until = stored.valid_until;
+}
+
+void inline_chunks(meta::TimedWrite& commit, const std::vector<Buffer>& chunks) {
+  std::size_t next = 0;
+  for (meta::Extent& extent : std::exchange(commit.extents, {})) {
+    if (std::holds_alternative<meta::ChunkRef>(extent.content))
+      add_inline_extents(extent.offset, chunks[next++], commit.extents);
+    else
+      commit.extents.push_back(std::move(extent));
+  }
+  commit.valid_until = {};
+}
+
 }  // namespace claudefs::client

@@ -34,43 +34,10 @@ Task<FlushPlan> make_plan(runtime::Env& env, std::vector<FlushRun> runs) {
   co_return std::move(job->plan);
 }
 
-meta::Extent inline_extent(const PlannedExtent& planned) {
-  meta::Extent extent;
-  extent.offset = planned.offset;
-  extent.length = planned.bytes.size();
-  extent.content = meta::InlineData{planned.bytes};
-  return extent;
-}
-
-meta::Extent chunk_extent(const PlannedExtent& planned, const data::StoredChunk& stored) {
-  meta::Extent extent;
-  extent.offset = planned.offset;
-  extent.length = planned.bytes.size();
-  extent.content = stored.ref;
-  return extent;
-}
-
 // True if the refusal concerns the attribute changes that ride on a write, not the write. A quota may refuse
 // either.
 bool is_refusal(Errc code) {
   return code == Errc::access_denied || code == Errc::not_permitted || code == Errc::quota_exceeded;
-}
-
-// Appended bytes become a run of their own.
-std::vector<FlushRun> runs_of(const DirtySet& dirty, FlushMode mode, std::optional<u64> appended_from) {
-  std::vector<FlushRun> out;
-  const auto add = [&](u64 offset, u64 length) {
-    const bool still_written = mode == FlushMode::keep_stream && offset + length == dirty.last_write_end();
-    out.push_back({offset, dirty.chain(offset, length), still_written, mode == FlushMode::awaited});
-  };
-  for (const DirtySet::Run& run : dirty.runs()) {
-    const u64 end = run.offset + run.length;
-    const bool split = appended_from && run.offset < *appended_from && *appended_from < end;
-    if (split) add(run.offset, *appended_from - run.offset);
-    const u64 rest = split ? *appended_from : run.offset;
-    add(rest, end - rest);
-  }
-  return out;
 }
 
 // By default just under two segments of chunks, so that a part never takes three. A write without a lease is
@@ -84,21 +51,9 @@ u64 part_bytes(const Options& options, const OpenFile& file) {
 
 meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const data::StoredChunks& stored,
                            const std::vector<meta::SetAttributes>& then) {
-  meta::TimedWrite commit;
-  commit.inode = file.id();
-  std::size_t next = 0;
-  for (const PlannedExtent& planned : part.extents) {
-    commit.extents.push_back(planned.in_metadata ? inline_extent(planned)
-                                                 : chunk_extent(planned, stored.chunks[next++]));
-    if (file.flushing.appended_from() && planned.offset >= *file.flushing.appended_from())
-      commit.appended_from = lower(commit.appended_from, planned.offset);
-  }
-  const PlannedExtent& last = part.extents.back();
-  commit.size_at_least = last.offset + last.bytes.size();
-  commit.modified = commit.changed = file.written_at;
+  meta::TimedWrite commit = write_of(file.id(), part, stored, file.flushing.appended_from(), file.written_at);
   commit.then = then;
   if (!then.empty()) commit.changed = std::max(file.written_at, file.changes.made_at);
-  if (next != 0) commit.valid_until = stored.valid_until;
   commit.set_aside = file.quota.taken && !file.write_back.is_one_write;
   return commit;
 }
@@ -119,12 +74,13 @@ struct KeptCommit {
   std::vector<Buffer> chunks;
 };
 Task<Result<Buffer>> store_again(ClusterSession* session, std::shared_ptr<const KeptCommit> kept) {
-  const data::StoredChunks stored = co_await store_chunks(session, kept->chunks);
+  const Result<data::StoredChunks> stored = co_await store_chunks(session, kept->chunks).result();
+  if (!stored && !is_verdict(stored.error().code)) co_return fail(stored.error());
   meta::TimedWrite commit = kept->commit;
-  std::size_t next = 0;
-  for (meta::Extent& extent : commit.extents)
-    if (auto* chunk = std::get_if<meta::ChunkRef>(&extent.content)) *chunk = stored.chunks[next++].ref;
-  commit.valid_until = stored.valid_until;
+  if (stored)
+    set_chunks(commit, *stored);
+  else
+    inline_chunks(commit, kept->chunks);
   co_return wire::encode(commit);
 }
 
@@ -133,7 +89,9 @@ StoreAgain keep(ClusterSession* session, const CommitPart& part, const meta::Tim
   if (session->names() == NameSync::sync) return {};
   const auto kept = std::make_shared<const KeptCommit>(KeptCommit{commit, chunks_of(part)});
   if (kept->chunks.empty()) return {};
-  return {[session, kept] { return store_again(session, kept); }, part.bytes};
+  return {.run = [session, kept] { return store_again(session, kept); },
+          .bytes = part.bytes,
+          .chunks = {kept, &kept->chunks}};
 }
 
 }  // namespace
@@ -167,7 +125,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
     const bool rides = parts.empty() && !changes.empty();
     Result<void> done =
         co_await commit_part(file, part, rides ? changes : std::vector<meta::SetAttributes>()).result();
-    if (!done && rides && is_refusal(done.error().code)) {
+    if (!done && rides && is_refusal(done.error().code) && !session_.refusal()) {
       refuse_changes(*file, changes.size(), done.error());
       co_return co_await commit_part(file, part, {}).result();
     }
@@ -181,7 +139,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
 // `dirty`.
 Task<Result<bool>> Committer::plan_parts(FilePtr file, std::vector<FlushRun> runs, CommitParts& parts) {
   FlushPlan plan = co_await make_plan(common_.env, std::move(runs));
-  if (!files_.owns_flushing(*file)) co_return fail(lost_with_session());
+  if (!files_.owns_flushing(*file)) co_return fail(session_.expired_error());
   for (PlannedExtent& kept : plan.kept) {
     // If the tail was written again meanwhile, the newer bytes win.
     DirtySet tail;
@@ -251,13 +209,21 @@ Task<Result<data::StoredChunks>> Committer::store(FilePtr file, CommitPart& part
 Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
                                           std::vector<meta::SetAttributes> then) {
   for (int attempt = 1;; ++attempt) {
-    const data::StoredChunks stored = co_await store(file, part);
+    Result<data::StoredChunks> tried = co_await store(file, part).result();
+    // Its close has succeeded, so no program would hear of the error. The metadata has space of its own.
+    if (!tried && is_verdict(tried.error().code) && held_.has_place(file->id())) {
+      CFS_PROBE(client_closed_file_inlined, "the chunks of a closed file are refused, and it goes inline");
+      for (PlannedExtent& extent : part.extents) extent.in_metadata = true;
+      tried = data::StoredChunks();
+      ++inlined_;
+    }
+    const data::StoredChunks stored = co_await std::move(tried);
     if (file->handles == 0 && file->is_lost_at_close()) {  // removed meanwhile, and nobody can read it
       forget_part(*file, part);
       co_return Result<void>();
     }
     meta::TimedWrite commit = commit_of(*file, part, stored, then);
-    if (!files_.owns_flushing(*file)) co_return fail(lost_with_session());
+    if (!files_.owns_flushing(*file)) co_return fail(session_.expired_error());
     if (!stored.chunks.empty())
       cache_if_small(*session_.chunk_io(), files_.visible(*file).size, part, stored);
     if (CFS_MUTANT(client_part_forgotten_early,
@@ -266,6 +232,11 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
     const u64 before = file->attributes.data_version;
     StoreAgain again = keep(&session_, part, commit);
     again.is_awaited = part.is_awaited;
+    BufferRequest& request = file->write_back.request;
+    request = {.data_version = before + 1, .attribute_changes = then.size()};
+    for (const PlannedExtent& extent : part.extents)
+      request.committed.push_back({extent.offset, extent.bytes.size()});
+    again.sequence = &request.sequence;
     // The shard may put appended bytes elsewhere.
     const std::vector<meta::Extent> written =
         commit.appended_from ? std::vector<meta::Extent>() : commit.extents;
@@ -311,9 +282,12 @@ Task<Result<void>> Committer::commit_attributes(FilePtr file) {
   Result<meta::InodeReply> reply;
   {
     const LeaseCache::OwnChange change(leases_, file->id());
-    reply = co_await session_.command(file->id().shard(), std::move(commit)).result();
+    file->write_back.request = {.attribute_changes = changes.size()};
+    const StoreAgain buffered{.sequence = &file->write_back.request.sequence};
+    reply = co_await session_.command(file->id().shard(), std::move(commit), false, buffered).result();
   }
-  if (!reply && is_retryable(reply.error().code)) co_return fail(std::move(reply.error()));
+  const bool is_kept = session_.refusal() || file->write_back.replayed;
+  if (!reply && (is_kept || is_retryable(reply.error().code))) co_return fail(std::move(reply.error()));
   if (!reply) {
     refuse_changes(*file, changes.size(), reply.error());
     co_return fail(std::move(reply.error()));

@@ -8,13 +8,6 @@
 
 namespace claudefs::client {
 
-enum class FlushMode : u8 {
-  everything,  // all is durable when it ends
-  awaited,     // the same, for an fsync: to be quick counts for more than to spare the servers
-  // The tail of a stream that is still being written may stay; it is cut later with what follows.
-  keep_stream,
-};
-
 class Committer {
  public:
   Committer(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases, QuotaReserve& quota,
@@ -24,6 +17,7 @@ class Committer {
   Task<Result<void>> commit_bytes(FilePtr file, FlushMode mode);
   // Commits the changes of attributes alone, when there are no bytes to carry them.
   Task<Result<void>> commit_attributes(FilePtr file);
+  u64 inlined() const { return inlined_; }  // closed files whose chunks were refused
 
  private:
   Task<Result<bool>> plan_parts(FilePtr file, std::vector<FlushRun> runs, CommitParts& parts);
@@ -44,6 +38,7 @@ class Committer {
   LeaseCache& leases_;
   QuotaReserve& quota_;
   HeldInodes& held_;
+  u64 inlined_ = 0;
 };
 
 }  // namespace claudefs::client

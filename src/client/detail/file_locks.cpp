@@ -32,7 +32,7 @@ Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool f
   all.owner = owner;
   all.flock = flock;
   const SessionId of = session->id();
-  while (session->id() == of && !session->common().stopping.is_set()) {
+  while ((session->id() == of || session->replays()) && !session->common().stopping.is_set()) {
     meta::SetLock set;
     set.inode = file->id();
     set.unlock = true;

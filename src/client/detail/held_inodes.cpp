@@ -52,7 +52,7 @@ HeldInodes::HeldInodes(Common common, ClusterSession& session, LeaseCache& lease
           [this](ShardId shard, meta::ApplySteps batch) {
             return session_.apply_steps(shard, std::move(batch));
           },
-          [this](InodeId inode) { settled(inode); }),
+          [this](InodeId inode) { settled(inode); }, &session.refusal()),
       worth_(common.env) {
   session.set_filter(this);
 }
@@ -130,7 +130,7 @@ bool HeldInodes::has_place(u16 kind, const std::optional<meta::Claims>& claims) 
 }
 
 Task<Result<void>> HeldInodes::flush(InodeId inode) {
-  const Result<void> flushed = co_await steps_.flush().result();
+  const Result<void> flushed = co_await flush().result();
   if (lost_.erase(inode) != 0) co_return fail(lost_with_session());
   co_return flushed;
 }
@@ -140,6 +140,7 @@ std::vector<InodeId> HeldInodes::drop_all() {
   forget_all();
   worth_.clear();
   unlinked_.clear();
+  files_.clear();
   std::vector<InodeId> lost = steps_.drop_all();
   lost_.insert(lost.begin(), lost.end());
   return lost;
@@ -152,6 +153,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   // What is done under a new session must not be a retry of what the old one was asked for.
   const auto has_expired = [&] { return id.sequence != 0 && id.session != session_.id(); };
   if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
+  if (!conflicts_.empty()) co_await report_conflict(kind, body);
   if (kind == meta::TakeAllowance::kKind)
     co_return co_await session_.send_to_servers(shard, kind, id, std::move(body)).result();
   if (turn_off()) {
@@ -378,6 +380,11 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
   }
   const bool spans = spans_shards(shard, claims);
   meta::Step spanning;
+  Before before = before_step(kind, body, claims);
+  if (spans || step.kind != kind) {
+    before.basis.request_kind = kind;
+    before.basis.request = body;
+  }
   const bool sketched = !claims.changes.empty() && lacks_extents(claims.changes.front(), kind, body);
   if (sketched) rows_.sketch_extents(claims.changes.front());
   Result<Buffer> reply =
@@ -419,7 +426,8 @@ std::optional<Result<Buffer>> HeldInodes::change(ShardId shard, u16 kind, const 
     small_changes_.keep(common_.env.now());
     older_files_.keep(common_.env.now());
   }
-  steps_.add(shard, std::move(spans ? spanning : step), std::move(inodes), store_again);
+  steps_.add(shard, std::move(spans ? spanning : step), std::move(inodes), store_again,
+             after_step(kind, std::move(before)));
   if (const InodeId gone = removed_by(kind, body, *reply); gone != InodeId{}) {
     if (!steps_.has_place(gone)) forget(gone);  // else the trash still gets its content
     unlinked_.insert(gone);

@@ -29,14 +29,18 @@ class HeldInodes final : public RequestFilter {
   // The content has so many `bytes`, and none before the offset `from`.
   bool keep_place(InodeId file, u64 from, u64 bytes);
   bool leave_place(InodeId file) { return steps_.leave_place(file); }
+  bool has_place(InodeId file) const { return steps_.has_place(file); }
   bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void hurry() { steps_.hurry(); }
   // The file's content could not be stored, and no handle is left to tell of it: the next fsync does.
   void lose(InodeId file) { lost_.insert(file); }
+  // A change of the inode could not be replayed. Its next fsync fails, and the next change of a name in it.
+  void note_conflict(InodeId inode, const Error& error);
 
   // Makes all durable that was answered until now.
-  Task<Result<void>> flush() { return steps_.flush(); }
+  Task<Result<void>> flush();
+  Task<Result<void>> sync();  // the same, but fails once after a conflict
   // The same for an fsync of this inode. Fails once if the inode's last changes were lost.
   Task<Result<void>> flush(InodeId inode);
   void loss_is_known(InodeId inode) { lost_.erase(inode); }
@@ -52,6 +56,7 @@ class HeldInodes final : public RequestFilter {
   Task<void> give_back(InodeId inode, Wanted wanted);
   // The session has ended. Returns the inodes whose last changes are lost.
   std::vector<InodeId> drop_all();
+  Pending take_all();  // the same for a replay
 
  private:
   static constexpr std::size_t kRowBytesMost = 32 << 20;
@@ -123,6 +128,15 @@ class HeldInodes final : public RequestFilter {
   Task<Result<std::map<InodeId, meta::KnownXattrs>>> load_xattrs(std::vector<Inode> inodes, Also also);
   Task<Result<void>> load_entries(InodeId directory, u64 first_cookie);
   Task<Result<void>> get_ids(ShardId shard);
+
+  // held_inodes_replay.cpp
+  Result<void> report_conflict(u16 kind, const Buffer& body);
+  struct Before {
+    StepBasis basis;
+    std::optional<Inode> file;  // see file_at_stake()
+  };
+  Before before_step(u16 kind, const Buffer& body, const meta::Claims& claims) const;
+  StepBasis after_step(u16 kind, Before before);
 
   // held_inodes_forget.cpp
   void forget(InodeId inode);
@@ -202,6 +216,10 @@ class HeldInodes final : public RequestFilter {
   std::map<InodeId, std::shared_ptr<Loading>> loading_;
   std::set<InodeId> lost_;      // their last changes went with a session, and no fsync has said so yet
   std::set<InodeId> unlinked_;  // their leases can go when the shards have heard of it
+  std::map<InodeId, FileBasis> files_;  // see Pending::files
+  std::set<InodeId> conflicts_;         // no change of a name in them has reported it yet
+  Error last_conflict_;
+  bool conflict_unsynced_ = false;  // no sync() has reported it yet
 };
 
 }  // namespace claudefs::client

@@ -130,6 +130,10 @@ Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestI
     const ChangeElsewhere still(*this, *claims);
     entries = (co_await ask_for_entries(kind, body).result()).value_or(entries);
   }
+  // A commit in its queue slot comes before the steps that wait.
+  if (reply && kind == meta::CommitWrite::kKind && claims && id.session == session_.id())
+    if (const auto file = files_.find(claims->named.front()); file != files_.end())
+      file->second.data_version += sets_only_attributes(kind, body) ? 0 : 1;
   if (changes) follow(kind, body, claims, reply, entries);
   if (reply && !overtaken.empty() &&
       !CFS_MUTANT(client_listing_shows_old_inodes,

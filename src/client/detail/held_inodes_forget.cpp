@@ -64,6 +64,7 @@ bool HeldInodes::has_room_for_range() {
 // The servers put small extents together, and tell nobody. So what is known of a file's content does not
 // outlive the steps that made it.
 void HeldInodes::settled(InodeId inode) {
+  files_.erase(inode);
   if (unlinked_.erase(inode) != 0) {
     if (held_.contains(inode)) forget(inode);
     return leases_.forget(inode);

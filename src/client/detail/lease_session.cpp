@@ -73,6 +73,7 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
   asking_.erase(node);
   if (!reply) co_return;
   session_.server_clock().heard(node, reply->message.clock);
+  session_.note_level(reply->message.level);
   clock_.changed.notify_all();
   if (session != session_.id()) co_return;
   if (reply->message.nodes_epoch > session_.router().map().nodes_epoch && common_.scope.accepting())
@@ -143,9 +144,9 @@ void LeaseSession::session_ended() {
   note_lock_released();
 }
 
-Task<void> LeaseSession::leave(SessionId session) {
+Task<void> LeaseSession::leave(SessionId session, std::vector<ShardId> shards) {
   std::vector<Task<void>> goodbyes;
-  for (const ShardId shard : leaders_.attached())
+  for (const ShardId shard : shards)
     goodbyes.push_back([](LeaseSession* self, ShardId at, SessionId who) -> Task<void> {
       (void)co_await self->session_.router()
           .call(at, meta::FenceSession{who}, cluster::RequestId{who, 0, 0})

@@ -14,9 +14,11 @@ class LeaseSession {
   LeaseSession(Common common, net::Client* rpc, net::MethodTable* pushes, ClusterSession& session,
                LeaseCache& leases, LeaseClock& clock, ShardLeaders& leaders, const OpenFiles& files);
   bool has_connection() const { return rpc_ != nullptr; }
-  Task<void> keep_alive();              // runs until the file system stops
-  Task<void> first_answer();            // to a keep-alive; the servers' time is known from then on
-  Task<void> leave(SessionId session);  // tells every shard that the session is over
+  Task<void> keep_alive();    // runs until the file system stops
+  Task<void> first_answer();  // to a keep-alive; the servers' time is known from then on
+  // Tells the shards that the session is over.
+  Task<void> leave(SessionId session, std::vector<ShardId> shards);
+  Task<void> leave(SessionId session) { return leave(session, leaders_.attached()); }
   void session_ended();
 
   // How many LockReleased messages have come, and what is notified with each.

@@ -43,6 +43,12 @@ Task<Result<meta::ReadFragments::Reply>> Names::ask_fragments(InodeId directory)
 
 void Names::remember(InodeId parent, const std::string& name, InodeId inode) {
   known_.put({parent, name}, inode, 1);
+  links_[inode.value % links_.size()] = {inode, {parent, name}};
+}
+
+std::optional<Names::Link> Names::last_link_of(InodeId inode) const {
+  const auto& [known, link] = links_[inode.value % links_.size()];
+  return known == inode ? std::optional(link) : std::nullopt;
 }
 
 void Names::forget(InodeId parent, const std::string& name) { known_.erase({parent, name}); }

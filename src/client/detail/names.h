@@ -47,6 +47,8 @@ class Names {
   void forget(InodeId parent, const std::string& name);
   // The inode that the name leads to. The answer may be out of date. 0: there is no such name.
   Task<InodeId> last_known(InodeId parent, std::string name);
+  using Link = std::pair<InodeId, std::string>;           // a directory and a name in it
+  std::optional<Link> last_link_of(InodeId inode) const;  // for messages; it may be out of date
 
  private:
   Common common_;
@@ -54,6 +56,7 @@ class Names {
   LeaseCache& leases_;
   Fragments& fragments_;
   Lru<std::pair<InodeId, std::string>, InodeId> known_{8192};
+  std::vector<std::pair<InodeId, Link>> links_{8191};  // direct-mapped by inode
 };
 
 // A change by this client of a directory and, where it is split, of all its fragments.

@@ -9,6 +9,7 @@
 #include "client/detail/dirty_set.h"
 #include "client/detail/extent_cache.h"
 #include "client/detail/read_sequences.h"
+#include "client/detail/replay/pending.h"
 #include "client/types.h"
 #include "runtime/sync.h"
 
@@ -81,8 +82,10 @@ struct OpenFile {
     bool behind = false;  // all that was written is being committed in its place; a close need not wait
     // While the content waits for that of other files: so many of `changes` go with its commit.
     std::optional<std::size_t> riding;
-    // The session that wrote `flushing`. When it has ended, those bytes are lost and not shown.
+    // The session that wrote `flushing`. When it has ended, those bytes are not shown or committed.
     SessionId session{};
+    bool replayed = false;  // a replay has taken over what the last write-back was to commit
+    BufferRequest request;
     bool is_one_write = false;  // `flushing` is a write that waits for its commit; not shown before that
   } write_back;
 
@@ -119,6 +122,7 @@ struct Handle {
   std::set<std::pair<u64, bool>> lock_owners;  // (owner, is flock) of each lock taken through this handle
   // The locks of this handle ended with the session, so the content that they protected is not safe to use.
   bool locks_lost = false;
+  bool conflicted = false;  // its earlier writes could not be replayed, so it may write no more
 };
 
 }  // namespace claudefs::client

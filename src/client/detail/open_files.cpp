@@ -127,7 +127,7 @@ Result<void> OpenFiles::take_failure(HandleId handle) {
   return fail(found->file->failures.last);
 }
 
-void OpenFiles::drop_what_is_not_committed() {
+void OpenFiles::forget_session() {
   // Commits that were answered here may be lost, and another client's may get their data version.
   closed_extents_.clear();
   for (auto& [inode, file] : files_) {
@@ -135,6 +135,43 @@ void OpenFiles::drop_what_is_not_committed() {
     file->only_ours = false;
     file->quota.bytes = 0;
     file->quota.may_be_there = false;
+    file->told_open = false;
+  }
+  room_.notify_all();
+}
+
+void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
+  forget_session();
+  for (auto& [inode, file] : files_) {
+    OpenFile::WriteBackState& state = file->write_back;
+    PendingBuffer buffer{.dirty = std::exchange(file->dirty, {}),
+                         .written_at = file->written_at,
+                         .attribute_changes = std::exchange(file->changes.list, {}),
+                         .changed_at = file->changes.made_at,
+                         .request = state.request};
+    if (state.session == expired && !state.is_one_write) {
+      buffer.flushing = file->flushing;
+      state.replayed = true;
+    }
+    if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
+    pending.files.try_emplace(inode, FileBasis::of(file->attributes));
+    pending.buffers.emplace(inode, std::move(buffer));
+    recount(*file);
+  }
+}
+
+void OpenFiles::fail_file(OpenFile& file, const Error& error) {
+  file.failures.add(error);
+  held_.loss_is_known(file.id());
+  // What the servers say of the file is older than what is known here, and is right all the same.
+  file.attributes.data_version = 0;
+  file.attributes.changed = {};
+  file.extents.reset(0);
+}
+
+void OpenFiles::drop_what_is_not_committed() {
+  forget_session();
+  for (auto& [inode, file] : files_) {
     if (file->dirty.empty() && file->changes.empty()) continue;  // a write-back under way finds out by itself
     CFS_PROBE(client_bytes_lost_with_session, "buffered bytes go with their session");
     log::warn("client", "written data is lost with its session",
@@ -146,8 +183,7 @@ void OpenFiles::drop_what_is_not_committed() {
   }
   for (auto& [number, handle] : handles_)
     if (handle.file->locks.taken) handle.locks_lost = true;
-  for (auto& [inode, file] : files_) file->locks.taken = file->told_open = false;
-  room_.notify_all();
+  for (auto& [inode, file] : files_) file->locks.taken = false;
 }
 
 Inode OpenFiles::learn(u64 started, const Inode& inode) {

@@ -39,6 +39,10 @@ class OpenFiles {
   const ExtentCache* closed_extents(const Inode& inode) const;
   Result<void> take_failure(HandleId handle);  // returns each failure once per handle
   void drop_what_is_not_committed();           // it is lost with the session or the volume
+  // Instead of that: moves what the files have buffered under the expired session to `pending`.
+  void take_buffers(SessionId expired, Pending& pending);
+  // The file is not as programs were told. Its handles report `error`, and what is cached of it is dropped.
+  void fail_file(OpenFile& file, const Error& error);
 
   // Takes an inode from the answer to a question asked at `started`. Returns it as this client shows it, or a
   // newer one.
@@ -61,6 +65,7 @@ class OpenFiles {
   runtime::Condition& room() { return room_; }  // notified when that has fallen or a write-back has ended
 
  private:
+  void forget_session();
   void keep_closed(InodeId inode, ExtentCache extents);
 
   Common common_;

@@ -101,6 +101,14 @@ std::vector<std::pair<InodeId, std::string>> names_changed_by(u16 kind, const Bu
   return {};
 }
 
+std::optional<std::pair<InodeId, std::string>> new_name_of(u16 kind, const Buffer& body) {
+  if (const auto op = request_as<meta::Create>(kind, body)) return {{op->parent, op->name}};
+  if (const auto op = request_as<meta::MakeDirectory>(kind, body)) return {{op->parent, op->name}};
+  if (const auto op = request_as<meta::Link>(kind, body)) return {{op->new_parent, op->new_name}};
+  if (const auto op = request_as<meta::Rename>(kind, body)) return {{op->new_parent, op->new_name}};
+  return std::nullopt;
+}
+
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply) {
   if (kind == meta::Rename::kKind) {
     const Result<meta::Rename> rename = wire::decode<meta::Rename>(body);

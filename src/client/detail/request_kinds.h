@@ -23,5 +23,7 @@ std::optional<InodeId> exchanges_into(u16 kind, const Buffer& body);  // the dir
 InodeId removed_by(u16 kind, const Buffer& body, const Buffer& reply);
 // The entries that an unlink, rmdir or rename changes: directory and name.
 std::vector<std::pair<InodeId, std::string>> names_changed_by(u16 kind, const Buffer& body);
+// The directory and the name that the request gives to an inode.
+std::optional<std::pair<InodeId, std::string>> new_name_of(u16 kind, const Buffer& body);
 
 }  // namespace claudefs::client

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/session.h"
+#include "meta/operation_table.h"
 #include "meta/squash.h"
 
 namespace claudefs::client {
@@ -65,15 +66,30 @@ Task<Result<Buffer>> ClusterSession::ask_again(ShardId shard, cluster::RequestId
     Result<Buffer> reply = co_await std::move(again).result();
     if (reply) co_return reply;
     why = reply.error();
+    // The earlier attempt may have been applied, so the caller must not send it under the next session.
+    if (why.code == Errc::fenced && id.session != id_) why = lost_with_session();
   }
   co_return fail(std::move(why));
+}
+
+// An error is the transport's; the shard's verdict is in the reply.
+Task<Result<cluster::ShardReply>> ClusterSession::call(ShardId shard, u16 kind, cluster::RequestId id,
+                                                       Buffer body) {
+  Result<cluster::ShardReply> reply =
+      co_await router_.call_for_leases(shard, kind, id, std::move(body)).result();
+  if (reply)
+    refusal_.reset();
+  else if (is_connection_refusal(reply.error().code))
+    refusal_ = reply.error();
+  co_return reply;
 }
 
 Task<Result<void>> ClusterSession::attach(ShardId shard) {
   const SessionId session = id_;
   const meta::AttachSession attach{session, common_.options.leaves_locks};
-  const auto reply = co_await router_.call(shard, attach, cluster::RequestId{session, 0, 0}).result();
-  if (!reply) co_return fail(reply.error());
+  const cluster::RequestId id{session, 0, 0};
+  const cluster::ShardReply reply = co_await call(shard, attach.kKind, id, wire::encode(attach));
+  if (reply.code != Errc::ok) co_return fail(reply.code, reply.text);
   if (id_ != session) co_return fail(Errc::fenced, "the session expired meanwhile");
   leaders_.of(shard).attached = true;
   leaders_.hurry();  // leases may be trusted only after a keep-alive was answered
@@ -90,13 +106,16 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
     else if (!attached)
       co_return fail(attached.error());
   }
+  // During a replay the servers lack changes that programs have seen.
+  const bool reads_files = id.sequence == 0 && kind < meta::kFirstDataKind;
+  if (reads_files && replaying_) co_await replayed();
   id.session = id.sequence == 0 ? id_ : used;
   const u64 started = leases_.begin_request();
-  Result<cluster::ShardReply> reply =
-      co_await router_.call_for_leases(shard, kind, id, std::move(body)).result();
+  Result<cluster::ShardReply> reply = co_await call(shard, kind, id, std::move(body)).result();
   static const cluster::LeaseGrants kNone;
   leases_.end_request(started, reply && id.session == id_ ? reply->grants : kNone);
   if (!reply) co_return fail(std::move(reply.error()));
+  if (reads_files && id.session != id_ && replays()) co_return fail(expired_error());
   if (id.session == id_ && !reply->grants.leases.empty()) leaders_.has_granted(shard);
   if (reply->code != Errc::ok) co_return fail(reply->code, std::move(reply->text));
   co_return std::move(reply->body);
@@ -111,15 +130,22 @@ Task<bool> ClusterSession::lives_everywhere(SessionId session) {
 
 Task<Result<void>> ClusterSession::apply_steps(ShardId shard, meta::ApplySteps batch) {
   if (paused_) co_await until_not_paused();
-  const SessionId used = id_;
   const RequestSequence::Number number = sequence_.next();
+  const cluster::RequestId id = number.id(id_);
+  batches_[shard] = id.sequence;
+  const Result<void> done = co_await send_batch(shard, id, std::move(batch)).result();
+  if (batch_under_way(shard) == id.sequence) batches_.erase(shard);
+  co_return done;
+}
+
+Task<Result<void>> ClusterSession::send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch) {
+  const SessionId used = id.session;
   const Buffer body = wire::encode(batch);
   while (id_ == used && !volume_deleted_) {
-    const Result<Buffer> reply =
-        co_await send_to_servers(shard, meta::ApplySteps::kKind, number.id(used), body).result();
+    const Result<Buffer> reply = co_await send_to_servers(shard, meta::ApplySteps::kKind, id, body).result();
     if (reply) co_return Result<void>();
     if (reply.error().code == Errc::conflict) co_return fail(reply.error());
-    if (id_ == used && !is_retryable(reply.error().code)) {
+    if (id_ == used && !is_retryable(reply.error().code) && !refusal_) {
       // The session has expired. Or the shard refuses what was answered already; then nothing that is known
       // here can be trusted, and a new session begins without it.
       bool is_refused = reply.error().code != Errc::fenced && !volume_deleted_;

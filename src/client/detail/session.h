@@ -19,12 +19,25 @@ inline Error lost_with_session() {
   return {Errc::io_error, "the session expired before the last changes were durable; they are lost"};
 }
 
+// A node does not let this client connect. That says nothing about the request, and an operator may mend it.
+inline bool is_connection_refusal(Errc code) {
+  return code == Errc::access_denied || code == Errc::wrong_cluster || code == Errc::wrong_version;
+}
+// For errors of the data path: true if neither waiting nor another session helps.
+inline bool is_verdict(Errc code) {
+  return !is_retryable(code) && !is_connection_refusal(code) && code != Errc::fenced &&
+         code != Errc::cancelled;
+}
+
 // Stores the chunks of a commit once more, since the promise that they stay runs out after some minutes.
 struct StoreAgain {
   std::function<Task<Result<Buffer>>()> run;  // returns the body of the commit that refers to them
   u64 bytes = 0;                              // of the chunks
   bool is_copy = false;     // the chunks are those of another file, so `run` can only pin them again
   bool is_awaited = false;  // by an fsync
+  std::shared_ptr<const std::vector<Buffer>> chunks;  // for a replay
+  // For a request about a file's buffer: holds its sequence number while it is under way.
+  u64* sequence = nullptr;
 };
 
 // Sees every request of the session before it is sent, and may answer it itself.
@@ -59,9 +72,9 @@ class ClusterSession {
   template <class Op>
   Task<Result<typename Op::Reply>> ask(ShardId shard, Op op);
   // Executes `op` exactly once. If the session was fenced, sends `op` again under a new one, unless it
-  // commits content or takes a lock. `never_twice`: the caller would send a write that was not answered again
-  // as another request, and other clients may write in between. So ask for its answer instead, as for an
-  // append.
+  // commits a buffer, or relies on leases or locks that are not carried over. `never_twice`: the caller would
+  // send a write that was not answered again as another request, and other clients may write in between. So
+  // ask for its answer instead, as for an append.
   template <class Op>
   Task<Result<typename Op::Reply>> command(ShardId shard, Op op, bool never_twice = false,
                                            StoreAgain store_again = {});
@@ -74,9 +87,30 @@ class ClusterSession {
   // For an operation that began at `began` and has failed: waits before the next try, or returns false if
   // there is none.
   Task<bool> may_try_again(runtime::Instant began, const Error& error);
-  // Opens a new session and drops what belonged to the expired one: caches, leases, locks, uncommitted bytes.
+  // Opens a new session, and drops the caches and leases of the expired one. Unless replays(), its locks and
+  // pending changes go too.
   Task<Result<void>> renew(SessionId expired);
   Task<void> watch_outage();
+  // Set while nodes refuse connections, for example after `client revoke`. Calls fail, but nothing is
+  // dropped.
+  const std::optional<Error>& refusal() const { return refusal_; }
+
+  // --- Replay: docs/architecture/replay.md.
+  void note_level(u32 level) { level_ = std::max(level_, level); }
+  bool replays() const;
+  // For a commit that was not applied because its session expired.
+  Error expired_error() const;
+  u64 batch_under_way(ShardId shard) const;  // its sequence number; 0: there is none
+  void begin_replay() { replaying_ = true; }
+  void end_replay(Result<void> outcome);
+  bool is_replaying() const { return replaying_; }
+  // Waits until no replay is under way. Errors: timed_out, refusal(), or why the replay was cut short.
+  Task<Result<void>> replayed();
+  // Bypasses the filter, takes no leases and waits for a verdict without a timeout. Errors: the shard's;
+  // fenced (not applied, and the session is another now); cancelled (the mount ends).
+  Task<Result<Buffer>> send_for_replay(ShardId shard, u16 kind, Buffer body);
+  // Pauses after a failure under the session `used`, or replaces that session. Errors: cancelled.
+  Task<Result<void>> wait_to_retry(SessionId used, Error error);
 
   // The servers say that the volume was deleted: from now on nothing of it is shown or sent.
   void end_volume();
@@ -113,6 +147,8 @@ class ClusterSession {
       if (reply) server_clock_.saw(reply->inode.changed);
     return reply;
   }
+  Task<Result<cluster::ShardReply>> call(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
+  Task<Result<void>> send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch);
   Task<Result<void>> find_volume();
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<bool> lives_everywhere(SessionId session);
@@ -137,16 +173,23 @@ class ClusterSession {
   ServerClock server_clock_;
   Outage outage_;
   runtime::Mutex renewal_;
+  std::optional<Error> refusal_;
+  u32 level_ = 0;
+  std::map<ShardId, u64> batches_;  // see batch_under_way()
+  bool replaying_ = false;
+  Result<void> last_replay_;
 };
 
 template <class Op>
 Task<Result<typename Op::Reply>> ClusterSession::ask(ShardId shard, Op op) {
-  const Buffer body = wire::encode(op);
   for (int attempt = 1;; ++attempt) {
     const SessionId used = id_;
+    if constexpr (std::is_same_v<Op, meta::TestLock>) op.lock.session = used;
+    const Buffer body = wire::encode(op);
     Result<Buffer> reply = co_await pass(shard, Op::kKind, {}, body).result();
     if (reply) co_return answered<typename Op::Reply>(*reply);
-    if (reply.error().code != Errc::fenced || attempt == 2) co_return fail(std::move(reply.error()));
+    if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))
+      co_return fail(std::move(reply.error()));
     co_await renew(used);
   }
 }
@@ -157,25 +200,33 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
                                                          StoreAgain store_again) {
   if constexpr (std::is_same_v<Op, meta::TimedWrite>)
     if (!server_clock_.is_taken_by_all()) op.changed.reset();
-  const Buffer body = wire::encode(op);
+  constexpr bool kIsLock = std::is_same_v<Op, meta::SetLock>;
   for (int attempt = 1;; ++attempt) {
     if (paused_) co_await until_not_paused();
+    if (replaying_) co_await replayed();
     const SessionId used = id_;
+    if constexpr (kIsLock)
+      if (replays()) op.lock.session = used;
+    const Buffer body = wire::encode(op);
     Result<Buffer> reply;
     {
       RequestSequence::Number number = sequence_.next();
+      if (store_again.sequence != nullptr) *store_again.sequence = number.id(used).sequence;
       reply = co_await pass(shard, Op::kKind, number.id(used), body, store_again).result();
       if constexpr (std::is_same_v<Op, meta::TimedWrite>)
         if ((op.appended_from || never_twice) && !reply)
           reply = co_await ask_again(shard, number.id(used), body, reply.error()).result();
+      if (store_again.sequence != nullptr) *store_again.sequence = 0;
     }
+    if (kIsLock && reply && id_ != used && replays()) continue;  // it may have been revoked since
     if (reply) co_return answered<typename Op::Reply>(*reply);
-    if (reply.error().code != Errc::fenced || attempt == 2) co_return fail(std::move(reply.error()));
+    if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))
+      co_return fail(std::move(reply.error()));
     co_await renew(used);
-    // The bytes were buffered under the old session's lease, and others may have written since. A lock names
-    // its session, so it cannot be sent again either.
-    if constexpr (std::is_same_v<Op, meta::TimedWrite>) co_return fail(lost_with_session());
-    if constexpr (std::is_same_v<Op, meta::SetLock>) co_return fail(Errc::fenced, "the session has expired");
+    // The bytes were buffered under the old session's lease, and others may have written since.
+    if constexpr (std::is_same_v<Op, meta::TimedWrite>)
+      if (store_again.sequence != nullptr || !replays()) co_return fail(expired_error());
+    if (kIsLock && !replays()) co_return fail(Errc::fenced, "the session has expired");
   }
 }
 

@@ -33,9 +33,43 @@ State::State(FileSystem::Parts parts, Options given)
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
               write_back, held, promises),
+      replayer(
+          common, session, names,
+          {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
+           [this](SessionId ended, std::vector<ShardId> shards) {
+             return lease_session.leave(ended, std::move(shards));
+           }}),
       scope(env.executor()) {}
 
+void State::start_replay(SessionId expired) {
+  Replayer::Expired left{expired, leaders.attached(), held.take_all()};
+  files.take_buffers(expired, left.pending);
+  for (const auto& [number, handle] : files.handles()) {
+    if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
+    if (handle.file->unlinked) left.unlinked.push_back(handle.file->id());
+  }
+  files.pages().forget_all();
+  drop_leases();
+  replayer.start(std::move(left));
+  purge_guard.tell_all();
+}
+
+void State::report_conflict(InodeId inode, const Error& error) {
+  held.note_conflict(inode, error);
+  files.pages().forget(inode);
+  const FilePtr file = files.find(inode);
+  if (file == nullptr) return;
+  files.fail_file(*file, error);
+  if (file->handles == 0) held.lose(inode);
+  for (auto& [number, handle] : files.handles()) handle.conflicted |= handle.file == file;
+}
+
+void State::report_lost_locks(InodeId file) {
+  for (auto& [number, handle] : files.handles()) handle.locks_lost |= handle.file->id() == file;
+}
+
 void State::session_ended(SessionId expired) {
+  if (session.replays()) return start_replay(expired);
   lose(held.drop_all());
   files.drop_what_is_not_committed();
   files.pages().forget_all();
@@ -58,14 +92,7 @@ void State::lose(const std::vector<InodeId>& inodes) {
   log::warn("client", "the last changes of names and files are lost with their session",
             {log::kv("inodes", inodes.size())});
   for (const InodeId inode : inodes)
-    if (const FilePtr file = files.find(inode)) {
-      file->failures.add(lost_with_session());
-      held.loss_is_known(inode);
-      // What the servers say of the file is older than what is known here, and is right all the same.
-      file->attributes.data_version = 0;
-      file->attributes.changed = {};
-      file->extents.reset(0);
-    }
+    if (const FilePtr file = files.find(inode)) files.fail_file(*file, lost_with_session());
 }
 
 void State::drop_leases() {

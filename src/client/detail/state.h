@@ -15,6 +15,7 @@
 #include "client/detail/purge_guard.h"
 #include "client/detail/reader.h"
 #include "client/detail/recalls.h"
+#include "client/detail/replay/replayer.h"
 
 namespace claudefs::client {
 
@@ -49,6 +50,7 @@ class State {
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;
+  Replayer replayer;
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};
   std::map<SessionId, runtime::Instant> met_in_reclaims;  // whose locks were in the way, since when
@@ -56,6 +58,9 @@ class State {
 
  private:
   void session_ended(SessionId expired);
+  void start_replay(SessionId expired);
+  void report_conflict(InodeId inode, const Error& error);
+  void report_lost_locks(InodeId file);
   void volume_ended();
   void drop_leases();
   void lose(const std::vector<InodeId>& inodes);

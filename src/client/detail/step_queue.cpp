@@ -40,7 +40,8 @@ class StepQueue::Waiter {
   StepQueue& queue_;
 };
 
-void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again) {
+void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again,
+                    StepBasis basis) {
   if (store_again.is_copy) ++copies_;
   const auto place = step.kind == meta::CommitWrite::kKind ? places_.find(inodes.front()) : places_.end();
   if (place != places_.end()) {
@@ -51,11 +52,13 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
     content_bytes_ += store_again.bytes - item.store_again.bytes;
     item.step = std::move(step);
     item.store_again = std::move(store_again);
+    item.basis = std::move(basis);
     item.stage = Stage::waiting;
     return grew_.notify_all();
   }
   const std::size_t bytes = step.body.size();
-  push({shard, std::move(step), bytes, std::move(inodes), std::move(store_again), common_.env.now()});
+  push({shard, std::move(step), bytes, std::move(inodes), std::move(store_again), common_.env.now(),
+        Stage::waiting, false, std::move(basis)});
 }
 
 bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
@@ -126,7 +129,7 @@ Task<bool> StepQueue::room() {
 }
 
 // Steps for other shards overtake those of a silent one. For a client that cannot give a directory back is
-// fenced after 20 s, and would lose everything.
+// fenced after 20 s.
 bool StepQueue::is_silent(ShardId shard) const {
   // mv removes the source of a copy next, and the content would go with it.
   if (copies_ != 0 &&
@@ -206,6 +209,7 @@ Task<void> StepQueue::run() {
     const runtime::Instant now = common_.env.now();
     for (const u64 number : batch) {
       at(number).stage = Stage::sent;
+      at(number).sent_to = shard;
       under_way_[at(number).shard] = now;
     }
     if (common_.scope.accepting())
@@ -275,6 +279,7 @@ void StepQueue::applied(const Batch& batch) {
     item.store_again = {};
     item.step.body = {};
     item.inodes = {};
+    item.basis = {};
   }
   for (; !items_.empty() && items_.front().stage == Stage::applied; ++counts_.durable) items_.pop_front();
   shrank_.notify_all();
@@ -322,6 +327,7 @@ Task<Result<void>> StepQueue::flush_up_to(u64 target, std::optional<ShardId> bef
   std::optional<Waiter> waiter;
   if (before) waiter.emplace(*this);  // an fsync wants the content, too
   while (!is_through(target, before)) {
+    if (refusal_ != nullptr && *refusal_) co_return fail(**refusal_);
     // Somebody may shorten the patience meanwhile, and shards may fall silent.
     if (common_.env.now() - began >= common_.options.patience)
       co_return fail(Errc::timed_out, "the cluster has not taken the last changes of names yet");
@@ -330,6 +336,7 @@ Task<Result<void>> StepQueue::flush_up_to(u64 target, std::optional<ShardId> bef
   }
   if (era != era_ && counts_.lost_from <= target && target <= counts_.lost_to)
     co_return fail(lost_with_session());
+  if (era != era_ && counts_.lost_to < target) co_return fail(Errc::fenced, "the session has expired");
   co_return Result<void>();
 }
 
@@ -351,7 +358,26 @@ std::vector<InodeId> StepQueue::drop_all() {
   std::vector<InodeId> lost = touched();
   if (items_.empty()) return lost;
   counts_.lost_from = counts_.durable + 1;
-  counts_.lost_to = counts_.durable = counts_.made;
+  counts_.lost_to = counts_.made;
+  clear();
+  return lost;
+}
+
+std::vector<PendingChange> StepQueue::take_all(const ClusterSession& session) {
+  std::vector<PendingChange> out;
+  if (items_.empty()) return out;
+  for (Item& item : items_) {
+    if (item.stage == Stage::applied) continue;
+    const InDoubt batch{item.sent_to, item.stage == Stage::sent ? session.batch_under_way(item.sent_to) : 0};
+    out.push_back({item.shard, std::move(item.step), std::move(item.inodes), std::move(item.basis),
+                   item.store_again.chunks, batch});
+  }
+  clear();
+  return out;
+}
+
+void StepQueue::clear() {
+  counts_.durable = counts_.made;
   ++era_;
   items_.clear();
   under_way_.clear();
@@ -360,7 +386,6 @@ std::vector<InodeId> StepQueue::drop_all() {
   open_ = bytes_ = content_bytes_ = copies_ = 0;
   shrank_.notify_all();
   grew_.notify_all();
-  return lost;
 }
 
 }  // namespace claudefs::client

@@ -10,6 +10,7 @@
 #include <set>
 #include <vector>
 
+#include "client/detail/replay/pending.h"
 #include "client/detail/session.h"
 #include "meta/steps.h"
 
@@ -20,17 +21,21 @@ class StepQueue {
   // Returns when the shard has applied the batch. Errors: conflict (content must be stored again); after any
   // other the queue is lost.
   using Send = std::function<Task<Result<void>>(ShardId shard, meta::ApplySteps batch)>;
-  // `settled` is told of each inode when no step changes it any more.
-  StepQueue(Common common, Send send, std::function<void(InodeId)> settled)
+  // `settled` is told of each inode when no step changes it any more. While `*refusal` is set, flushes
+  // fail with it.
+  StepQueue(Common common, Send send, std::function<void(InodeId)> settled,
+            const std::optional<Error>* refusal = nullptr)
       : common_(common),
         send_(std::move(send)),
         settled_(std::move(settled)),
+        refusal_(refusal),
         grew_(common.env.executor()),
         shrank_(common.env.executor()),
         hurry_(common.env.executor()) {}
 
   // `inodes` are those that the step changes. A commit goes to the place that was kept for it.
-  void add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again);
+  void add(ShardId shard, meta::Step step, std::vector<InodeId> inodes, StoreAgain store_again,
+           StepBasis basis = {});
   // Keeps the next place for the commit of a file whose content is still being stored. All later steps wait
   // for it, so nobody finds a file that was renamed into place without its content. leave_place()
   // gives up a place that no commit has taken.
@@ -53,7 +58,7 @@ class StepQueue {
   bool are_all_awaited() const { return empty() || wanted_ >= counts_.made; }
 
   // Waits until all that is in it now is durable. Errors: timed_out; io_error if it was lost with the
-  // session.
+  // session; fenced if a replay has taken it.
   Task<Result<void>> flush() { return flush_up_to(counts_.made, {}); }
   // The same for a request that goes to this shard. Other shards that are silent now are not waited for.
   Task<Result<void>> flush_before(ShardId shard) { return flush_up_to(counts_.made, shard); }
@@ -63,6 +68,8 @@ class StepQueue {
   Task<void> flush(InodeId inode);
   // The session has ended. Returns the inodes whose changes are lost.
   std::vector<InodeId> drop_all();
+  // The same for a replay.
+  std::vector<PendingChange> take_all(const ClusterSession& session);
   const ChangeCounts& counts() const { return counts_; }
   bool is_any_silent() const;  // a shard is, so that steps for the others overtake its steps
 
@@ -78,6 +85,8 @@ class StepQueue {
     runtime::Instant added;
     Stage stage = Stage::waiting;
     bool late = false;  // later steps need not wait for its content any more
+    StepBasis basis;
+    ShardId sent_to{};
     bool spans() const { return step.kind == meta::kSpanningStep; }
     // True if it changes one of these shards. Then it adds all that it changes: their later steps wait, too.
     bool waits_for(std::set<ShardId>& shards) const;
@@ -88,6 +97,7 @@ class StepQueue {
   const Item& at(u64 number) const { return items_[number - counts_.durable - 1]; }
   Item& at(u64 number) { return items_[number - counts_.durable - 1]; }
   void push(Item item);
+  void clear();
   bool is_silent(ShardId shard) const;
   void give_up_late_content();
   Task<Result<void>> flush_up_to(u64 target, std::optional<ShardId> before);
@@ -106,6 +116,7 @@ class StepQueue {
   Common common_;
   Send send_;
   std::function<void(InodeId)> settled_;
+  const std::optional<Error>* refusal_;
   std::deque<Item> items_;                         // the first has the number behind counts_.durable
   std::map<ShardId, runtime::Instant> under_way_;  // since when each shard has a batch
   std::map<InodeId, u32> touched_;                 // number of steps that change each

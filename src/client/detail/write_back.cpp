@@ -96,14 +96,13 @@ bool WriteBack::flush_behind(const FilePtr& file) {
 }
 
 Task<void> WriteBack::run_behind(FilePtr file, runtime::Mutex::Guard lock) {
-  const u64 failures = file->failures.count;
+  const u64 failures = file->failures.count, inlined = committer_.inlined();
   (void)co_await flush_locked(file).result();
   // Without its place, the commit was the shard's answer, and steps that were made meanwhile come after it.
   if (held_.leave_place(file->id()) && held_.needs(file->id())) leases_.touched(file->id());
-  if (file->failures.count != failures) {
-    behind_again_ = common_.env.now() + kWaitAfterFailure;
-    if (file->writers == 0) held_.lose(file->id());
-  }
+  const bool failed = file->failures.count != failures;
+  if (failed || committer_.inlined() != inlined) behind_again_ = common_.env.now() + kWaitAfterFailure;
+  if (failed && file->writers == 0) held_.lose(file->id());
   file->write_back.running = file->write_back.behind = false;
   lock.release();
   files_.room().notify_all();
@@ -156,6 +155,7 @@ Task<Result<void>> WriteBack::flush_locked(FilePtr file, FlushMode mode) {
   const u64 failures = file->failures.count;
   for (;;) {
     Result<void> done = co_await flush_once(file, mode).result();
+    if (session_.is_replaying()) co_await session_.replayed();
     const bool is_over = done || !file->is_dirty() || file->failures.count != failures;
     if (is_over) co_return done;
     const Error error = done.error();
@@ -172,14 +172,22 @@ Task<Result<void>> WriteBack::flush_locked(FilePtr file, FlushMode mode) {
 Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
   if (file->dirty.empty() && file->changes.empty()) co_return Result<void>();
   file->write_back.session = session_.id();
-  if (file->dirty.empty()) co_return co_await committer_.commit_attributes(file).result();
+  file->write_back.replayed = false;
+  if (file->dirty.empty()) {
+    const Result<void> changed = co_await committer_.commit_attributes(file).result();
+    co_return file->write_back.replayed ? Result<void>() : changed;
+  }
   CFS_CHECK(file->flushing.empty());
   file->flushing = std::exchange(file->dirty, {});
   Result<void> written = co_await committer_.commit_bytes(file, mode).result();
-  if (written) {
+  // The data path may be the first to hear that the session has expired.
+  if (!written && written.error().code == Errc::fenced && session_.replays())
+    if (const Result<void> renewed = co_await session_.renew(file->write_back.session).result(); !renewed)
+      written = renewed;
+  if (written || file->write_back.replayed) {
     file->flushing.clear();
     files_.recount(*file);
-    co_return written;
+    co_return Result<void>();
   }
   if (CFS_MUTANT(client_forgets_failed_write_back,
                  "client: bytes whose write-back failed are forgotten and fsync succeeds")) {
@@ -187,7 +195,8 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
     files_.recount(*file);
     co_return Result<void>();
   }
-  const bool keep = is_retryable(written.error().code) && files_.owns_flushing(*file);
+  const Errc code = written.error().code;
+  const bool keep = (is_retryable(code) || is_connection_refusal(code)) && files_.owns_flushing(*file);
   log::warn("client",
             keep ? "write-back failed, will be tried again" : "write-back failed, written data is lost",
             {log::kv("inode", file->id()), log::kv("bytes", file->flushing.bytes()),
@@ -213,6 +222,7 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
   const runtime::Instant began = common_.env.now();
   const u64 before = file->attributes.data_version;
   for (;;) {
+    if (session_.is_replaying()) co_await session_.replayed();
     // After a wait the locks may be gone, and other clients may have written under theirs.
     (void)co_await files_.find_usable_handle(handle);
     if (append) offset = files_.visible(*file).size;
@@ -225,6 +235,10 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
     file->flushing.clear();
     file->write_back.is_one_write = false;
     files_.recount(*file);
+    if (!done && done.error().code == Errc::fenced && session_.replays()) {
+      co_await session_.renew(file->write_back.session);
+      continue;
+    }
     bool again = !done;
     if (again) again = co_await session_.may_try_again(began, done.error());
     if (again) continue;

@@ -148,17 +148,16 @@ TEST_F(ClosedFilesTest, what_is_written_again_comes_later) {
   EXPECT_EQ(content_of(b, directory, "f"), "new" + large.substr(3));
 }
 
-TEST_F(ClosedFilesTest, an_fsync_tells_of_content_that_was_refused_after_the_close) {
+TEST_F(ClosedFilesTest, content_that_is_refused_after_the_close_goes_inline_and_the_next_close_fails) {
   write_file(a, directory, "first", "a");
   a.chunks->delay = 100ms;
   a.chunks->store_failure = Errc::no_space;
   write_file(a, directory, "f", large);
   cluster.world.run_for(1s);
-  a.chunks->store_failure.reset();
-  const InodeId inode = cluster.run(a, a.fs->lookup(directory, "f"))->id;
-  const HandleId handle = cluster.run(a, a.fs->open(inode, writing()))->handle;
-  EXPECT_EQ(cluster.run(a, a.fs->fsync(handle)).error().code, Errc::io_error);
-  EXPECT_TRUE(cluster.run(a, a.fs->fsync(handle)).has_value());
+  const HandleId next = create(a, directory, "g")->handle;
+  ASSERT_TRUE(cluster.run(a, a.fs->write(next, 0, Buffer::copy_of(large))).has_value());
+  EXPECT_EQ(cluster.run(a, a.fs->release(next)).error().code, Errc::no_space);
+  EXPECT_EQ(content_of(b, directory, "f"), large);
 }
 
 // As rsync does.

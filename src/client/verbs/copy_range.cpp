@@ -1,7 +1,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
+#include "client/detail/chunk_pins.h"
 #include "client/detail/state.h"
-#include "data/operations.h"
 
 namespace claudefs::client {
 
@@ -10,7 +10,6 @@ namespace {
 constexpr u64 kPiece = 1_MiB;  // how much to copy at a time through this client's buffers
 constexpr u64 kSmallSource = 64_KiB;
 constexpr u32 kExtentsPerCopy = 128;  // at most 1 MiB of content if all are inline
-constexpr meta::Hlc kNoBound{UINT64_MAX};
 
 // The part of `extent` in [begin, end), moved from `from` to `to`.
 meta::Extent moved_part(const meta::Extent& extent, u64 begin, u64 end, u64 from, u64 to) {
@@ -25,32 +24,10 @@ meta::Extent moved_part(const meta::Extent& extent, u64 begin, u64 end, u64 from
   return part;
 }
 
-// Pins the chunks, so that they stay until the commit. Returns how long the pins last, or nothing if the
-// index does not know one of the chunks (yet).
-Task<Result<std::optional<meta::Hlc>>> pin(State& state, const std::vector<meta::Extent>& extents) {
-  std::map<ShardId, data::PinChunks> by_shard;
-  for (const meta::Extent& extent : extents)
-    if (const auto* chunk = std::get_if<meta::ChunkRef>(&extent.content))
-      by_shard[meta::shard_of_chunk(chunk->hash, state.session.router().shard_count())].hashes.push_back(
-          chunk->hash);
-  std::vector<Task<Result<data::ChunkPlaces>>> calls;
-  for (auto& [shard, op] : by_shard) calls.push_back(state.session.ask(shard, std::move(op)));
-  std::vector<Result<data::ChunkPlaces>> replies =
-      co_await runtime::join_all(state.env.executor(), std::move(calls));
-  meta::Hlc until = kNoBound;
-  for (Result<data::ChunkPlaces>& reply : replies) {
-    if (!reply) co_return fail(std::move(reply.error()));
-    for (const data::ChunkPlace& place : reply->places)
-      if (!place.found) co_return std::optional<meta::Hlc>();
-    until = std::min(until, reply->valid_until);
-  }
-  co_return std::optional<meta::Hlc>(until);
-}
-
 // For a commit that was answered here and has outlived its pins. If the chunks are gone, the session ends:
 // then programs hear of the loss, and no later change becomes durable without this one.
 Task<Result<Buffer>> pin_again(State* state, SessionId session, meta::TimedWrite commit) {
-  const std::optional<meta::Hlc> until = co_await pin(*state, commit.extents);
+  const std::optional<meta::Hlc> until = co_await pin_chunks(&state->session, commit.extents);
   if (!until) {
     log::error("client", "a copy is lost: its source went away during an outage",
                {log::kv("inode", commit.inode)});
@@ -76,9 +53,9 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   commit.inode = target->id();
   for (const meta::Extent& extent : got.extents)
     commit.extents.push_back(moved_part(extent, from, end, from, to));
-  const std::optional<meta::Hlc> until = co_await pin(state, commit.extents);
+  const std::optional<meta::Hlc> until = co_await pin_chunks(&state.session, commit.extents);
   if (!until) co_return u64{0};
-  if (*until != kNoBound) commit.valid_until = *until;
+  if (*until != kPinnedForever) commit.valid_until = *until;
   meta::CommitWrite::Range range;
   range.offset = to;
   range.length = end - from;
@@ -86,7 +63,7 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   commit.size_at_least = to + range.length;
   commit.modified = commit.changed = state.session.stamp();
   StoreAgain again;
-  if (*until != kNoBound)
+  if (*until != kPinnedForever)
     again = {.run = std::bind_front(pin_again, &state, state.session.id(), commit), .is_copy = true};
   const u64 before = target->attributes.data_version;
   meta::InodeReply reply;

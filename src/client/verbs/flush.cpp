@@ -44,7 +44,7 @@ Task<Result<void>> FileSystem::sync_all() {
   for (const FilePtr& file : dirty) flushes.push_back(state_->write_back.flush(file));
   std::vector<Result<void>> results = co_await runtime::join_all(state_->env.executor(), std::move(flushes));
   for (const FilePtr& file : dirty) state_->files.drop_if_idle(file);
-  results.push_back(co_await state_->held.flush().result());
+  results.push_back(co_await state_->held.sync().result());
   for (Result<void>& result : results)
     if (!result) co_return fail(std::move(result.error()));
   co_return Result<void>();

@@ -40,7 +40,7 @@ Task<Result<void>> FileSystem::stop() {
 
 void FileSystem::set_patience(runtime::Duration patience) { state_->options.patience = patience; }
 const Options& FileSystem::options() const { return state_->options; }
-u64 FileSystem::dirty_bytes() const { return state_->files.dirty_bytes(); }
+u64 FileSystem::dirty_bytes() const { return state_->files.dirty_bytes() + state_->replayer.pending_bytes(); }
 std::size_t FileSystem::open_files() const { return state_->files.handles().size(); }
 
 void FileSystem::forget(InodeId inode) {
@@ -72,7 +72,11 @@ runtime::Duration FileSystem::give_name(InodeId parent, const std::string& name,
 void FileSystem::set_promises(TakeBack take_back) { state_->promises.set(std::move(take_back)); }
 bool FileSystem::promise(InodeId inode) { return state_->promises.make(inode); }
 void FileSystem::promise_ended(InodeId inode) { state_->promises.end(inode); }
-ChangeCounts FileSystem::changes() const { return state_->held.changes(); }
+ChangeCounts FileSystem::changes() const {
+  ChangeCounts counts = state_->held.changes();
+  counts.durable -= state_->replayer.pending_changes();
+  return counts;
+}
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
   return {state_->leases.size(), counts.recalls, counts.answered_here, counts.sessions_lost};

@@ -44,7 +44,7 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   // Note the owner before the request: a lock whose answer is lost must be released too.
   note_lock_owner(handle, *found, lock.owner, lock.flock);
   meta::SetLockReply reply = co_await state.session.command(file->id().shard(), std::move(set));
-  if (state.session.id() != session)
+  if (state.session.id() != session && !state.session.replays())
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
   if (!state.files.handles().contains(handle)) {
     // The program was killed, and its close may have reached the shard before this request.

@@ -34,7 +34,13 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
   meta::InodeReply reply;
   {
     const OwnChanges own(state.leases, state.names.fragments(), inode);
-    reply = co_await state.session.command(inode.shard(), std::move(set));
+    StoreAgain buffered;
+    if (file != nullptr && change.size && !file->dirty.empty()) {  // a replay must not bring the rest back
+      const u64 after = before + (*change.size != file->attributes.size ? 1 : 0);
+      file->write_back.request = {.data_version = after, .truncated_to = change.size};
+      buffered.sequence = &file->write_back.request.sequence;
+    }
+    reply = co_await state.session.command(inode.shard(), std::move(set), false, buffered);
   }
   state.leases.now_is(reply.inode);
   if (change.accessed) state.read_times.forget(inode);

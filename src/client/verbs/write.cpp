@@ -61,7 +61,8 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
                      "client: a write that waited until its session was another is buffered without a lease"))
     turn = co_await take_turn(&state, file, data.size(), past_cache);
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
-  (void)co_await state.files.find_usable_handle(handle);
+  if ((co_await state.files.find_usable_handle(handle))->conflicted)
+    co_return fail(Errc::io_error, "earlier writes conflicted after an outage; open the file again");
   const u64 kernels_offset = offset;
   // Append right behind the bytes that were appended and are not committed yet, even if others have moved the
   // end meanwhile: the shard moves them all as one piece.

@@ -1,0 +1,188 @@
+#include "client/detail/replay/replay_log.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+#include "client/detail/commit_parts.h"
+#include "client/detail/request_kinds.h"
+#include "meta/lease_operations.h"
+#include "meta/operation_table.h"
+#include "meta/replay.h"
+#include "meta/timed_write.h"
+
+namespace claudefs::client {
+namespace {
+
+// Both are small enough for a slow link, also if the content has to go inline.
+constexpr u64 kReplayCommitBytes = 512 << 10;
+constexpr u64 kReplayBatchBytes = 256 << 10;
+
+u64 replay_bytes_of(const PendingChange& change) {
+  u64 bytes = change.step.body.size();
+  if (change.chunks)
+    for (const Buffer& chunk : *change.chunks) bytes += chunk.size();
+  return bytes;
+}
+
+// Appends and changes of attributes are right whatever others have written meanwhile.
+bool relies_on_content(const PendingChange& change) {
+  if (sets_only_attributes(change.kind(), change.body())) return false;
+  if (change.kind() != meta::CommitWrite::kKind) return true;
+  const meta::TimedWrite write = *wire::decode<meta::TimedWrite>(change.body());
+  return !write.appended_from || !write.punch.empty() ||
+         std::ranges::any_of(write.extents,
+                             [&](const auto& each) { return each.offset < *write.appended_from; });
+}
+
+template <class Op>
+ReplayLog::Precondition precondition_of(InodeId inode, const Op& op, meta::Time at) {
+  return {inode.shard(), {Op::kKind, wire::encode(op), at}};
+}
+
+PendingChange pending_commit(const meta::TimedWrite& commit, std::vector<Buffer> chunks) {
+  return {.shard = commit.inode.shard(),
+          .step = {meta::CommitWrite::kKind, wire::encode(commit), *commit.changed},
+          .inodes = {commit.inode},
+          .basis = {.raises_version = !commit.keep_data_version},
+          .chunks = std::make_shared<const std::vector<Buffer>>(std::move(chunks))};
+}
+
+void drop_applied_part(PendingBuffer& buffer) {
+  const BufferRequest& request = buffer.request;
+  for (const DirtySet::Run& run : request.committed) buffer.flushing.erase(run.offset, run.length);
+  if (request.truncated_to) buffer.dirty.truncate(*request.truncated_to);
+  std::vector<meta::SetAttributes>& list = buffer.attribute_changes;
+  list.erase(list.begin(),
+             list.begin() + static_cast<long>(std::min(list.size(), request.attribute_changes)));
+}
+
+}  // namespace
+
+InodeId file_at_stake(u16 kind, const Buffer& body, const std::array<InodeId, 2>& targets, InodeId first) {
+  if (kind == meta::Unlink::kKind) return targets[0];
+  if (kind == meta::Rename::kKind) return exchanges_into(kind, body) ? InodeId{} : targets[1];
+  const bool takes_lock = kind == meta::SetLock::kKind && !is_unlock(kind, body);
+  const bool truncates = kind == meta::SetAttributes::kKind && !sets_only_attributes(kind, body);
+  return kind == meta::CommitWrite::kKind || takes_lock || truncates ? first : InodeId{};
+}
+
+void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
+  const auto is_applied = [&](InDoubt request) {
+    return applied.contains(request) &&
+           !CFS_MUTANT(replay_applies_twice, "client: a replay repeats a request");
+  };
+  std::erase_if(pending.changes, [&](const PendingChange& change) { return is_applied(change.in_doubt); });
+  for (const PendingChange& change : pending.changes)
+    if (change.basis.raises_version) --pending.files.at(change.inodes.front()).data_version;
+  files_.merge(pending.files);
+  const auto add_buffer_of = [&](InodeId file) {
+    auto buffer = pending.buffers.extract(file);
+    if (!buffer) return;
+    const bool request_applied = is_applied({file.shard(), buffer.mapped().request.sequence});
+    add_buffer(file, std::move(buffer.mapped()), request_applied);
+  };
+  for (PendingChange& change : pending.changes) {
+    if (change.step.kind == 0)
+      add_buffer_of(change.inodes.front());
+    else
+      changes_.push_back(std::move(change));
+  }
+  while (!pending.buffers.empty()) add_buffer_of(pending.buffers.begin()->first);
+}
+
+void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_applied) {
+  if (request_applied) {
+    drop_applied_part(buffer);
+    u64& version = files_.at(file).data_version;
+    version = std::max(version, buffer.request.data_version);
+  }
+  if (!buffer.flushing.empty()) buffer.dirty.absorb_below(std::move(buffer.flushing));
+  const std::optional<u64> appended_from = buffer.dirty.appended_from();
+  CommitParts parts;
+  add_parts(plan_flush(runs_of(buffer.dirty, FlushMode::everything, appended_from)).extents,
+            kReplayCommitBytes, parts);
+  for (const CommitPart& part : parts) {
+    std::vector<Buffer> chunks = chunks_of(part);
+    data::StoredChunks not_stored_yet;
+    not_stored_yet.chunks.resize(chunks.size());
+    changes_.push_back(pending_commit(write_of(file, part, not_stored_yet, appended_from, buffer.written_at),
+                                      std::move(chunks)));
+  }
+  if (buffer.attribute_changes.empty()) return;
+  meta::TimedWrite commit;
+  commit.inode = file;
+  commit.keep_data_version = true;
+  commit.changed = buffer.changed_at;
+  commit.then = std::move(buffer.attribute_changes);
+  changes_.push_back(pending_commit(commit, {}));
+}
+
+bool ReplayLog::depends_on_conflict(const PendingChange& change) const {
+  return !is_unlock(change.kind(), change.body()) &&
+         std::ranges::any_of(change.inodes, [this](InodeId inode) { return conflicts_.contains(inode); });
+}
+
+std::size_t ReplayLog::batch_size(std::size_t max) const {
+  std::size_t count = 0;
+  for (u64 bytes = 0; count < std::min(max, changes_.size()) && bytes < kReplayBatchBytes; ++count) {
+    const PendingChange& change = changes_[count];
+    if (change.shard != changes_.front().shard || depends_on_conflict(change)) break;
+    if (change.basis.request_kind != 0) return std::max<std::size_t>(count, 1);
+    bytes += replay_bytes_of(change);
+  }
+  return count;
+}
+
+std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::size_t count) const {
+  std::vector<std::vector<Precondition>> out(count);
+  if (CFS_MUTANT(replay_ignores_conflicts, "client: a replay overwrites what others wrote")) return out;
+  std::map<InodeId, u64> raised;  // by earlier changes of the batch
+  for (std::size_t i = 0; i < count; ++i) {
+    const PendingChange& change = changes_[i];
+    std::size_t target = 0;
+    for (const auto& [parent, name] : names_changed_by(change.kind(), change.body())) {
+      const meta::RequireName require{parent, name, change.basis.targets[target++]};
+      out[i].push_back(precondition_of(parent, require, change.step.at));
+    }
+    const InodeId file =
+        file_at_stake(change.kind(), change.body(), change.basis.targets, change.inodes.front());
+    const auto basis = files_.find(file);
+    if (basis == files_.end()) continue;
+    meta::RequireFile require{.inode = file, .linked = basis->second.linked};
+    if (relies_on_content(change)) require.data_version = basis->second.data_version + raised[file];
+    if (change.kind() == meta::SetLock::kKind)
+      require.unlocked_since = wire::decode<meta::SetLock>(change.body())->lock.session;
+    out[i].push_back(precondition_of(file, require, change.step.at));
+    if (change.basis.raises_version) ++raised[file];
+  }
+  return out;
+}
+
+void ReplayLog::pop_applied(std::size_t count) {
+  for (; count != 0; --count, changes_.pop_front())
+    if (changes_.front().basis.raises_version) ++files_.at(changes_.front().inodes.front()).data_version;
+}
+
+// So an incomplete file is not renamed into place, and a file that lacks its new name keeps its old one.
+void ReplayLog::pop_conflict() {
+  const PendingChange& change = changes_.front();
+  const u16 kind = change.kind();
+  if (change.step.made != InodeId{})
+    mark_conflict(change.step.made);
+  else if (kind == meta::Link::kKind)
+    mark_conflict(wire::decode<meta::Link>(change.body())->inode);
+  else if (!changes_names(kind) && files_.contains(change.inodes.front()))
+    mark_conflict(change.inodes.front());
+  changes_.pop_front();
+}
+
+meta::Caller ReplayLog::owner_of(const PendingChange& change) const {
+  const auto file = files_.find(change.inodes.front());
+  if (file != files_.end() && !changes_names(change.kind())) return file->second.owner;
+  const auto request = meta::namespace_operations().decode(change.kind(), change.body());
+  CFS_CHECK(request.has_value() && *request != nullptr);
+  const std::vector<const meta::Caller*> callers = (*request)->callers();
+  return callers.empty() ? meta::Caller{} : *callers.front();
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,43 @@
+// The changes that are still to be replayed, and the rules for conflicts. It does no I/O.
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "client/detail/replay/pending.h"
+
+namespace claudefs::client {
+
+class ReplayLog {
+ public:
+  // `applied`: the requests in doubt that have turned out to be applied.
+  void add(Pending pending, const std::set<InDoubt>& applied);
+  const std::deque<PendingChange>& changes() const { return changes_; }
+
+  // How many changes from the front can go in one batch. 0: the first depends on a conflict.
+  std::size_t batch_size(std::size_t max) const;
+  struct Precondition {
+    ShardId shard{};
+    meta::Step step;
+  };
+  // For each of the first `count` changes, what must hold when its turn comes.
+  std::vector<std::vector<Precondition>> preconditions(std::size_t count) const;
+  void pop_applied(std::size_t count);
+  void pop_conflict();
+  // No further change of the inode is replayed, except for the release of locks.
+  void mark_conflict(InodeId inode) { conflicts_.insert(inode); }
+  meta::Caller owner_of(const PendingChange& change) const;
+
+ private:
+  void add_buffer(InodeId file, PendingBuffer buffer, bool request_applied);
+  bool depends_on_conflict(const PendingChange& change) const;
+
+  std::deque<PendingChange> changes_;
+  std::map<InodeId, FileBasis> files_;  // as they are before `changes_`, unless another client changed them
+  std::set<InodeId> conflicts_;
+};
+
+// The file whose content the request changes, locks or removes. `targets` as in StepBasis. 0: none.
+InodeId file_at_stake(u16 kind, const Buffer& body, const std::array<InodeId, 2>& targets, InodeId first);
+
+}  // namespace claudefs::client

@@ -1,0 +1,211 @@
+#include "client/detail/replay/replayer.h"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "base/probe.h"
+#include "client/detail/replay/replay_requests.h"
+#include "client/detail/request_kinds.h"
+#include "meta/replay.h"
+
+namespace claudefs::client {
+namespace {
+
+constexpr std::size_t kReplayBatchMax = 128;  // each change brings up to three preconditions
+static_assert(4 * kReplayBatchMax <= meta::kStepsMost);
+
+std::vector<u64> requests_in_doubt(const Pending& pending, ShardId shard) {
+  std::set<u64> out;
+  for (const PendingChange& change : pending.changes)
+    if (change.in_doubt.shard == shard) out.insert(change.in_doubt.sequence);
+  for (const auto& [file, buffer] : pending.buffers)
+    if (file.shard() == shard) out.insert(buffer.request.sequence);
+  out.erase(0);
+  return {out.begin(), out.end()};
+}
+
+// Nothing is lost if another client has removed the same name, or the file whose lock is released.
+bool is_obsolete(const PendingChange& change, Errc verdict) {
+  const bool removes = change.kind() == meta::Unlink::kKind || change.kind() == meta::RemoveDirectory::kKind;
+  return (removes && verdict == Errc::not_found) || is_unlock(change.kind(), change.body());
+}
+
+// Without the number of the step, which a shard puts first.
+std::string conflict_reason(const Error& error) {
+  const std::size_t end = error.text.starts_with("step ") ? error.text.find("): ") : std::string::npos;
+  const std::string text = end == std::string::npos ? error.text : error.text.substr(end + 3);
+  return text.empty() ? std::string(name_of(error.code)) : text;
+}
+
+}  // namespace
+
+void Replayer::start(Expired expired) {
+  const bool is_first = run_ == nullptr;
+  if (is_first) run_.reset(new Run{.paths = ReplayPaths(session_, names_)});
+  for (const PendingChange& change : expired.pending.changes)
+    for (const InodeId inode : change.inodes) run_->shards.insert(inode.shard());
+  for (const auto& [file, buffer] : expired.pending.buffers) {
+    run_->shards.insert(file.shard());
+    run_->bytes += buffer.dirty.bytes() + buffer.flushing.bytes();
+  }
+  for (const InodeId file : expired.locked) run_->shards.insert(file.shard());
+  for (const InodeId file : expired.unlinked) run_->shards.insert(file.shard());
+  run_->changes += expired.pending.changes.size();
+  std::vector<ShardId> others;
+  for (const ShardId shard : std::exchange(expired.shards, {}))
+    (run_->shards.contains(shard) ? expired.shards : others).push_back(shard);
+  common_.scope.spawn(events_.end_session(expired.session, std::move(others)));
+  run_->expired.push_back(std::move(expired));
+  if (is_first) common_.scope.spawn(run());
+}
+
+Task<void> Replayer::run() {
+  session_.begin_replay();
+  const Result<void> done = co_await replay_all();
+  const std::unique_ptr<Run> over = std::move(run_);
+  if (!done)
+    log::error("client", "the replay was cut short; the remaining changes are lost",
+               {log::kv("replayed", over->replayed), log::kv("error", done.error().to_string())});
+  else if (over->replayed + over->conflicts != 0)
+    log::info("client", "the pending changes were replayed",
+              {log::kv("replayed", over->replayed), log::kv("conflicts", over->conflicts)});
+  session_.end_replay(done);
+  // The suspension keeps unlinked files until the new session has said that they are open.
+  (void)co_await common_.stopping.wait_until(common_.env.now() + 2 * common_.options.hold_interval);
+  for (const Expired& each : over->expired) co_await events_.end_session(each.session, each.shards);
+}
+
+Task<Result<void>> Replayer::replay_all() {
+  ReplayLog& log = run_->log;
+  for (std::size_t max = kReplayBatchMax;;) {
+    while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
+    if (log.changes().empty()) co_return Result<void>();
+    const std::size_t count = log.batch_size(max);
+    Result<void> done = fail(Errc::stale, "it depends on a change or lock that conflicted");
+    if (count != 0)
+      done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(count))
+                 .result();
+    const Errc code = done ? Errc::ok : done.error().code;
+    if (code == Errc::cancelled) co_return done;
+    if (code == Errc::fenced || code == Errc::conflict) {  // a further session, or pins that have ended
+      co_await session_.wait_to_retry(SessionId{}, done.error());
+    } else if (done || (count == 1 && is_obsolete(log.changes().front(), code))) {
+      CFS_PROBE(client_changes_replayed, "changes of an expired session are applied under the next one");
+      log.pop_applied(count);
+      run_->replayed += count;
+      max = std::min(2 * max, kReplayBatchMax);
+    } else if (count > 1) {
+      max = count / 2;  // to find the change that conflicts
+    } else {
+      co_await keep_conflict(done.error());
+    }
+  }
+}
+
+Task<Result<void>> Replayer::resume(Expired* expired) {
+  std::vector<Task<Result<meta::ResumeSession::Reply>>> requests;
+  for (const ShardId shard : expired->shards)
+    requests.push_back(replay_request(
+        &session_, shard, meta::ResumeSession{expired->session, requests_in_doubt(expired->pending, shard)}));
+  auto replies = co_await runtime::join_all(common_.env.executor(), std::move(requests));
+  std::set<InDoubt> applied;
+  std::vector<InodeId> revoked;
+  for (std::size_t i = 0; i < replies.size(); ++i) {
+    const ShardId shard = expired->shards[i];
+    const meta::ResumeSession::Reply reply = co_await std::move(replies[i]);
+    for (const u64 sequence : reply.applied) applied.insert({shard, sequence});
+    revoked.insert(revoked.end(), reply.revoked.begin(), reply.revoked.end());
+    for (const InodeId file : expired->locked)
+      if (reply.all_revoked && file.shard() == shard) revoked.push_back(file);
+  }
+  run_->log.add(std::exchange(expired->pending, {}), applied);
+  run_->paths.learn(run_->log.changes());
+  for (const InodeId file : revoked) co_await lose_locks(file);
+  co_return Result<void>();
+}
+
+Task<void> Replayer::lose_locks(InodeId file) {
+  if (CFS_MUTANT(replay_hides_lost_lock, "client: a program goes on under a revoked lock")) co_return;
+  CFS_PROBE(client_lock_revoked, "a returning client finds that another one took its lock");
+  run_->log.mark_conflict(file);
+  events_.locks_lost(file);
+  const std::vector<std::string> path = co_await run_->paths.components_of(file);
+  log::warn("client", "another client took a lock during the outage; close the file and open it again",
+            {log::kv("path", fmt::format("/{}", fmt::join(path, "/")))});
+}
+
+Task<Result<void>> Replayer::send_batch(std::size_t count) {
+  const SessionId resumed = session_.id();
+  std::vector<Task<Result<meta::Step>>> storing;
+  for (std::size_t i = 0; i < count; ++i)
+    storing.push_back(with_stored_content(&session_, run_->log.changes()[i]));
+  auto steps = co_await runtime::join_all(common_.env.executor(), std::move(storing));
+  if (session_.id() != resumed) co_return fail(Errc::fenced);
+  const auto preconditions = run_->log.preconditions(count);
+  meta::ApplySteps batch;
+  for (std::size_t i = 0; i < count; ++i) {
+    for (const ReplayLog::Precondition& each : preconditions[i]) batch.steps.push_back(each.step);
+    meta::Step step = co_await std::move(steps[i]);
+    if (step.kind == meta::SetLock::kKind) {
+      meta::SetLock lock = co_await wire::decode<meta::SetLock>(step.body);
+      lock.lock.session = resumed;
+      step.body = wire::encode(lock);
+    }
+    batch.steps.push_back(std::move(step));
+  }
+  co_await session_.send_for_replay(run_->log.changes().front().shard, batch.kKind, wire::encode(batch));
+  co_return Result<void>();
+}
+
+// The servers plan it anew. Its preconditions are in several shards, so they are checked just before.
+Task<Result<void>> Replayer::send_request() {
+  const PendingChange& change = run_->log.changes().front();
+  const auto preconditions = run_->log.preconditions(1);
+  for (const ReplayLog::Precondition& each : preconditions.front()) {
+    const meta::ApplySteps check{{each.step}};
+    co_await session_.send_for_replay(each.shard, check.kKind, wire::encode(check));
+  }
+  co_await session_.send_for_replay(change.shard, change.kind(), change.body());
+  co_return Result<void>();
+}
+
+Task<Result<void>> Replayer::keep_conflict(Error why) {
+  const PendingChange change = run_->log.changes().front();
+  const Caller owner = session_.known_as(run_->log.owner_of(change));
+  run_->log.pop_conflict();
+  if (change.kind() == meta::SetLock::kKind) {
+    co_await lose_locks(change.inodes.front());
+    co_return Result<void>();
+  }
+  if (CFS_MUTANT(replay_drops_conflicts, "client: conflicting changes vanish")) co_return Result<void>();
+  CFS_PROBE(client_conflict_kept, "a change that cannot be replayed goes to a recovery directory");
+  ++run_->conflicts;
+  const std::string line = co_await run_->paths.describe(change) + ": " + conflict_reason(why);
+  Result<void> kept;
+  std::string place;
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    RecoveryDirectory& recovery =
+        run_->recovery.try_emplace(owner.uid, session_, run_->paths, owner).first->second;
+    kept = co_await recovery.keep(change, line).result();
+    place = "/" + recovery.name();
+    if (kept || !recovery.is_broken()) break;
+    run_->recovery.erase(owner.uid);
+  }
+  if (kept)
+    log::error("client", "a change conflicts with another client's, and is kept for recovery",
+               {log::kv("change", line), log::kv("directory", place)});
+  else
+    log::error("client", "a change conflicts with another client's, and cannot be kept",
+               {log::kv("change", line), log::kv("error", kept.error().to_string())});
+  const Error error{Errc::io_error,
+                    fmt::format("changes conflicted after an outage; see {}/changes.txt", place)};
+  for (const InodeId inode : change.inodes) events_.conflict(inode, error);
+  const InodeId parent = run_->paths.parent_of(change.inodes.front());
+  if (!changes_names(change.kind()) && parent != InodeId{}) events_.conflict(parent, error);
+  co_return kept || kept.error().code != Errc::cancelled ? Result<void>() : kept;
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,58 @@
+// Applies the pending changes of an expired session under the next one: docs/architecture/replay.md.
+#pragma once
+
+#include <functional>
+
+#include "client/detail/replay/recovery_directory.h"
+#include "client/detail/replay/replay_log.h"
+
+namespace claudefs::client {
+
+class Replayer {
+ public:
+  struct Events {
+    std::function<void(InodeId inode, const Error& error)> conflict;
+    std::function<void(InodeId file)> locks_lost;
+    std::function<Task<void>(SessionId session, std::vector<ShardId> shards)> end_session;
+  };
+  Replayer(Common common, ClusterSession& session, const Names& names, Events events)
+      : common_(common), session_(session), names_(names), events_(std::move(events)) {}
+
+  struct Expired {
+    SessionId session{};
+    std::vector<ShardId> shards;  // that it was attached to
+    Pending pending;
+    std::vector<InodeId> locked;    // files on which it may hold locks
+    std::vector<InodeId> unlinked;  // open files without a name
+  };
+  // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
+  void start(Expired expired);
+  u64 pending_changes() const { return run_ ? run_->changes : 0; }
+  u64 pending_bytes() const { return run_ ? run_->bytes : 0; }
+
+ private:
+  struct Run {
+    ReplayPaths paths;
+    ReplayLog log;
+    std::deque<Expired> expired;
+    std::size_t resumed = 0;                    // so many of `expired`
+    std::set<ShardId> shards;                   // that it needs; it waits for no other
+    std::map<u32, RecoveryDirectory> recovery;  // by uid
+    u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
+  };
+  Task<void> run();
+  Task<Result<void>> replay_all();
+  Task<Result<void>> resume(Expired* expired);
+  Task<Result<void>> send_batch(std::size_t count);
+  Task<Result<void>> send_request();
+  Task<Result<void>> keep_conflict(Error why);
+  Task<void> lose_locks(InodeId file);
+
+  Common common_;
+  ClusterSession& session_;
+  const Names& names_;
+  Events events_;
+  std::unique_ptr<Run> run_;
+};
+
+}  // namespace claudefs::client
