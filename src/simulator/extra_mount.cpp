@@ -37,11 +37,11 @@ client::ClusterMount::Settings gateway_settings(Cluster& cluster) {
   return out;
 }
 
-bool has_level_2(Cluster& cluster) {
+bool has_level(Cluster& cluster, u32 level) {
   for (u16 shard = 0; shard < cluster.options().shards; ++shard) {
     const auto knows = [&](const std::unique_ptr<Server>& server) {
       const meta::ShardMachine* machine = cluster.machine(*server, ShardId{shard});
-      return machine != nullptr && meta::level_of(machine->reader()) >= 2;
+      return machine != nullptr && meta::level_of(machine->reader()) >= level;
     };
     if (std::ranges::none_of(cluster.servers(), knows)) return false;
   }

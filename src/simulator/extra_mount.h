@@ -18,7 +18,8 @@ runtime::Task<std::unique_ptr<client::ClusterMount>> mount_at(sim::Node* machine
                                                               client::ClusterMount::Settings settings);
 // Of the first volume, as an NFS gateway mounts it for its clients.
 client::ClusterMount::Settings gateway_settings(Cluster& cluster);
+bool has_level(Cluster& cluster, u32 level);  // in every shard
 // Only from then on a gateway leaves its locks when it ends.
-bool has_level_2(Cluster& cluster);
+inline bool has_level_2(Cluster& cluster) { return has_level(cluster, 2); }
 
 }  // namespace claudefs::simulator

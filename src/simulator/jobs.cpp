@@ -25,20 +25,24 @@ Task<Result<void>> make_job_files(JobProgram* program, JobMoves* moves) {
 
 void Jobs::begin(sim::RandomStream random) {
   const std::string name = fmt::format("job{}", ++begun_);
-  const JobPtr job = jobs_.emplace_back(std::make_shared<Job>(
-      [this, name](const std::string& why) { workload_.violation(name + ": " + why); }));
+  const Complain complain = [this, name](const std::string& why) { workload_.violation(name + ": " + why); };
+  const JobPtr job = jobs_.emplace_back(std::make_shared<Job>(complain));
   const u64 programs = random.between(1, JobMoves::kPrograms);
   for (u64 number = 0; number < programs; ++number) {
     ExtraMachine& machine = job->machines.emplace_back();
     machine.start(cluster_.world(), fmt::format("{}.{}", name, number));
     machine.scope->spawn(run(job, number, sim::RandomStream(random.next(), "program")));
   }
+  if (random.coin())
+    outage_jobs_.emplace_back(cluster_, name + "-outage", sim::RandomStream(random.next(), "outage"),
+                              complain);
 }
 
 void Jobs::leave() {
   for (const JobPtr& job : jobs_)
     for (ExtraMachine& machine : job->machines) machine.crash();
   jobs_.clear();
+  outage_jobs_.clear();
 }
 
 // With names=sync, so that all is durable and the servers spread the directories over the shards.

@@ -7,6 +7,7 @@
 #include "simulator/extra_mount.h"
 #include "simulator/job_series.h"
 #include "simulator/job_tree.h"
+#include "simulator/outage_job.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -42,6 +43,7 @@ class Jobs {
   Cluster& cluster_;
   Workload& workload_;
   std::vector<JobPtr> jobs_;
+  std::deque<OutageJob> outage_jobs_;
   u64 begun_ = 0;
 };
 
