@@ -261,6 +261,8 @@ runtime::Task<Result<MountAnswer>> answer(runtime::Env& env, client::FileSystem&
     out.quota = co_await answer_quota(files, asked.caller, std::move(asked.question.quota));
   else if (!asked.question.flash.paths.empty())
     out.flash = co_await answer_flash(env, files, asked.caller, std::move(asked.question.flash));
+  else if (asked.question.empty_trash)
+    out.trash = co_await empty_trash(env, files, asked.caller, *asked.question.empty_trash);
   else
     out.trash = co_await answer_trash(files, asked.caller, std::move(asked.question.trash));
   co_return out;

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <thread>
 
 #include "access/fuse/mount.h"
@@ -23,9 +24,11 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   QuotaQuestion quota;
   FlashQuestion flash;
   UnmountRequest unmount = UnmountRequest::none;  // takes precedence over the rest
-  bool supports_idmap = false;  // with `hand_over`: the new process can serve requests without a uid
+  bool supports_idmap = false;     // with `hand_over`: the new process can serve requests without a uid
+  std::optional<u64> empty_trash;  // instead of `trash`: delete the entries older than so many milliseconds
   static auto fields(auto& self) {
-    return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap);
+    return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
+                    self.empty_trash);
   }
 };
 struct MountAnswer {  // to a question of a user

@@ -13,7 +13,6 @@
 #include "app/mount_socket.h"
 #include "app/mount_table.h"
 #include "app/text.h"
-#include "meta/hlc.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {
@@ -32,7 +31,6 @@ struct TrashFlags {
   bool json = false;
 };
 using TrashShared = std::shared_ptr<TrashFlags>;
-using TrashWork = std::function<runtime::Task<Result<void>>(runtime::Env&, client::Trash&)>;
 
 meta::Caller own_identity() {
   meta::Caller out{::geteuid(), ::getegid(), {}};
@@ -67,59 +65,37 @@ Result<InodeId> id_of(const std::string& text) {
               fmt::format("--id {}: give the id that `claudefs trash list` shows", text));
 }
 
-runtime::Task<Result<void>> with_trash(runtime::Env& env, client::FileSystem& files, TrashWork work) {
-  client::Trash trash(files, own_identity());
-  co_return co_await work(env, trash).result();
-}
-
-Result<void> run_on_trash(const TrashFlags& options, TrashWork work) {
-  client::Options files;
-  files.client_name = "claudefs trash";
-  if (!options.volume.empty()) files.volume = options.volume;
-  return run_on_files(options.file, files, [work](runtime::Env& env, client::FileSystem& at) {
-    return with_trash(env, at, work);
-  });
-}
-
-runtime::Task<Result<void>> answer_here(client::FileSystem* files, TrashQuestion question,
+runtime::Task<Result<void>> answer_here(runtime::Env* env, client::FileSystem* files, MountQuestion question,
                                         TrashAnswer* answer) {
-  *answer = co_await answer_trash(*files, own_identity(), std::move(question));
+  if (question.empty_trash)
+    *answer = co_await empty_trash(*env, *files, own_identity(), *question.empty_trash);
+  else
+    *answer = co_await answer_trash(*files, own_identity(), std::move(question.trash));
   co_return Result<void>();
 }
 
 // Whoever may not read the cluster file asks the process behind the mount, which knows who asks.
-Result<TrashAnswer> ask(const TrashFlags& options, const TrashQuestion& question) {
+Result<TrashAnswer> ask(const TrashFlags& options, const MountQuestion& question) {
   const std::optional<MountedPath> mounted = path_in_mount(options.asked);
   if (!may_read_cluster_file(options.file) && mounted &&
       (options.volume.empty() || options.volume == mounted->volume)) {
-    TRY_ASSIGN(MountAnswer answer, ask_behind_mount(mounted->mount_point, {.trash = question}));
+    TRY_ASSIGN(MountAnswer answer, ask_behind_mount(mounted->mount_point, question));
     return std::move(answer.trash);
   }
   client::Options files;
   files.client_name = "claudefs trash";
   if (!options.volume.empty()) files.volume = options.volume;
   TrashAnswer answer;
-  TRY(run_on_files(options.file, files, [&](runtime::Env&, client::FileSystem& at) {
-    return answer_here(&at, question, &answer);
+  TRY(run_on_files(options.file, files, [&](runtime::Env& env, client::FileSystem& at) {
+    return answer_here(&env, &at, question, &answer);
   }));
   return answer;
-}
-
-runtime::Task<Result<void>> empty(runtime::Env& env, client::Trash& trash, double older_than) {
-  const u64 milliseconds = static_cast<u64>(older_than * 3'600'000);
-  // To empty everything, use the largest time stamp, because the shards' clocks may be ahead of ours.
-  const meta::Hlc before =
-      milliseconds == 0 ? meta::Hlc{~u64{0}} : meta::hlc_before(meta::hlc_of(env.wall_now()), milliseconds);
-  const meta::EmptyTrashReply done = co_await trash.empty(before);
-  fmt::print("emptied {} files, {}; their space is free within a minute\n", done.files,
-             format_size(done.bytes));
-  co_return Result<void>();
 }
 
 Result<void> run_list(TrashFlags options) {
   if (options.path != "/") options.asked = absolute_path(options.path);
   TRY_ASSIGN(options.path, path_of(options.path, options.volume));
-  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.path = options.path, .json = options.json}));
+  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.trash = {.path = options.path, .json = options.json}}));
   std::fputs(answer.text.c_str(), stdout);
   return {};
 }
@@ -131,11 +107,11 @@ Result<void> run_restore(TrashFlags options, Cli& cli) {
     TRY_ASSIGN(options.to, path_of(options.to, options.volume));
   }
   TRY_ASSIGN(const InodeId id, id_of(options.id));
-  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.restore = true,
-                                                     .path = options.path,
-                                                     .to = options.to,
-                                                     .id = id,
-                                                     .recursive = options.recursive}));
+  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.trash = {.restore = true,
+                                                               .path = options.path,
+                                                               .to = options.to,
+                                                               .id = id,
+                                                               .recursive = options.recursive}}));
   for (const std::string& failure : answer.failures) fmt::print(stderr, "claudefs: {}\n", failure);
   if (!answer.failures.empty()) cli.exit_code = kLeftWrong;
   std::fputs(answer.text.c_str(), stdout);
@@ -143,9 +119,14 @@ Result<void> run_restore(TrashFlags options, Cli& cli) {
 }
 
 Result<void> run_empty(const TrashFlags& options) {
-  return run_on_trash(options, [options](runtime::Env& env, client::Trash& trash) {
-    return empty(env, trash, options.older_than);
-  });
+  const u64 milliseconds = static_cast<u64>(options.older_than * 3'600'000);
+  TRY_ASSIGN(const TrashAnswer answer, ask(options, {.empty_trash = milliseconds}));
+  // A mount of an older release takes the question for `list`.
+  if (!answer.text.starts_with("emptied"))
+    return fail(Errc::unsupported,
+                "this mount is too old to empty the trash: upgrade it, or give --cluster FILE");
+  std::fputs(answer.text.c_str(), stdout);
+  return {};
 }
 
 CLI::App* add_verb(Cli& cli, CLI::App* group, const TrashShared& options, const char* name, const char* help,
@@ -174,7 +155,7 @@ void add_trash(Cli& cli) {
   verb->add_flag("-r,--recursive", options->recursive, "and all that was below it");
   verb->add_option("--to", options->to, "another path for it");
   verb->add_option("--id", options->id, "of several that were there, this one");
-  verb = add_verb(cli, group, options, "empty", "remove for good what is in the trash",
+  verb = add_verb(cli, group, options, "empty", "permanently delete your trash; as root, everybody's",
                   [options] { return run_empty(*options); });
   verb->add_option("--older-than", options->older_than, "only what was removed so many hours ago")
       ->check(CLI::NonNegativeNumber);
