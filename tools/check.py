@@ -35,7 +35,7 @@ NOTICE = re.compile(r"^(?:skipped: |failed: |not judged to the end: ).*", re.M)
 def expected_skips() -> list[str]:
     """Returns patterns for the reasons to skip a test on this machine. Any other skip is a failure."""
     conditions = {
-        r"enable_uring|Linux before \d|this kernel has no": True,
+        r"enable_uring|(Linux before|needs Linux) \d|this kernel has no": True,
         r"\broot\b|may not mount": os.geteuid() != 0,
         "install micromamba": not shutil.which("micromamba"),
         "install npm": not shutil.which("npm"),

@@ -13,7 +13,8 @@ class Part:
 
 # Commits of earlier releases, by the variable in which cluster tests find their executables.
 RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28"}
-CLUSTER_AREAS = ["client", "nodes", "disks", "space", "nfs", "store", "admin"]
+# What each area's scenarios need besides the executable.
+CLUSTER_AREAS = {"client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser"]}
 
 SIM = "build/sim/bin/claudefs-sim"
 # In these commands "$@" stands for the --allow-skip options.
@@ -40,6 +41,9 @@ GATE = [
         "tools/lint-scripts",
         "tools/check-docs",
         "git ls-files 'src/*.h' 'src/*.cpp' 'bench/*.cpp' | xargs -P 2 -n 200 clang-format-19 --dry-run -Werror",
+    ], needs=["setup"]),
+    Part("web", "lint and types of the web UI; dashboards and alert rules", [
+        "if command -v npm >/dev/null; then tools/check-web; else echo 'skipped: tools/check-web: install npm'; fi",
     ], needs=["setup"]),
     Part("build", "the executable, optimised, with seeded bugs that are off", [
         "tools/build sim $NINJA_FLAGS claudefs",
@@ -71,8 +75,9 @@ GATE = [
 
 FULL = [
     Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
+    Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
-           needs=["build", "lab"] if area == "nfs" else ["build"]) for area in CLUSTER_AREAS],
+           needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()],
     Part("package", "build the package, and run the gate's scenarios and the main job from it", [
         "tools/package",
         f"env -u CLAUDEFS_LAB {CLUSTER} --package build/package/*.deb --gate",
