@@ -153,6 +153,7 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
     const ReadContext& state = service_.machine(led->shard)->reader();
     const auto record = state.load<SessionRecord>(session_key(session)).value_or(SessionRecord{});
     reply.fenced |= record.fenced;
+    if (reply.level == 0) reply.level = level_of(state);  // a client may not reach shard 0
     if (!record.attached || led->fencing.contains(session) || led->overdue.contains(session)) continue;
     const auto limited = state.load<LimitedRecord>(limited_key()).value_or(LimitedRecord{});
     reply.shards.push_back({led->shard, led->term, led->unreclaimed.contains(session), limited.changed});
@@ -163,7 +164,7 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
     reply.volume_deleted = is_deleted(records->reader(), volume_of(session));
     reply.volume_version = load_volume(records->reader(), volume_of(session)).value_or(Volume{}).version;
     reply.nodes_epoch = load_nodes(records->reader()).value_or(cluster::NodeMap{}).epoch;
-    reply.level = level_of(records->reader());
+    reply.level = std::max(reply.level, level_of(records->reader()));
   }
   reply.clock = static_cast<u64>(env_.wall_now().ns);
   co_return net::Reply{wire::encode(reply), {}};

@@ -72,6 +72,14 @@ Task<void> Replayer::run() {
   else if (over->replayed + over->conflicts != 0)
     log::info("client", "the pending changes were replayed",
               {log::kv("replayed", over->replayed), log::kv("conflicts", over->conflicts)});
+  if (!done) {
+    for (Expired& each : over->expired) {
+      over->log.add(std::exchange(each.pending, {}), {});
+      for (const InodeId file : each.locked) events_.locks_lost(file);
+    }
+    for (const PendingChange& change : over->log.changes())
+      for (const InodeId inode : change.inodes) events_.conflict(inode, lost_with_session());
+  }
   session_.end_replay(done);
   // The suspension keeps unlinked files until the new session has said that they are open.
   (void)co_await common_.stopping.wait_until(common_.env.now() + 2 * common_.options.hold_interval);
