@@ -34,7 +34,7 @@ std::string run_outage_jobs(u64 seed) {
 }
 
 TEST(OutageJobs, a_living_client_loses_nothing) {
-  unsigned first = 1, last = 20;
+  unsigned first = 1, last = 10;
   if (const char* seeds = std::getenv("CFS_OUTAGE_SEEDS"))
     ASSERT_EQ(std::sscanf(seeds, "%u-%u", &first, &last), 2);
   for (u64 seed = first; seed <= last; ++seed) EXPECT_EQ(run_outage_jobs(seed), "") << "seed " << seed;

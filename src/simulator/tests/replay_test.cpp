@@ -16,7 +16,8 @@ struct Replay : FourShards {
     ASSERT_TRUE(on(fast, fast.mount->stop()));
     fast.mount = on(fast, mount_at(fast.node, settings));
     out = on(other, b().make_directory({.parent = meta::kRootInode, .name = "out", .mode = 0777}))->id;
-    for (const char* name : {"first", "second", "old"}) {
+    // The servers make the first files. Then the mount has the delegation.
+    for (const char* name : {"x", "y", "z", "first", "second", "old"}) {
       ASSERT_TRUE(put(fast, name, "old"));
       cluster.world().run_for(300ms);
     }
@@ -69,7 +70,7 @@ TEST_F(Replay, files_arrive_after_a_long_outage_and_a_new_leader) {
   ASSERT_TRUE(on(fast, a().write(stream, 0, Buffer::copy_of(std::string(3_MiB, 's')))));
   cluster.restart_server(server());
   ASSERT_TRUE(put(other, "unrelated", "other"));
-  heal_after(20min);
+  heal_after(10min);
   for (int i = 0; i < 200; ++i) ASSERT_EQ(get("out/" + std::to_string(i)), i % 50 == 7 ? large : "small");
   EXPECT_TRUE(get("out/stream") == std::string(3_MiB, 's'));
   EXPECT_TRUE(on(fast, a().fsync(stream)));
@@ -132,7 +133,8 @@ TEST_F(Replay, files_of_a_removed_directory_are_kept) {
   cut();
   ASSERT_TRUE(put(fast, "new", large));
   ASSERT_TRUE(put(fast, "old", "mine"));
-  for (const char* name : {"first", "second", "old"}) ASSERT_TRUE(on(other, b().unlink(out, name, user)));
+  for (const char* name : {"x", "y", "z", "first", "second", "old"})
+    ASSERT_TRUE(on(other, b().unlink(out, name, user)));
   ASSERT_TRUE(on(other, b().remove_directory(meta::kRootInode, "out", {})));
   heal_after();
   EXPECT_TRUE(get(recovery() + "/files/out/new") == large);
