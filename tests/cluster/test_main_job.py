@@ -19,6 +19,7 @@ import trees
 from lib import IS_ROOT, Skip, call, check, claudefs, must, noise, note, processes_of, tail, wait_for
 from stores import MinioStore
 from test_address import Machine
+from upload_trap import UploadTrap
 
 SCENARIO = {"area": "store", "limit": 1200, "gate": True}
 
@@ -161,7 +162,7 @@ def compare_inputs(cluster, source):
 
 
 def late_content(number):
-    return noise(number, (100, 5000, 70_000, 1_500_000)[number % 4])
+    return noise(number, (100, 5000, 70_000, 500_000)[number % 4])
 
 
 def write_until_killed(directory, journal):
@@ -174,15 +175,10 @@ def write_until_killed(directory, journal):
                 file.flush()
                 os.fsync(file.fileno())
             print(time.time(), file=times)
-            time.sleep(0.5)
+            time.sleep(1)
 
 
-def upload_is_pending(store):
-    sockets = must(["ss", "-Htn", "state", "established", f"sport = :{store.own_port}"]).out
-    return any(int(line.split()[0]) > 2000 for line in sockets.splitlines())  # more unread bytes than a header has
-
-
-def destroy_in_mid_upload(cluster, store, journal):
+def destroy_in_mid_upload(cluster, trap, journal):
     """Returns how many of the late files the newest backup promises."""
     def synced_before(moment):
         return sum(float(line) < moment for line in journal.read_text().split())
@@ -193,12 +189,12 @@ def destroy_in_mid_upload(cluster, store, journal):
     writer.start()
     wait_for(lambda: synced_before(cluster.newest_backup()) >= 4, 400, "a backup with the first late files", 2)
     promised = synced_before(cluster.newest_backup())
-    store.process.send_signal(signal.SIGSTOP)
-    wait_for(lambda: upload_is_pending(store), 200, "an upload in flight", 0.5)
+    trap.armed = True
+    check(trap.caught.wait(200), "no upload has started in 200 s")
     check(writer.is_alive(), "the writer has failed")
     writer.kill()
     cluster.destroy()
-    store.process.send_signal(signal.SIGCONT)
+    trap.armed = False
     return promised
 
 
@@ -209,7 +205,7 @@ def compare_late_files(directory, promised):
         check(found == written if number < promised else written.startswith(found), f"late file {number} differs")
 
 
-def job(context, store, client):
+def job(context, store, trap, client):
     work = Path(context.work)
     source = work / "source"
     trees.sample(str(source / "tree"), context.pick(600, 5000, 20000))
@@ -226,7 +222,7 @@ def job(context, store, client):
     cluster.mount()
     note(f"after the outage, the node's death and the unmount, {compare_inputs(cluster, source)} entries are equal")
     cluster.start_node(dead_node)
-    promised = destroy_in_mid_upload(cluster, store, work / "synced")
+    promised = destroy_in_mid_upload(cluster, trap, work / "synced")
     note("all nodes are deleted")
 
     cluster = Cluster(work / "restored", store, client)
@@ -244,9 +240,10 @@ def run(context):
     client = make_network(context.work)
     store = MinioStore(context.work)
     store.host = SERVERS
+    trap = UploadTrap(store)
     store.start()
     try:
-        return job(context, store, client)
+        return job(context, store, trap, client)
     except Exception:
         for directory in (Path(context.work, "original"), Path(context.work, "restored")):
             for log in [*directory.glob("*.log"), *directory.glob("node-*/*.log")]:
