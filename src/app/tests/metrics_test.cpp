@@ -107,7 +107,7 @@ TEST_F(Metrics, FollowTheRulesOfPromtool) {
   for (const auto& [name, family] : client) check(name, family);
 }
 
-TEST_F(Metrics, KeepTheirFormerNamesForARelease) {
+TEST_F(Metrics, KeepTheirFormerNames) {
   EXPECT_TRUE(server.contains("claudefs_raft_commit_index_total"));
   EXPECT_TRUE(server.contains("claudefs_raft_commit_index"));
 }

@@ -46,6 +46,18 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   EXPECT_TRUE(report.alerts.empty());
 }
 
+TEST(Status, WarnsOfOptionalTlsAndOfMaintenance) {
+  StatusReport report = healthy();
+  report.tls = {{NodeId{1}, "required"}, {NodeId{2}, "unknown"}};
+  EXPECT_TRUE(judged(report).alerts.empty());
+  report.tls[NodeId{3}] = "offered";
+  report.map.maintained = {NodeId{2}};
+  judge(report);
+  EXPECT_EQ(report.state, "healthy");
+  EXPECT_TRUE(has_alert(report, "TLS is not required"));
+  EXPECT_TRUE(has_alert(report, "node 2 is in maintenance"));
+}
+
 TEST(Status, TellsOfAnotherBeginning) {
   StatusReport report = healthy(1);
   report.map.strangers = {NodeId{2}, NodeId{3}};

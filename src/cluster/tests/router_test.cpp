@@ -394,6 +394,31 @@ TEST(Router, LearnsOfNewNodesAndKeepsThem) {
   EXPECT_EQ(rig.router->map().nodes_epoch, 2u);
 }
 
+TEST(Router, TakesNoMapFromARemovedNode) {
+  Rig rig(1);
+  NodeMap without_first = founding_nodes(rig.spec);
+  without_first.take_off(NodeId{1});
+  without_first.epoch = 1;
+  tell(rig, 2, without_first);
+  rig.world.run_for(5s);
+  const std::unique_ptr<net::Client> client = net::Client::create(*rig.client_node, rig.identity({}));
+  const auto up_by = [&](std::vector<std::string> seeds) {
+    const auto router = Router::create(*rig.client_node, *client, std::move(seeds), rig.options);
+    EXPECT_TRUE(sim::run(rig.world, *rig.client_node, router->refresh())->has_value());
+    return router->map().up();
+  };
+  EXPECT_EQ(up_by({"a:7400", "b:7400"}), (std::vector{NodeId{2}, NodeId{3}}));
+
+  // An older release answers with what it sees.
+  net::MethodTable methods;
+  const auto answer = [](ClusterMap map) -> Task<Result<net::TypedReply<ClusterMap>>> {
+    co_return net::TypedReply<ClusterMap>{std::move(map), {}};
+  };
+  methods.on<GetMap>([&](GetMap, const net::Request&) { return answer(rig.nodes[1]->membership->map()); });
+  const auto older = net::Server::start(rig.world.node("a"), "a:7401", rig.identity(NodeId{1}), methods);
+  EXPECT_EQ(up_by({"a:7401"}), (std::vector{NodeId{2}, NodeId{3}}));
+}
+
 TEST(Router, NamesAnotherClusterThoughOthersAreSilent) {
   Rig rig(1);
   net::Identity other = rig.identity({});

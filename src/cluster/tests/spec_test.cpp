@@ -77,6 +77,15 @@ std::string with(std::string from, std::string to) {
   EXPECT_NE(at, std::string::npos);
   return text.replace(at, from.size(), to);
 }
+TEST(Spec, AllowsAnyCharacterInCommentsAndNames) {
+  Result<ClusterSpec> spec = parse_spec(with("shards = 16", "shards = 16  # B\u00fcro, it's \"B\xfcro"));
+  ASSERT_TRUE(spec.has_value()) << spec.error().text;
+  spec->name = "B\u00fcro \"#\u6771\\\U0001f600";
+  EXPECT_EQ(parse_spec(format_spec(*spec)).value().name, spec->name);
+  spec->name = "B\xfcro";  // Latin-1
+  EXPECT_FALSE(parse_spec(format_spec(*spec)).has_value());
+}
+
 TEST(Spec, NamesTheMistakeAndItsLine) {
   struct Case {
     std::string text;

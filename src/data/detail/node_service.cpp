@@ -229,6 +229,8 @@ class NodeServiceImpl final : public NodeService {
                                   net::Subject::Kind::client);
     parts.methods.on<Scrub>([this](Scrub message, net::Request) { return answer(message); });
     parts.service.add_alert_source([this](std::vector<cluster::Alert>& out) { alert_if_full(out); });
+    parts.service.add_alert_source(
+        [this](std::vector<cluster::Alert>& out) { core_->sealer.add_alerts(out); });
     scope_.spawn(watch());
     scope_.spawn(sweep_journal());
     scope_.spawn(sweep_shards());

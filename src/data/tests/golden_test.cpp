@@ -2,6 +2,7 @@
 // messages of today.
 #include "wire/tests/golden.h"
 #include "data/audit.h"
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/records.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
@@ -63,6 +64,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(AuditSegments);
   OPERATION(RepairChunk);
   OPERATION(RepairSegment);
+  OPERATION(MarkChunksLost);
+  OPERATION(ReplaceLostChunks);
   OPERATION(JournalAppend);
   OPERATION(JournalRead);
   OPERATION(SealFromJournal);

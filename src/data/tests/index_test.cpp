@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <random>
 
+#include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/repair/holdings.h"
 #include "data/tests/service_rig.h"
@@ -396,6 +397,26 @@ TEST(Placement, WidestLayoutSurvivesOneMoreFailure) {
   EXPECT_EQ(widest_layout(5, 6), (Layout{2, 1}));
   EXPECT_EQ(widest_layout(9, 9), (Layout{4, 2}));
   EXPECT_EQ(widest_layout(0, 0), std::nullopt);
+}
+
+TEST(LostChunks, OnlyAMarkedOneIsReplacedAndOnlyOnce) {
+  meta::OperationTable table;
+  register_lost_chunks(table);
+  IndexRig rig;
+  rig.shards.more = &table;
+  rig.delta(1, 1, rig.segments[0]);
+  const auto call = [&](auto op) { return rig.shards.call(rig.home(1), op, rig.now); };
+  const auto pinned = [&] { return call(PinChunks{{hash_of(1)}})->places.at(0); };
+  const Location first{rig.segments[1], 0, 70}, second{rig.segments[2], 0, 70};
+  ASSERT_TRUE(call(ReplaceLostChunks{{{hash_of(1), first}}, at(1min)}));
+  EXPECT_EQ(pinned().location, rig.model[1].location);
+  ASSERT_TRUE(call(MarkChunksLost{{hash_of(1)}}));
+  EXPECT_EQ(call(ReplaceLostChunks{{{hash_of(1), first}}, Hlc{}}).error().code, Errc::conflict);
+  EXPECT_TRUE(is_marked_lost(pinned()));
+  for (const Location& each : {first, second})
+    ASSERT_TRUE(call(ReplaceLostChunks{{{hash_of(1), each}}, at(1min)}));
+  EXPECT_TRUE(pinned().found);
+  EXPECT_EQ(pinned().location, first);
 }
 
 }  // namespace index_test

@@ -2,6 +2,7 @@
 // Method: the state machine of shard 0, and every kind of request against rights that forbid it.
 #include <gtest/gtest.h>
 
+#include "meta/client_admin.h"
 #include "meta/clients.h"
 #include "meta/ops/spanning_steps.h"
 #include "meta/rights.h"
@@ -10,6 +11,7 @@
 #include "meta/steps.h"
 #include "meta/tests/every_struct.h"
 #include "meta/tests/one_shard.h"
+#include "wire/tests/golden.h"
 
 namespace claudefs::meta::testing {
 namespace clients_test {
@@ -40,6 +42,24 @@ TEST(Clients, a_token_lets_one_machine_in) {
   EXPECT_EQ(all.clients[0].since, kStart);
   EXPECT_FALSE(all.clients[0].revoked);
   EXPECT_TRUE(shard.ask(ListClients{1})->clients.empty());
+}
+
+TEST(Clients, only_unused_tokens_are_listed_and_cancelled) {
+  OneShard shard;
+  for (const u8 each : {1, 2, 3}) ASSERT_TRUE(shard.run(token_for(each, kStart + 3600)).has_value());
+  ASSERT_TRUE(shard.run(UseToken{hash(1), hash(100), "h"}).has_value());
+  EXPECT_EQ(shard.ask(ListJoinTokens{})->tokens.size(), 2u);
+  EXPECT_EQ(shard.ask(ListJoinTokens{hash(3)})->tokens.at(0).hash, hash(3));
+  EXPECT_EQ(shard.run(CancelJoinToken{hash(1)}).error().code, Errc::invalid_argument);
+  ASSERT_TRUE(shard.run(CancelJoinToken{hash(2)}).has_value());
+  EXPECT_EQ(shard.run(UseToken{hash(2), hash(101), "h"}).error().code, Errc::access_denied);
+}
+
+TEST(Golden, AdministrationOfClients) {
+  wire::GoldenLines lines("client_admin.txt");
+  lines.check_with_reply<ListJoinTokens>("ListJoinTokens");
+  lines.check<CancelJoinToken>("CancelJoinToken");
+  lines.check<SetClientRights>("SetClientRights");
 }
 
 TEST(Clients, a_token_ends) {

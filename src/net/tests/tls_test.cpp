@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "net/rpc.h"
+#include "net/server_control.h"
 #include "net/tests/rpc_fixture.h"
 #include "runtime/reactor.h"
 
@@ -103,6 +104,35 @@ TEST(Tls, HoldersOfTheSecretSpeakIt) {
   EXPECT_EQ(w.ask(with_tls(0), Whoami{}).value().name, "a holder of the cluster's secret");
   const Buffer large = pattern(5'000'001);
   EXPECT_EQ(w.ask(with_tls(3), Echo{"hello"}, large).value().text, "hello");
+}
+
+Task<void> stay_without_tls(TlsWorld& w, std::shared_ptr<bool> required) {
+  const auto client = Client::create(w.env, with_tls(0, Tls::off));
+  EXPECT_TRUE((co_await call(*client, w.server->address(), Whoami{}, 5s).result()).has_value());
+  EXPECT_FALSE(connections_of(*w.server).at(0).tls);
+  *required = true;
+  EXPECT_FALSE((co_await call(*client, w.server->address(), Whoami{}, 5s).result()).has_value());
+  EXPECT_TRUE(connections_of(*w.server).empty());
+  co_await client->stop();
+}
+
+TEST(Tls, RequiringItEndsPlainConnections) {
+  TlsWorld w;
+  const auto required = std::make_shared<bool>(false);
+  Identity self = with_tls(7);
+  self.tls_only = [required] { return *required; };
+  w.start(self);
+  w.reactor->run(stay_without_tls(w, required));
+}
+
+TEST(Tls, ChangedRightsReplaceThoseOfTheCertificate) {
+  TlsWorld w;
+  w.start(with_tls(7));
+  const Identity client = w.enrolled(w.issue("a common secret", kClient, -1, 1));
+  override_rights(*w.server, {{kClient.client + 1, "root"}});
+  EXPECT_EQ(w.ask(client, Whoami{}).value().rights, kClient.rights);
+  override_rights(*w.server, {{kClient.client, "volumes=3"}});
+  EXPECT_EQ(w.ask(client, Whoami{}).value().rights, "volumes=3");
 }
 
 TEST(Tls, OlderReleasesAreSpokenToWithoutIt) {

@@ -330,6 +330,17 @@ TEST_F(Growth, a_node_in_maintenance_is_waited_for) {
   audit();
 }
 
+TEST_F(Growth, a_node_in_maintenance_counts_as_stopped) {
+  ASSERT_TRUE(begin_with_four());
+  stage.cluster.world().run_for(2min);
+  ASSERT_EQ(ask(meta::MaintainNode{NodeId{2}, 300}), Errc::ok);
+  EXPECT_EQ(ask(meta::MaintainNode{NodeId{2}, 600}), Errc::ok);
+  EXPECT_EQ(ask(meta::MaintainNode{NodeId{3}, 300}), Errc::invalid_argument);
+  EXPECT_EQ(drain(3, true), Errc::invalid_argument);
+  ASSERT_EQ(ask(meta::DrainNode{NodeId{2}, false, false}), Errc::ok);
+  EXPECT_EQ(ask(meta::MaintainNode{NodeId{3}, 300}), Errc::ok);
+}
+
 TEST_F(Growth, each_address_gets_one_number_and_who_never_comes_counts_for_nothing) {
   ASSERT_TRUE(begin());
   sim::Node& machine = *writer->machine;

@@ -13,6 +13,7 @@ namespace claudefs::simulator {
 namespace {
 
 using namespace std::chrono_literals;
+using store::kNewestFormat;
 
 struct Levels : ::testing::Test {
   void SetUp() override {
@@ -43,45 +44,65 @@ struct Levels : ::testing::Test {
 };
 
 TEST_F(Levels, a_new_cluster_begins_at_the_newest) {
-  begin(store::kNewestFormat);
+  begin(kNewestFormat);
   // Less than the time for which upgraded servers wait.
-  EXPECT_TRUE(stage.reach("the newest level", 5s, [&] { return all_at(store::kNewestFormat); }));
+  EXPECT_TRUE(stage.reach("the newest level", 5s, [&] { return all_at(kNewestFormat); }));
 }
 
-TEST_F(Levels, it_waits_for_the_last_server_and_until_then_one_can_go_back) {
+TEST_F(Levels, three_releases_rise_to_what_all_can_read) {
   begin(1);
   install(0, 2);
-  install(1, 2);
+  install(1, kNewestFormat);
+  install(2, kNewestFormat);
+  ASSERT_TRUE(stage.reach("level 2", 1min, [&] { return all_at(2); }));
+  stage.cluster.add_server();
+  stage.cluster.world().run_for(1min);
+  EXPECT_TRUE(all_at(2));
+  install(0, kNewestFormat);
+  EXPECT_TRUE(stage.reach("the newest level", 1min, [&] { return all_at(kNewestFormat); }));
+}
+
+struct LevelsFrom : Levels, ::testing::WithParamInterface<u32> {};
+INSTANTIATE_TEST_SUITE_P(EachOlderFormat, LevelsFrom, ::testing::Range(1u, kNewestFormat));
+
+TEST_P(LevelsFrom, it_waits_for_the_last_server_and_until_then_one_can_go_back) {
+  const u32 old = GetParam();
+  begin(old);
+  ASSERT_TRUE(stage.reach("the old level", 1min, [&] { return all_at(old); }));
+  install(0, kNewestFormat);
+  install(1, kNewestFormat);
   ASSERT_TRUE(serves_within(1min));
   stage.cluster.world().run_for(1min);
-  EXPECT_TRUE(all_at(1));
-  install(0, 1);
+  EXPECT_TRUE(all_at(old));
+  install(0, old);
   ASSERT_TRUE(serves_within(1min));
-  install(0, 2);
-  install(2, 2);
-  EXPECT_TRUE(stage.reach("level 2", 1min, [&] { return all_at(2); }));
-  install(2, 1);
+  install(0, kNewestFormat);
+  install(2, kNewestFormat);
+  EXPECT_TRUE(stage.reach("the newest level", 1min, [&] { return all_at(kNewestFormat); }));
+  install(2, old);
   stage.cluster.world().run_for(10s);
   ASSERT_TRUE(server(2).started.has_value());
   EXPECT_EQ(server(2).started->error().code, Errc::wrong_version);
-  install(2, 2);
-  EXPECT_TRUE(stage.reach("it works again", 1min, [&] { return all_at(2); }));
+  install(2, kNewestFormat);
+  EXPECT_TRUE(stage.reach("it works again", 1min, [&] { return all_at(kNewestFormat); }));
 }
 
-TEST_F(Levels, who_was_away_is_refused_until_it_is_upgraded) {
-  begin(1);
+TEST_P(LevelsFrom, who_was_away_is_refused_until_it_is_upgraded) {
+  const u32 old = GetParam();
+  begin(old);
+  ASSERT_TRUE(stage.reach("the old level", 1min, [&] { return all_at(old); }));
   stage.cluster.crash_server(server(2));
-  install(0, 2);
-  install(1, 2);
-  EXPECT_TRUE(stage.reach("level 2 without server 3", 2min,
-                          [&] { return server(0).serves() && server(0).node->level() == 2; }));
+  install(0, kNewestFormat);
+  install(1, kNewestFormat);
+  EXPECT_TRUE(stage.reach("the newest level without server 3", 2min,
+                          [&] { return server(0).serves() && server(0).node->level() == kNewestFormat; }));
   stage.cluster.start_server(server(2));
   stage.cluster.world().run_for(20s);
   ASSERT_TRUE(server(2).serves());
   EXPECT_FALSE(server(0).node->membership().is_up(NodeId{3}));
-  EXPECT_EQ(server(2).node->format(), 1u);
-  install(2, 2);
-  EXPECT_TRUE(stage.reach("level 2 everywhere", 1min, [&] { return all_at(2); }));
+  EXPECT_EQ(server(2).node->format(), old);
+  install(2, kNewestFormat);
+  EXPECT_TRUE(stage.reach("the newest level everywhere", 1min, [&] { return all_at(kNewestFormat); }));
 }
 
 }  // namespace
