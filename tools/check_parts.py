@@ -14,7 +14,9 @@ class Part:
 # Commits of earlier releases, by the variable in which cluster tests find their executables.
 RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28"}
 # What each area's scenarios need besides the executable.
-CLUSTER_AREAS = {"client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser"]}
+CLUSTER_AREAS: dict[str, list[str]] = {
+    "client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser"],
+}
 
 SIM = "build/sim/bin/claudefs-sim"
 # In these commands "$@" stands for the --allow-skip options.
