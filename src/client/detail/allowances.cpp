@@ -107,7 +107,9 @@ Task<Result<void>> Allowances::ask(Key key, Shared allowance, Use use) {
   if (allowance->ahead.is_nothing()) allowance->ahead = kTogetherFirst;
   meta::TakeAllowance op;
   op.payers = key.second;
-  op.least = use;
+  // Insist only on what is missing: at a limit, the shard evicts trash for it.
+  const auto missing = [](i64 needed, i64 left) { return std::max<i64>(needed - std::max<i64>(left, 0), 0); };
+  op.least = {missing(use.bytes, allowance->left.bytes), missing(use.inodes, allowance->left.inodes)};
   op.most = use + allowance->ahead;
   const Result<meta::TakeAllowanceReply> reply = co_await session_.command(key.first, op).result();
   // What was set aside for another session ends with it.

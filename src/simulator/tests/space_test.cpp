@@ -66,6 +66,7 @@ struct Space : ::testing::Test {
   }
   void SetUp() override {
     log::set_sink([](log::Level, std::string_view) {});
+    cluster.world().faults().disk_bytes = 1_GiB;  // the logs need more than the nodes' size
     for (const auto& server : cluster.servers()) cluster.start_server(*server);
     cluster.world().run_for(10s);
     add_mount();

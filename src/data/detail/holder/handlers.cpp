@@ -14,7 +14,11 @@ using runtime::Task;
 namespace {
 
 constexpr std::size_t kKeysMax = 65536;  // in one call
-constexpr runtime::Duration kSealWriteTimeout = 10s;
+constexpr runtime::Duration kSealWriteTimeout = 15s;
+constexpr runtime::Duration kSealQueueMax = 10s;  // with the write, less than the caller's timeout
+constexpr WindowTimes kSealWindow{500ms, 5s};
+// Raft shares these connections, so the smallest window is only this part of a client's.
+constexpr u64 kSealWeight = 16;
 constexpr u32 kShardMax = kSegmentMax + 4096;
 
 SpaceLedger::Writer writer_of(const Request& request, SessionId session) {
@@ -47,7 +51,8 @@ Handlers::Handlers(Parts parts)
       shard_disk_(parts.shard_disk),
       throttle_(parts.throttle),
       self_(parts.self),
-      space_(parts.env, parts.journal, parts.shards) {
+      space_(parts.env, parts.journal, parts.shards),
+      seal_window_(std::make_shared<TransferWindow>(parts.env.executor(), kSealWindow)) {
   constexpr auto kClients = net::Subject::Kind::client;
   on<JournalAppend>(&Handlers::journal_append, kClients);
   on<JournalRead>(&Handlers::journal_read, kClients);
@@ -123,6 +128,9 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
     co_return fail(Errc::corrupt,
                    fmt::format("node {} lacks part of segment {}: seal it from its other journal", self_,
                                message.segment));
+  const runtime::Instant queued = env_.now();
+  const TransferWindow::Slot slot = co_await TransferWindow::enter(seal_window_, held.length * kSealWeight);
+  if (env_.now() - queued > kSealQueueMax) co_return fail(Errc::busy, "other segments fill this node's link");
   Result<Buffer> content = co_await journal_.read(message.segment, 0, held.length).result();
   if (!content) journal_disk_.note_read(content.error());
   std::vector<Buffer> pieces;
@@ -142,6 +150,7 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
     co_return fail(
         code, fmt::format("write to node {}: {}", failures.front().node, failures.front().error.to_string()));
   }
+  seal_window_->note_arrived(held.length * kSealWeight);
   co_return reply_of<SealFromJournal>({held.length});
 }
 

@@ -7,6 +7,7 @@
 #include "data/detail/holder/disk_health.h"
 #include "data/detail/holder/space_ledger.h"
 #include "data/detail/segments/nodes.h"
+#include "data/detail/segments/transfer_window.h"
 #include "data/messages.h"
 #include "store/journal.h"
 #include "store/shard_store.h"
@@ -64,6 +65,7 @@ class Handlers {
   Throttle& throttle_;
   const NodeId self_;
   SpaceLedger space_;
+  std::shared_ptr<TransferWindow> seal_window_;
   // Damaged shards. They are still read where that works, but do not count as held, so that they are
   // replaced.
   std::set<store::ShardKey> bad_;
