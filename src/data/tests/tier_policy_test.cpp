@@ -45,6 +45,22 @@ TEST(Tier, CopiesOfTheMetadataDoNotWaitForWhatStaysOnFlash) {
   EXPECT_NE(oldest(), Hlc{~u64{0}});
 }
 
+TEST(Tier, BackupsDoNotWaitForWhatARestoreHasLost) {
+  Rig rig;
+  rig.store(noises(20, 90'000, 1));
+  rig.world.run_for(10s);
+  u64 lost = 0;
+  for (u16 shard = 0; shard < rig.shards.count(); ++shard)
+    lost += rig.call(ShardId{shard}, ForgetFlash()).lost_segments;
+  ASSERT_NE(lost, 0u);
+  rig.world.run_for(10s);
+  for (u16 shard = 0; shard < rig.shards.count(); ++shard) {
+    const StorageSummaryReply summary = *rig.wait(rig.router.call(ShardId{shard}, StorageSummary()));
+    EXPECT_EQ(summary.unstored_bytes, 0u);
+    EXPECT_EQ(summary.oldest_unstored, Hlc{~u64{0}});
+  }
+}
+
 TEST(Tier, WhatNobodyChangesGoesToTheStoreAndLeavesFlashThen) {
   Rig rig;
   rig.write_into_volume({meta::TierUse::tiered, 1800});

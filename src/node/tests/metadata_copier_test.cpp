@@ -34,7 +34,9 @@ struct MetadataCopierTest : ::testing::Test {
     options.directories.data = "data";
     options.size_bytes = 2_GiB;
     options.open_kv = make_kv;
-    options.object_store = [this] { return std::shared_ptr<objects::ObjectStore>(&store, [](auto*) {}); };
+    options.object_store = [shared = std::shared_ptr<objects::ObjectStore>(&store, [](auto*) {})] {
+      return shared;
+    };
     node = std::make_unique<Node>(machine, options);
     const auto started = sim::run(world, machine, node->start());
     ASSERT_TRUE(started && started->has_value());

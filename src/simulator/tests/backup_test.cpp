@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "base/tests/with_mutant.h"
 #include "node/metadata_restore.h"
 #include "sim/run.h"
 #include "simulator/backup_writer.h"
@@ -34,9 +35,11 @@ struct BackedUp {
   sim::World& world = cluster.world();
 };
 
+// --gtest_random_seed tries other seeds.
 TEST(Backup, HoldsWhatWasSyncedWheneverTheClusterIsLost) {
-  for (u64 seed = 1; seed <= 4; ++seed) {
-    BackedUp rig(seed, seed == 1 ? 3 : 1);
+  const auto after = static_cast<u64>(GTEST_FLAG_GET(random_seed));
+  for (u64 seed = after + 1; seed <= after + 4; ++seed) {
+    BackedUp rig(seed, seed % 4 == 1 ? 3 : 1);
     for (int loss = 0; loss < 2; ++loss)
       lose_all_under_load(
           rig.cluster, [seed](const std::string& why) { ADD_FAILURE() << "seed " << seed << ": " << why; });
