@@ -64,6 +64,12 @@ u64 kept_back(Cluster& cluster) {
   return out.size();
 }
 
+// Stamps that a wrong clock has brought forward allow no cut before the time has reached them.
+bool are_stamps_ahead(Cluster& cluster) {
+  return std::ranges::any_of(cluster.servers(),
+                             [](const auto& server) { return server->node->stamps_ahead() > 1s; });
+}
+
 Buffer newest_copy(Cluster& cluster) {
   const auto found = cluster.store()->objects().find(node::newest_copy_name(cluster.spec().id));
   return found == cluster.store()->objects().end() ? Buffer() : found->second;
@@ -140,16 +146,14 @@ void lose_all_servers(Cluster& cluster, const Complain& complain) {
   for (int copy = 0; copy < 2; ++copy)
     if (const Buffer before = newest_copy(cluster);
         !world.run_until([&] { return newest_copy(cluster) != before; }, kCopiedWithin)) {
-      // Stamps that a wrong clock has brought forward allow no cut before the time has reached them.
-      const bool are_stamps_ahead = std::ranges::any_of(
-          cluster.servers(), [](const auto& server) { return server->node->stamps_ahead() > 1s; });
-      return are_stamps_ahead ? void() : complain("no copies of the metadata are made");
+      return are_stamps_ahead(cluster) ? void() : complain("no copies of the metadata are made");
     }
   if (const Result<meta::Hlc> restored = destroy_and_restore(cluster); !restored)
     complain(restored.error().text);
 }
 
 void lose_all_under_load(Cluster& cluster, const Complain& complain) {
+  if (are_stamps_ahead(cluster)) return;
   sim::World& world = cluster.world();
   const std::string round = std::to_string(cluster.clients().size());  // each restore adds one
   sim::RandomStream random(cluster.options().seed, "loss under load " + round);

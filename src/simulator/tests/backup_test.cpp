@@ -21,6 +21,7 @@ struct BackedUp {
                  .servers = servers,
                  .clients = 0,
                  .shards = 2,
+                 .clock_skew_max = 200ms,
                  .tier = data::TierPace{.store_after = 5s, .evict_above = evict_above}}) {
     log::set_sink([](log::Level, std::string_view) {});
     for (const auto& server : cluster.servers()) cluster.start_server(*server);
