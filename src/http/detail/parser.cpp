@@ -4,6 +4,10 @@
 #include <cctype>
 #include <charconv>
 
+// We never define NDEBUG, and one of Beast's debug assertions is wrong: in Boost 1.81 an empty chunked body
+// that arrives in pieces would abort the process.
+#define BOOST_DISABLE_ASSERTS
+
 #include <fmt/format.h>
 #include <boost/beast/http/basic_parser.hpp>
 #include <boost/beast/http/status.hpp>

@@ -94,6 +94,13 @@ TEST_F(HttpServer, ReadsAChunkedBodyAfterContinue) {
   EXPECT_EQ(response, ok("abcde"));
 }
 
+TEST_F(HttpServer, ReadsAnEmptyChunkedBodyInPieces) {
+  Peer& peer = connect();
+  exchange(peer, "PUT /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n");
+  exchange(peer, "\r");
+  EXPECT_EQ(exchange(peer, "\n"), ok(""));
+}
+
 TEST_F(HttpServer, StreamsResponsesAndDoesNotEndABrokenOne) {
   const std::string chunks = "chunked\r\n\r\na\r\n0123456789\r\na\r\n0123456789\r\n";
   Peer& peer = connect();
