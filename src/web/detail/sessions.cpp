@@ -15,6 +15,8 @@ constexpr std::size_t kMaxSessions = 10'000;
 
 runtime::Task<Result<User>> Sessions::check_password(std::string name, std::string password,
                                                      std::string source) {
+  const auto permit = pending_checks_.try_acquire();
+  if (!permit) co_return fail(Errc::overloaded, "too many sign-ins at once: try again");
   if (env_.now() >= attempts_reset_) {
     attempts_.clear();
     attempts_reset_ = env_.now() + std::chrono::minutes(1);

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "runtime/replace_file.h"
 #include "sim/run.h"
+#include "web/detail/sessions.h"
 
 namespace claudefs::web {
 namespace {
@@ -112,6 +113,16 @@ TEST_F(WebSite, LimitsPasswordAttempts) {
   EXPECT_EQ(sign_in("viewer"), 200u);
   world.run_for(1min);
   EXPECT_EQ(sign_in("admin"), 200u);
+}
+
+TEST_F(WebSite, DoesNotQueueSignInsWithoutBound) {
+  Sessions sessions(node, users);
+  std::vector<runtime::Task<Result<User>>> checks(kMaxPendingChecks + 1);
+  for (std::size_t i = 0; i < checks.size(); ++i)
+    checks[i] = sessions.check_password("admin", kPassword, std::to_string(i));
+  const auto results = sim::run(world, node, runtime::join_all(node.executor(), std::move(checks))).value();
+  EXPECT_TRUE(results[kMaxPendingChecks - 1]);
+  EXPECT_FALSE(results[kMaxPendingChecks]);
 }
 
 TEST_F(WebSite, RefusesBodiesThatTheRouteDoesNotDescribe) {
