@@ -25,8 +25,7 @@ void diagnose_node(const StatusReport& status, std::size_t index, Problems& out)
     out.push_back(
         {planned ? "node_maintenance" : "node_down",
          fmt::format("Node {} is down{}", node.id, planned ? " for maintenance" : ""),
-         fmt::format("No heartbeat from {}. Reads of its data use the redundancy on other nodes.",
-                     node.address),
+         fmt::format("No heartbeat from {}.", node.address),
          fmt::format("Start it, or check its log. If it is lost, run `claudefs node replace {}`.", node.id)});
   }
   for (const admin::Device& device : status.devices[index]) {

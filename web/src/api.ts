@@ -10,7 +10,9 @@ export const events = new EventTarget();
 
 export async function request<T>(method: string, path: string, body?: object): Promise<T> {
   const headers = { "Content-Type": "application/json" };
-  const response = await fetch(`api/v1${path}`, { method, headers, body: body && JSON.stringify(body) }).catch(() => {
+  // Without a timeout, a frozen gateway would leave its last "healthy" on the page.
+  const signal = AbortSignal.timeout(path === "/health" ? 15_000 : 300_000);
+  const response = await fetch(`api/v1${path}`, { method, headers, signal, body: JSON.stringify(body) }).catch(() => {
     throw new Error("The gateway does not answer.");
   });
   if (response.status === 401) events.dispatchEvent(new Event("signed-out"));

@@ -7,16 +7,25 @@ import {
   LineController,
   LineElement,
   PointElement,
+  type Scale,
   Tooltip,
 } from "chart.js";
 import { useEffect, useRef } from "react";
 import type { Schema } from "./api";
+import { throughput } from "./format";
 import { Card } from "./widgets";
 
 Chart.register(CategoryScale, Filler, LinearScale, LineController, LineElement, PointElement, Tooltip);
 Chart.defaults.color = "#7d8599";
+Chart.defaults.font.family = "Inter, system-ui, sans-serif";
 
 type Format = (value: number) => string;
+
+// Round decimal ticks would read like "977 KiB/s".
+function setBinaryTicks(axis: Scale) {
+  axis.max = 2 ** Math.ceil(Math.log2(axis.max));
+  axis.ticks = [0, axis.max / 2, axis.max].map((value) => ({ value }));
+}
 
 function chartOptions(format: Format, suggestedMax: number): ChartOptions<"line"> {
   return {
@@ -30,6 +39,7 @@ function chartOptions(format: Format, suggestedMax: number): ChartOptions<"line"
       y: {
         min: 0,
         suggestedMax,
+        afterBuildTicks: format === throughput ? setBinaryTicks : undefined,
         grid: { color: "#7d859922" },
         ticks: { maxTicksLimit: 4, callback: (value) => format(Number(value)) },
       },

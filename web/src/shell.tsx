@@ -103,7 +103,7 @@ export function Shell() {
         {worst && current.View !== Alerts && (
           <p role="alert" className="notice warn">
             <strong>{worst.cause}.</strong> {worst.evidence}{" "}
-            <a href="#/alerts">{others.length ? `See all ${others.length + 1} problems` : "See what to do"}</a>
+            <a href="#/alerts">{others.length ? `See ${others.length} more` : "See what to do"}</a>
           </p>
         )}
         <current.View />

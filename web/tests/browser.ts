@@ -144,7 +144,8 @@ async function outageInDarkModeAndOnAPhone() {
   await page.emulateMedia({ colorScheme: "dark" });
   await page.goto(`https://127.0.0.1:${settings.port}/#/alerts`);
   await confirm({ name: "admin", password: settings.password });
-  for (const text of ["Metadata operations are blocked", "Node 2 is down", "unavailable"]) await see(text);
+  for (const text of ["Metadata operations are blocked", "Node 1 is down", "Node 2 is down", "unavailable"])
+    await see(text);
   await shoot("alerts");
   await page.setViewportSize({ width: 390, height: 790 });
   for (const [title, text] of Object.entries({ "Nodes and disks": "Shards led", Overview: "Unknown" })) {

@@ -26,7 +26,7 @@ function Summary({ status }: { status: Schema["Status"] }) {
         <Usage used={space.raw_used} total={space.raw_total} />
       </Stat>
       <Stat title="File data" value={counts.shards_not_counted ? "Unknown" : size(space.logical)}>
-        {!counts.shards_not_counted && `${count(counts.inodes)} inodes, ${space.reduction.toFixed(1)}× data reduction`}
+        {!counts.shards_not_counted && `${count(counts.inodes)} inodes, ${space.reduction.toFixed(1)}× reduction`}
       </Stat>
       <Stat title="Redundancy" value={level}>
         {detail}

@@ -35,7 +35,8 @@ export function Trash() {
             submit={({ to }) => request("POST", `${path}/restore`, { id: entry.id, to })}
           >
             <p>
-              {entry.directory && "The directory is restored with its contents. "}Existing files are never overwritten.
+              {entry.directory && "The newest version of everything in it is restored. "}Existing files are never
+              overwritten.
             </p>
             <Input label="Restore as" name="to" placeholder={entry.path} />
           </Action>
