@@ -292,13 +292,16 @@ void refuse_handover(int connection, std::string reason) {
   ::close(connection);
 }
 
-void accept_unmount(Mount& mount, const AskedMount& asked) {
+runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   if (asked.question.unmount == UnmountRequest::abandon) {
     mount.abandoned = true;
     mount.client->set_patience(kLastPatience);
   }
-  mount.unmount_requests.spawn(serve_unmount(mount.reactor.env(), mount.client->files(), &mount.abandoned,
-                                             asked.connection, std::exchange(mount.umount8_sync, {})));
+  // If this was the last mount point, the connection stays open, so that the command sees this process exit.
+  const int until_exit = ::dup(asked.connection);
+  co_await serve_unmount(mount.reactor.env(), mount.client->files(), &mount.abandoned, asked.connection,
+                         std::exchange(mount.umount8_sync, Result<void>()));
+  if (is_mounted(mount)) ::close(until_exit);
 }
 
 void open_socket(Mount& mount) {
@@ -308,7 +311,7 @@ void open_socket(Mount& mount) {
     if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
       ::close(asked.connection);
     else if (unmounts)
-      accept_unmount(*at, asked);
+      at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
     else if (!asked.question.hand_over)
       at->background.spawn(answer_user(*at, std::move(asked)));
     else if (at->session->stats().allows_idmap && !asked.question.supports_idmap)

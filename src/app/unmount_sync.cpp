@@ -117,7 +117,11 @@ Result<void> UnmountSync::before_unmount() {
 Result<void> UnmountSync::after_unmount() {
   if (!is_accepted_) return {};
   ::shutdown(connection_, SHUT_WR);
-  return receive_sync_result();
+  TRY(receive_sync_result());
+  // If the process were killed before it has ended its session, other clients would wait for its leases.
+  constexpr int kExitTimeoutMs = 3000;
+  (void)has_socket_input(connection_, kExitTimeoutMs);
+  return {};
 }
 
 void UnmountSync::abandon() {

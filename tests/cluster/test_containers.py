@@ -84,6 +84,9 @@ def rootless(_, mounts):
         must([*inside, "umask 22; mkdir -m 555 usr; echo x > usr/f; mkdir usr/d; ln -s f usr/l; mkfifo usr/p;"
               "echo x > owned; chown 5:6 owned; chmod 2710 owned; touch -d 2020-01-01 owned; cat owned;"
               "mkdir -m 1777 tmp; touch tmp/f; chown 7 tmp tmp/f; mv tmp/f tmp/g; rm tmp/g"], cwd=layer)
+        # The write clears the set-user-ID bit without the kernel seeing the new mode.
+        by_descriptor = "f = os.open('s', os.O_CREAT | os.O_RDWR, 0o4755); os.write(f, b'x'); os.fchown(f, 5, 5)"
+        must([*inside, f'/usr/bin/python3 -c "import os; {by_descriptor}"'], cwd=layer)
         seen = Path(other, layer.name)
         for name, mode in (("f", 0o644), ("d", 0o755), ("l", 0o777), ("p", 0o644)):
             expect(seen / "usr" / name, USER, USER, mode)

@@ -5,10 +5,11 @@ import os
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from bad_cluster import one_line
-from lib import IS_ROOT, Playground, Skip, call, check, claudefs, living, must, noise, wait_for
+from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, living, must, noise, wait_for
 
 SCENARIO = {"area": "client", "limit": 400, "gate": ["killed_afterwards", "helper", "bind_mount", "timeout_zero"]}
 CLONE_NEWNS = 0x20000
@@ -29,7 +30,7 @@ class Job:
     """A mount of its own, with a directory whose lease lets it write without the server."""
 
     def __init__(self, pg, name, options=None):
-        self.pg, self.name = pg, name
+        self.pg, self.name, self.files = pg, name, {}
         self.mount = pg.mount_again(name, options=options)
         self.directory = Path(self.mount, name)
         self.directory.mkdir()
@@ -41,9 +42,10 @@ class Job:
         return living(os.path.join(self.pg.directory, self.name + ".pid"))
 
     def write(self, size=300_000):
-        self.files = {str(number): noise((self.name, number), size) for number in range(FILES)}
-        for name, content in self.files.items():
-            (self.directory / name).write_bytes(content)
+        for _ in range(FILES):
+            name = str(len(self.files))
+            self.files[name] = noise((self.name, name), size)
+            (self.directory / name).write_bytes(self.files[name])
 
     def kill(self):
         if pid := self.pid():
@@ -57,13 +59,23 @@ class Job:
 
 
 @contextlib.contextmanager
-def outage(pg):
+def outage(pg, jobs):
+    """The jobs write after it has begun. If one lacks a lease for that, it gets it, and the outage begins again."""
     server = pg.node_pid(1)
-    os.kill(server, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(server, signal.SIGCONT)
+    with ThreadPoolExecutor() as writers:
+        for _ in range(5):
+            for job in jobs:
+                job.write(1000)
+            os.kill(server, signal.SIGSTOP)
+            try:
+                writes = [writers.submit(job.write, 1000) for job in jobs]
+                if not wait(writes, 3).not_done:
+                    yield
+                    return
+            finally:
+                os.kill(server, signal.SIGCONT)
+            wait(writes)
+    raise Failure("no mount writes without the server")
 
 
 def private_mounts():
@@ -91,8 +103,7 @@ def helper(pg):
     (helpers / "umount.fuse.claudefs").symlink_to(os.path.abspath(claudefs()))
     must(["mount", "--bind", helpers, os.path.realpath("/sbin")])
     job = Job(pg, "helper")
-    with outage(pg):
-        job.write(1000)
+    with outage(pg, [job]):
         unmount = subprocess.Popen(["umount", job.mount, "-c"])
         one_line(call([claudefs(), "umount", "--timeout", "1", job.mount]), "still mounted", "--force", code=1)
         check(unmount.poll() is None, "umount(8) returned during the outage")
@@ -140,9 +151,7 @@ def previous_release(pg):
 def long_outage(pg):
     """Longer than any timeout of a client. Only --force gives up."""
     terminated, lazy, forced = jobs = [Job(pg, name) for name in ("terminated", "lazy", "forced")]
-    with outage(pg):
-        for job in jobs:
-            job.write(1000)
+    with outage(pg, jobs):
         os.kill(terminated.pid(), signal.SIGTERM)
         must([claudefs(), "umount", "--lazy", lazy.mount])
         must([claudefs(), "umount", "--force", forced.mount])

@@ -191,7 +191,7 @@ client::Caller CheckedRequest::privileged_caller(const Ownership& cached) const 
 Task<Result<bool>> CheckedRequest::can_skip_caller() {
   if (request_.header.uid != kNoCallerId || !may_act_as_root() || facts_.creates) co_return false;
   const Ownership cached = context_.owners.find(request_.node()).value_or(Ownership());
-  if (facts_.may_clear_set_gid && (cached.mode & S_ISGID) != 0) co_return false;
+  if (facts_.sets_set_id || (facts_.may_clear_set_gid && (cached.mode & S_ISGID) != 0)) co_return false;
   if (facts_.removes_names)
     co_return std::ranges::none_of(inodes(), [this](InodeId directory) { return may_be_sticky(directory); });
   if (facts_.needs_owner && may_predate_owner_change(request_.node())) co_return false;
@@ -215,7 +215,10 @@ Task<Result<bool>> CheckedRequest::is_current(InodeId inode, bool owner_matters)
   }
   const client::Inode now = co_await context_.fs.get_attributes(inode);
   // Only an inode that the mount's previous process gave to the kernel is unknown.
-  co_return !cached || *cached == Ownership::of(now);
+  if (!cached) co_return true;
+  // Linux does not refresh the mode for checks that ignore it, and a write or a new ACL may have changed it.
+  const bool ignores_mode = owner_matters || facts_.needs_owner || facts_.needs_capability;
+  co_return cached->uid == now.uid && cached->gid == now.gid && (ignores_mode || cached->mode == now.mode);
 }
 
 Task<Result<bool>> CheckedRequest::is_kernel_check_current() {

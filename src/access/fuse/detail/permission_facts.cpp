@@ -51,6 +51,8 @@ PermissionFacts permission_facts(const Request& request) {
     case FUSE_REMOVEXATTR:
       return {.is_checked = true,
               .needs_owner = meta::is_acl_name(request.names[0]),
+              .needs_capability =
+                  request.names[0].starts_with("security.") || request.names[0].starts_with("trusted."),
               .may_clear_set_gid = request.names[0] == meta::kAccessAcl};
     case FUSE_SETATTR:
       return setattr_facts(request.as<fuse_setattr_in>());

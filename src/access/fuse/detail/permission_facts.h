@@ -10,6 +10,7 @@ struct PermissionFacts {
   bool creates = false;        // the caller becomes the owner of a new inode
   bool removes_names = false;  // the sticky bit applies to all names of the request
   bool needs_owner = false;    // only the inode's owner may do it
+  bool needs_capability = false;
   bool sets_set_id = false;
   bool may_clear_set_gid = false;  // depending on the caller's groups
   std::optional<u32> new_uid;

@@ -457,6 +457,7 @@ TEST_F(FuseSessionTest, ADirectoryThatAnotherHasMovedIsDroppedWhereItWas) {
   ASSERT_EQ(ask(FUSE_RENAME2, nodes["q"], bytes_of(back) + name("e") + name("d")).error, 0);
   EXPECT_TRUE(is_found_in("p", "d"));
   move_behind_our_back("p", "p", "d2");
+  EXPECT_EQ(ask(FUSE_LOOKUP, nodes["p"], name("d2")).error, -ESTALE) << "it may be a rename that has lost";
   EXPECT_TRUE(is_found_in("p", "d2"));
   EXPECT_EQ(dropped_names().size(), 1u);
 
