@@ -1,6 +1,6 @@
 // Clients of NFS 4.2 that lock ranges of one file through one gateway, and a mount that wants them, too. Who
 // was told that it has a range keeps it until it gives it back: also when the gateway crashes, and starts
-// anew.
+// anew. A client that has lost a range to another never gets it back by a reclaim. Their opens deny reading.
 #pragma once
 
 #include <functional>
@@ -37,6 +37,8 @@ class NfsLockers {
     Range range{};
     // Certainly, it has the range all the time from here to there.
     runtime::Instant kept_from{}, kept_until{};
+    std::optional<runtime::Instant> granted{};  // it believes that it has held the range since
+    bool lost = false;                          // another has held some of it meanwhile
   };
   runtime::Task<void> use(Locker* self, Buffer root);
   runtime::Task<void> use_mount(client::FileSystem* files);
@@ -46,7 +48,9 @@ class NfsLockers {
   runtime::Task<void> test(Locker* self);
   runtime::Task<void> unlock(Locker* self);
   // `by` was told at this moment, about a question of `asked`, that nobody else has the range.
-  void judge(const std::string& by, const Range& range, runtime::Instant asked);
+  enum class Got : u8 { test, lock, flock };
+  void judge(const std::string& by, const Range& range, runtime::Instant asked, Got got);
+  runtime::Task<void> try_denied_open(client::FileSystem* files, InodeId inode);
   Range some_range();
   runtime::Instant now() const { return machine_.world().now(); }
   runtime::Task<void> pause(runtime::Duration most);
