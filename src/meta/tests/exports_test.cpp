@@ -35,7 +35,14 @@ TEST(Exports, require_reserved_ports_in_new_clusters_and_keep_their_setting) {
       return shard.ask(ListExports{})->options_of(0).ports;
     };
     EXPECT_EQ(ports_after(ClientPorts::unset), is_new ? ClientPorts::reserved : ClientPorts::unset);
+    const auto warns = [&] {
+      std::vector<cluster::Alert> alerts;
+      add_export_alerts(shard.machine->reader(), alerts);
+      return !alerts.empty();
+    };
+    EXPECT_EQ(warns(), !is_new);
     EXPECT_EQ(ports_after(ClientPorts::any), ClientPorts::any);
+    EXPECT_FALSE(warns());
     EXPECT_EQ(ports_after(ClientPorts::unset), ClientPorts::any);
   }
 }

@@ -2,6 +2,8 @@
 // stays lost. Method: two gateways and a mount on one cluster at level 3.
 #include "access/nfs/nlm/program.h"
 #include "access/nfs/tests/nfs4_client.h"
+#include "access/nfs/v4/layout_types.h"
+#include "meta/addresses.h"
 
 namespace claudefs::access::nfs {
 namespace two_gateways_test {
@@ -19,6 +21,7 @@ struct SecondGateway final : Volumes {
   explicit SecondGateway(testing::NfsServer& first_) : first(first_) {}
   Task<Result<meta::Exports>> exports() override { return first.exports(); }
   Task<Result<client::FileSystem*>> open(std::string) override { co_return fs.get(); }
+  Cluster cluster() override { return {&first.cluster.router, "second"}; }
   testing::NfsServer& first;
   std::unique_ptr<client::FileSystem> fs;
   detail::Context context{first.node, *this, "secret"};
@@ -217,6 +220,7 @@ TEST_F(TwoGateways, a_deny_mode_holds_everywhere) {
   }
   EXPECT_EQ(write3(), v3::Status::access);
   EXPECT_FALSE(run(mount->write(mounted, 0, Buffer::copy_of(std::string("m")))));
+  EXPECT_FALSE(run(mount->open(inode, {})));
   EXPECT_FALSE(run(mount->set_attributes(inode, {.size = 0})));
   EXPECT_FALSE(run(mount->allocate(mounted, {.length = 100})));
   serving = &second.nfs4;
@@ -311,6 +315,26 @@ TEST_F(TwoGateways, each_address_is_a_server_of_its_own) {
   local_address = "10.0.0.3:2049";
   EXPECT_NE(exchange().first, floating.first);
   EXPECT_NE(exchange().second, floating.second);
+}
+
+TEST_F(TwoGateways, layouts_name_the_mounted_gateway_by_its_floating_address) {
+  for (u64 request = 1; request <= 8; ++request, idle(1s))
+    ASSERT_TRUE(run(cluster.router.call(
+        ShardId{0}, meta::AskForAddresses{1, request, "second", {{"10.0.0.100", true, 0}}, {}})));
+  ASSERT_TRUE(run(second.context.addresses.look({})));
+  serving = &second.nfs4;
+  session = begin_session("two");
+  serving->learn({{{1, "10.0.0.1:2049"}, {2, "10.0.0.2:2049"}}, true});
+  serving->set_data_address("10.0.0.2:2049");
+  const auto address_of = [&](u64 id) {
+    XdrReader in = on(file, Op::get_device, v4::DataServers::id_of({id, ""}), v4::kFlexibleFiles, u32{4096},
+                      v4::Bitmap());
+    in.number();
+    XdrReader body(read_xdr<Buffer>(in).value());
+    return read_xdr<v4::Device>(body).value().addresses.at(0).address;
+  };
+  EXPECT_EQ(address_of(1), "10.0.0.1.8.1");
+  EXPECT_EQ(address_of(2), "10.0.0.100.8.1");
 }
 
 TEST_F(TwoGateways, export_options_apply_to_each_request) {
