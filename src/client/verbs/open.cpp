@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -90,6 +91,8 @@ Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
     update_access_time_early(state, reply.inode);
   state.kernel.end_retention(inode);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
+  const u8 share = (flags.read ? meta::kShareRead : 0) | (flags.write ? meta::kShareWrite : 0);
+  if (needs_share_check(state, reply.inode, share)) co_await check_share(state, inode, share);
   Opened opened;
   opened.handle = state.files.add_handle(reply.inode, flags);
   const FilePtr file = co_await state.files.file_of(opened.handle);
