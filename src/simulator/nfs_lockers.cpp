@@ -49,6 +49,7 @@ NfsLockers::NfsLockers(Workload& workload, sim::Node& machine, const std::string
         Locker{.name = name, .client = std::make_unique<NfsClient>(machine, server, name)}));
     made.client->on_new_session([this, &made] { return reclaim(&made); });
   }
+  lockers_.front()->denies = kDenyRead;
 }
 
 void NfsLockers::begin(runtime::Scope& scope, Buffer root, client::FileSystem& mount) {
@@ -82,7 +83,7 @@ Task<void> NfsLockers::try_denied_open(client::FileSystem* files, InodeId inode)
   const Result<client::Opened> file = co_await files->open(inode, {}).result();
   if (!file) co_return;
   for (const auto& other : lockers_)
-    if (other->kept_from <= asked && now() < other->kept_until)
+    if (other->denies != 0 && other->kept_from <= asked && now() < other->kept_until)
       workload_.violation(
           fmt::format("a mount opens a file for reading, which {} denies by NFS", other->name));
   (void)co_await files->release(file->handle).result();
@@ -98,11 +99,11 @@ Task<void> NfsLockers::use(Locker* self, Buffer root) {
     if (!got || *got != Status::ok) continue;
     if (random_.chance(200'000))
       crash_();
-    else if (random_.chance(150'000))  // unresponsive for longer than its lease
-      co_await machine_.executor().sleep(std::chrono::seconds(access::nfs::v4::kLeaseSeconds + 4));
+    else if (random_.chance(300'000))  // unresponsive for longer than its lease, or than locks are kept
+      co_await machine_.executor().sleep(self->denies != 0 ? 2 * kNfsSurelyKept : meta::kLocksLeft + 40s);
     co_await pause(3s);
     // The client may have lost its session, and reclaims the lock with this.
-    if (random_.coin()) (void)co_await lock(self, false).result();
+    if (self->lost || random_.coin()) (void)co_await lock(self, false).result();
     co_await unlock(self);
   }
 }
@@ -111,7 +112,7 @@ Task<bool> NfsLockers::open(Locker* self, Buffer root) {
   constexpr u32 kMakes = 1, kUnchecked = 0, kByName = 0;
   Operations open;
   open.then(Op::put_handle, root);
-  open.then(Op::open, u32{0}, kWriteWithoutDelegation, kDenyRead, u64{0}, self->name, kMakes, kUnchecked,
+  open.then(Op::open, u32{0}, kWriteWithoutDelegation, self->denies, u64{0}, self->name, kMakes, kUnchecked,
             Values(), kByName, file_);
   Operations find;
   find.then(Op::put_handle, root).then(Op::lookup, file_).then(Op::get_handle);
@@ -162,7 +163,7 @@ Task<void> NfsLockers::reclaim(Locker* self) {
   constexpr u32 kMakesNothing = 0, kPrevious = 1, kNoDelegation = 0;
   Operations open;
   open.then(Op::put_handle, self->file);
-  open.then(Op::open, u32{0}, kWriteWithoutDelegation, kDenyRead, u64{0}, self->name, kMakesNothing,
+  open.then(Op::open, u32{0}, kWriteWithoutDelegation, self->denies, u64{0}, self->name, kMakesNothing,
             kPrevious, kNoDelegation);
   for (; self->client->has_session() && self->granted; co_await machine_.executor().sleep(100ms)) {
     if (!self->opened) {

@@ -1,6 +1,6 @@
 // Clients of NFS 4.2 that lock ranges of one file through one gateway, and a mount that wants them, too. Who
 // was told that it has a range keeps it until it gives it back: also when the gateway crashes, and starts
-// anew. A client that has lost a range to another never gets it back by a reclaim. Their opens deny reading.
+// anew. A client that has lost a range to another never gets it back by a reclaim. Some opens deny reading.
 #pragma once
 
 #include <functional>
@@ -34,6 +34,7 @@ class NfsLockers {
     std::unique_ptr<NfsClient> client;
     Buffer file{};                                               // its handle
     std::optional<access::nfs::v4::Stateid> opened{}, locked{};  // the second: has been locked since
+    u32 denies = 0;
     Range range{};
     // Certainly, it has the range all the time from here to there.
     runtime::Instant kept_from{}, kept_until{};

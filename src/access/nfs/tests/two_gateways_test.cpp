@@ -2,6 +2,7 @@
 // stays lost. Method: two gateways and a mount on one cluster at level 3.
 #include "access/nfs/nlm/program.h"
 #include "access/nfs/tests/nfs4_client.h"
+#include "access/nfs/v3/types.h"
 #include "access/nfs/v4/layout_types.h"
 #include "meta/addresses.h"
 
