@@ -136,8 +136,10 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
   const u32 thread = request.header.pid;
   for (const InodeId inode : reply.looked_up) context.lookups.add(inode);
   for (const auto& [directory, place] : reply.directories) context.places.note(directory, place);
-  for (const client::Inode& directory : reply.told)
+  for (const client::Inode& directory : reply.told) {
     if (context.lookups.count_of(directory.id) != 0) context.held.note(directory);
+    context.rename_races.attributes_sent(directory.id);
+  }
   for (const auto& [inode, flags, ownership] : reply.attributes) {
     context.lookups.note_flags(inode, flags, now + context.options.attributes_valid);
     context.owners.set(inode, ownership, thread);
@@ -156,6 +158,7 @@ void forget_lookups(Context& context, InodeId inode, u64 count) {
   if (!context.lookups.forget(inode, count)) return;
   context.places.forget(inode);
   context.dentries.forget(inode);
+  context.rename_races.forget(inode);
   context.owners.forget(inode);
   context.moved.forget(inode);
   context.held.forget(inode);

@@ -40,7 +40,7 @@ struct Context {
   GrowingFiles growing{env, threads};
   MovedDirectories moved{env, options, places};
   DentryTable dentries{};
-  RenameRaces rename_races{env, dentries};
+  RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   std::multiset<Place> renaming{};  // names to which a rename in progress moves a dentry
   CachedOwners owners{env};
   // The kernel holds the directory, and perhaps not in `parent`.

@@ -17,8 +17,10 @@ std::vector<Place> DentryTable::places_of(InodeId inode) const {
 
 void DentryTable::set(Place place, const Dentry& dentry) {
   const auto [row, is_new] = rows_.try_emplace(std::move(place));
+  const Dentry old = row->second.dentry;
   if (!is_new) by_inode_.erase(row->second.index);
   row->second = {dentry, by_inode_.emplace(dentry.inode, &row->first)};
+  row->second.dentry.created_at = old.inode == dentry.inode ? old.created_at : dentry.replied_at;
 }
 
 void DentryTable::expire(const Place& place) {

@@ -13,6 +13,7 @@ struct Dentry {
   InodeId inode{};
   runtime::Instant replied_at{};
   std::optional<runtime::Instant> cached_until;  // nothing: every use of it begins with a lookup
+  runtime::Instant created_at{};                 // set by the table; a revalidation does not change it
 };
 
 class DentryTable {

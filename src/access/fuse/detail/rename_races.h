@@ -4,6 +4,7 @@
 #pragma once
 
 #include "access/fuse/detail/dentry_table.h"
+#include "access/fuse/detail/request.h"
 #include "client/types.h"
 
 namespace claudefs::access::fuse::detail {
@@ -15,28 +16,68 @@ class RenameRaces {
     Place place;
     runtime::Instant received_at;
   };
-  RenameRaces(runtime::Env& env, DentryTable& dentries) : env_(env), dentries_(dentries) {}
+  RenameRaces(runtime::Env& env, DentryTable& dentries, bool walks_need_attributes)
+      : env_(env), dentries_(dentries), walks_need_attributes_(walks_need_attributes) {}
 
-  // Returns the other name of `found` that the thread may hold as the source of a rename.
-  std::optional<Place> source_of(const Lookup& lookup, const client::Inode& found) const;
-  // Call one of these for each request: it gets ESTALE, it has found an inode, or anything else.
+  // The session calls begin() for every request. It dispatches a lookup again while take_recheck() is true,
+  // and calls finish() just before it replies.
+  void begin(const Request& request);
+  bool take_recheck(const Request& request);
+  void finish(const Request& request);
+  void attributes_sent(InodeId directory) { attributes_sent_at_[directory] = env_.now(); }
+  void forget(InodeId inode) { attributes_sent_at_.erase(inode); }
+
+  // Returns another name of `found` that the thread may hold as the source of a rename, each name once.
+  std::optional<Place> source_of(const Lookup& lookup, const client::Inode& found);
+  // The handler calls one of these: the lookup gets ESTALE, it has found an inode, or it has failed.
   void restart(const Lookup& lookup, const Place& source);
   void found(const Lookup& lookup, InodeId inode);
-  void reset(u32 thread) { last_lookups_.erase(thread); }
+  void reset(u32 thread);
 
  private:
   struct Source {
     Place place;
-    InodeId inode{};
-    runtime::Instant replied_at;
+    Dentry dentry;
   };
-  std::optional<Source> looked_up_source(const Lookup& lookup, InodeId inode) const;
-  std::optional<Source> cached_source(const Lookup& lookup, InodeId inode) const;
+  // What a thread's earlier requests say about its current system call.
+  struct History {
+    std::optional<Source> looked_up;               // by its last request
+    runtime::Instant walked_after{};               // it holds no dentry that had timed out by then
+    std::optional<runtime::Instant> restarted_at;  // set while the call may be in its only retry
+  };
+  // After a failed revalidation, Linux looks up the same name again. Both requests are one step of the call.
+  struct Repeat {
+    Place place;
+    History history;
+  };
+  struct Thread {
+    History history;
+    std::optional<Repeat> repeat;
+  };
+  struct Attempt {
+    History history;
+    std::optional<Dentry> revalidates;
+    std::vector<Place> checked_sources;
+    InodeId checked_inode{};
+    InodeId found{};
+    bool restarts = false;
+    bool needs_recheck = false;
+  };
+
+  Thread& track(u32 thread);
+  runtime::Instant earliest_walk(const Request& lookup) const;
+  Attempt* attempt_of(u32 thread, const Place& place);
+  std::vector<Source> cached_sources(const Lookup& lookup, const History& history, InodeId inode) const;
+  bool kernel_knows_move(const Source& source, const Place& target) const;
 
   runtime::Env& env_;
   DentryTable& dentries_;
-  std::map<u32, Source> last_lookups_;  // by thread, if that was its last request
-  std::map<u32, runtime::Instant> restarted_at_;
+  bool walks_need_attributes_;
+  std::map<InodeId, runtime::Instant> attributes_sent_at_;
+  std::map<u32, Thread> threads_;
+  std::map<std::pair<u32, Place>, Attempt> attempts_;  // lookups in progress
+  // Dentries whose revalidation has failed. That takes no lock, so a rename may still be using them.
+  std::map<Place, Dentry> dropped_;
 };
 
 }  // namespace claudefs::access::fuse::detail

@@ -165,16 +165,16 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
+  context_.rename_races.begin(request);
   context_.threads.end(request.header.pid);  // who asks again is done with the last answer
   if (const std::optional<InodeId> moved = context_.moved.take_second_try(request))
     co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
   if (context_.moved.take_question_after_change(request)) co_await context_.moved.give_way();
   if (context_.moved.note_change(request)) forget_attributes(request.node());
-  if (request.opcode() != FUSE_LOOKUP && request.header.pid != 0)
-    context_.rename_races.reset(request.header.pid);
   if (request.opcode() == FUSE_GETATTR && !expiring_renames_.empty())
     co_await wait_for_expiring_renames(request.node());
   Result<Reply> outcome = co_await dispatch(request).result();
+  while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
     outcome = fail(why, std::move(outcome.error().text));
@@ -188,6 +188,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
     if (outcome && !outcome->directories.empty())
       co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
+  context_.rename_races.finish(request);
   if (context_.options.on_operation)
     if (auto sample = sample_of(request, outcome, env_.now() - pending.started)) {
       sample->uid = context_.callers.recent_uid(request.header.pid, request.header.uid);

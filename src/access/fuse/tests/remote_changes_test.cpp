@@ -2,6 +2,7 @@
 // Method: the requests that Linux sends, with the other mount's change between them.
 #include "access/fuse/detail/negotiate.h"
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/detail/rename_races.h"
 #include "access/fuse/tests/session_fixture.h"
 
 namespace claudefs::access::fuse {
@@ -14,6 +15,27 @@ class RemoteChangeTest : public FuseSessionTest {
   // These bypass the FUSE session, as a change by another mount does.
   void rename_remotely(const std::string& from, const std::string& to) {
     ASSERT_TRUE(sim::run(world_, node_, fs_->rename({meta::kRootInode, from, meta::kRootInode, to})).value());
+  }
+  int lookup_by_other_thread(const std::string& file) {
+    world_.run_for(1ms);
+    ++thread_;
+    begin_path_walk();
+    const int error = lookup(file);
+    --thread_;
+    return error;
+  }
+  // A remote rename has invalidated the directory's attributes, which the permission check needs.
+  void begin_path_walk() { ASSERT_EQ(ask(FUSE_GETATTR, FUSE_ROOT_ID, bytes_of(fuse_getattr_in{})).error, 0); }
+  // Unlike create(), leaves the session without a dentry.
+  void create_remotely(const std::string& file) {
+    const u64 node = create(file).node;
+    post(FUSE_FORGET, node, bytes_of(fuse_forget_in{.nlookup = 1}));
+    world_.run_for(1ms);
+  }
+  // Afterwards only this thread's own history tells that it holds the name.
+  void lookup_source(const std::string& file) {
+    ASSERT_EQ(lookup(file), 0);
+    world_.run_for(2s);
   }
   void chown_remotely(u64 node, u32 uid) {
     ASSERT_TRUE(sim::run(world_, node_, fs_->set_attributes(InodeId{node}, {.uid = uid})).value());
@@ -52,10 +74,149 @@ TEST_F(RemoteChangeTest, RevalidatingTheTargetDoesNotUseUpTheRestart) {
   EXPECT_EQ(lookup("y"), 0);
 }
 
+TEST_F(RemoteChangeTest, ARenameLosesAfterRevalidatingAReplacedTarget) {
+  create("x");
+  create("y");
+  create_remotely("w");
+  rename_remotely("w", "y");
+  lookup_source("x");
+  EXPECT_EQ(lookup("y"), 0);
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, ARenameLosesAfterRevalidatingARemovedTarget) {
+  create("x");
+  create("y");
+  rename_remotely("y", "w");
+  lookup_source("x");
+  ASSERT_TRUE(is_absent(FUSE_ROOT_ID, "y"));
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, ARenameFromACachedSourceMayStall) {
+  create("x");
+  world_.run_for(2s);
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, AnIdleThreadKeepsItsRetryAfterAnOldRename) {
+  create("x");
+  world_.run_for(2s);
+  rename_remotely("x", "y");
+  begin_path_walk();
+  ++thread_;
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, EveryCachedLinkMayBeTheSource) {
+  const u64 node = create("a").node;
+  for (const char* link : {"x", "z"})
+    ASSERT_EQ(ask(FUSE_LINK, FUSE_ROOT_ID, bytes_of(fuse_link_in{node}) + name(link)).error, 0);
+  world_.run_for(2s);
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, AnotherThreadRevalidatesTheTarget) {
+  create("x");
+  create("y");
+  lookup_source("x");
+  rename_remotely("x", "y");
+  ASSERT_EQ(lookup_by_other_thread("y"), 0);
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, AnotherThreadConfirmsAnOldDentryOfTheTarget) {
+  create("y");
+  world_.run_for(2s);
+  rename_remotely("y", "x");
+  begin_path_walk();
+  lookup_source("x");
+  rename_remotely("x", "y");
+  ASSERT_EQ(lookup_by_other_thread("y"), 0);
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, AnotherThreadRevalidatesTheCachedSource) {
+  create("x");
+  rename_remotely("x", "y");
+  lookup_by_other_thread("x");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, TwoThreadsLoseWithOneCachedSource) {
+  create("x");
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup_by_other_thread("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, AThreadLosesTwoRenamesInARow) {
+  create("x");
+  create("v");
+  rename_remotely("v", "w");
+  ASSERT_EQ(lookup("w"), ESTALE);
+  ASSERT_TRUE(is_absent(FUSE_ROOT_ID, "v"));
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, ASlowRetryIsNotRestartedAgain) {
+  create("x");
+  create("v");
+  rename_remotely("v", "w");
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  world_.run_for(500ms);
+  EXPECT_EQ(lookup("y"), 0);
+  EXPECT_EQ(lookup("w"), 0);
+}
+
+TEST_F(RemoteChangeTest, ALateReleaseOrALabelReadDoesNotEndTheRename) {
+  const Created file = create("x");
+  lookup_source("x");
+  ask(FUSE_GETXATTR, file.node, bytes_of(fuse_getxattr_in{}) + name("security.selinux"));
+  ask(FUSE_RELEASE, file.node, bytes_of(fuse_release_in{.fh = file.handle}));
+  rename_remotely("x", "y");
+  EXPECT_EQ(lookup("y"), ESTALE);
+  EXPECT_EQ(lookup("y"), 0);
+}
+
+TEST_F(RemoteChangeTest, ATargetThatIsReplacedWhileItsLookupWaitsIsCheckedAgain) {
+  detail::DentryTable dentries;
+  detail::RenameRaces races(node_, dentries, true);
+  detail::Request request;
+  request.header = {.opcode = FUSE_LOOKUP, .pid = thread_};
+  request.names = {"y"};
+  const detail::RenameRaces::Lookup target{thread_, {request.node(), "y"}, node_.now()};
+  client::Inode first;
+  first.id = InodeId{7};
+  races.begin(request);
+  ASSERT_FALSE(races.source_of(target, first));
+  races.found(target, InodeId{8});
+  EXPECT_TRUE(races.take_recheck(request));
+  EXPECT_FALSE(races.take_recheck(request));
+}
+
 TEST_F(RemoteChangeTest, HardLinksAndOldRenamesRestartNothing) {
   const InodeId file{create("x").node};
   world_.run_for(2s);
   rename_remotely("x", "y");
+  begin_path_walk();
   EXPECT_EQ(lookup("y"), 0);
   ASSERT_TRUE(sim::run(world_, node_, fs_->link(file, meta::kRootInode, "z", {})).value());
   EXPECT_EQ(lookup("z"), 0);
