@@ -89,6 +89,7 @@ class Node {
   std::size_t connections() const;
   raft::Host& raft() { return *raft_; }
   const raft::Host& raft() const { return *raft_; }
+  meta::OperationTable& operations() { return table_; }
   meta::ShardService& service() { return *service_; }
   const cluster::Membership& membership() const { return *membership_; }
   store::Journal& journal() { return *journal_; }

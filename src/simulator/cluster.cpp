@@ -8,6 +8,8 @@
 #include "base/log.h"
 #include "meta/names.h"
 #include "meta/nodes.h"
+#include "meta/service/trash_eviction.h"
+#include "meta/steps.h"
 #include "simulator/detail/image_kv.h"
 
 namespace claudefs::simulator {
@@ -90,6 +92,14 @@ Cluster::~Cluster() {
     if (server->machine->is_up()) crash_server(*server);
 }
 
+void Cluster::watch_evictions(meta::OperationTable& table) {
+  table.add_request(meta::EvictTrash::kKind, [this](const Buffer& body) {
+    if (const Result<meta::EvictTrash> op = wire::decode<meta::EvictTrash>(body))
+      for (const meta::TrashPlace place : op->places) evicted_.insert(place.inode);
+    return meta::namespace_operations().decode(meta::EvictTrash::kKind, body);
+  });
+}
+
 void Cluster::start_server(Server& server) {
   if (!server.machine->is_up() && !server.bad_disks.empty()) {
     for (const std::string& disk : std::exchange(server.bad_disks, {})) server.machine->wipe_disk(disk);
@@ -109,6 +119,9 @@ void Cluster::start_server(Server& server) {
   options.reduce_after = kReduceAfter;
   options.balance_tolerance = kBalanceTolerance;
   options.open_kv = ImageKv::open;
+  options.register_methods = [this](node::Node& node, net::MethodTable&) {
+    watch_evictions(node.operations());
+  };
   options.reads = server.reads;
   options.tls = server.reads == 1 ? net::Identity::Tls::off : tls();
   options.time_to_go_back = kTimeToGoBack;

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -133,6 +134,9 @@ class Cluster {
     return has_fast_names(client) ? client::NameSync::fast : client::NameSync::sync;
   }
 
+  // True if a quota at its limit has chosen this file to leave the trash early.
+  bool is_evicted(InodeId file) const { return evicted_.contains(file); }
+
   bool all_serve() const;
   // The replica of a shard at a server; nullptr if the server has none or does not serve.
   meta::ShardMachine* machine(Server& server, ShardId shard);
@@ -140,6 +144,7 @@ class Cluster {
  private:
   runtime::Task<void> boot(Server* server);
   Server& add_machine();
+  void watch_evictions(meta::OperationTable& table);
   static NodeId id_of(const Server& server) { return NodeId{static_cast<u16>(server.number + 1)}; }
   // Adds a raw device if the server needs one and has none.
   store::DeviceDirectories directories(const Server& server) const;
@@ -153,6 +158,7 @@ class Cluster {
   sim::World world_;
   std::unique_ptr<SimulatedStore> store_;
   std::function<void()> on_serving_;
+  std::set<InodeId> evicted_;
   std::vector<std::unique_ptr<Server>> servers_;
   std::vector<std::unique_ptr<Client>> clients_;
 };

@@ -225,8 +225,9 @@ runtime::Task<Outcome> Workload::perform(Client* client, Operation operation) {
   // With quotas, a name cannot move between directories that are charged to different quotas.
   const bool crosses = seen.code == Errc::cross_device && plan_.limits != 0;
   if (crosses) CFS_PROBE(sim_quota_crossed, "a name is refused where another directory is charged for it");
-  // At a limit, files leave the trash early. space_test.cpp checks which ones.
-  const bool evicted = operation.verb == Verb::restore && seen.code == Errc::not_found && plan_.limits != 0;
+  // Only the files that a quota has evicted may leave the trash early. space_test.cpp checks that choice.
+  const bool is_gone = seen.code == (operation.verb == Verb::restore ? Errc::not_found : Errc::stale);
+  const bool evicted = is_gone && cluster_.is_evicted(operation.inode);
   if (seen.code == Errc::quota_exceeded || crosses || evicted) {
     CFS_PROBE(sim_quota_refused, "an operation on names is refused for a quota");
     complain(names_.refused(number));

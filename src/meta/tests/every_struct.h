@@ -28,6 +28,7 @@
 #include "meta/remove_node.h"
 #include "meta/replay.h"
 #include "meta/restore.h"
+#include "meta/service/trash_eviction.h"
 #include "meta/shard_machine.h"
 #include "meta/steps.h"
 #include "meta/tier.h"
@@ -59,7 +60,7 @@
   X(MakeToken) X(UseToken) X(ListClients) X(RevokeClient) X(RequireTls) X(AskSessions) X(SetTier) X(SwitchTier) X(SetTierPrices) X(FindTier) X(OpenTier) X(SetExport) X(RemoveExport) X(ListExports) X(MeetGateways) X(AskForAddresses) X(ListAddresses) X(NoteAddressUsers) X(ListAddressUsers) \
   X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
-  X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(RestoreFile) \
+  X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)
 // clang-format on
