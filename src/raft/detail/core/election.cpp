@@ -208,9 +208,12 @@ void Core::become_leader(Instant now) {
 
 // A leader steps down if no quorum answers, so that clients look elsewhere (thesis, section 6.2).
 void Core::check_quorum(Instant now) {
-  if (now - leader_since_ < options_.election_timeout) return;
+  // Stamps are send times, so they lag by a round trip. On a congested network that alone would depose a
+  // leader whom all followers hear. This is as long as the last follower would wait for it.
+  const Duration timeout = 2 * options_.election_timeout;
+  if (now - leader_since_ < timeout) return;
   const u64 heard = quorum_stamp();
-  const u64 wanted = static_cast<u64>((now - options_.election_timeout).ns);
+  const u64 wanted = static_cast<u64>((now - timeout).ns);
   if (heard >= wanted) return;
   become_follower(hard_.term, NodeId{}, now);
 }
