@@ -64,6 +64,7 @@ struct Replay : FourShards {
 };
 
 TEST_F(Replay, files_arrive_after_a_long_outage_and_a_new_leader) {
+  ASSERT_TRUE(put(fast, "x", std::string(4_MiB, 'x')));  // reserves space, without which a close waits
   cut();
   for (int i = 0; i < 200; ++i) ASSERT_TRUE(put(fast, std::to_string(i), i % 50 == 7 ? large : "small"));
   const client::HandleId stream = open(fast, "stream")->handle;
