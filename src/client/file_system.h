@@ -172,8 +172,9 @@ class FileSystem {
   Task<Result<ReadResult>> read(HandleId handle, u64 offset, u64 length);
   // Buffers `data` (shared, not copied). Returns when it is buffered, not when it is durable. With `append`
   // (O_APPEND) the data goes to the end of the file, wherever that is when it is committed. If a write fails,
-  // its beginning may be in the file.
-  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false);
+  // its beginning may be in the file. `mapped`: the kernel writes back whole pages of a memory map.
+  Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false,
+                           bool mapped = false);
   Task<Result<void>> flush(HandleId handle);  // at every close(2) of a descriptor
   Task<Result<void>> fsync(HandleId handle);
   // Closes the handle, even if it returns an error. Every other call with this handle must have ended.

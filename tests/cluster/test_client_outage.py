@@ -2,6 +2,7 @@
 import errno
 import fcntl
 import glob
+import mmap
 import os
 import shutil
 import signal
@@ -35,6 +36,17 @@ def errno_of(function, *arguments):
     return 0
 
 
+def map_new_file(path):
+    with open(path, "w+b", buffering=0) as file:
+        file.write(b"." * 12)
+        os.fsync(file.fileno())
+        return mmap.mmap(file.fileno(), 0)
+
+
+def recovered(mount, path):
+    return [Path(found).read_bytes() for found in glob.glob(f"{mount}/lost+found-*/files/{path}")]
+
+
 def conflict_alerts(pg):
     return [alert for alert in pg.status()["alerts"] if "lost+found" in alert]
 
@@ -47,17 +59,20 @@ def run(context):
     kept, contested = (os.open(mine / "shared" / name, os.O_RDWR | os.O_CREAT) for name in ("kept", "contested"))
     fcntl.flock(kept, fcntl.LOCK_EX)
     os.fsync(kept)
+    own_map, contested_map = (map_new_file(mine / "shared" / name) for name in ("own_map", "map"))
     closed, errors, stop = [], [], threading.Event()
     job = threading.Thread(target=write_files, args=(mine / "out", closed, errors, stop), daemon=True)
     job.start()
     wait_for(lambda: len(closed) > 50, 60, "the job writes", 0.01)
 
     client = pg.client_pid()
+    own_map[:4] = contested_map[:4] = b"mine"
     for descriptor in (kept, contested):
         os.write(descriptor, b"mine")
     os.kill(client, signal.SIGSTOP)
     try:
         (theirs / "shared/contested").write_bytes(b"theirs")  # waits until the session has expired
+        (theirs / "shared/map").write_bytes(b"......theirs")
         (theirs / "out/unrelated").touch()
     finally:
         os.kill(client, signal.SIGCONT)
@@ -79,10 +94,17 @@ def run(context):
     check(errno_of(os.write, contested, b"more") == errno.EIO, "a program goes on after a conflict")
     check(errno_of(os.close, contested) == errno.EIO, "close does not report the conflict")
     check((mine / "shared/contested").read_bytes() == b"theirs", "the later write was replaced")
-    (recovery,) = glob.glob(f"{theirs}/lost+found-*")
-    check(Path(recovery, "files/shared/contested").read_bytes() == b"mine", "the conflicting bytes are not kept")
+    check(recovered(theirs, "shared/contested") == [b"mine"], "the conflicting bytes are not kept")
+    own_map.flush()
+    check((theirs / "shared/own_map").read_bytes() == b"mine........", "a store to a mapping is lost")
+    check(errno_of(contested_map.flush) == errno.EIO, "msync does not report the conflict")
+    check((theirs / "shared/map").read_bytes() == b"......theirs", "a stale page has replaced a later write")
+    wait_for(lambda: recovered(theirs, "shared/map") == [b"mine........"], 30, "the stale page is kept")
+    own_map.close()
+    contested_map.close()
     check(conflict_alerts(pg), "status does not alert")
-    shutil.rmtree(recovery)
+    for recovery in theirs.glob("lost+found-*"):
+        shutil.rmtree(recovery)
     wait_for(lambda: not conflict_alerts(pg), 30, "the alert ends")
     pg.fsck()
     return f"{len(closed)} files"

@@ -33,14 +33,13 @@ class HeldInodes final : public RequestFilter {
   bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void hurry() { steps_.hurry(); }
-  // The file's content could not be stored, and no handle is left to tell of it: the next fsync does.
-  void lose(InodeId file) { lost_.insert(file); }
-  // A change of the inode could not be replayed. Its next fsync fails, and the next change of a name in it.
-  void note_conflict(InodeId inode, const Error& error);
+  // An acknowledged change of the inode has failed. So do its next fsync, the next change of a name in it,
+  // and the next sync().
+  void note_failure(InodeId inode, const Error& error);
 
   // Makes all durable that was answered until now.
   Task<Result<void>> flush();
-  Task<Result<void>> sync();  // the same, but fails once after a conflict
+  Task<Result<void>> sync();  // the same, but fails once after note_failure()
   // The same for an fsync of this inode. Fails once if the inode's last changes were lost.
   Task<Result<void>> flush(InodeId inode);
   void loss_is_known(InodeId inode) { lost_.erase(inode); }

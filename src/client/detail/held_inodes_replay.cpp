@@ -46,7 +46,7 @@ Task<Result<void>> HeldInodes::sync() {
   co_return Result<void>();
 }
 
-void HeldInodes::note_conflict(InodeId inode, const Error& error) {
+void HeldInodes::note_failure(InodeId inode, const Error& error) {
   lost_.insert(inode);
   conflicts_.insert(inode);
   last_conflict_ = error;

@@ -46,6 +46,10 @@ class KernelTrust {
   // Sends a notice only if the kernel has attributes of the inode. A notice that crosses the kernel's
   // question for the attributes voids the answer, and a read would go on with the old size.
   void forget_attributes(InodeId inode);
+  bool may_have_content(InodeId inode) const {
+    return content_.contains(inode) || forgetting_.contains(inode);
+  }
+  Task<void> forget_content(InodeId inode);
   void forget_content_soon(InodeId inode);
   Task<void> forget_end(InodeId inode, u64 from);  // the pages from the one with that byte on
   Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
@@ -140,7 +144,6 @@ class KernelTrust {
     u32 open = 0;
     u64 newest = 0;  // when the newest was asked, on `clock_`
   };
-  Task<void> forget_content(InodeId inode);
   Task<void> forget_content_then_set(InodeId inode, std::shared_ptr<bool> done);
   Task<void> forget_name(InodeId parent, std::string name);
   Task<void> forget_together(InodeId directory, std::span<const std::string> names, runtime::Instant limit);

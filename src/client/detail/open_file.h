@@ -72,6 +72,11 @@ struct OpenFile {
   meta::Time written_at;
   KeptChanges changes;
   Failures failures;
+  // While this is not 0, the kernel's pages are from before an outage during which another client wrote or
+  // locked the file. Dirty ones would overwrite its bytes, so they go to `stale_pages` for recovery.
+  u32 dropping_pages = 0;
+  DirtySet stale_pages;
+  bool divert_stale_pages(u64 offset, const Buffer& pages);  // false: they are current
 
   struct WriteBackState {
     explicit WriteBackState(runtime::Executor& executor) : lock(executor), moved(executor) {}

@@ -19,6 +19,13 @@ void OpenFile::learn(const Inode& inode) {
     extents.reset(inode.data_version);
 }
 
+bool OpenFile::divert_stale_pages(u64 offset, const Buffer& pages) {
+  if (dropping_pages == 0) return false;
+  stale_pages.write(offset, pages);
+  failures.add({Errc::io_error, "another client changed the mapped file during an outage"});
+  return true;
+}
+
 OpenFiles::OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
                      HeldInodes& held, ReadTimes& read_times)
     : common_(common),
@@ -89,7 +96,7 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
     file->changes.list.clear();
     recount(*file);
   }
-  if (file->is_dirty()) return;
+  if (file->is_dirty() || !file->stale_pages.empty()) return;
   if (!file->unlinked && file->extents.size() != 0) {
     // A copy would cost each open and close of a large file as much as all its extents.
     const u64 version = file->extents.version();
@@ -153,8 +160,10 @@ void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
       buffer.flushing = file->flushing;
       state.replayed = true;
     }
-    if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
+    buffer.conflicts = !file->stale_pages.empty();
+    if (buffer.conflicts) buffer.dirty.absorb_below(std::exchange(file->stale_pages, {}));
     pending.files.try_emplace(inode, FileBasis::of(file->attributes));
+    if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
     pending.buffers.emplace(inode, std::move(buffer));
     recount(*file);
   }

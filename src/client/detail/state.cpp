@@ -36,6 +36,9 @@ State::State(FileSystem::Parts parts, Options given)
       replayer(
           common, session, names,
           {std::bind_front(&State::report_conflict, this), std::bind_front(&State::report_lost_locks, this),
+           [this](InodeId file) {
+             if (scope.accepting()) scope.spawn(drop_stale_pages(file));
+           },
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
            }}),
@@ -47,6 +50,8 @@ void State::start_replay(SessionId expired) {
   for (const auto& [number, handle] : files.handles()) {
     if (!handle.lock_owners.empty()) left.locked.push_back(handle.file->id());
     if (handle.file->unlinked) left.unlinked.push_back(handle.file->id());
+    if (handle.flags.write && kernel.may_have_content(handle.file->id()))
+      left.mapped.push_back(handle.file->id());
   }
   files.pages().forget_all();
   drop_leases();
@@ -55,17 +60,27 @@ void State::start_replay(SessionId expired) {
 }
 
 void State::report_conflict(InodeId inode, const Error& error) {
-  held.note_conflict(inode, error);
-  files.pages().forget(inode);
   const FilePtr file = files.find(inode);
-  if (file == nullptr) return;
-  files.fail_file(*file, error);
-  if (file->handles == 0) held.lose(inode);
+  if (file != nullptr) files.fail_file(*file, error);
+  held.note_failure(inode, error);
+  if (file != nullptr && file->handles != 0) held.loss_is_known(inode);
+  files.pages().forget(inode);
   for (auto& [number, handle] : files.handles()) handle.conflicted |= handle.file == file;
 }
 
 void State::report_lost_locks(InodeId file) {
   for (auto& [number, handle] : files.handles()) handle.locks_lost |= handle.file->id() == file;
+}
+
+// Only a replay makes recovery directories, so the dirty pages cost another session.
+Task<void> State::drop_stale_pages(InodeId inode) {
+  const FilePtr file = files.find(inode);
+  if (file == nullptr) co_return;
+  ++file->dropping_pages;
+  co_await kernel.forget_content(inode);
+  --file->dropping_pages;
+  if (!file->stale_pages.empty()) (void)co_await session.wait_to_retry(session.id(), session.expired_error());
+  files.drop_if_idle(file);
 }
 
 void State::session_ended(SessionId expired) {

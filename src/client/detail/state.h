@@ -61,6 +61,7 @@ class State {
   void start_replay(SessionId expired);
   void report_conflict(InodeId inode, const Error& error);
   void report_lost_locks(InodeId file);
+  Task<void> drop_stale_pages(InodeId inode);
   void volume_ended();
   void drop_leases();
   void lose(const std::vector<InodeId>& inodes);

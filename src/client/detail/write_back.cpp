@@ -102,7 +102,7 @@ Task<void> WriteBack::run_behind(FilePtr file, runtime::Mutex::Guard lock) {
   if (held_.leave_place(file->id()) && held_.needs(file->id())) leases_.touched(file->id());
   const bool failed = file->failures.count != failures;
   if (failed || committer_.inlined() != inlined) behind_again_ = common_.env.now() + kWaitAfterFailure;
-  if (failed && file->writers == 0) held_.lose(file->id());
+  if (failed && file->writers == 0) held_.note_failure(file->id(), file->failures.last);
   file->write_back.running = file->write_back.behind = false;
   lock.release();
   files_.room().notify_all();
@@ -213,7 +213,8 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
   co_return written;
 }
 
-Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append) {
+Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer data, bool append,
+                                            bool mapped) {
   const FilePtr file = co_await files_.file_of(handle);
   const KernelTrust::HeldUp waits(kernel_, file->id());
   auto lock = co_await turn_of(*file);
@@ -223,6 +224,7 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
   const u64 before = file->attributes.data_version;
   for (;;) {
     if (session_.is_replaying()) co_await session_.replayed();
+    if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
     // After a wait the locks may be gone, and other clients may have written under theirs.
     (void)co_await files_.find_usable_handle(handle);
     if (append) offset = files_.visible(*file).size;

@@ -29,7 +29,7 @@ class WriteBack {
   void buffer(const FilePtr& file, u64 offset, Buffer data, bool append);
   // Commits `data` alone before it returns. For files that several clients write, and where no quota is left
   // to reserve: there the shard decides.
-  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append);
+  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped);
 
   // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
   Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }

@@ -38,11 +38,13 @@ Task<Result<void>> drop_capability(FileSystem& fs, InodeId file, Caller caller) 
 
 }  // namespace
 
-Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append) {
+Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append, bool mapped) {
   State& state = *state_;
+  const FilePtr file = co_await state.files.file_of(handle);
+  if (mapped && state.session.is_replaying()) co_await state.session.replayed();
+  if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   Handle* const found = co_await state.files.find_usable_handle(handle);
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
-  const FilePtr file = found->file;
   const bool past_cache = found->flags.past_cache;
   if (past_cache && !state.leases.knows_no_capability(file->id()))
     co_await drop_capability(*this, file->id(), found->flags.caller);
@@ -60,6 +62,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
          !CFS_MUTANT(write_outlives_its_lease,
                      "client: a write that waited until its session was another is buffered without a lease"))
     turn = co_await take_turn(&state, file, data.size(), past_cache);
+  if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
   if ((co_await state.files.find_usable_handle(handle))->conflicted)
     co_return fail(Errc::io_error, "earlier writes conflicted after an outage; open the file again");
@@ -73,7 +76,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (turn.may_buffer)
     state.write_back.buffer(file, offset, std::move(data), append);
   else
-    co_await state.write_back.write_through(handle, offset, std::move(data), append);
+    co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped);
   turn.use.release();
   if (!CFS_MUTANT(write_voids_question,
                   "client: a write is answered while the kernel waits for the attributes of that file"))

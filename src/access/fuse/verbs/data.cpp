@@ -59,14 +59,15 @@ Task<Result<Reply>> write(Context& context, Request request) {
   Buffer data = request.data.slice(0, in.size);
   // The kernel may have an old idea of where the file ends. But a write-back of its pages says where the
   // bytes belong.
-  const bool append = (in.flags & O_APPEND) != 0 && (in.write_flags & FUSE_WRITE_CACHE) == 0;
+  const bool of_pages = (in.write_flags & FUSE_WRITE_CACHE) != 0;
+  const bool append = (in.flags & O_APPEND) != 0 && !of_pages;
   std::optional<detail::DirectAppends::Turn> turn;
   if (append && ((in.flags & O_DIRECT) != 0 || in.size > context.options.io_bytes_max / 2 ||
                  context.direct_appends.any_under_way(request.node()))) {
     const client::Inode now = co_await context.fs.get_attributes(request.node());
     turn.emplace(co_await context.direct_appends.turn(request.node(), in.offset, in.size, now.size));
   }
-  co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append);
+  co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages);
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
   if ((in.flags & O_DSYNC) != 0 && context.fs.is_past_cache(client::HandleId{in.fh}))
     co_await context.fs.fsync(client::HandleId{in.fh});

@@ -53,6 +53,7 @@ struct PendingBuffer {
   std::vector<meta::SetAttributes> attribute_changes;
   meta::Time changed_at;
   BufferRequest request;
+  bool conflicts = false;  // it has pages that are known to be stale
 };
 
 struct PendingChange {

@@ -91,6 +91,7 @@ void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
 }
 
 void ReplayLog::add_buffer(InodeId file, PendingBuffer buffer, bool request_applied) {
+  if (buffer.conflicts) mark_conflict(file);
   if (request_applied) {
     drop_applied_part(buffer);
     u64& version = files_.at(file).data_version;
@@ -182,7 +183,11 @@ meta::Caller ReplayLog::owner_of(const PendingChange& change) const {
   const auto request = meta::namespace_operations().decode(change.kind(), change.body());
   CFS_CHECK(request.has_value() && *request != nullptr);
   const std::vector<const meta::Caller*> callers = (*request)->callers();
-  return callers.empty() ? meta::Caller{} : *callers.front();
+  if (!callers.empty() && callers.front()->uid != 0) return *callers.front();
+  // A mount that allows ID mapping acts as root once the kernel has checked the permissions.
+  for (const InodeId inode : change.inodes)
+    if (files_.contains(inode)) return files_.at(inode).owner;
+  return {};
 }
 
 }  // namespace claudefs::client

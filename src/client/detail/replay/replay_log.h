@@ -26,6 +26,10 @@ class ReplayLog {
   void pop_conflict();
   // No further change of the inode is replayed, except for the release of locks.
   void mark_conflict(InodeId inode) { conflicts_.insert(inode); }
+  // After the replay: true if no other client has written to the file or taken its locks.
+  bool is_as_expected(const meta::Inode& file) const {
+    return !conflicts_.contains(file.id) && files_.at(file.id).data_version == file.data_version;
+  }
   meta::Caller owner_of(const PendingChange& change) const;
 
  private:

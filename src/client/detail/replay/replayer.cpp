@@ -53,6 +53,7 @@ void Replayer::start(Expired expired) {
   }
   for (const InodeId file : expired.locked) run_->shards.insert(file.shard());
   for (const InodeId file : expired.unlinked) run_->shards.insert(file.shard());
+  for (const InodeId file : expired.mapped) run_->shards.insert(file.shard());
   run_->changes += expired.pending.changes.size();
   std::vector<ShardId> others;
   for (const ShardId shard : std::exchange(expired.shards, {}))
@@ -90,9 +91,13 @@ Task<Result<void>> Replayer::replay_all() {
   ReplayLog& log = run_->log;
   for (std::size_t max = kReplayBatchMax;;) {
     while (run_->resumed < run_->expired.size()) co_await resume(&run_->expired[run_->resumed++]);
-    if (log.changes().empty()) co_return Result<void>();
+    if (log.changes().empty()) {
+      co_await check_pages();
+      if (run_->resumed == run_->expired.size()) co_return Result<void>();
+      continue;
+    }
     const std::size_t count = log.batch_size(max);
-    Result<void> done = fail(Errc::stale, "it depends on a change or lock that conflicted");
+    Result<void> done = fail(Errc::stale, "another client changed or locked what it depends on");
     if (count != 0)
       done = co_await (log.changes().front().basis.request_kind != 0 ? send_request() : send_batch(count))
                  .result();
@@ -133,6 +138,20 @@ Task<Result<void>> Replayer::resume(Expired* expired) {
   run_->paths.learn(run_->log.changes());
   for (const InodeId file : revoked) co_await lose_locks(file);
   co_return Result<void>();
+}
+
+// Stores to a memory map reach the client only after the replay, as writes of whole pages.
+Task<void> Replayer::check_pages() {
+  std::set<InodeId> files;
+  for (const Expired& each : run_->expired) files.insert(each.mapped.begin(), each.mapped.end());
+  std::vector<Task<Result<meta::InodeReply>>> requests;
+  for (const InodeId file : files)
+    requests.push_back(replay_request(&session_, file.shard(), meta::GetAttributes(file)));
+  auto file = files.begin();
+  for (const auto& reply : co_await runtime::join_all(common_.env.executor(), std::move(requests))) {
+    if (!reply || !run_->log.is_as_expected(reply->inode)) events_.pages_stale(*file);
+    ++file;
+  }
 }
 
 Task<void> Replayer::lose_locks(InodeId file) {

@@ -13,6 +13,7 @@ class Replayer {
   struct Events {
     std::function<void(InodeId inode, const Error& error)> conflict;
     std::function<void(InodeId file)> locks_lost;
+    std::function<void(InodeId file)> pages_stale;
     std::function<Task<void>(SessionId session, std::vector<ShardId> shards)> end_session;
   };
   Replayer(Common common, ClusterSession& session, const Names& names, Events events)
@@ -24,6 +25,7 @@ class Replayer {
     Pending pending;
     std::vector<InodeId> locked;    // files on which it may hold locks
     std::vector<InodeId> unlinked;  // open files without a name
+    std::vector<InodeId> mapped;    // files of which the kernel may have dirty pages
   };
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
@@ -43,6 +45,7 @@ class Replayer {
   Task<void> run();
   Task<Result<void>> replay_all();
   Task<Result<void>> resume(Expired* expired);
+  Task<void> check_pages();
   Task<Result<void>> send_batch(std::size_t count);
   Task<Result<void>> send_request();
   Task<Result<void>> keep_conflict(Error why);
