@@ -153,7 +153,7 @@ Task<Result<Buffer>> HeldInodes::pass(ShardId shard, u16 kind, cluster::RequestI
   // What is done under a new session must not be a retry of what the old one was asked for.
   const auto has_expired = [&] { return id.sequence != 0 && id.session != session_.id(); };
   if (has_expired()) co_return fail(Errc::fenced, "the session has expired");
-  if (!conflicts_.empty()) co_await report_conflict(kind, body);
+  if (!conflicts_.empty() || !lost_locks_.empty()) co_await report_conflict(kind, body);
   if (kind == meta::TakeAllowance::kKind)
     co_return co_await session_.send_to_servers(shard, kind, id, std::move(body)).result();
   if (turn_off()) {

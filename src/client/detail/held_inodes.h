@@ -8,6 +8,7 @@
 #include "base/id_map.h"
 #include "client/detail/allowances.h"
 #include "client/detail/entry_changes.h"
+#include "client/detail/replay/companion_names.h"
 #include "client/detail/session.h"
 #include "client/detail/step_queue.h"
 #include "client/detail/worth_holding.h"
@@ -36,6 +37,10 @@ class HeldInodes final : public RequestFilter {
   // An acknowledged change of the inode has failed. So do its next fsync, the next change of a name in it,
   // and the next sync().
   void note_failure(InodeId inode, const Error& error);
+  // While a program has the file open and has lost its lock, changes of the companion names fail.
+  void block_companions(InodeId file, NameInDirectory name) { lost_locks_[file] = std::move(name); }
+  void unblock_companions(InodeId file) { lost_locks_.erase(file); }
+  Result<void> check_companion(const NameInDirectory& name) const;
 
   // Makes all durable that was answered until now.
   Task<Result<void>> flush();
@@ -217,6 +222,7 @@ class HeldInodes final : public RequestFilter {
   std::set<InodeId> unlinked_;  // their leases can go when the shards have heard of it
   std::map<InodeId, FileBasis> files_;  // see Pending::files
   std::set<InodeId> conflicts_;         // no change of a name in them has reported it yet
+  std::map<InodeId, NameInDirectory> lost_locks_;
   Error last_conflict_;
   bool conflict_unsynced_ = false;  // no sync() has reported it yet
 };

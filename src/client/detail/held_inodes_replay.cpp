@@ -53,12 +53,20 @@ void HeldInodes::note_failure(InodeId inode, const Error& error) {
   conflict_unsynced_ = true;
 }
 
+Result<void> HeldInodes::check_companion(const NameInDirectory& name) const {
+  for (const auto& [file, locked] : lost_locks_)
+    if (is_companion(name, locked))
+      return fail(Errc::io_error, "the lock on " + locked.second + " was lost; close that file first");
+  return {};
+}
+
 // A program that never calls fsync hears of the conflict in this way.
 Result<void> HeldInodes::report_conflict(u16 kind, const Buffer& body) {
   auto names = names_changed_by(kind, body);
   if (const auto added = new_name_of(kind, body)) names.push_back(*added);
   for (const auto& [directory, name] : names)
     if (conflicts_.erase(directory) != 0) return fail(last_conflict_);
+  for (const NameInDirectory& name : names) TRY(check_companion(name));
   return {};
 }
 

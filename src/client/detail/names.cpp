@@ -43,7 +43,7 @@ Task<Result<meta::ReadFragments::Reply>> Names::ask_fragments(InodeId directory)
 
 void Names::remember(InodeId parent, const std::string& name, InodeId inode) {
   known_.put({parent, name}, inode, 1);
-  links_[inode.value % links_.size()] = {inode, {parent, name}};
+  note_link(inode, {parent, name});
 }
 
 std::optional<Names::Link> Names::last_link_of(InodeId inode) const {

@@ -6,6 +6,7 @@
 
 #include "base/lru.h"
 #include "client/detail/fragments.h"
+#include "client/detail/replay/companion_names.h"
 #include "client/detail/session.h"
 
 namespace claudefs::client {
@@ -47,8 +48,9 @@ class Names {
   void forget(InodeId parent, const std::string& name);
   // The inode that the name leads to. The answer may be out of date. 0: there is no such name.
   Task<InodeId> last_known(InodeId parent, std::string name);
-  using Link = std::pair<InodeId, std::string>;           // a directory and a name in it
-  std::optional<Link> last_link_of(InodeId inode) const;  // for messages; it may be out of date
+  using Link = NameInDirectory;
+  void note_link(InodeId inode, Link link) { links_[inode.value % links_.size()] = {inode, std::move(link)}; }
+  std::optional<Link> last_link_of(InodeId inode) const;  // for a replay; it may be out of date
 
  private:
   Common common_;

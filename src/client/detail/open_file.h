@@ -9,6 +9,7 @@
 #include "client/detail/dirty_set.h"
 #include "client/detail/extent_cache.h"
 #include "client/detail/read_sequences.h"
+#include "client/detail/replay/companion_names.h"
 #include "client/detail/replay/pending.h"
 #include "client/types.h"
 #include "runtime/sync.h"
@@ -53,7 +54,8 @@ struct OpenFile {
   bool is_buffered() const { return has_buffered_bytes() || !changes.empty(); }
   bool is_dirty() const { return has_dirty_bytes() || !changes.empty(); }
 
-  Inode attributes;  // as the server last sent them
+  Inode attributes;                     // as the server last sent them
+  std::optional<NameInDirectory> name;  // at its last open for writing or lock, if that was known
   ExtentCache extents;
   u32 handles = 0;
   u32 writers = 0;               // how many of the handles may write

@@ -84,7 +84,12 @@ Result<FilePtr> OpenFiles::file_of(HandleId handle) {
 void OpenFiles::remove_handle(HandleId handle) {
   const FilePtr file = handles_.at(handle).file;
   if (handles_.at(handle).flags.write) --file->writers;
+  const bool had_lost_locks = handles_.at(handle).locks_lost;
   handles_.erase(handle);
+  const auto has_lost_locks = [&](const auto& other) {
+    return other.second.file == file && other.second.locks_lost;
+  };
+  if (had_lost_locks && std::ranges::none_of(handles_, has_lost_locks)) held_.unblock_companions(file->id());
   if (--file->handles == 0) file->told_open = false;
   drop_if_idle(file);
 }

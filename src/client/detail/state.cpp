@@ -53,6 +53,8 @@ void State::start_replay(SessionId expired) {
     if (handle.flags.write && kernel.may_have_content(handle.file->id()))
       left.mapped.push_back(handle.file->id());
   }
+  for (const auto& [inode, file] : files.all())
+    if (file->name) left.names[inode] = names.last_link_of(inode).value_or(*file->name);
   files.pages().forget_all();
   drop_leases();
   replayer.start(std::move(left));
@@ -70,6 +72,11 @@ void State::report_conflict(InodeId inode, const Error& error) {
 
 void State::report_lost_locks(InodeId file) {
   for (auto& [number, handle] : files.handles()) handle.locks_lost |= handle.file->id() == file;
+  const FilePtr locked = files.find(file);
+  if (locked == nullptr || locked->handles == 0 || !locked->name) return;
+  held.block_companions(file, *locked->name);
+  for (auto& [number, handle] : files.handles())
+    handle.conflicted |= handle.file->name && is_companion(*handle.file->name, *locked->name);
 }
 
 // Only a replay makes recovery directories, so the dirty pages cost another session.

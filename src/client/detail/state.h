@@ -22,6 +22,9 @@ namespace claudefs::client {
 class State {
  public:
   State(FileSystem::Parts parts, Options options);
+  void note_name(OpenFile& file) const {
+    if (auto name = names.last_link_of(file.id())) file.name = std::move(name);
+  }
 
   runtime::Env& env;
   Options options;

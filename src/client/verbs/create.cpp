@@ -35,6 +35,7 @@ Opened opened_new(State& state, const Inode& inode, OpenFlags flags) {
   opened.keep_cache = true;
   state.files.pages().set(inode.id, inode.data_version);
   const FilePtr file = state.files.find(inode.id);
+  state.note_name(*file);
   file->only_ours = state.leases.held(inode.id) == LeaseMode::write;
   file->no_capability_until = state.env.now() + kNoCapabilityFor;
   return opened;

@@ -13,6 +13,7 @@ Task<Result<Inode>> FileSystem::lookup(InodeId parent, std::string name, Caller 
     if (const std::optional<InodeId> known = state.leases.name(place, name)) {
       ++state.leases.counts().answered_here;
       if (*known == InodeId{}) co_return fail(Errc::not_found);
+      state.names.note_link(*known, {parent, name});
       Result<Inode> inode = co_await get_attributes(*known).result();
       if (inode || inode.error().code != Errc::stale) co_return inode;
       state.leases.now_unknown(place, name);

@@ -93,9 +93,12 @@ Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
   const u8 share = (flags.read ? meta::kShareRead : 0) | (flags.write ? meta::kShareWrite : 0);
   if (needs_share_check(state, reply.inode, share)) co_await check_share(state, inode, share);
+  if (flags.write)
+    if (const auto name = state.names.last_link_of(inode)) co_await state.held.check_companion(*name);
   Opened opened;
   opened.handle = state.files.add_handle(reply.inode, flags);
   const FilePtr file = co_await state.files.file_of(opened.handle);
+  if (flags.write) state.note_name(*file);
   const u64 version = file->attributes.data_version;
   const std::optional<u64> seen = state.files.pages().of(inode);
   // Reads of cached pages do not reach this client. If a read is due to change the access time, drop the

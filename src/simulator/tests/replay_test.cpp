@@ -161,5 +161,25 @@ TEST_F(Replay, only_the_lock_that_another_client_asked_for_is_lost) {
   EXPECT_TRUE(on(other, b().set_lock(rival, lock)).value());
 }
 
+// SQLite would roll back the other client's transactions with it.
+TEST_F(Replay, no_journal_appears_beside_a_file_whose_lock_is_lost) {
+  const client::Lock lock{.exclusive = true};
+  const client::HandleId database = open(fast, "old")->handle;
+  ASSERT_TRUE(on(fast, a().set_lock(database, lock)).value());
+  ASSERT_TRUE(on(fast, a().sync_all()));
+  cut();
+  ASSERT_TRUE(put(fast, "old-journal", "stale"));
+  ASSERT_TRUE(put(fast, "older", "unrelated"));
+  EXPECT_TRUE(on(other, b().set_lock(open(other, "old")->handle, lock)).value());
+  heal_after();
+  for (int attempt = 0; attempt < 3; ++attempt) EXPECT_FALSE(put(fast, "old-journal", "stale"));
+  EXPECT_EQ(get("out/old-journal") + get("out/older"), "(missing)unrelated");
+  ASSERT_TRUE(put(other, "old-journal", "theirs"));
+  EXPECT_FALSE(open(fast, "old-journal"));
+  EXPECT_FALSE(on(fast, a().unlink(out, "old-journal", user)));
+  (void)on(fast, a().release(database));
+  EXPECT_TRUE(put(fast, "old-journal", "new"));
+}
+
 }  // namespace
 }  // namespace claudefs::simulator

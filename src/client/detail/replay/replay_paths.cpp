@@ -56,9 +56,21 @@ std::string verb_of(const PendingChange& change) {
 
 }  // namespace
 
-void ReplayPaths::learn(const std::deque<PendingChange>& changes) {
+void ReplayPaths::learn(const std::map<InodeId, Names::Link>& open_files,
+                        const std::deque<PendingChange>& changes) {
+  links_.insert(open_files.begin(), open_files.end());
+  for (const PendingChange& change : changes)
+    for (const InodeId inode : change.inodes)
+      if (const auto link = names_.last_link_of(inode)) links_.try_emplace(inode, *link);
   for (const PendingChange& change : changes)
     if (const auto [inode, link] = new_link_of(change); inode != InodeId{}) links_[inode] = link;
+}
+
+std::vector<InodeId> ReplayPaths::companions_of(InodeId file) const {
+  std::vector<InodeId> out;
+  for (const auto& [inode, link] : links_)
+    if (is_companion(link, links_.at(file))) out.push_back(inode);
+  return out;
 }
 
 InodeId ReplayPaths::parent_of(InodeId inode) const {

@@ -11,7 +11,8 @@ namespace claudefs::client {
 class ReplayPaths {
  public:
   ReplayPaths(ClusterSession& session, const Names& names) : session_(session), names_(names) {}
-  void learn(const std::deque<PendingChange>& changes);
+  void learn(const std::map<InodeId, Names::Link>& open_files, const std::deque<PendingChange>& changes);
+  std::vector<InodeId> companions_of(InodeId file) const;  // after components_of()
   // Below the root of the volume. An inode whose name is not known is called "inode-NUMBER".
   Task<std::vector<std::string>> components_of(InodeId inode);
   Task<std::string> describe(PendingChange change);  // one line, such as: rename "/a/x" "/a/y"

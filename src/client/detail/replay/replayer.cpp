@@ -135,7 +135,7 @@ Task<Result<void>> Replayer::resume(Expired* expired) {
       if (reply.all_revoked && file.shard() == shard) revoked.push_back(file);
   }
   run_->log.add(std::exchange(expired->pending, {}), applied);
-  run_->paths.learn(run_->log.changes());
+  run_->paths.learn(expired->names, run_->log.changes());
   for (const InodeId file : revoked) co_await lose_locks(file);
   co_return Result<void>();
 }
@@ -156,10 +156,12 @@ Task<void> Replayer::check_pages() {
 
 Task<void> Replayer::lose_locks(InodeId file) {
   if (CFS_MUTANT(replay_hides_lost_lock, "client: a program goes on under a revoked lock")) co_return;
+  if (!run_->lost_locks.insert(file).second) co_return;
   CFS_PROBE(client_lock_revoked, "a returning client finds that another one took its lock");
   run_->log.mark_conflict(file);
   events_.locks_lost(file);
   const std::vector<std::string> path = co_await run_->paths.components_of(file);
+  for (const InodeId companion : run_->paths.companions_of(file)) run_->log.mark_conflict(companion);
   log::warn("client", "another client took a lock during the outage; close the file and open it again",
             {log::kv("path", fmt::format("/{}", fmt::join(path, "/")))});
 }
@@ -225,10 +227,11 @@ Task<Result<void>> Replayer::keep_conflict(Error why) {
     log::error("client", "a change conflicts with another client's, and is kept for recovery",
                {log::kv("change", line), log::kv("directory", place)});
   else
-    log::error("client", "a change conflicts with another client's, and cannot be kept",
+    log::error("client", "a change can neither be replayed nor kept for recovery",
                {log::kv("change", line), log::kv("error", kept.error().to_string())});
   const Error error{Errc::io_error,
-                    fmt::format("changes conflicted after an outage; see {}/changes.txt", place)};
+                    kept ? fmt::format("changes conflicted after an outage; see {}/changes.txt", place)
+                         : "a change is lost: " + line};
   for (const InodeId inode : change.inodes) events_.conflict(inode, error);
   const InodeId parent = run_->paths.parent_of(change.inodes.front());
   if (!changes_names(change.kind()) && parent != InodeId{}) events_.conflict(parent, error);

@@ -23,9 +23,10 @@ class Replayer {
     SessionId session{};
     std::vector<ShardId> shards;  // that it was attached to
     Pending pending;
-    std::vector<InodeId> locked;    // files on which it may hold locks
-    std::vector<InodeId> unlinked;  // open files without a name
-    std::vector<InodeId> mapped;    // files of which the kernel may have dirty pages
+    std::vector<InodeId> locked;               // files on which it may hold locks
+    std::vector<InodeId> unlinked;             // open files without a name
+    std::vector<InodeId> mapped;               // files of which the kernel may have dirty pages
+    std::map<InodeId, NameInDirectory> names;  // of open files
   };
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
@@ -40,6 +41,7 @@ class Replayer {
     std::size_t resumed = 0;                    // so many of `expired`
     std::set<ShardId> shards;                   // that it needs; it waits for no other
     std::map<u32, RecoveryDirectory> recovery;  // by uid
+    std::set<InodeId> lost_locks;
     u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
   };
   Task<void> run();
