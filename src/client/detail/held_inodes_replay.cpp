@@ -48,6 +48,7 @@ Task<Result<void>> HeldInodes::sync() {
 
 void HeldInodes::note_failure(InodeId inode, const Error& error) {
   lost_.insert(inode);
+  lost_.insert(session_.volume().root);  // an fsync of the root stands in for syncfs
   conflicts_.insert(inode);
   last_conflict_ = error;
   conflict_unsynced_ = true;

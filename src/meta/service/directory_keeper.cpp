@@ -7,8 +7,11 @@
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
+#include "meta/detail/suspension.h"
 #include "meta/hlc.h"
+#include "meta/level.h"
 #include "meta/names.h"
+#include "meta/replay.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -63,6 +66,20 @@ u64 middle_of(const ReadContext& state, const Inode& directory, const FragmentRe
     above -= rows[i].bytes;
   }
   return 0;
+}
+
+// An unresponsive client may have made files in the fragment. Their ids tie them to its shard.
+Task<Result<void>> check_no_replay_needs(ShardService* service, InodeId fragment) {
+  constexpr u64 kMergeDelay = 3'600'000;  // milliseconds
+  const ReadContext& state = service->machine(fragment.shard())->reader();
+  const auto is_delayed = [&] {
+    return hlc_after(last_suspension(state), kMergeDelay) > hlc_of(service->env().wall_now());
+  };
+  if (level_of(state) < kReplayLevel) co_return Result<void>();
+  if (!is_delayed())
+    co_await service->call_op(fragment.shard(), RequireFile(fragment));  // recalls the leases
+  if (is_delayed()) co_return fail(Errc::busy, "a suspended client may return");
+  co_return Result<void>();
 }
 
 }  // namespace
@@ -211,6 +228,7 @@ Task<Result<void>> DirectoryKeeper::merge(ShardId shard, InodeId fragment) {
     entries = inode.size + there.inode.size;
   }
   if (entries >= policy_.merge_below) co_return fail(Errc::busy, "together they are too many");
+  co_await check_no_replay_needs(&service_, fragment);
   const u64 begin = at->first;
   const u64 end = at + 1 == known.fragments.end() ? 0 : (at + 1)->first;
   SetFragments map{inode.parent, known.fragments, known.fragments};

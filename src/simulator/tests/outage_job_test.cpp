@@ -17,7 +17,11 @@ using namespace std::chrono_literals;
 // Returns the first violation.
 std::string run_outage_jobs(u64 seed) {
   if (std::getenv("CFS_OUTAGE_LOG") == nullptr) log::set_sink([](log::Level, std::string_view) {});
-  Cluster cluster({.seed = seed, .servers = seed % 2 == 0 ? 3u : 1u, .clients = 0, .shards = 3});
+  Cluster cluster({.seed = seed,
+                   .servers = seed % 2 == 0 ? 3u : 1u,
+                   .clients = 0,
+                   .shards = 3,
+                   .split_at = seed % 3 == 0 ? 6u : 0u});
   for (const auto& server : cluster.servers()) cluster.start_server(*server);
   std::string violation;
   sim::RandomStream random(seed, "outages");

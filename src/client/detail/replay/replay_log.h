@@ -24,6 +24,9 @@ class ReplayLog {
   std::vector<std::vector<Precondition>> preconditions(std::size_t count) const;
   void pop_applied(std::size_t count);
   void pop_conflict();
+  void replace_front(const std::vector<PendingChange>& with) {
+    changes_.insert(changes_.erase(changes_.begin()), with.begin(), with.end());
+  }
   // No further change of the inode is replayed, except for the release of locks.
   void mark_conflict(InodeId inode) { conflicts_.insert(inode); }
   // After the replay: true if no other client has written to the file or taken its locks.

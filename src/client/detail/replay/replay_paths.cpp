@@ -82,13 +82,19 @@ Task<Result<Names::Link>> ReplayPaths::ask_for_link(InodeId directory) {
   const Inode inode =
       (co_await replay_request(&session_, directory.shard(), meta::GetAttributes(directory))).inode;
   if (is_fragment(inode)) co_return Names::Link(inode.parent, "");
-  meta::ReadDirectory read{.directory = inode.parent};
-  for (int pages = 0; pages < kNameSearchPages && inode.parent != InodeId{}; ++pages) {
-    const meta::ReadDirectoryReply page = co_await replay_request(&session_, inode.parent.shard(), read);
+  if (inode.parent == InodeId{}) co_return fail(Errc::not_found);
+  Fragments fragments;
+  fragments.learn(inode.parent, (co_await replay_request(&session_, inode.parent.shard(),
+                                                         meta::ReadFragments(inode.parent)))
+                                    .fragments);
+  meta::ReadDirectory read;
+  for (int pages = 0; pages < kNameSearchPages; ++pages) {
+    read.directory = fragments.place_at(inode.parent, read.after_cookie + 1);
+    const meta::ReadDirectoryReply page = co_await replay_request(&session_, read.directory.shard(), read);
     for (const meta::ReadDirectoryReply::Entry& entry : page.entries)
       if (entry.dentry.inode == directory) co_return Names::Link(inode.parent, entry.dentry.name);
-    if (page.end || page.entries.empty()) break;
-    read.after_cookie = page.entries.back().cookie;
+    if (page.end ? page.range_end == 0 : page.entries.empty()) break;
+    read.after_cookie = page.end ? page.range_end - 1 : page.entries.back().cookie;
   }
   co_return fail(Errc::not_found);
 }

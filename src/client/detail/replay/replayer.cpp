@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/replay/replay_requests.h"
+#include "client/detail/replay/reroute.h"
 #include "client/detail/request_kinds.h"
 #include "meta/replay.h"
 
@@ -112,6 +113,10 @@ Task<Result<void>> Replayer::replay_all() {
       max = std::min(2 * max, kReplayBatchMax);
     } else if (count > 1) {
       max = count / 2;  // to find the change that conflicts
+    } else if (needs_reroute(log.changes().front(), code)) {
+      const auto rerouted = co_await reroute(&session_, log.changes().front()).result();
+      if (rerouted) log.replace_front(*rerouted);
+      if (!rerouted && rerouted.error().code != Errc::moved) co_await keep_conflict(rerouted.error());
     } else {
       co_await keep_conflict(done.error());
     }
