@@ -73,7 +73,9 @@ Task<bool> SpaceWait::next_attempt() {
   } else if (!before_) {
     // New segments count as dead until their references arrive, so this is judged anew each time.
     if (give_up_ == runtime::Instant{}) give_up_ = now + kDeadFreedWithin;
-    if (relief->dead_bytes < useful || now >= give_up_) co_return false;
+    u64& unreclaimed = session_.unreclaimed_bytes();
+    unreclaimed = now >= give_up_ ? relief->dead_bytes : std::min(unreclaimed, relief->dead_bytes);
+    if (relief->dead_bytes - unreclaimed < useful) co_return false;
     co_return !co_await common.stopping.wait_until(now + 1s);
   }
   if (!before_ || relief->trashed_bytes < before_->trashed_bytes || relief->away_bytes > before_->away_bytes)

@@ -76,6 +76,12 @@ Result<Handle*> OpenFiles::find_usable_handle(HandleId handle) {
   return found;
 }
 
+Result<void> OpenFiles::check_may_change(HandleId handle) const {
+  const auto found = handles_.find(handle);
+  if (found == handles_.end() || (!found->second.locks_lost && !found->second.conflicted)) return {};
+  return fail(Errc::io_error, "another client changed or locked the file during an outage; open it again");
+}
+
 Result<FilePtr> OpenFiles::file_of(HandleId handle) {
   TRY_ASSIGN(Handle* const found, find_handle(handle));
   return found->file;

@@ -28,6 +28,11 @@ class OpenFiles {
   Result<Handle*> find_handle(HandleId handle);
   // For content. Fails for a handle whose locks were lost with their session.
   Result<Handle*> find_usable_handle(HandleId handle);
+  // Fails if the handle has lost its locks, or if its earlier writes conflicted. An unknown one passes.
+  Result<void> check_may_change(HandleId handle) const;
+  auto may_change(HandleId handle) const {
+    return std::bind_front(&OpenFiles::check_may_change, this, handle);
+  }
   Result<FilePtr> file_of(HandleId handle);
   std::map<HandleId, Handle>& handles() { return handles_; }
   const std::map<HandleId, Handle>& handles() const { return handles_; }

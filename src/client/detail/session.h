@@ -38,6 +38,8 @@ struct StoreAgain {
   std::shared_ptr<const std::vector<Buffer>> chunks;  // for a replay
   // For a request about a file's buffer: holds its sequence number while it is under way.
   u64* sequence = nullptr;
+  // Checked before each attempt, because a replay in between may find that locks are lost.
+  std::function<Result<void>()> precondition;
 };
 
 // Sees every request of the session before it is sent, and may answer it itself.
@@ -126,6 +128,8 @@ class ClusterSession {
   NameSync names() const { return common_.options.names.value_or(volume_.policy.names); }
   cluster::Router& router() const { return router_; }
   std::shared_ptr<data::ChunkIo> chunk_io() const { return chunk_io_; }
+  // Reclaimable space for which a write has waited in vain. Later writes do not wait for it again.
+  u64& unreclaimed_bytes() { return unreclaimed_bytes_; }
   ServerClock& server_clock() { return server_clock_; }
   meta::Time stamp() { return server_clock_.stamp(); }
   Caller known_as(Caller caller) const;  // the caller as the servers know them
@@ -174,6 +178,7 @@ class ClusterSession {
   Outage outage_;
   runtime::Mutex renewal_;
   std::optional<Error> refusal_;
+  u64 unreclaimed_bytes_ = 0;
   u32 level_ = 0;
   std::map<ShardId, u64> batches_;  // see batch_under_way()
   bool replaying_ = false;
@@ -204,6 +209,7 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
   for (int attempt = 1;; ++attempt) {
     if (paused_) co_await until_not_paused();
     if (replaying_) co_await replayed();
+    if (store_again.precondition) co_await store_again.precondition();
     const SessionId used = id_;
     if constexpr (kIsLock)
       if (replays()) op.lock.session = used;

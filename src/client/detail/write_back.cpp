@@ -227,6 +227,7 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
     if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
     // After a wait the locks may be gone, and other clients may have written under theirs.
     (void)co_await files_.find_usable_handle(handle);
+    co_await files_.check_may_change(handle);
     if (append) offset = files_.visible(*file).size;
     file->write_back.session = session_.id();
     file->write_back.is_one_write = true;

@@ -13,7 +13,8 @@ constexpr u64 kAskForRoomFrom = 64_MiB;
 
 // Changes the file in one commit: frees `punch`, then extends the size to `size_at_least`. Bytes that are
 // written meanwhile are committed after it.
-Task<Result<void>> change_range(State& state, FilePtr file, std::optional<meta::CommitWrite::Range> punch,
+Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
+                                std::optional<meta::CommitWrite::Range> punch,
                                 std::optional<u64> size_at_least) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
   auto lock = co_await state.write_back.turn_of(*file);
@@ -29,7 +30,8 @@ Task<Result<void>> change_range(State& state, FilePtr file, std::optional<meta::
   meta::InodeReply reply;
   {
     const LeaseCache::OwnChange change(state.leases, file->id());
-    reply = co_await state.session.command(file->id().shard(), std::move(commit));
+    const StoreAgain checked{.precondition = state.files.may_change(handle)};
+    reply = co_await state.session.command(file->id().shard(), std::move(commit), false, checked);
   }
   if (punch &&
       CFS_MUTANT(client_hole_swallows_writes,
@@ -73,7 +75,7 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
     // Space is not reserved, so a later write can still meet a full cluster. If the size stays, nothing
     // changes.
     if (request.keep_size || now.size >= end) co_return Result<void>();
-    Result<void> done = co_await change_range(state, file, std::nullopt, size).result();
+    Result<void> done = co_await change_range(state, handle, file, std::nullopt, size).result();
     co_await state.kernel.no_open_questions(file->id());
     co_return done;
   }
@@ -82,7 +84,7 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
   meta::CommitWrite::Range range;
   range.offset = request.offset;
   range.length = request.length;
-  Result<void> done = co_await change_range(state, file, range, size).result();
+  Result<void> done = co_await change_range(state, handle, file, range, size).result();
   co_await state.kernel.no_open_questions(file->id());
   co_return done;
 }

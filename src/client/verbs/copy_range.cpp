@@ -41,7 +41,8 @@ Task<Result<Buffer>> pin_again(State* state, SessionId session, meta::TimedWrite
 
 // One commit that makes the target refer, from `to` on, to the content of [from, end) of the source. Returns
 // how far it came in the source, or 0 if the chunks cannot be referred to now.
-Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, u64 end, u64 to) {
+Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, u64 end, u64 to,
+                        HandleId handle) {
   meta::GetExtents get;
   get.inode = source->id();
   get.offset = from;
@@ -65,6 +66,7 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   StoreAgain again;
   if (*until != kPinnedForever)
     again = {.run = std::bind_front(pin_again, &state, state.session.id(), commit), .is_copy = true};
+  again.precondition = state.files.may_change(handle);
   const u64 before = target->attributes.data_version;
   meta::InodeReply reply;
   {
@@ -86,8 +88,8 @@ Task<Result<u64>> copy_references(State& state, FilePtr source, FilePtr target, 
   const u64 end = request.from_offset + std::min(request.length, size - request.from_offset);
   u64 at = request.from_offset;
   while (at < end) {
-    const u64 reached =
-        co_await refer(state, source, target, at, end, request.to_offset + (at - request.from_offset));
+    const u64 reached = co_await refer(state, source, target, at, end,
+                                       request.to_offset + (at - request.from_offset), request.to);
     if (reached == 0) break;
     at = reached;
   }

@@ -44,7 +44,9 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   const SessionId session = state.session.id();
   // Note the owner before the request: a lock whose answer is lost must be released too.
   note_lock_owner(handle, *found, lock.owner, lock.flock);
-  meta::SetLockReply reply = co_await state.session.command(file->id().shard(), std::move(set));
+  const StoreAgain checked{.precondition = state.files.may_change(handle)};
+  meta::SetLockReply reply =
+      co_await state.session.command(file->id().shard(), std::move(set), false, checked);
   if (state.session.id() != session && !state.session.replays())
     co_return fail(Errc::io_error, "the session expired while the lock was taken");
   if (!state.files.handles().contains(handle)) {

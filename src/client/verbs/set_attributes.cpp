@@ -35,6 +35,7 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
   {
     const OwnChanges own(state.leases, state.names.fragments(), inode);
     StoreAgain buffered;
+    if (change.size) buffered.precondition = state.files.may_change(change.handle);
     if (file != nullptr && change.size && !file->dirty.empty()) {  // a replay must not bring the rest back
       const u64 after = before + (*change.size != file->attributes.size ? 1 : 0);
       file->write_back.request = {.data_version = after, .truncated_to = change.size};

@@ -64,8 +64,8 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     turn = co_await take_turn(&state, file, data.size(), past_cache);
   if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
-  if ((co_await state.files.find_usable_handle(handle))->conflicted)
-    co_return fail(Errc::io_error, "earlier writes conflicted after an outage; open the file again");
+  (void)co_await state.files.find_usable_handle(handle);
+  co_await state.files.check_may_change(handle);
   const u64 kernels_offset = offset;
   // Append right behind the bytes that were appended and are not committed yet, even if others have moved the
   // end meanwhile: the shard moves them all as one piece.

@@ -177,6 +177,11 @@ TEST_F(Replay, no_journal_appears_beside_a_file_whose_lock_is_lost) {
   ASSERT_TRUE(put(other, "old-journal", "theirs"));
   EXPECT_FALSE(open(fast, "old-journal"));
   EXPECT_FALSE(on(fast, a().unlink(out, "old-journal", user)));
+  // A rollback would cut off the pages that the other client has added.
+  EXPECT_FALSE(
+      on(fast, a().set_attributes(on(fast, a().lookup(out, "old"))->id, {.size = 1, .handle = database})));
+  EXPECT_FALSE(on(fast, a().allocate(database, {client::AllocateMode::punch_hole, true, 0, 1})));
+  EXPECT_EQ(get("out/old"), "old");
   (void)on(fast, a().release(database));
   EXPECT_TRUE(put(fast, "old-journal", "new"));
 }
