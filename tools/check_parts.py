@@ -73,6 +73,7 @@ GATE = [
     Part("unit", "unit and property tests", [
         f"{UNIT} sim --exclude '*/CoreSimulationKills.*'",  # the part `mutants` runs these searches
     ], needs=["build-tests"]),
+    Part("fuzz-compile", "the fuzz targets compile", ["tools/build sim $NINJA_FLAGS fuzzers_compile"], needs=["setup"]),
 ]
 
 FULL = [
@@ -114,7 +115,6 @@ FULL = [
     Part("ubsan", "the unit tests with every check of undefined behaviour", [
         f"tools/build ubsan $NINJA_FLAGS unit_tests && {UNIT} ubsan --allow-skip 'needs tail calls'",
     ], needs=["setup"]),
-    Part("fuzz-compile", "the fuzz targets compile", ["tools/build sim $NINJA_FLAGS fuzzers_compile"], needs=["setup"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["fuzz-compile"]),
     Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
 ]
