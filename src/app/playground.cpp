@@ -16,6 +16,7 @@
 #include "app/playground_web.h"
 #include "app/process.h"
 #include "app/text.h"
+#include "app/unmount_sync.h"
 #include "app/upgrade_report.h"
 #include "base/crc32c.h"
 #include "cluster/formats.h"
@@ -34,6 +35,7 @@ int first_port(const std::string& directory) {
   return kFirstPort + static_cast<int>(crc32c(as_bytes(directory)) % kPlaces * kPortsEach);
 }
 constexpr double kStopSeconds = 20;
+constexpr unsigned kCommitSeconds = 30;
 constexpr double kServingSeconds = 60;
 
 std::string home() {
@@ -73,6 +75,23 @@ void stop(const std::vector<pid_t>& processes) {
     ::kill(pid, SIGKILL);
     wait_gone(pid, kStopSeconds);
   }
+}
+
+// stop() kills a mount process that still waits to commit, so this comes first.
+Result<void> commit_playground_writes(const std::string& mount) {
+  TRY_ASSIGN(const access::fuse::Mounted mounted, access::fuse::find_mount(mount));
+  const Result<void> synced = UnmountSync(mount, mounted, kCommitSeconds).before_unmount();
+  if (synced || synced.error().code == Errc::connection_lost) return {};
+  if (synced.error().code == Errc::timed_out)
+    return fail(Errc::timed_out,
+                fmt::format("writes to '{0}' are not committed yet, so nothing was stopped; start the nodes "
+                            "with `claudefs playground up`, or discard the writes with "
+                            "`claudefs umount --force {0}`",
+                            mount));
+  return fail(synced.error().code,
+              fmt::format("writes to '{0}' may be lost: {1}; nothing was stopped; see client.log, then run "
+                          "`claudefs umount --force {0}` and try again",
+                          mount, synced.error().text));
 }
 }  // namespace
 
@@ -226,6 +245,7 @@ Result<void> Playground::wait_until_serving() {
 Result<void> Playground::mount_at(const std::string& directory) {
   if (directory == options_.mount) return {};
   if (mounted()) {
+    TRY(commit_playground_writes(options_.mount));
     const std::optional<pid_t> client = client_process();
     if (const Result<void> gone = access::fuse::unmount_idle(options_.mount); !gone)
       return fail(gone.error().code,
@@ -276,8 +296,13 @@ Result<bool> Playground::up() {
   return changed;
 }
 
-// Each process is looked up before it begins to end: from then on Linux does not show its command line.
 Result<void> Playground::down() {
+  if (mounted()) TRY(commit_playground_writes(options_.mount));
+  return stop_processes();
+}
+
+// Each process is looked up before it begins to end: from then on Linux does not show its command line.
+Result<void> Playground::stop_processes() {
   if (!options_.mount.empty()) {
     const std::optional<pid_t> client = client_process();
     if (is_claudefs_mount(options_.mount)) TRY(access::fuse::unmount(options_.mount));
@@ -292,7 +317,7 @@ Result<void> Playground::down() {
 }
 
 Result<void> Playground::destroy() {
-  TRY(down());
+  TRY(stop_processes());
   std::error_code error;
   fs::remove_all(options_.directory, error);
   if (error) return fail(Errc::io_error, fmt::format("remove {}: {}", options_.directory, error.message()));

@@ -44,6 +44,7 @@ class Playground {
   // Waits until the node accepts connections. Errors: unavailable, with the end of its log, if the node ended
   // instead.
   Result<void> wait_for_node(unsigned node) const;
+  // Stops nothing if the mount's writes cannot be committed.
   Result<void> down();
   Result<void> destroy();
 
@@ -62,6 +63,7 @@ class Playground {
   bool node_runs(unsigned node) const;
   bool mounted() const;
   Result<void> mount();
+  Result<void> stop_processes();
   Result<void> wait_until_serving();
 
   PlaygroundOptions options_;

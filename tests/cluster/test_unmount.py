@@ -20,7 +20,7 @@ def run(context):
     if not IS_ROOT:
         raise Skip("needs root, for umount(8)")
     pg = Playground(context.work, nodes=1).up()
-    for step in (killed_afterwards, helper, bind_mount, timeout_zero, previous_release, long_outage):
+    for step in (killed_afterwards, helper, bind_mount, timeout_zero, previous_release, long_outage, playground_down):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=150)
     return f"{len(context.steps.results)} steps"
@@ -29,9 +29,9 @@ def run(context):
 class Job:
     """A mount of its own, with a directory whose lease lets it write without the server."""
 
-    def __init__(self, pg, name, options=None):
+    def __init__(self, pg, name, options=None, mount=None):
         self.pg, self.name, self.files = pg, name, {}
-        self.mount = pg.mount_again(name, options=options)
+        self.mount = mount or pg.mount_again(name, options=options)
         self.directory = Path(self.mount, name)
         self.directory.mkdir()
         for number in range(20):
@@ -146,6 +146,17 @@ def previous_release(pg):
     pg.umount(job.mount)
     job.kill()
     job.verify()
+
+
+def playground_down(pg):
+    job = Job(pg, "down", mount=pg.mount)
+    with outage(pg, [job]):
+        one_line(call([claudefs(), "playground", "down", "--dir", pg.directory], 100), "nothing was stopped", code=1)
+    pg.down()
+    pg.up()
+    job.verify()
+    pg.kill(1)
+    pg.down()  # nothing is pending, so it needs no server
 
 
 def long_outage(pg):
