@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "base/ids.h"
@@ -32,6 +33,8 @@ class SpaceReservation {
   bool covers(u64 more) const;
   // Asks the nodes until it covers `more`. `is_blocked` makes the trash give way.
   runtime::Task<Outcome> extend(u64 more, Buffered buffered, bool is_blocked);
+  // How long extend() has failed without a success or a pause.
+  runtime::Duration refused_for() const { return last_refusal_ - first_refusal_.value_or(last_refusal_); }
   // A write is accepted. By end_write() its bytes are buffered, stored or dropped.
   void begin_write(u64 bytes, u64 buffered);
   void end_write(u64 bytes) { pending_ -= bytes; }
@@ -73,6 +76,8 @@ class SpaceReservation {
   u64 round_ = 0;     // counts the calls of extend()
   bool is_renewing_ = false;
   runtime::Instant unknown_until_{};
+  std::optional<runtime::Instant> first_refusal_;
+  runtime::Instant last_refusal_{};
   runtime::Mutex extending_;
   runtime::Condition answered_;
 };

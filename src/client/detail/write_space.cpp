@@ -73,8 +73,10 @@ Task<Result<void>> WriteSpace::reserve(InodeId inode) {
       (void)co_await state_.held.flush().result();  // files that were just removed here may make space
       refused_at = state_.env.now();
     }
-    if (state_.env.now() - *refused_at < kSpaceReturnsWithin &&
-        (had_buffered || outcome == Outcome::contended)) {
+    // A dead client's reservation stays for minutes, so successive writes share one wait.
+    const bool may_be_released =
+        outcome == Outcome::contended && io->reservation()->refused_for() < kSpaceReturnsWithin;
+    if (state_.env.now() - *refused_at < kSpaceReturnsWithin && (had_buffered || may_be_released)) {
       if (!had_buffered) co_await state_.env.executor().sleep(kAskForSpaceEvery);
     } else if (std::exchange(is_blocked, true) && !co_await wait.next_attempt()) {
       co_return fail(Errc::no_space, "the cluster is full; delete files or add a node");

@@ -25,6 +25,7 @@ constexpr runtime::Duration kReserveWait = 2s;  // of a write
 constexpr runtime::Duration kReserveRetryAfter = 10s;
 constexpr runtime::Duration kReserveRenewEvery = 1s;
 constexpr runtime::Duration kReleaseWait = 200ms;
+constexpr runtime::Duration kRefusalGapMax = 5s;
 
 }  // namespace
 
@@ -68,7 +69,12 @@ Task<SpaceReservation::Outcome> SpaceReservation::extend(u64 more, Buffered buff
   const runtime::Instant deadline = env_.now() + kReserveWait;
   co_await ask_all(preferred_nodes(), demand, buffered, deadline);
   co_await ask_all(nodes_.writable_by_map(), demand, buffered, deadline);
-  if (covers(more)) co_return Outcome::reserved;
+  if (covers(more)) {
+    first_refusal_.reset();
+    co_return Outcome::reserved;
+  }
+  if (!first_refusal_ || env_.now() - last_refusal_ > kRefusalGapMax) first_refusal_ = env_.now();
+  last_refusal_ = env_.now();
   scope_.spawn(nodes_.refresh());  // a node may have been added
   const Outcome outcome = failure();
   if (outcome == Outcome::unknown) unknown_until_ = env_.now() + kReserveRetryAfter;
