@@ -11,7 +11,8 @@ import subprocess
 import sys
 import time
 
-from lib import Playground, check, mount_metrics, must, wait_for
+from bad_cluster import one_line
+from lib import Playground, call, check, claudefs, mount_metrics, must, wait_for
 
 SCENARIO = {"area": "client", "limit": 600,
             "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks"]}
@@ -604,5 +605,8 @@ def run(context):
     third = pg.mount_again("third", node=3)
     third_pid = int(open(os.path.join(pg.directory, "third.pid")).read())
     step("stands_still", stands_still, mounts, [pg.client_pid(), second_pid], third, third_pid, limit=180)
-    pg.umount(second)
+    if only and "stands_still" not in only:
+        pg.umount(second)
+    else:
+        one_line(call([claudefs(), "umount", second], 60), "changes conflicted", "it is unmounted", code=1)
     return "; ".join("%s: %s" % f for f in facts)

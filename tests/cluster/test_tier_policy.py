@@ -12,7 +12,7 @@ SCENARIO = {"area": "store", "limit": 600, "gate": False}
 def run(context):
     store = Store(context.work).start()
     try:
-        pg = Playground(context.work, size="300MiB").up()
+        pg = Playground(context.work, size="480MiB").up()  # the files that stay need under half of what df shows
         done = store.tier("set", "--cluster", pg.cluster_file)
         check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
         kept_back = policies(context, pg)
@@ -96,7 +96,9 @@ def pins(context, pg):
             os.unlink(os.path.join(other, name))
     pg.kill(1)
     pg.start(1)
-    wait_for(lambda: status_of(pg)["stored"] < room // 2, 120, "deleted files to leave the figures", 2)
+    live = len(first) + 1 + context.pick(1, 3, 3)  # pinned, cold, and those that policies() let into the store
+    wait_for(lambda: status_of(pg)["stored"] < min(room // 2, (live + 0.5) * SIZE), 120,
+             "deleted files to leave the figures", 2)
     back = flash("warm", os.path.join(other, cold))["returned_bytes"]
     check(only_stored(other) == 0, "a warmed file lies only in the store")
     compare(other, [cold])
