@@ -12,6 +12,8 @@ set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1")
 set(CLAUDEFS_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 
 add_compile_options(-Wall -Wextra -Wno-missing-field-initializers -fno-omit-frame-pointer)
+# The executable and the shared client library link the same objects. The library drops the functions of servers.
+add_compile_options(-fPIC -fno-semantic-interposition -ffunction-sections -fdata-sections)
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   # libstdc++ 12 offers std::expected to clang only when it claims full concepts support.
   add_compile_options(-Wno-unused-lambda-capture -Wno-builtin-macro-redefined -D__cpp_concepts=202002L)
