@@ -6,6 +6,7 @@
 #include "meta/detail/lock_table.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
+#include "meta/level.h"
 #include "meta/ops/ops.h"
 
 namespace claudefs::meta {
@@ -88,7 +89,9 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
   }
   store_inode(context, before, inode);
   if (op.then.empty()) return InodeReply{std::move(inode)};
-  for (const SetAttributes& change : op.then) {
+  for (SetAttributes change : op.then) {
+    // Replicas of earlier releases do not squash these, and all must come to the same result.
+    if (is_squashed(context.request().session) && level_of(context) >= 3) squash(change.caller);
     TRY_ASSIGN(inode, set_attributes(context, change, inode));
   }
   if (changed && inode.changed != now) {

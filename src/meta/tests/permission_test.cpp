@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "meta/acl.h"
+#include "meta/level.h"
 #include "meta/squash.h"
 #include "meta/tests/one_shard.h"
 
@@ -305,6 +306,21 @@ TEST(Permission, a_squashed_client_has_no_root) {
   world.chmod(kRootInode, 0777);
   const Result<InodeReply> made = world.run(Create{kRootInode, "f"}, {id.session, 2, 1});
   EXPECT_EQ(world.made(made).uid, kNobody);
+}
+
+TEST(Permission, a_squashed_client_cannot_give_a_file_to_root_with_a_write) {
+  World world;
+  ASSERT_TRUE(world.run(TellLevel{3}));
+  const SessionId session = world.run(AdmitSession{"x", {}, true})->session;
+  world.chmod(kRootInode, 0777);
+  CommitWrite write;
+  write.inode = world.made(world.run(Create{kRootInode, "f"}, {session, 1, 1})).id;
+  SetAttributes& change = write.then.emplace_back();
+  change.inode = write.inode;
+  change.uid = 0;
+  change.caller = kRoot;
+  EXPECT_EQ(world.code(world.run(write, {session, 2, 1})), Errc::not_permitted);
+  EXPECT_EQ(world.made(world.run(write)).uid, 0u);
 }
 
 TEST(Permission, only_root_makes_devices) {
