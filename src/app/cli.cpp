@@ -17,4 +17,18 @@ CLI::App* add_command(Cli& cli, const std::string& name, const std::string& desc
   return command;
 }
 
+void read_environment_only_when_chosen(CLI::App& parent) {
+  for (CLI::App* command : parent.get_subcommands({})) {
+    std::vector<std::pair<CLI::Option*, std::string>> variables;
+    for (CLI::Option* option : command->get_options()) {
+      variables.emplace_back(option, option->get_envname());
+      option->envname("");
+    }
+    command->preparse_callback([variables](std::size_t) {
+      for (const auto& [option, name] : variables) option->envname(name);
+    });
+    read_environment_only_when_chosen(*command);
+  }
+}
+
 }  // namespace claudefs::app

@@ -34,6 +34,7 @@ void add_server(Cli& cli);
 void add_cluster(Cli& cli);
 void add_node_commands(Cli& cli, CLI::App* group);  // subcommands of `claudefs cluster`
 void add_upgrade_command(Cli& cli, CLI::App* group);
+void add_replicas_command(Cli& cli, CLI::App* group);
 void add_tls_command(Cli& cli, CLI::App* group);
 void add_certificate_command(Cli& cli, CLI::App* group);
 void add_node(Cli& cli);
@@ -69,6 +70,9 @@ void add_metrics_access(CLI::App* command, MetricsOptions& options);  // options
 
 // Adds a subcommand with the option --config FILE (TOML). `run` runs if the user chooses it.
 CLI::App* add_command(Cli& cli, const std::string& name, const std::string& description, Run run);
+// Call this once all commands are there. CLI11 reads the environment for every command, also for those that
+// are not run. Where these share a variable with the chosen one, the environment would override its flag.
+void read_environment_only_when_chosen(CLI::App& parent);
 // Adds an option with its environment variable: "data" gives --data and CLAUDEFS_DATA.
 template <class T>
 CLI::Option* add_option(CLI::App* app, const std::string& name, T& value, const std::string& description) {

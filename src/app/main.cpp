@@ -77,6 +77,7 @@ int main(int argc, char** argv) {
   add_nfs(cli);
   add_address(cli);
   add_completion(cli);
+  read_environment_only_when_chosen(root);
 
   // umount(8) calls `umount.fuse.claudefs DIRECTORY [-flnrv] [-N NAMESPACE] [-t TYPE]`.
   const std::string_view called = argv[0];

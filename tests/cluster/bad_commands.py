@@ -28,6 +28,15 @@ def flags(v):
         check("claudefs" in v.claudefs("completion", shell).out, "no completion for %s" % shell)
 
 
+def flag_beats_environment(v):
+    wrong = dict(v.env, CLAUDEFS_CLUSTER=v.work + "/other.toml")
+    right = dict(v.env, CLAUDEFS_CLUSTER=v.pg.cluster_file)
+    for verb in (["volume", "list"], ["trash", "list"], ["quota", "report"], ["client", "list"], ["export", "list"],
+                 ["node", "tokens"]):
+        must([claudefs(), *verb, "--cluster", v.pg.cluster_file], 60, env=wrong)
+        must([claudefs(), *verb], 60, env=right)
+
+
 def sizes(v):
     for text in ("12parsecs", "-5G", "lots", "1GiBx"):
         one_line(v.claudefs("playground", "up", "--dir", v.work + "/p", "--size=" + text), text.replace("-", "."), "10GiB|GiB")

@@ -3,11 +3,13 @@ import bad_commands
 import bad_disks
 from bad_cluster import Victim
 
-SCENARIO = {"area": "admin", "limit": 600, "gate": ["flags", "sizes", "toml", "mount_points", "damaged_superblock"]}
+SCENARIO = {"area": "admin", "limit": 600, "gate": ["flags", "flag_beats_environment", "sizes", "toml", "mount_points",
+                                                    "damaged_superblock"]}
 
 # name, function, time limit in seconds
 TABLE = [
     ("flags", bad_commands.flags, 60),
+    ("flag_beats_environment", bad_commands.flag_beats_environment, 60),
     ("sizes", bad_commands.sizes, 30),
     ("toml", bad_commands.toml, 60),
     ("playground", bad_commands.playground, 60),
