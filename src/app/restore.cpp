@@ -104,12 +104,12 @@ Task<Result<void>> restore_from_store(runtime::Env& env, RestoreFlags flags, Sto
   const OpenedStore opened = co_await open_store(env, access);
   const ClusterClient cluster = connect_cluster(env, spec, {}, 30s);
   ProgressLine line(::isatty(2) != 0, monotonic_seconds);
-  node::RestoreParts parts{env,
-                           *cluster.router,
-                           *opened.store,
-                           spec,
-                           [&line](const char* what, u64 done, u64 total) { line.show(what, done, total); },
-                           until};
+  // A restore takes minutes, so a log also gets a line for each phase.
+  const auto show = [&line, phase = std::string()](const char* what, u64 done, u64 total) mutable {
+    if (std::exchange(phase, what) != what && ::isatty(2) == 0) fmt::print(stderr, "{}\n", what);
+    line.show(what, done, total);
+  };
+  node::RestoreParts parts{env, *cluster.router, *opened.store, spec, show, until};
   parts.tier = meta::SetTier{node::tier_place(access.options, access.authorities),
                              node::seal_credentials(env.random(), spec.secret, access.credentials)};
   parts.take_over = flags.take_over;

@@ -173,16 +173,18 @@ Task<Result<std::string>> accept_data_loss(runtime::Env& env, const Options& opt
 Task<void> alert_of_data_loss(Node& node) {
   const std::string reports = loss_reports(node.options());
   const auto is_raised = std::make_shared<bool>(false);
-  node.service().add_alert_source([is_raised, reports,
-                                   self = node.options().self](std::vector<cluster::Alert>& alerts) {
-    if (*is_raised)
-      alerts.push_back(
-          {"data_loss",
-           fmt::format("node {} has lost acknowledged changes to a damaged log: recent files may be missing, "
-                       "and `claudefs fsck --repair` names unreadable ones. Restore them, then remove {} on "
-                       "that node",
-                       self, reports)});
-  });
+  node.service().add_alert_source(
+      [is_raised, reports, self = node.options().self](std::vector<cluster::Alert>& alerts) {
+        if (*is_raised)
+          alerts.push_back(
+              {"data_loss",
+               fmt::format(
+                   "node {} has lost acknowledged changes to a damaged log: recent files may be missing or "
+                   "have older content, "
+                   "and `claudefs fsck --repair` names only unreadable ones. Restore them, then remove {} on "
+                   "that node",
+                   self, reports)});
+      });
   for (;; co_await node.env().executor().sleep(1s)) {
     const auto names = co_await node.env().disk().list(reports).result();
     if (!names && names.error().code != Errc::not_found) continue;

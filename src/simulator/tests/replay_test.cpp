@@ -110,6 +110,28 @@ TEST_F(Replay, a_conflict_is_kept_and_reported_and_other_files_arrive) {
   EXPECT_EQ(recovery(), "");
 }
 
+// A trusted mount acts as root once the kernel has checked the permissions.
+TEST_F(Replay, a_directory_that_cannot_be_removed_is_reported_to_its_owner) {
+  client::ClusterMount::Settings settings =
+      cluster.mount_settings(meta::kDefaultVolumeName, client::NameSync::fast);
+  settings.files.replay = true;
+  ASSERT_TRUE(on(fast, fast.mount->stop()));
+  fast.mount = on(fast, mount_at(fast.node, settings));
+  for (const char* name : {"1", "2", "3", "4", "5"}) {
+    ASSERT_TRUE(put(fast, name, "old"));
+    cluster.world().run_for(300ms);
+  }
+  const InodeId directory =
+      on(fast, a().make_directory({.parent = out, .name = "s", .mode = 0755, .caller = user}))->id;
+  cluster.world().run_for(300ms);
+  cut();
+  ASSERT_TRUE(on(fast, a().remove_directory(out, "s", {})));
+  ASSERT_TRUE(
+      on(other, b().make_directory({.parent = directory, .name = "n", .mode = 0755, .caller = user})));
+  heal_after();
+  EXPECT_TRUE(get(recovery() + "/changes.txt").contains("another client put something into the directory"));
+}
+
 TEST_F(Replay, removes_and_replaces_nothing_that_another_client_wrote_meanwhile) {
   cut();
   ASSERT_TRUE(on(fast, a().unlink(out, "first", user)));

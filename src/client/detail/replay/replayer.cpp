@@ -38,7 +38,11 @@ bool is_obsolete(const PendingChange& change, Errc verdict) {
 std::string conflict_reason(const Error& error) {
   const std::size_t end = error.text.starts_with("step ") ? error.text.find("): ") : std::string::npos;
   const std::string text = end == std::string::npos ? error.text : error.text.substr(end + 3);
-  return text.empty() ? std::string(name_of(error.code)) : text;
+  if (!text.empty()) return text;
+  if (error.code == Errc::not_empty) return "another client put something into the directory";
+  if (error.code == Errc::not_found) return "another client removed or moved it";
+  if (error.code == Errc::would_loop) return "another client moved the destination into this directory";
+  return std::string(name_of(error.code));
 }
 
 }  // namespace
@@ -208,7 +212,13 @@ Task<Result<void>> Replayer::send_request() {
 
 Task<Result<void>> Replayer::keep_conflict(Error why) {
   const PendingChange change = run_->log.changes().front();
-  const Caller owner = session_.known_as(run_->log.owner_of(change));
+  Caller owner = run_->log.owner_of(change);
+  // The log knows only the owners of files. For a directory that was to be moved or removed, ask the servers.
+  if (const InodeId target = change.basis.targets[0]; owner.uid == 0 && target != InodeId{})
+    if (const auto found =
+            co_await replay_request(&session_, target.shard(), meta::GetAttributes(target)).result())
+      owner = FileBasis::of(found->inode).owner;
+  owner = session_.known_as(owner);
   run_->log.pop_conflict();
   if (change.kind() == meta::SetLock::kKind) {
     co_await lose_locks(change.inodes.front());
