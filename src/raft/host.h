@@ -24,6 +24,8 @@ struct HostOptions {
   runtime::Duration election_timeout{500'000'000};  // drawn from [1x, 2x]
   runtime::Duration lease_drift_max{50'000'000};    // a lease ends so long before an election may begin
   u64 log_keep_bytes = 64u << 20;  // kept for followers that lag, before they need a snapshot
+  // How large the log may grow while a follower catches up from a snapshot. Empty: it does not grow for that.
+  std::function<u64()> catch_up_log_bytes;
   u64 log_file_bytes = 32u << 20;  // the log is dropped in files of this size
   // A group that was not used for so long becomes quiescent; 0: never.
   runtime::Duration quiesce_after{3'000'000'000};

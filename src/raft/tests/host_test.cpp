@@ -109,6 +109,40 @@ TEST(Host, AFollowerFarBehindGetsASnapshot) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
+// Returns how many snapshots a follower needs while writes go on. More than the kept log arrives during each.
+int snapshots_while_busy(u64 catch_up_log_bytes) {
+  HostCluster cluster(3);
+  cluster.options.log_file_bytes = 16_KiB;
+  cluster.options.log_keep_bytes = 16_KiB;
+  cluster.options.cache_bytes = 4_KiB;
+  cluster.options.catch_up_log_bytes = [catch_up_log_bytes] { return catch_up_log_bytes; };
+  for (int i = 0; i < 3; ++i) cluster.boot(i);
+  EXPECT_TRUE(cluster.reach(&HostCluster::all_led, 3s));
+  cluster.crash(2);
+  for (int i = 0; i < 2; ++i) cluster.start_workload(i, 200);
+  cluster.world().run_for(3s);
+  cluster.boot(2);
+  for (auto& [group, machine] : cluster.member(2).machines)
+    machine->refuses = 6;  // each makes it take longer
+  cluster.start_workload(2, 200);
+  cluster.world().run_for(8s);
+  cluster.stop_workload();
+  EXPECT_TRUE(cluster.reach(&HostCluster::converged, 60s));
+  EXPECT_EQ(cluster.violation(), "");
+  cluster.world().run_for(2s);
+  for (int i = 0; i < 2; ++i)
+    EXPECT_LT(cluster.member(i).host->log_bytes(), 256_KiB) << "the log shrinks again";
+  int installs = 0;
+  for (auto& [group, machine] : cluster.member(2).machines) installs += machine->installs();
+  return installs;
+}
+
+TEST(Host, ABusyGroupKeepsItsLogUntilASnapshotHasCaughtUp) {
+  const int without = snapshots_while_busy(0), with = snapshots_while_busy(1_GiB);
+  EXPECT_GT(without, HostCluster::kGroups);
+  EXPECT_EQ(with, HostCluster::kGroups);
+}
+
 // An interrupted snapshot continues where it stopped, and damaged pieces are sent again. It is installed
 // completely or not at all.
 TEST(Host, SnapshotsSurviveInterruptionsAndDamage) {

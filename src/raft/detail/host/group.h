@@ -43,6 +43,9 @@ struct HostedGroup {
   std::map<u64, Waiter> reads;               // not confirmed yet, by read id
   std::multimap<LogIndex, Waiter> to_apply;  // confirmed, waiting for this index
 
+  // Leader: followers that get a snapshot at this index, or have got it and still lag.
+  std::map<NodeId, LogIndex> catching_up;
+
   struct Install {
     NodeId from{};
     Term term{};

@@ -80,6 +80,7 @@ class HostImpl final : public Host {
   runtime::Task<void> run_persist();
   std::vector<ToWrite> take_writes();
   runtime::Task<Result<void>> write(const std::vector<ToWrite>* writes);
+  LogIndex spare_for_catch_up(Group& group, LogIndex upto);
   void compact_groups();
 
   // apply.cpp

@@ -95,6 +95,25 @@ void HostImpl::disk_failed(const Error& error) {
   }
 }
 
+// The end of what may be removed without making a follower's snapshot useless. Otherwise a large, busy group
+// would need another snapshot after each one.
+LogIndex HostImpl::spare_for_catch_up(Group& group, LogIndex upto) {
+  const Core& core = group.core;
+  std::erase_if(group.catching_up, [&](const auto& follower) {
+    const auto& [peer, snapshot] = follower;
+    // A broken transfer ends the entry by itself, so only a follower that has the snapshot is given up here.
+    const bool is_installed = core.match_of(peer) >= snapshot;
+    return !core.is_leader() || core.log().start() > std::max(snapshot, core.match_of(peer)) ||
+           (is_installed && (core.match_of(peer) >= core.commit() || !core.is_active(peer, env_.now())));
+  });
+  if (group.catching_up.empty() || !options_.catch_up_log_bytes ||
+      log_bytes() >= options_.catch_up_log_bytes())
+    return upto;
+  for (const auto& [peer, snapshot] : group.catching_up)
+    upto = std::min(upto, std::max(snapshot, core.match_of(peer)));
+  return upto;
+}
+
 // Removes entries together with their file, when that is older than what is kept for followers that lag.
 void HostImpl::compact_groups() {
   // If this node lost its memory, also keep what lies behind the damage until that is repaired.
@@ -103,7 +122,8 @@ void HostImpl::compact_groups() {
     Core& core = group->core;
     if (core.needs_snapshot() || group->stopped) continue;
     const LogIndex durable = std::min(group->machine.durable(), core.applied_index());
-    const LogIndex upto = std::min({log_->last_beyond_keep(id), durable, core.log().persisted()});
+    const LogIndex upto =
+        spare_for_catch_up(*group, std::min({log_->last_beyond_keep(id), durable, core.log().persisted()}));
     if (upto <= core.log().start()) continue;
     core.compact(upto);
     mark(*group);

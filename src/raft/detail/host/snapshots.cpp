@@ -29,6 +29,7 @@ runtime::Task<void> HostImpl::stream_snapshot(Group* group, NodeId peer) {
     log::info("raft", "snapshot sent",
               {log::kv("group", group->id), log::kv("to", peer), log::kv("result", how)});
   }
+  if (!sent) group->catching_up.erase(peer);
   group->core.snapshot_sent(peer, sent);
   mark(*group);
 }
@@ -43,6 +44,7 @@ runtime::Task<Result<LogIndex>> HostImpl::send_snapshot(Group* group, NodeId pee
   const std::optional<Term> at = core.log().term_at(source->index());
   if (!at) co_return fail(Errc::conflict, "the snapshot is older than the log");
   piece.start = LogStart{source->index(), *at, core.configuration_at(source->index())};
+  group->catching_up[peer] = source->index();
   while (true) {
     Buffer content = co_await source->next();
     piece.last = content.empty();
