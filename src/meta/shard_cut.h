@@ -22,6 +22,7 @@ struct CutOrder {
 
 // Keys of rows in the order in which they were written, each behind its length. Some come more than once.
 using KeyTexts = std::vector<std::shared_ptr<const std::string>>;
+void append_key(std::string& text, std::string_view key);
 // Each key once, sorted. They lie in `texts`. This may take a while: call it on another thread.
 std::vector<std::string_view> keys_in(const KeyTexts& texts);
 

@@ -22,6 +22,7 @@ constexpr i64 kMostAhead = 5;  // seconds, of the moment that is chosen
 constexpr std::size_t kKeysAtOnce = 500;
 // A new cluster reads all parts, one after the other.
 constexpr std::size_t kPartsMost = 32;
+constexpr std::size_t kIncrementKeyBytes = 256_MiB;  // of a node
 
 // Stamps only grow. After a clock was ahead, they stand still until the time has reached them, and say
 // nothing of the order in which shards did what.
@@ -159,6 +160,39 @@ Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {
   job->reply.done = job->outcome->has_value();
 }
 
+// Moves the newest increments from `parts` to `keys`, so that the next one replaces them. It stops at one
+// that is much larger than the rest together: then a row is rewritten only a logarithmic number of times.
+void ShardCopier::take_for_merge(ShardId shard, std::vector<CopyPart>& parts, meta::KeyTexts& keys) {
+  const IncrementKeys& known = increments_[shard];
+  for (u64 merged = 0; parts.size() > 1 && known.contains(parts.back().copy); parts.pop_back()) {
+    if (merged != 0 && parts.back().bytes > 2 * merged) break;
+    CFS_PROBE(node_increments_merged, "a backup replaces several increments by one");
+    merged += parts.back().bytes;
+    if (!CFS_MUTANT(node_merge_drops_rows,
+                    "node: a merged increment lacks the rows of those that it replaces"))
+      keys.push_back(known.at(parts.back().copy));
+  }
+}
+
+// If this backup fails, the next one builds on `before` again.
+void ShardCopier::remember_keys(ShardId shard, const ShardCopy& before, u64 copy,
+                                const std::vector<std::string_view>& keys) {
+  std::erase_if(increments_, [this](const auto& each) { return !parts_.service.leads(each.first); });
+  IncrementKeys& known = increments_[shard];
+  std::erase_if(known, [&](const auto& each) {
+    return std::ranges::find(before.parts, each.first, &CopyPart::copy) == before.parts.end();
+  });
+  std::string text;
+  for (const std::string_view key : keys) meta::append_key(text, key);
+  known[copy] = std::make_shared<const std::string>(std::move(text));
+  std::size_t bytes = 0;
+  for (const auto& [number, each] : known) bytes += each->size();
+  while (bytes > kIncrementKeyBytes / increments_.size()) {
+    bytes -= known.begin()->second->size();
+    known.erase(known.begin());
+  }
+}
+
 Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
   const std::shared_ptr<objects::ObjectStore> store = parts_.store();
   if (store == nullptr) co_return fail(Errc::unavailable, "there is no object store now");
@@ -166,20 +200,24 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
   job->reply.links = rows.links();
   job->reply.copy = job->order.before;
   std::vector<CopyPart>& parts = job->reply.copy.parts;
-  const bool adds = rows.written() && may_add_to(job->order.before);
-  std::vector<std::string_view> keys;
-  if (adds) keys = co_await sort_keys(parts_.env, *rows.written());
-  if (adds && keys.empty()) {
+  meta::KeyTexts changed = rows.written().value_or(meta::KeyTexts());
+  const bool is_unchanged = std::ranges::all_of(changed, [](const auto& text) { return text->empty(); });
+  if (rows.written() && !parts.empty() && is_unchanged) {
     CFS_PROBE(node_shard_unchanged, "a copy names what an earlier one has of a shard");
     co_return Result<void>();
   }
+  if (parts.size() >= kPartsMost) take_for_merge(shard, parts, changed);
+  const bool adds = rows.written() && may_add_to(job->reply.copy);
   const CopyStore objects(parts_.env, *store, parts_.cluster, parts_.secret);
   PartWriter out(objects, shard, job->order.copy);
   if (adds) {
     CFS_PROBE(node_shard_changes_copied, "a copy has only what changed in a shard");
+    std::vector<std::string_view> keys = co_await sort_keys(parts_.env, changed);
+    remember_keys(shard, job->order.before, job->order.copy, keys);
     co_await write_changes(&parts_.env, &rows, std::move(keys), &out);
   } else {
     parts.clear();
+    increments_.erase(shard);
     co_await write_all(&parts_.env, &rows, &out);
   }
   co_await out.finish();

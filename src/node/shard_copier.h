@@ -75,10 +75,17 @@ class ShardCopier {
   runtime::Task<Result<Buffer>> say_content(ShardId shard, Buffer body);
   runtime::Task<void> copy(ShardId shard, JobPtr job);
   runtime::Task<Result<void>> write(ShardId shard, JobPtr job);
+  // The keys of the increments that this node has written, by backup. With them it merges increments without
+  // reading the store.
+  using IncrementKeys = std::map<u64, std::shared_ptr<const std::string>>;
+  void take_for_merge(ShardId shard, std::vector<CopyPart>& parts, meta::KeyTexts& keys);
+  void remember_keys(ShardId shard, const ShardCopy& before, u64 copy,
+                     const std::vector<std::string_view>& keys);
 
   const CopierParts parts_;
   runtime::Semaphore permits_;  // for shards that are being written
   std::map<ShardId, JobPtr> jobs_;
+  std::map<ShardId, IncrementKeys> increments_;
   std::optional<runtime::Scope> scope_;
 };
 

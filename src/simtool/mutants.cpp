@@ -59,6 +59,7 @@ constexpr UnitTest kUnitTests[] = {
     {"node_ignores_takeover", "test_simulator", "Backup.ARestoreRefusesOrFences*", true},
     {"node_backup_unverified", "test_node", "MetadataCopierTest.ReplacesALostPart", true},
     {"node_copy_forgets_a_part", "test_node", "MetadataCopierTest.GoesOnFromTheLastOneThatIsWhole", true},
+    {"node_merge_drops_rows", "test_node", "MetadataCopierTest.MergesIncrements*", true},
     {"node_copy_takes_shared_objects", "test_node", "KeptCopies.ACopyThatGoesLeavesWhatOthersName", true},
     {"net_speaks_to_anybody", "test_net", "Rpc.AnotherNodeThanTheExpectedOneIsNotSpokenTo", true},
     {"net_anybody_calls", "test_net", "Tls.AnEnrolledClientMayCallWhatIsOpenedToIt", true},

@@ -14,12 +14,16 @@ static bool is_left_out(std::string_view key) {
   return key.size() == 2 && key[0] == static_cast<char>(Table::machine) && kLeftOut.contains(key[1]);
 }
 
+void append_key(std::string& text, std::string_view key) {
+  text.push_back(static_cast<char>(key.size() >> 8));
+  text.push_back(static_cast<char>(key.size() & 0xff));
+  text.append(key);
+}
+
 void WrittenKeys::note(std::string_view key) {
   if (is_left_out(key)) return;
   if (key.size() > 0xffff || before_ + now_->size() + key.size() > kMost) return forget();
-  now_->push_back(static_cast<char>(key.size() >> 8));
-  now_->push_back(static_cast<char>(key.size() & 0xff));
-  now_->append(key);
+  append_key(*now_, key);
 }
 
 void WrittenKeys::begin(u64 number, u64 needed) {

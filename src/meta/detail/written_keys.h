@@ -8,7 +8,7 @@ namespace claudefs::meta {
 
 class WrittenKeys {
  public:
-  static constexpr std::size_t kMost = 4_MiB;  // of a shard. With more changes than that, nothing is known
+  static constexpr std::size_t kMost = 32_MiB;  // of a shard. With more changes than that, nothing is known
 
   void add(std::string_view key) {
     if (now_ != nullptr) note(key);

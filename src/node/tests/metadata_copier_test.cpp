@@ -76,6 +76,19 @@ struct MetadataCopierTest : ::testing::Test {
   std::vector<std::string> verify() {
     return sim::run(world, machine, node->service().call_op(ShardId{0}, VerifyBackup()))->value().problems;
   }
+  // The bytes of the increments of the root's shard.
+  std::string increments_of_root() {
+    const CopyStore copies(machine, store, node->options().spec.id, "00");
+    const std::vector<CopyPart> parts = newest().shards[0].parts;
+    std::string rows;
+    for (const CopyPart& part : std::span(parts).subspan(1)) {
+      const CopyObject object =
+          part.objects == 0 ? small_parts_of(part.copy) : CopyObject{part.copy, ShardId{0}, 0};
+      const auto pieces = sim::run(world, machine, copies.get(object));
+      for (const Buffer& piece : pieces->value()) rows += piece.text();
+    }
+    return rows;
+  }
   std::size_t parts_of_root() { return newest().shards[0].parts.size(); }
 
   sim::World world{1};
@@ -120,6 +133,24 @@ TEST_F(MetadataCopierTest, GoesOnFromTheLastOneThatIsWhole) {
     world.run_for(70s);
   }
   EXPECT_EQ(parts_of_root(), after + 2);
+}
+
+TEST_F(MetadataCopierTest, MergesIncrementsAndDoesNotStartOver) {
+  for (int i = 0; i < 600; ++i) create("file " + std::to_string(i));
+  world.run_for(70s);
+  create("one more");
+  world.run_for(70s);
+  const u64 base = newest().shards[0].parts.front().copy;
+  for (int i = 0; i < 36; ++i) {
+    create(fmt::format("later {}.", i));
+    world.run_for(45s);
+  }
+  world.run_for(45s);
+  EXPECT_EQ(newest().shards[0].parts.front().copy, base);
+  EXPECT_LT(parts_of_root(), 32u);
+  const std::string rows = increments_of_root();
+  for (int i = 0; i < 36; ++i) EXPECT_TRUE(rows.contains(fmt::format("later {}.", i))) << i;
+  EXPECT_TRUE(verify().empty());
 }
 
 TEST_F(MetadataCopierTest, KeepsCopiesAsLongAsItIsTold) {
