@@ -17,5 +17,7 @@ struct IndexCensus {
   std::vector<SegmentRecord> segments;
 };
 IndexCensus take_index_census(const meta::ReadContext& shard);
+// Says how the shard's work queues and totals differ from its segment table, if they do.
+std::optional<std::string> segment_index_error(const meta::ReadContext& shard);
 
 }  // namespace claudefs::data

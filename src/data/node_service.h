@@ -68,6 +68,8 @@ class NodeService {
     ObjectStoreNow object_store = {};  // may be empty
     TierPace tier = {};
     net::ClusterId cluster = {};  // objects say whose they are
+    // Bytes a second of background work while clients are active. 0: by the node's capacity.
+    u64 repair_rate = 0;
   };
   static std::unique_ptr<NodeService> create(Parts parts);
   virtual ~NodeService() = default;
@@ -84,6 +86,7 @@ class NodeService {
   virtual void store_soon(ShardId shard, meta::Hlc until) = 0;
   // Replaces Parts::scrub_every and Parts::reduce_after.
   virtual void set_pace(runtime::Duration scrub_every, runtime::Duration reduce_after) = 0;
+  virtual void set_repair_rate(u64 rate) = 0;
 };
 
 // Registers the chunk index's and segment table's operations (data/ops/).

@@ -181,6 +181,9 @@ struct StorageSummaryReply {
   // When the leader last began to look for what is to get there, and when the oldest of that was granted.
   Hlc store_looked{}, oldest_unstored{};
   std::vector<NodeId> behind;  // nodes that are back, but have not caught up with the metadata yet
+  // How many more nodes may fail before some segment is unreadable; negative: one is. Nothing: none is on
+  // flash.
+  std::optional<i64> failures_survived;
   static auto fields(auto& self) {
     return std::tie(self.live_bytes, self.segment_bytes, self.raw_bytes, self.full, self.degraded,
                     self.at_risk, self.segments, self.chunks, self.missing_shards, self.missing_bytes,
@@ -189,7 +192,7 @@ struct StorageSummaryReply {
                     self.unreadable_segments, self.moved_bytes, self.saved_bytes, self.unreduced_bytes,
                     self.balance_bytes, self.balanced_bytes, self.balance_rate, self.lost_with_racks,
                     self.held_bytes, self.stored_bytes, self.away_bytes, self.unstored_bytes, self.blobs,
-                    self.store_looked, self.oldest_unstored, self.behind);
+                    self.store_looked, self.oldest_unstored, self.behind, self.failures_survived);
   }
 };
 struct StorageSummary {  // answered from the leader's memory, without a scan

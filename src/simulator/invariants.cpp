@@ -102,6 +102,7 @@ std::optional<std::string> miscount(Cluster& cluster) {
     const meta::ReadContext* state = leader_of(cluster, ShardId{number});
     if (state == nullptr) return fmt::format("shard {} has no leader", number);
     for (const auto& [hash, count] : meta::take_census(*state).references) counted[hash] += count;
+    if (auto wrong = data::segment_index_error(*state)) return wrong;
     const data::IndexCensus index = data::take_index_census(*state);
     recorded.insert(index.references.begin(), index.references.end());
     bases.insert(index.bases.begin(), index.bases.end());

@@ -30,6 +30,8 @@ constexpr std::size_t kRecentBytes = 256_KiB;
 constexpr u64 kFreeLeast = 16_MiB;  // free space that its disk must have beyond what it is about to write
 constexpr int kWriteBuffers = 2;
 
+thread_local u64 rows_read = 0;
+
 Error error_of(const rocksdb::Status& status, const std::string& directory) {
   const std::string text = directory + ": " + status.ToString();
   // RocksDB has no code for a lock that is taken. Its message then begins so, and the path comes behind it.
@@ -86,7 +88,7 @@ rocksdb::Options options_for(const RocksOptions& wanted) {
   options.max_bytes_for_level_base = 8 * options.target_file_size_base;
   options.level_compaction_dynamic_level_bytes = true;
   options.compression = lz4_or_none();
-  options.max_background_jobs = 2;
+  options.max_background_jobs = wanted.background_jobs;
   options.max_open_files = 512;
   options.skip_stats_update_on_db_open = true;
   options.bytes_per_sync = 1_MiB;  // so that a compaction does not end with a storm of writes
@@ -160,6 +162,7 @@ class RocksIterator final : public KvIterator {
     const auto& skipped = rocksdb::get_perf_context()->internal_delete_skipped_count;
     const u64 before = skipped;
     move();
+    ++rows_read;
     passed_ += skipped - before;
   }
 
@@ -182,6 +185,7 @@ class RocksKv final : public Kv {
   Result<std::optional<std::string>> get(std::string_view key) const override {
     if (const std::optional<std::string>* known = rows_.find(key)) return *known;
     if (const std::optional<std::string>* recent = recent_.find(key)) return *recent;
+    ++rows_read;
     std::string value;
     const rocksdb::Status status = db_->Get({}, slice(key), &value);
     if (!status.ok() && !status.IsNotFound()) return fail(error_of(status, directory_));
@@ -337,6 +341,8 @@ class RocksKv final : public Kv {
   bool is_disk_full_ = false;  // at the last flush
 };
 }  // namespace
+
+u64 rocks_rows_read() { return rows_read; }
 
 Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory,
                                        RocksOptions options) {

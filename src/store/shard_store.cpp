@@ -172,10 +172,11 @@ class PlacedShards final : public ShardStore {
     co_return Result<void>();
   }
 
-  std::vector<ShardInfo> list() const override {
+  std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
     std::vector<ShardInfo> out;
-    out.reserve(index_.size());
-    for (const auto& [key, length] : index_) out.push_back({key, length});
+    for (auto at = after ? index_.upper_bound(*after) : index_.begin();
+         at != index_.end() && out.size() < count; ++at)
+      out.push_back({at->first, at->second});
     return out;
   }
   bool contains(ShardKey key) const override { return index_.contains(key); }

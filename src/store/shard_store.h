@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -46,7 +47,9 @@ class ShardStore {
   // Reads the whole shard from disk and checks it: header, table, padding, every block. Errors: as read().
   virtual runtime::Task<Result<void>> verify(ShardKey key) = 0;
   virtual runtime::Task<Result<void>> remove(ShardKey key) = 0;  // no error if it does not exist
-  virtual std::vector<ShardInfo> list() const = 0;               // sorted by key
+  // The first `count` shards with a key greater than `after`, sorted.
+  virtual std::vector<ShardInfo> list(std::optional<ShardKey> after = {},
+                                      std::size_t count = SIZE_MAX) const = 0;
   virtual bool contains(ShardKey key) const = 0;
   virtual u64 used_bytes() const = 0;
   virtual u64 capacity_bytes() const = 0;

@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "data/capacity.h"
+#include "data/detail/background/queues.h"
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
 #include "data/detail/holder/sweeper.h"
@@ -63,6 +64,7 @@ struct Core {
                    },
                    [service = &parts.service](ShardId shard) { return service->lagging(shard); },
                    cold},
+        indexer(background),
         sealer(background),
         rebuilder(background),
         repairer(background, rebuilder),
@@ -87,6 +89,7 @@ struct Core {
   DiskHealth data_disk;
   DiskHealth fast_disk;  // not used if there is one device
   Background background;
+  SegmentIndexer indexer;
   Sealer sealer;
   Rebuilder rebuilder;
   Repairer repairer;
@@ -141,11 +144,15 @@ Task<Result<Buffer>> warm(CorePtr core, meta::ShardService* service, ShardId sha
   co_await service->barrier(shard);
   co_return wire::encode(WarmSegmentsReply{core->warmer.ask(shard, op)});
 }
+Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId, Buffer body) {
+  const FindSafePoint op = co_await wire::decode<FindSafePoint>(body);
+  co_return wire::encode(FindSafePoint::Reply{co_await core->reclaimer.compute(op)});
+}
 // Writers send this for all their chunks. If none is known, there is nothing to pin, so nothing is proposed.
+// A stale answer costs only a duplicate, so no read barrier wakes a quiescent group for it.
 Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, cluster::RequestId id,
                                 Buffer body) {
   PinChunks op = co_await wire::decode<PinChunks>(body);
-  co_await service->barrier(shard);
   ChunkPlaces known = co_await read_find_chunks(service->machine(shard)->reader(), {std::move(op.hashes)});
   if (std::ranges::any_of(known.places, &ChunkPlace::found))
     co_return co_await service->propose(shard, PinChunks::kKind, id, std::move(body)).result();
@@ -180,6 +187,7 @@ class NodeServiceImpl final : public NodeService {
   explicit NodeServiceImpl(Parts parts)
       : env_(parts.env),
         router_(parts.router),
+        shards_(parts.shards),
         core_(std::make_shared<Core>(parts)),
         handlers_({parts.env, core_->nodes, parts.methods, parts.journal, parts.shards,
                    parts.two_devices ? core_->fast_disk : core_->data_disk, core_->data_disk, core_->throttle,
@@ -189,6 +197,8 @@ class NodeServiceImpl final : public NodeService {
         stored_reader_(core_->background, core_->cold, scope_),
         stopped_(parts.env.executor()),
         scope_(parts.env.executor()) {
+    NodeServiceImpl::set_repair_rate(parts.repair_rate);
+    add_task(parts.service, core_, &Core::indexer);
     add_task(parts.service, core_, &Core::sealer);
     add_task(parts.service, core_, &Core::repairer);
     add_task(parts.service, core_, &Core::reclaimer);
@@ -208,6 +218,7 @@ class NodeServiceImpl final : public NodeService {
     }
     add_procedure(parts.service, core_, StorageSummary::kKind, summarize);
     add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);
+    add_procedure(parts.service, core_, FindSafePoint::kKind, find_safe_point);
     add_procedure(parts.service, core_, WarmSegments::kKind, warm);
     parts.service.add_procedure(
         PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
@@ -263,6 +274,7 @@ class NodeServiceImpl final : public NodeService {
     scrubber_.set_every(scrub_every);
     core_->reducer.set_after(reduce_after);
   }
+  void set_repair_rate(u64 rate) override { core_->throttle.set_busy_rate(rate, shards_.capacity_bytes()); }
 
  private:
   bool refuses_writes() const {
@@ -313,6 +325,7 @@ class NodeServiceImpl final : public NodeService {
 
   runtime::Env& env_;
   cluster::Router& router_;
+  const store::ShardStore& shards_;
   CorePtr core_;
   Handlers handlers_;
   Sweeper sweeper_;

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "data/detail/index/lost_chunks.h"
+#include "data/detail/index/segment_index.h"
 #include "data/ops/ops.h"
 
 namespace claudefs::data {
@@ -91,6 +92,7 @@ Result<meta::Nothing> apply_repair_segment(meta::ApplyContext& context, const Re
   log::warn(
       "data", "a segment's live bytes are mended",
       {log::kv("segment", op.segment), log::kv("was", record->live_bytes), log::kv("is", op.live_bytes)});
+  discard_segment_index(context);  // it may have been derived from another value than the wrong one
   record->live_bytes = op.live_bytes;
   record->ever_live = record->ever_live || op.live_bytes > 0;
   record->changed = context.hlc();

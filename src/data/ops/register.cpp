@@ -1,4 +1,5 @@
 #include "data/audit.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
 #include "data/node_service.h"
@@ -38,6 +39,7 @@ void register_data(meta::OperationTable& table) {
   table.query<FindStored>(read_find_stored);
   table.command<AdoptBlob>(apply_adopt_blob);
   table.command<ForgetFlash>(apply_forget_flash);
+  table.command<IndexSegments>(apply_index_segments);
   table.open_to_clients(meta::ClientUse::open,
                         {FindChunks::kKind, FindSegments::kKind, StorageSummary::kKind, WantSegments::kKind,
                          ReportBadCopy::kKind, WarmSegments::kKind});

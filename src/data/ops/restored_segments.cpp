@@ -29,7 +29,7 @@ Result<meta::Nothing> apply_adopt_blob(meta::ApplyContext& context, const AdoptB
     leave_flash(*record);
     record->length = segment.length;
     put_segment(context, *record);
-    context.store(stored_key(segment.id), StoredPlace{op.blob, segment.offset, segment.length});
+    put_stored(context, segment.id, StoredPlace{op.blob, segment.offset, segment.length});
     ++blob.segments;
   }
   if (blob.segments == 0) blob.emptied = context.hlc();
@@ -40,13 +40,7 @@ Result<meta::Nothing> apply_adopt_blob(meta::ApplyContext& context, const AdoptB
 Result<ForgetFlashReply> apply_forget_flash(meta::ApplyContext& context, const ForgetFlash& op) {
   ForgetFlashReply reply;
   for (u64 i = 0; op.after == SegmentId{} && i < kNamesLeftOut; ++i) (void)context.next(kObjectCounter);
-  std::vector<SegmentRecord> records;
-  context.scan(kSegmentPrefix, segment_key(SegmentId{op.after.value + 1}),
-               [&](std::string_view, std::string_view value) {
-                 if (auto record = wire::decode<SegmentRecord>(as_bytes(value)))
-                   records.push_back(std::move(*record));
-                 return records.size() < kRecordsAtOnce;
-               });
+  std::vector<SegmentRecord> records = load_segments(context, op.after, kRecordsAtOnce);
   reply.more = records.size() == kRecordsAtOnce;
   if (!records.empty()) reply.after = records.back().id;
   for (SegmentRecord& record : records) {

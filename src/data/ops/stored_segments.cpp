@@ -31,7 +31,7 @@ Result<meta::Nothing> apply_store_segments(meta::ApplyContext& context, const St
     if (u64{segment.offset} + record->length > op.length)
       return fail(Errc::invalid_argument, fmt::format("segment {} ends behind its object", segment.id));
     if (before) forget_stored(context, segment.id);
-    context.store(stored_key(segment.id), StoredPlace{op.blob, segment.offset, record->length});
+    put_stored(context, segment.id, StoredPlace{op.blob, segment.offset, record->length});
     ++blob->segments;
   }
   blob->settled = true;

@@ -6,6 +6,7 @@
 #include "base/probe.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/records.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 
 namespace claudefs::data {
@@ -59,10 +60,12 @@ Result<meta::Nothing> apply_want_chunks(meta::ApplyContext& context, const meta:
 }
 
 Result<meta::Nothing> apply_want_segments(meta::ApplyContext& context, const WantSegments& op) {
-  for (const SegmentId segment : op.segments)
-    if (context.get(segment_key(segment)) && raise(context, key_of(segment), op.redundancy))
-      CFS_PROBE(data_segment_wanted_stronger,
-                "a segment is to survive more failures than it was written for");
+  for (const SegmentId segment : op.segments) {
+    SegmentChange change(context, segment);
+    if (!context.get(segment_key(segment)) || !raise(context, key_of(segment), op.redundancy)) continue;
+    change.commit();
+    CFS_PROBE(data_segment_wanted_stronger, "a segment is to survive more failures than it was written for");
+  }
   return meta::Nothing{};
 }
 

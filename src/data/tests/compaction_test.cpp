@@ -160,13 +160,13 @@ TEST(CompactionPolicy, TakesTheCheapestUntilEnoughIsWon) {
   CompactionPolicy policy{1000.0 / 8200, 0.99};
   const Hlc now = later(Hlc{}, 2h);
   std::vector<u64> ids;
-  for (const SegmentRecord& record : choose_for_compaction(records, now, policy))
+  for (const SegmentRecord& record : choose_for_compaction(records, {8200, 1800}, now, policy))
     ids.push_back(record.id.value);
   EXPECT_EQ(ids, (std::vector<u64>{10, 9, 8}));
   // In a segment that has just changed, more chunks will die soon, so it is left alone for now.
   records.back().changed = now;
   ids.clear();
-  for (const SegmentRecord& record : choose_for_compaction(records, now, policy))
+  for (const SegmentRecord& record : choose_for_compaction(records, {8200, 1800}, now, policy))
     ids.push_back(record.id.value);
   EXPECT_EQ(ids, (std::vector<u64>{9, 8, 7}));
 }
@@ -176,10 +176,11 @@ TEST(CompactionPolicy, LeavesAloneWhatIsWorthNothingOrNotSettled) {
                                      segment(4, 1000, 300)};
   records[2].indexed_bytes = 900;
   records[2].granted = later(Hlc{}, 119min);
-  const std::vector<SegmentRecord> chosen = choose_for_compaction(records, later(Hlc{}, 2h), {});
+  const std::vector<SegmentRecord> chosen =
+      choose_for_compaction(records, {1560, 1440}, later(Hlc{}, 2h), {});
   ASSERT_EQ(chosen.size(), 1u);
   EXPECT_EQ(chosen[0].id, SegmentId{4});
-  EXPECT_EQ(choose_for_compaction(records, later(Hlc{}, 3h), {}).size(), 2u);
+  EXPECT_EQ(choose_for_compaction(records, {1560, 1440}, later(Hlc{}, 3h), {}).size(), 2u);
 }
 
 }  // namespace compaction_test

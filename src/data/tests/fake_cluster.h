@@ -114,9 +114,10 @@ class MemoryShardStore final : public store::ShardStore {
     shards.erase(key);
     co_return Result<void>();
   }
-  std::vector<store::ShardInfo> list() const override {
+  std::vector<store::ShardInfo> list(std::optional<store::ShardKey> after, std::size_t count) const override {
     std::vector<store::ShardInfo> out;
-    for (const auto& [key, bytes] : shards) out.push_back({key, static_cast<u32>(bytes.size())});
+    for (const auto& [key, bytes] : shards)
+      if (after < key && out.size() < count) out.push_back({key, static_cast<u32>(bytes.size())});
     return out;
   }
   bool contains(store::ShardKey key) const override { return shards.contains(key); }

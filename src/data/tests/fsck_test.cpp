@@ -205,7 +205,9 @@ void erase_first(FsckRig& rig, std::string_view prefix, std::size_t skip = 0) {
     for (auto it = shard.rows.lower_bound(prefix); it != shard.rows.end() && it->first.starts_with(prefix);
          ++it) {
       if (skip-- != 0) continue;
+      SegmentChange change(shard, prefix == kSegmentPrefix ? *parse_segment_key(it->first) : SegmentId{});
       shard.rows.erase(it);
+      change.commit();
       return;
     }
   }

@@ -4,7 +4,9 @@
 #include "data/audit.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/records.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/space/reclaimer.h"
 #include "data/detail/tier/records.h"
 #include "data/messages.h"
 #include "data/operations.h"
@@ -22,6 +24,10 @@ TEST(Golden, RowsOfIndexAndSegments) {
   ROW(SketchRecord);
   ROW(BlobRecord);
   ROW(StoredPlace);
+  ROW(SegmentIndexHead);
+  ROW(PlacementGroup);
+  ROW(GroupSums);
+  ROW(VolumeSums);
 #undef ROW
 }
 
@@ -37,6 +43,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(StorageSummary);
   OPERATION(ReportBadCopy);
   OPERATION(SegmentDelta);
+  OPERATION(IndexSegments);
+  OPERATION(FindSafePoint);
   OPERATION(BeginBlob);
   OPERATION(StoreSegments);
   OPERATION(EvictSegments);

@@ -309,6 +309,10 @@ TEST(Holdings, TellWhatOneMoreFailureCosts) {
   EXPECT_EQ(judged({1, 2, 3}, 6).degraded, 5000u);
   EXPECT_EQ(judged({1, 2}, 3).at_risk, 5000u);
   EXPECT_EQ(judged({1}, 3).at_risk, 5000u);
+  EXPECT_EQ(judged({1, 2, 3}, 3).failures_survived, 1);
+  EXPECT_EQ(judged({1, 2}, 3).failures_survived, 0);
+  EXPECT_EQ(judged({1}, 3).failures_survived, -1);
+  EXPECT_EQ(judged({1, 2, 3}, 3, 0b010).failures_survived, 0);
   EXPECT_EQ(judged({}, 3).raw_bytes, 3u * 2560);
   // The node is up but lacks a shard that it should hold.
   const StorageSummaryReply lacking = judged({1, 2, 3}, 3, 0b010);

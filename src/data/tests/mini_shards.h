@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "data/detail/index/promises.h"
+#include "data/detail/index/segment_index.h"
 #include "data/ops/ops.h"
 #include "meta/operations.h"
 
@@ -20,14 +21,17 @@ class MiniShard final : public meta::ApplyContext {
   MiniShard(ShardId shard, u16 count) : shard_(shard), count_(count) {}
 
   std::optional<std::string> get(std::string_view key) const override {
+    ++rows_read;
     const auto it = rows.find(key);
     if (it == rows.end()) return std::nullopt;
     return it->second;
   }
   void scan(std::string_view prefix, std::string_view first,
             const std::function<bool(std::string_view, std::string_view)>& visit) const override {
-    for (auto it = rows.lower_bound(first); it != rows.end() && it->first.starts_with(prefix); ++it)
+    for (auto it = rows.lower_bound(first); it != rows.end() && it->first.starts_with(prefix); ++it) {
+      ++rows_read;
       if (!visit(it->first, it->second)) return;
+    }
   }
   ShardId shard() const override { return shard_; }
   u16 shard_count() const override { return count_; }
@@ -50,6 +54,7 @@ class MiniShard final : public meta::ApplyContext {
   std::map<std::string, std::string, std::less<>> rows;
   std::map<std::string, u64> counters;
   std::deque<Message> outbox;
+  mutable u64 rows_read = 0;
 
  private:
   ShardId shard_;
@@ -78,6 +83,7 @@ class MiniShards {
     command<PinBases>(apply_pin_bases);
     command<ReduceChunks>(apply_reduce_chunks);
     command<SegmentsReduced>(apply_segments_reduced);
+    command<IndexSegments>(apply_index_segments);
     calls_[meta::OutboxStatus::kKind] = [this](MiniShard& shard, const Buffer&) -> Result<Buffer> {
       meta::OutboxStatusReply reply{shard.hlc(), shard.hlc()};
       for (const Held& held : held_)

@@ -554,7 +554,7 @@ TEST(Background, SurvivesARandomLife) {
     raise_level(unused);
     for (u16 shard = 0; shard < 4; ++shard)
       for (const auto& [key, value] : rig.shards.shard(ShardId{shard}).rows)
-        EXPECT_TRUE(key == "K" || unused.rows.contains(key)) << key;
+        EXPECT_TRUE(key == "K" || key == kIndexHeadKey || unused.rows.contains(key)) << key;
   }
 }
 

@@ -6,6 +6,7 @@
 #include <random>
 
 #include "base/tests/noise.h"
+#include "data/census.h"
 #include "data/node_service.h"
 #include "data/tests/fake_cluster.h"
 #include "meta/level.h"
@@ -123,9 +124,9 @@ inline const meta::OperationTable& all_commands() {
   return table;
 }
 
-inline void raise_level(MiniShard& shard) {
+inline void raise_level(MiniShard& shard, u32 level = 2) {
   const auto* tell = all_commands().find_command(meta::TellLevel::kKind);
-  CFS_CHECK((*tell)(shard, wire::encode(meta::TellLevel{2})).has_value());
+  CFS_CHECK((*tell)(shard, wire::encode(meta::TellLevel{level})).has_value());
 }
 
 struct ServiceRig : FakeCluster {
@@ -136,10 +137,10 @@ struct ServiceRig : FakeCluster {
 
   explicit ServiceRig(u16 count, u64 seed = 1, runtime::Duration scrub_every = kScrubEvery,
                       runtime::Duration reduce_after = kReduceAfter, ObjectStoreNow object_store = {},
-                      TierPace tier = {})
+                      TierPace tier = {}, u32 level = 3)
       : FakeCluster(count, seed, false), between_servers(env, nodes, NodeId{1}), io(chunk_io()) {
     no_files();
-    for (u16 i = 0; i < shards.count(); ++i) raise_level(shards.shard(ShardId{i}));
+    for (u16 i = 0; i < shards.count(); ++i) raise_level(shards.shard(ShardId{i}), level);
     router.level = 2;
     router.rebuild();
     for (auto& [id, node] : nodes) {
@@ -158,6 +159,12 @@ struct ServiceRig : FakeCluster {
                                                        .object_store = object_store,
                                                        .tier = tier}));
     }
+  }
+  ServiceRig(const ServiceRig&) = delete;
+  ServiceRig& operator=(const ServiceRig&) = delete;
+  ~ServiceRig() {
+    for (u16 i = 0; i < shards.count(); ++i)
+      EXPECT_EQ(segment_index_error(shards.shard(ShardId{i})), std::nullopt);
   }
   std::vector<meta::Volume> volumes;
   void add_volume(VolumeId id, const meta::VolumePolicy& policy) {

@@ -157,7 +157,7 @@ TEST(Tier, NewContentStaysUntilPinsAreKnown) {
   record.id = SegmentId{1};
   record.changed = now;
   const auto may_leave = [&](runtime::Duration after) {
-    return FlashRules(rig.shards.shard(ShardId{0}), {record}, later(now, after)).may_leave_flash(record);
+    return FlashRules(rig.shards.shard(ShardId{0}), later(now, after)).may_leave_flash(record);
   };
   EXPECT_FALSE(may_leave(0s));
   EXPECT_FALSE(may_leave(14s));

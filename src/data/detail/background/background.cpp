@@ -68,15 +68,7 @@ runtime::Task<bool> SegmentWalk::next() {
   if (last_ != SegmentId{}) co_await background_.env.executor().sleep(kBetweenSteps);
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
-  segments.clear();
-  // After a scan from the table's very beginning, the state remembers that the table is empty.
-  const std::string first =
-      last_ == SegmentId{} ? std::string(kSegmentPrefix) : segment_key(SegmentId{last_.value + 1});
-  state->scan(kSegmentPrefix, first, [this](std::string_view, std::string_view value) {
-    Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
-    if (record) segments.push_back(std::move(*record));
-    return segments.size() < kSegmentsAStep;
-  });
+  segments = load_segments(*state, last_, kSegmentsAStep);
   saw_all_ = segments.size() < kSegmentsAStep;
   if (!segments.empty()) last_ = segments.back().id;
   co_return true;

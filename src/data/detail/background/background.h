@@ -78,7 +78,7 @@ struct Background {
   }
 };
 
-// Goes through a shard's segment table step by step, so that a large table holds up nobody:
+// Goes through a shard's whole segment table step by step. Periodic tasks use the queues (queues.h) instead.
 //   SegmentWalk walk(background, shard);
 //   while (co_await walk.next())
 //     for (SegmentRecord& record : walk.segments) ...

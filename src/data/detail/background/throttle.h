@@ -1,5 +1,5 @@
 // Slows down background work: it runs at full speed while no client moves data through this node, and at a
-// fixed rate while one does.
+// limited rate while one does.
 #pragma once
 
 #include "runtime/env.h"
@@ -10,16 +10,20 @@ namespace claudefs::data {
 class Throttle {
  public:
   explicit Throttle(runtime::Env& env) : env_(env) {}
-  static constexpr u64 kBusyRate = 48_MiB;  // bytes a second
+  static constexpr u64 kBusyRate = 48_MiB;  // bytes a second; the least default
   static constexpr u64 kIdleRate = 2_GiB;
   static constexpr runtime::Duration kBusyFor = std::chrono::milliseconds(300);
 
+  // `rate` 0: enough to rewrite a node of this capacity in a day.
+  void set_busy_rate(u64 rate, u64 capacity) {
+    busy_rate_ = rate != 0 ? rate : std::max(kBusyRate, capacity / 86'400);
+  }
   // Call this when a client's call has moved bytes.
   void note_foreground() { foreground_at_ = env_.now(); }
   bool busy() const { return env_.now() - foreground_at_ < kBusyFor; }
   // Waits until background work on so many bytes may begin.
   runtime::Task<void> pay(u64 bytes) {
-    const u64 rate = busy() ? kBusyRate : kIdleRate;
+    const u64 rate = busy() ? busy_rate_ : std::max(busy_rate_, kIdleRate);
     const runtime::Duration cost(static_cast<i64>(bytes * 1'000'000'000 / rate));
     const runtime::Instant begin = std::max(env_.now(), next_);
     next_ = begin + cost;
@@ -28,6 +32,7 @@ class Throttle {
 
  private:
   runtime::Env& env_;
+  u64 busy_rate_ = kBusyRate;
   runtime::Instant foreground_at_{INT64_MIN / 2};
   runtime::Instant next_{INT64_MIN / 2};
 };

@@ -14,6 +14,7 @@ using runtime::Task;
 constexpr runtime::Duration kAfterStart = 10min;  // let others come up first
 constexpr u64 kScrubIdleRate = 16_MiB;            // bytes a second of a pass that nobody asked for
 constexpr u64 kScrubBusyRate = 4_MiB;             // while a client moves data through this node
+constexpr std::size_t kScrubPage = 4096;
 constexpr runtime::Duration kReportDamageAgain = 20s;
 constexpr runtime::Duration kLookAgain = 30s;
 
@@ -43,17 +44,13 @@ Task<void> Scrubber::wait_for_next(runtime::Instant first) {
 Task<void> Scrubber::pass() {
   status_.running = true;
   const std::vector<store::OpenSegment> journal = journal_.segments();
-  std::vector<store::ShardInfo> shards = shards_.list();
-  if (!shards.empty())
-    std::ranges::rotate(shards, shards.begin() + static_cast<std::ptrdiff_t>(
-                                                     background_.env.random().between(0, shards.size() - 1)));
   std::vector<ScrubFile> files;
   if (files_ && !CFS_MUTANT(data_scrub_skips_logs, "data: scrubbing does not read the files of the logs"))
     files = files_();
   status_.pass_bytes = status_.pass_total = 0;
   for (const ScrubFile& file : files) status_.pass_total += file.bytes;
   for (const store::OpenSegment& held : journal) status_.pass_total += held.length;
-  for (const store::ShardInfo& shard : shards) status_.pass_total += shard.length;
+  const std::optional<store::ShardKey> start = co_await count_shards();
   for (const ScrubFile& file : files) {
     if (!co_await turn(file.bytes)) co_return;
     co_await check(file);
@@ -62,21 +59,53 @@ Task<void> Scrubber::pass() {
     if (!co_await turn(held.length)) co_return;
     co_await check(held);
   }
-  for (const store::ShardInfo& shard : shards) {
-    if (!co_await turn(shard.length)) co_return;
-    co_await check(shard);
-  }
+  if (start && !(co_await check_shards(start, std::nullopt) && co_await check_shards(std::nullopt, start)))
+    co_return;
   status_.running = false;
   status_.last_complete = background_.env.wall_now().ns / 1'000'000'000;
 }
 
+// Adds the shards to the total of the pass, and returns a random one.
+Task<std::optional<store::ShardKey>> Scrubber::count_shards() {
+  std::optional<store::ShardKey> chosen, after;
+  for (u64 seen = 0; !background_.stopping;) {
+    const std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
+    if (page.empty()) break;
+    for (const store::ShardInfo& shard : page) status_.pass_total += shard.length;
+    seen += page.size();
+    if (const u64 draw = background_.env.random().between(0, seen - 1); draw < page.size())
+      chosen = page[draw].key;
+    if (page.size() < kScrubPage) break;
+    after = page.back().key;
+    co_await background_.env.executor().sleep(1ms);
+  }
+  co_return chosen;
+}
+
+// Checks the shards after one key, up to and including another. Returns false if this pass must end.
+Task<bool> Scrubber::check_shards(std::optional<store::ShardKey> after, std::optional<store::ShardKey> last) {
+  for (;;) {
+    const std::vector<store::ShardInfo> page = shards_.list(after, kScrubPage);
+    for (const store::ShardInfo& shard : page) {
+      if (last && shard.key > *last) co_return true;
+      if (!co_await turn(shard.length)) co_return false;
+      co_await check(shard);
+      status_.pass_total = std::max(status_.pass_total, status_.pass_bytes);  // new shards count too
+    }
+    if (page.size() < kScrubPage) co_return true;
+    after = page.back().key;
+  }
+}
+
 // Waits before `bytes` are read. Returns false if this pass must end.
 Task<bool> Scrubber::turn(u64 bytes) {
+  // The pauses of a pass add up to at most half of the interval. The rest is left for the reads themselves.
+  const u64 needed = 2 * status_.pass_total / static_cast<u64>(std::max<i64>(every_ / 1s, 1));
+  const u64 rate = std::max(needed, background_.throttle.busy() ? kScrubBusyRate : kScrubIdleRate);
   if (hurry_)
     co_await background_.throttle.pay(bytes);
   else
-    co_await wait(runtime::Duration(static_cast<i64>(
-        bytes * 1'000'000'000 / (background_.throttle.busy() ? kScrubBusyRate : kScrubIdleRate))));
+    co_await wait(runtime::Duration(static_cast<i64>(bytes * 1'000'000'000 / rate)));
   co_return !background_.stopping && !is_asked();
 }
 

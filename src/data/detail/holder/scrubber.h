@@ -39,6 +39,8 @@ class Scrubber {
 
  private:
   runtime::Task<void> pass();
+  runtime::Task<std::optional<store::ShardKey>> count_shards();
+  runtime::Task<bool> check_shards(std::optional<store::ShardKey> after, std::optional<store::ShardKey> last);
   runtime::Task<bool> turn(u64 bytes);
   runtime::Task<void> wait(runtime::Duration time);
   runtime::Task<void> wait_for_next(runtime::Instant first);

@@ -101,15 +101,16 @@ class ShardDisksImpl final : public ShardDisks {
     co_return out;
   }
 
-  std::vector<ShardInfo> list() const override {
+  std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
     std::vector<ShardInfo> out;
     for (const One* disk : sound()) {
-      const std::vector<ShardInfo> more = disk->shards->list();
+      const std::vector<ShardInfo> more = disk->shards->list(after, count);
       out.insert(out.end(), more.begin(), more.end());
     }
     std::ranges::sort(out, {}, &ShardInfo::key);
     const auto twice = std::ranges::unique(out, {}, &ShardInfo::key);
     out.erase(twice.begin(), twice.end());
+    out.resize(std::min(out.size(), count));
     return out;
   }
   bool contains(ShardKey key) const override {

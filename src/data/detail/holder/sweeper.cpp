@@ -8,6 +8,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr std::size_t kBatch = 512;
+constexpr std::size_t kBatchesPerAudit = 32;
 constexpr runtime::Duration kMayComeWithin = 10min;  // from writing a shard to its place in the table
 
 Task<void> Sweeper::sweep_journal() {
@@ -36,13 +37,26 @@ Task<std::map<SegmentId, SegmentRecord>> Sweeper::records_of(std::set<SegmentId>
   co_return out;
 }
 
+// A node that was down or cut off has missed deletions, and checks everything. Otherwise a sweep checks only
+// the next part, so that an idle node does the same work at any size.
 Task<void> Sweeper::sweep_shards() {
-  const std::vector<store::ShardInfo> held = shards_.list();
   Suspects suspects;
-  for (std::size_t at = 0; at < held.size(); at += kBatch) {
-    std::vector<store::ShardKey> keys;
-    for (std::size_t i = at; i < std::min(held.size(), at + kBatch); ++i) keys.push_back(held[i].key);
-    co_await sweep_batch(std::move(keys), suspects);
+  std::vector<store::ShardKey> keys;
+  for (const auto& [key, since] : suspects_)
+    if (shards_.contains(key)) keys.push_back(key);
+  for (std::size_t at = 0; at < keys.size(); at += kBatch) {
+    const std::span batch = std::span(keys).subspan(at, std::min(kBatch, keys.size() - at));
+    co_await sweep_batch(std::vector(batch.begin(), batch.end()), suspects);
+  }
+  const bool checks_all =
+      std::exchange(outages_seen_, background_.watch.returns()) != background_.watch.returns();
+  if (checks_all) cursor_.reset();
+  for (std::size_t batch = 0; (checks_all || batch < kBatchesPerAudit) && !background_.stopping; ++batch) {
+    keys.clear();
+    for (const store::ShardInfo& held : shards_.list(cursor_, kBatch)) keys.push_back(held.key);
+    cursor_ = keys.size() == kBatch ? std::optional(keys.back()) : std::nullopt;
+    co_await sweep_batch(keys, suspects);
+    if (!cursor_) break;
     co_await background_.env.executor().sleep(50ms);
   }
   suspects_ = std::move(suspects);
@@ -63,7 +77,10 @@ Task<void> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& sus
   std::size_t removed = 0;
   for (const store::ShardKey& key : keys) {
     const auto it = records.find(key.segment);
-    if (it == records.end()) continue;
+    if (it == records.end()) {
+      outages_seen_.reset();  // its shard did not answer, so the next sweep is a full one too
+      continue;
+    }
     const SegmentRecord& record = it->second;
     const bool wanted = record.state == SegmentState::sealed && key.index < record.nodes.size() &&
                         record.key_of(key.index) == key && record.nodes[key.index] == background_.self;

@@ -27,6 +27,8 @@ class Sweeper {
   store::Journal& journal_;
   store::ShardStore& shards_;
   Suspects suspects_;  // shards that the last sweep did not find in the table either
+  std::optional<store::ShardKey> cursor_;
+  std::optional<u64> outages_seen_;  // NodeWatch::returns(): to a node that was cut off, all others return
 };
 
 }  // namespace claudefs::data

@@ -10,6 +10,9 @@ inline meta::Hlc later(meta::Hlc at, runtime::Duration by) {
   return meta::hlc_after(at,
                          static_cast<u64>(std::chrono::duration_cast<std::chrono::milliseconds>(by).count()));
 }
+inline meta::Hlc earlier(meta::Hlc at, runtime::Duration by) {
+  return meta::hlc_before(at, static_cast<u64>(by / std::chrono::milliseconds(1)));
+}
 
 // How long promises hold. A commit carries the end of the shortest promise that it relies on.
 inline constexpr runtime::Duration kPinTime = std::chrono::minutes(10);  // a pinned chunk stays

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
 #include "meta/operations.h"
@@ -15,7 +16,7 @@ std::string big_endian(u64 value) {
   for (int i = 0; i < 8; ++i) out[i] = static_cast<char>(value >> (56 - 8 * i));
   return out;
 }
-static u64 from_big_endian(std::string_view bytes) {
+u64 from_big_endian(std::string_view bytes) {
   u64 value = 0;
   for (const char c : bytes) value = value << 8 | static_cast<u8>(c);
   return value;
@@ -64,20 +65,41 @@ static bool is_empty(const SegmentRecord& record) {
   return record.live_bytes == 0;
 }
 
+std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after,
+                                         std::size_t count) {
+  std::vector<SegmentRecord> records;
+  // After a scan from the table's very beginning, the state remembers that the table is empty.
+  const std::string first =
+      after == SegmentId{} ? std::string(kSegmentPrefix) : segment_key(SegmentId{after.value + 1});
+  context.scan(kSegmentPrefix, first, [&](std::string_view, std::string_view value) {
+    Result<SegmentRecord> record = wire::decode<SegmentRecord>(as_bytes(value));
+    if (record) records.push_back(std::move(*record));
+    return records.size() < count;
+  });
+  return records;
+}
+
+static bool is_dead(const SegmentRecord& record) {
+  return is_empty(record) && !(record.state == SegmentState::open && !record.journals.empty());
+}
+
 void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
-  const auto mark = [&](std::string key, bool there) {
-    if (there)
-      context.put(std::move(key), {});
-    else
-      context.remove(std::move(key));
+  const auto mark = [&](std::string key, bool was, bool is) {
+    if (is && !was) context.put(std::move(key), {});
+    if (was && !is) context.remove(std::move(key));
   };
-  const bool open = record.state == SegmentState::open;
+  const auto before = context.load<SegmentRecord>(segment_key(record.id));
+  SegmentChange change(context, record.id);
   context.store(segment_key(record.id), record);
-  mark(open_segment_key(record.id), open);
-  mark(dead_segment_key(record.id), is_empty(record) && !(open && !record.journals.empty()));
+  change.commit();
+  mark(open_segment_key(record.id), before && before->state == SegmentState::open,
+       record.state == SegmentState::open);
+  mark(dead_segment_key(record.id), before && is_dead(*before), is_dead(record));
 }
 void remove_segment(meta::ApplyContext& context, SegmentId segment) {
+  SegmentChange change(context, segment);
   context.remove(segment_key(segment));
+  change.commit();
   context.remove(open_segment_key(segment));
   context.remove(dead_segment_key(segment));
   forget_want(context, segment);

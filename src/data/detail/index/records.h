@@ -50,6 +50,7 @@ inline constexpr std::string_view kSketchPrefix = "f";
 inline constexpr std::string_view kTotalsKey = "K";
 
 std::string big_endian(u64 value);
+u64 from_big_endian(std::string_view bytes);
 std::string chunk_key(const codec::ChunkHash& hash);
 std::string segment_key(SegmentId segment);
 std::string open_segment_key(SegmentId segment);
@@ -70,6 +71,9 @@ struct ZeroEntry {
 std::optional<ZeroEntry> parse_zero_key(std::string_view key);
 std::optional<SegmentId> parse_segment_key(std::string_view key);  // of any of the segment prefixes
 
+// The next `count` records after a segment, in the order of their ids.
+std::vector<SegmentRecord> load_segments(const meta::ReadContext& context, SegmentId after,
+                                         std::size_t count);
 void put_segment(meta::ApplyContext& context, const SegmentRecord& record);
 void remove_segment(meta::ApplyContext& context, SegmentId segment);
 struct TotalsDelta {

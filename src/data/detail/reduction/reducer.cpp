@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "cluster/ask_shards.h"
+#include "data/detail/background/queues.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
@@ -60,26 +61,29 @@ void Reducer::summarize(ShardId shard, StorageSummaryReply& reply) const {
 // `retry` belongs to the awaiting run().
 Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes<SegmentId>& retry) {
   std::vector<SegmentRecord> out;
-  u64 unreduced = 0, due = 0;
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues) co_return out;
+  unreduced_[shard] = queues->head().totals.unreduced_bytes;
+  if (unreduced_[shard] == 0 || background_.any_node_fuller_than(kFullFrom)) co_return out;
+  u64 due = 0;
   bool long_due = false;
-  SegmentWalk walk(background_, shard);
-  while (co_await walk.next()) {
+  const std::string queue = queue_prefix(SegmentQueue::recompress);
+  QueueWalk walk(*queues, queue, queue_key_after(queue, earlier(background_.wall(), after_)));
+  while (out.size() < kSegmentsPerRound && co_await walk.next()) {
     const Hlc now = background_.wall();
-    background_.cold.leave_out_unstored(background_, shard, walk.segments);
     for (SegmentRecord& record : walk.segments) {
-      if (record.state != SegmentState::sealed || record.reduced || record.live_bytes <= 0) continue;
-      unreduced += static_cast<u64>(record.live_bytes);
-      if (!settled(record, now) || later(record.changed, after_) >= now || retry.contains(record.id))
+      if (record.state != SegmentState::sealed || record.reduced || record.live_bytes <= 0 ||
+          !settled(record, now) || later(record.changed, after_) >= now || retry.contains(record.id) ||
+          background_.cold.awaits_upload(background_, record))
         continue;
       due += static_cast<u64>(record.live_bytes);
       long_due |= later(record.changed, 2 * after_) < now;
       out.push_back(std::move(record));
     }
   }
-  if (!walk.saw_all()) co_return std::vector<SegmentRecord>();
-  unreduced_[shard] = unreduced;
+  std::ranges::sort(out, {}, &SegmentRecord::id);  // what was written together is most alike
   // If there is little to do, wait for more: chunks that are reduced together share bases and new segments.
-  if (due < kBatchBytes && !long_due) out.clear();
+  if (due < kBatchBytes && !long_due && out.size() < kSegmentsPerRound) out.clear();
   co_return out;
 }
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 
-#include "codec/stripe_layout.h"
 #include "data/detail/index/wanted.h"
 
 namespace claudefs::data {
@@ -18,6 +17,11 @@ bool is_as_wanted(const StorageSummary& op, Layout layout, Redundancy wanted) {
 u64& class_of(StorageSummaryReply& reply, std::size_t living, std::size_t needed, bool as_wanted) {
   if (as_wanted) return reply.full;
   return living > needed ? reply.degraded : reply.at_risk;
+}
+
+void note_survival(StorageSummaryReply& reply, std::size_t living, std::size_t needed) {
+  const i64 survives = static_cast<i64>(living) - static_cast<i64>(needed);
+  reply.failures_survived = std::min(reply.failures_survived.value_or(survives), survives);
 }
 
 // Adds up, for each rack, the bytes that can be read now and could not be read without that rack.
@@ -37,41 +41,11 @@ void judge_racks(const StorageSummary& op, const std::vector<NodeId>& holders, s
 
 }  // namespace
 
-void Survey::add(const SegmentRecord& record, Redundancy wanted) {
-  Form form{record.state, record.may_be_needed(), record.layout, wanted, {}};
-  Sums more;
-  const u64 live = static_cast<u64>(std::max<i64>(0, record.live_bytes));
-  more.segments = 1;
-  more.live_bytes = live;
-  if (record.state == SegmentState::sealed) {
-    const unsigned k = record.layout.data_shards;
-    form.holders = record.nodes;
-    more.bytes = record.length;
-    more.raw = codec::StripeLayout::shard_length(k, record.length) * (k + record.layout.parity_shards);
-    more.dead_bytes = record.dead_bytes();
-  } else if (record.state == SegmentState::away) {
-    more.bytes = record.length;
-  } else {
-    form.holders = record.journals;
-    form.needed = true;
-    more.bytes = live;  // this shard does not know what else the journals hold
-    more.raw = live * record.journals.size();
-  }
-  std::ranges::sort(form.holders);
-  Sums& sums = sums_[std::move(form)];
-  sums.segments += more.segments;
-  sums.bytes += more.bytes;
-  sums.raw += more.raw;
-  sums.live_bytes += more.live_bytes;
-  sums.dead_bytes += more.dead_bytes;
-  if (live > 0) sums.debt += more.dead_bytes;
-}
-
 void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
-  for (const auto& [form, sums] : sums_) {
+  for (const auto& [form, sums] : groups) {
     reply.live_bytes += sums.live_bytes;
     reply.segment_bytes += sums.bytes;
-    reply.raw_bytes += sums.raw;
+    reply.raw_bytes += sums.raw_bytes;
     reply.segments += sums.segments;
     reply.reclaimable_bytes += sums.dead_bytes;
     reply.compaction_debt += sums.debt;
@@ -91,6 +65,7 @@ void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
         std::ranges::count_if(form.holders, [&](NodeId node) { return is_up(op, node); }));
     const bool whole = living == form.holders.size();
     const std::size_t needed = form.state == SegmentState::sealed ? form.layout.data_shards : 1;
+    if (sums.bytes != 0 && !form.holders.empty()) note_survival(reply, living, needed);
     judge_racks(op, form.holders, needed, sums.bytes, reply.lost_with_racks);
     if (form.state == SegmentState::sealed)
       class_of(reply, living, needed, whole && is_as_wanted(op, form.layout, form.wanted)) += sums.bytes;
@@ -120,10 +95,6 @@ ShardMask Losses::lies(const SegmentRecord& record) const {
   return loss == nullptr ? 0 : loss->lies;
 }
 
-void Losses::keep_only(const std::set<SegmentId>& segments) {
-  std::erase_if(losses_, [&](const auto& item) { return !segments.contains(item.first); });
-}
-
 void Losses::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
   for (const auto& [segment, loss] : losses_) {
     std::size_t up = 0, living = 0;
@@ -136,6 +107,7 @@ void Losses::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
     }
     if (up == living) continue;
     const std::size_t needed = loss.layout.data_shards;
+    note_survival(reply, living, needed);
     u64& from =
         class_of(reply, up, needed, up == loss.holders.size() && is_as_wanted(op, loss.layout, loss.wanted));
     // The survey may not have seen the segment yet, or no longer.

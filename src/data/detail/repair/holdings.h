@@ -1,40 +1,23 @@
-// What a shard's leader knows of its segments: how many bytes lie on which nodes in which layout, and which
-// copies are lost. Kept in memory only; each pass over the segment table builds it anew.
+// How well a shard's segments are protected, for the status.
 #pragma once
 
 #include <map>
-#include <set>
 #include <vector>
 
+#include "data/detail/index/segment_index.h"
 #include "data/detail/segments/segment_reader.h"
-#include "data/redundancy.h"
 
 namespace claudefs::data {
 
-// Sums over the segments that have the same state, layout and holders.
-class Survey {
- public:
-  void add(const SegmentRecord& record, Redundancy wanted = {});
+struct Survey {
+  void add(const SegmentRecord& record, Redundancy wanted = {}) { add_to_groups(groups, record, wanted); }
   // Adds its sums to `reply`, judged by which nodes are up.
   void judge(const StorageSummary& op, StorageSummaryReply& reply) const;
 
- private:
-  struct Form {
-    SegmentState state = SegmentState::open;
-    bool needed = true;
-    Layout layout;
-    Redundancy wanted;
-    std::vector<NodeId> holders;  // sorted
-    auto operator<=>(const Form&) const = default;
-  };
-  struct Sums {
-    u64 segments = 0, bytes = 0, raw = 0, live_bytes = 0, dead_bytes = 0;
-    u64 debt = 0;  // the dead bytes that lie beside live ones
-  };
-  std::map<Form, Sums> sums_;
+  PlacementGroups groups;
 };
 
-// Shards that are missing or damaged although their holders are up.
+// Shards that are missing or damaged although their holders are up. Only the leader's memory has them.
 class Losses {
  public:
   struct Loss {
@@ -51,7 +34,7 @@ class Losses {
   ShardMask lost(const SegmentRecord& record) const;
   ShardMask lies(const SegmentRecord& record) const;
   void forget(SegmentId segment) { losses_.erase(segment); }
-  void keep_only(const std::set<SegmentId>& segments);
+  const std::map<SegmentId, Loss>& all() const { return losses_; }
   // Corrects what a Survey has judged: moves the bytes of these segments to the figures where they belong.
   void judge(const StorageSummary& op, StorageSummaryReply& reply) const;
 

@@ -5,11 +5,10 @@
 #pragma once
 
 #include <map>
-#include <set>
 
+#include "data/detail/background/queues.h"
 #include "data/detail/repair/holdings.h"
 #include "data/detail/repair/rebuilder.h"
-#include "store/shard_store.h"
 
 namespace claudefs::data {
 
@@ -27,6 +26,7 @@ class Repairer {
  private:
   static constexpr std::size_t kAtOnce = 8;  // segments; while one is read another is written
   struct LedShard;                           // state of a shard that this node leads; lives in run()'s frame
+  class Policy;                              // what repair can achieve with the nodes that are up
   struct Job {
     SegmentRecord record;
     Redundancy wanted;
@@ -34,21 +34,14 @@ class Repairer {
     ShardMask missing = 0;
     ShardMask lies = 0;  // part of `missing`
   };
-  // Open segments, each with a node that may have lost its journal's copy. Only sealing ends the doubt.
-  using Doubts = std::set<std::pair<SegmentId, NodeId>>;
-  runtime::Task<void> pass(LedShard& led);
-  void add_doubts(const LedShard& led, const SegmentRecord& open, const std::map<NodeId, u64>& starts,
-                  Doubts& doubts) const;
+  runtime::Task<bool> round(LedShard& led);
+  void add_lossy_jobs(LedShard& led, const Policy& policy, std::vector<Job>& jobs) const;
+  runtime::Task<std::vector<Job>> group_jobs(LedShard& led, const Policy& policy,
+                                             const SegmentQueues& queues);
+  void add_job(const LedShard& led, const Policy& policy, const SegmentRecord& record,
+               std::vector<Job>& jobs) const;
   runtime::Task<void> look_at_reported(LedShard& led);
-  runtime::Task<void> work_off(LedShard& led, std::vector<Job> jobs);
-  runtime::Task<std::set<NodeId>> verify(LedShard& led, std::vector<SegmentRecord> records);
-  bool is_current(const LedShard& led, const SegmentRecord& record) const;
-  void add_job(const LedShard& led, const SegmentRecord& record, std::vector<Job>& jobs) const;
-  ShardMask missing(const LedShard& led, const SegmentRecord& record) const;
-  int spare(const LedShard& led, const SegmentRecord& record) const;
-  bool is_badly_spread(const LedShard& led, const SegmentRecord& record) const;
-  bool worth_it(const LedShard& led, const SegmentRecord& record) const;
-  std::optional<std::vector<NodeId>> new_holders(const LedShard& led, const Job& job) const;
+  runtime::Task<bool> work_off(LedShard& led, std::vector<Job> jobs);
   runtime::Task<bool> repair(LedShard& led, Job job);
 
   Background& background_;

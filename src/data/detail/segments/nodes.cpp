@@ -13,19 +13,21 @@ bool Nodes::is_in(const AvoidedUntil& avoided, NodeId node) const {
   return at != avoided.end() && env_.now() < at->second;
 }
 
+bool Nodes::is_avoided(NodeId node) const {
+  return is_in(avoided_, node) ||
+         (CFS_MUTANT(data_node_blamed_for_store, "data: a node is avoided because the object store fails") &&
+          is_in(avoided_for_store_, node));
+}
+
 bool Nodes::usable(NodeId node) const {
-  if (is_in(avoided_, node)) return false;
-  if (CFS_MUTANT(data_node_blamed_for_store, "data: a node is avoided because the object store fails") &&
-      is_in(avoided_for_store_, node))
-    return false;
+  if (is_avoided(node)) return false;
   for (const cluster::NodeView& view : router_.map().nodes)
     if (view.id == node) return view.state == cluster::NodeState::up;
   return false;
 }
 std::vector<NodeId> Nodes::usable() const {
-  std::vector<NodeId> out;
-  for (const NodeId node : up())
-    if (usable(node)) out.push_back(node);
+  std::vector<NodeId> out = up();
+  std::erase_if(out, [this](NodeId node) { return is_avoided(node); });
   return out;
 }
 std::vector<NodeId> Nodes::usable_for_store() const {
@@ -39,14 +41,14 @@ bool Nodes::has_sound_disks(NodeId node) const {
 }
 bool Nodes::writable(NodeId node) const { return has_sound_disks(node) && usable(node); }
 std::vector<NodeId> Nodes::writable() const {
-  std::vector<NodeId> out;
-  for (const NodeId node : up())
-    if (writable(node)) out.push_back(node);
+  std::vector<NodeId> out = writable_by_map();
+  std::erase_if(out, [this](NodeId node) { return is_avoided(node); });
   return out;
 }
 std::vector<NodeId> Nodes::writable_by_map() const {
-  std::vector<NodeId> out = up();
-  std::erase_if(out, [this](NodeId node) { return !has_sound_disks(node); });
+  std::vector<NodeId> out;
+  for (const cluster::NodeView& view : router_.map().nodes)
+    if (view.state == cluster::NodeState::up && view.stats.disk_fault.empty()) out.push_back(view.id);
   return out;
 }
 std::vector<NodeId> Nodes::up() const {

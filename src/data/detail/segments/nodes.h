@@ -65,6 +65,7 @@ class Nodes {
   }
   void note(AvoidedUntil& avoided, NodeId node, const Error& error);
   bool has_sound_disks(NodeId node) const;
+  bool is_avoided(NodeId node) const;
   bool is_in(const AvoidedUntil& avoided, NodeId node) const;
 
   runtime::Env& env_;

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "codec/stripe_layout.h"
+#include "data/detail/background/queues.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/promises.h"
 #include "runtime/rounds.h"
@@ -77,19 +78,16 @@ Task<std::vector<Balancer::Move>> Balancer::choose(ShardId shard) {
   LedShard& led = led_.at(shard);
   led.waiting_bytes = 0;
   if (part.give.empty()) co_return out;
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues || queues->rows() == nullptr) co_return out;
+  PlacementGroups groups = load_groups(*queues->rows());
+  std::erase_if(groups, [](const auto& one) { return one.first.state != SegmentState::sealed; });
   std::map<NodeId, u64> held;
   u64 all = 0;
-  std::vector<SegmentRecord> settled;
-  const Hlc settled_before = hlc_before(background_.wall(), kSettled);
-  SegmentWalk walk(background_, shard);
-  while (co_await walk.next())
-    for (SegmentRecord& record : walk.segments) {
-      if (record.state != SegmentState::sealed) continue;
-      for (const NodeId node : record.nodes) held[node] += shard_bytes(record);
-      all += shard_bytes(record) * record.nodes.size();
-      if (record.live_bytes > 0 && record.changed < settled_before) settled.push_back(std::move(record));
-    }
-  if (!walk.saw_all()) co_return out;
+  for (const auto& [group, sums] : groups) {
+    for (const NodeId node : group.holders) held[node] += sums.raw_bytes / group.holders.size();
+    all += sums.raw_bytes;
+  }
   u64 used = 0;
   for (const cluster::NodeView& node : background_.router.map().nodes) {
     used += node.stats.shard_bytes;
@@ -97,19 +95,52 @@ Task<std::vector<Balancer::Move>> Balancer::choose(ShardId shard) {
       led.waiting_bytes += give->second = part_of(give->second, held[node.id], node.stats.shard_bytes);
   }
   for (auto& [node, bytes] : part.take) bytes = part_of(bytes, all, used);
-  choose_from(settled, part, out);
+  const Hlc settled_before = hlc_before(background_.wall(), kSettled);
+  for (const auto& [group, sums] : groups) {
+    QueueWalk walk(*queues, queue_prefix(group));
+    while (group.needed && out.size() < kMovesMost && can_move(group.holders, part) && co_await walk.next()) {
+      std::erase_if(walk.segments, [&](const SegmentRecord& record) {
+        return record.state != SegmentState::sealed || record.live_bytes <= 0 ||
+               record.changed >= settled_before;
+      });
+      choose_from(walk.segments, part, out);
+    }
+  }
   co_return out;
 }
 
 // True if more shards of the segment would share a rack with `to` in place of holder `i`.
-static bool crowds_a_rack(const SegmentRecord& record, std::size_t i, NodeId to,
+static bool crowds_a_rack(const std::vector<NodeId>& holders, std::size_t i, NodeId to,
                           const cluster::Racks& racks) {
   if (racks.empty() || CFS_MUTANT(data_balance_crowds_racks,
                                   "data: balancing brings shards of a segment together in one rack"))
     return false;
-  std::vector<NodeId> nodes = record.nodes;
+  std::vector<NodeId> nodes = holders;
   nodes[i] = to;
-  return cluster::most_in_a_rack(nodes, racks) > cluster::most_in_a_rack(record.nodes, racks);
+  return cluster::most_in_a_rack(nodes, racks) > cluster::most_in_a_rack(holders, racks);
+}
+
+// The node that should take strip `i`: of those that may, the one that lacks most. Nothing if the strip
+// stays.
+static std::optional<NodeId> taker_of(const std::vector<NodeId>& holders, std::size_t i,
+                                      const BalancePlan& part, const cluster::Racks& racks) {
+  const auto give = part.give.find(holders[i]);
+  if (give == part.give.end() || give->second == 0) return std::nullopt;
+  std::optional<NodeId> to;
+  for (const auto& [node, left] : part.take) {
+    const bool holds =
+        std::ranges::find(holders, node) != holders.end() &&
+        !CFS_MUTANT(data_balance_doubles_up, "data: balancing gives a node two shards of a segment");
+    if (!holds && left > (to ? part.take.at(*to) : 0) && !crowds_a_rack(holders, i, node, racks)) to = node;
+  }
+  return to;
+}
+
+bool Balancer::can_move(const std::vector<NodeId>& holders, const BalancePlan& part) const {
+  const cluster::Racks racks = background_.nodes.racks();
+  for (std::size_t i = 0; i < holders.size(); ++i)
+    if (taker_of(holders, i, part, racks)) return true;
+  return false;
 }
 
 // What is left to give or take may be less than a shard. Then the shard moves with that probability:
@@ -120,26 +151,15 @@ void Balancer::choose_from(const std::vector<SegmentRecord>& records, BalancePla
   for (const SegmentRecord& record : records) {
     const u64 bytes = shard_bytes(record);
     for (std::size_t i = 0; i < record.nodes.size() && out.size() < kMovesMost; ++i) {
-      const auto give = part.give.find(record.nodes[i]);
-      if (give == part.give.end() || give->second == 0) continue;
-      u64* take = nullptr;
-      NodeId to{};
-      for (auto& [node, left] : part.take) {
-        const bool holds =
-            std::ranges::find(record.nodes, node) != record.nodes.end() &&
-            !CFS_MUTANT(data_balance_doubles_up, "data: balancing gives a node two shards of a segment");
-        if (holds || left == 0 || (take != nullptr && left <= *take) || crowds_a_rack(record, i, node, racks))
-          continue;
-        take = &left;
-        to = node;
-      }
-      if (take == nullptr) continue;
-      const u64 allowed = std::min(give->second, *take);
+      const std::optional<NodeId> to = taker_of(record.nodes, i, part, racks);
+      if (!to) continue;
+      u64 &give = part.give.at(record.nodes[i]), &take = part.take.at(*to);
+      const u64 allowed = std::min(give, take);
       const bool moves = allowed >= bytes || background_.env.random().between(0, bytes - 1) < allowed;
-      give->second -= std::min(give->second, bytes);
-      *take -= std::min(*take, bytes);
+      give -= std::min(give, bytes);
+      take -= std::min(take, bytes);
       if (!moves) continue;
-      out.push_back({record, i, to, bytes});
+      out.push_back({record, i, *to, bytes});
       break;
     }
   }

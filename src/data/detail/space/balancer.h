@@ -34,6 +34,7 @@ class Balancer {
   };
   BalancePlan plan() const;
   runtime::Task<std::vector<Move>> choose(ShardId shard);
+  bool can_move(const std::vector<NodeId>& holders, const BalancePlan& part) const;
   void choose_from(const std::vector<SegmentRecord>& records, BalancePlan& part, std::vector<Move>& out);
   runtime::Task<bool> perform(ShardId shard, Move move);
 

@@ -7,7 +7,7 @@ namespace claudefs::data {
 namespace {
 
 // A segment with a smaller dead part is not worth reading and writing the rest.
-constexpr double kDeadLeast = 1.0 / 16;
+constexpr double kDeadLeast = kGarbageClasses.back();
 // Where chunks have just died, more will soon. So prefer segments that have not changed for longer, up to
 // this age.
 constexpr u64 kAgeMost = 60'000;
@@ -25,25 +25,18 @@ double score(const SegmentRecord& record, Hlc now) {
 
 }  // namespace
 
-std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> records, Hlc now,
+std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> records, Garbage garbage, Hlc now,
                                                  CompactionPolicy policy) {
-  u64 live = 0, dead = 0;
-  for (const SegmentRecord& record : records) {
-    if (!record.is_final() || record.live_bytes <= 0) continue;
-    live += static_cast<u64>(record.live_bytes);
-    dead += record.dead_bytes();
-  }
   std::erase_if(records, [&](const SegmentRecord& record) {
     return record.live_bytes <= 0 || !settled(record, now) || dead_share(record) < kDeadLeast;
   });
   std::ranges::sort(records, std::ranges::greater{}, [&](const SegmentRecord& record) {
     return std::pair(score(record, now), record.id.value);
   });
-  const auto allowed = static_cast<u64>(static_cast<double>(live) * policy.dead_share_allowed);
   std::vector<SegmentRecord> out;
   for (SegmentRecord& record : records) {
-    if (dead <= allowed && dead_share(record) < policy.always_from) continue;
-    dead -= std::min(dead, record.dead_bytes());
+    if (!garbage.exceeds(policy) && dead_share(record) < policy.always_from) continue;
+    garbage.dead -= std::min(garbage.dead, record.dead_bytes());
     out.push_back(std::move(record));
   }
   return out;

@@ -66,24 +66,39 @@ void Compactor::summarize(ShardId shard, StorageSummaryReply& reply) const {
 
 // `retry` belongs to the awaiting run().
 Task<std::vector<SegmentRecord>> Compactor::choose(ShardId shard, const RetryTimes<SegmentId>& retry) {
-  std::vector<SegmentRecord> on_flash, away;
-  SegmentWalk walk(background_, shard);
-  while (co_await walk.next()) {
-    background_.cold.leave_out_unstored(background_, shard, walk.segments);
-    for (SegmentRecord& record : walk.segments)
-      if (!retry.contains(record.id))
-        (record.state == SegmentState::away ? away : on_flash).push_back(std::move(record));
-  }
-  if (!walk.saw_all()) co_return std::vector<SegmentRecord>();
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues) co_return std::vector<SegmentRecord>();
+  const SegmentTotals& totals = queues->head().totals;
   const bool short_of_room = background_.any_node_fuller_than(kShortFrom);
   CompactionPolicy policy;
   if (short_of_room) policy.dead_share_allowed /= 2;
-  std::vector<SegmentRecord> out = choose_for_compaction(std::move(on_flash), background_.wall(), policy);
+  std::vector<SegmentRecord> out = co_await choose_in(*queues, SegmentQueue::compact_flash,
+                                                      {totals.flash_live, totals.flash_dead}, policy, retry);
   // What lives in them goes to flash, and to the store once more, so that costs requests and room.
   if (!short_of_room)
-    std::ranges::move(choose_for_compaction(std::move(away), background_.wall(), kAwayPolicy),
+    std::ranges::move(co_await choose_in(*queues, SegmentQueue::compact_evicted,
+                                         {totals.evicted_live, totals.evicted_dead}, kAwayPolicy, retry),
                       std::back_inserter(out));
   co_return out;
+}
+
+// `queues` and `retry` belong to the awaiting choose().
+Task<std::vector<SegmentRecord>> Compactor::choose_in(const SegmentQueues& queues, SegmentQueue queue,
+                                                      Garbage garbage, CompactionPolicy policy,
+                                                      const RetryTimes<SegmentId>& retry) {
+  std::vector<SegmentRecord> candidates;
+  for (std::size_t rank = 0; rank < kGarbageClasses.size() && garbage.dead != 0; ++rank) {
+    if (kGarbageClasses[rank] < policy.always_from && !garbage.exceeds(policy)) break;
+    QueueWalk walk(queues, queue_prefix(queue, rank));
+    while (candidates.size() < kSegmentsPerRound && co_await walk.next())
+      for (SegmentRecord& record : walk.segments)
+        // Garbage that is about to go, or cannot go yet, is no reason to compact other segments.
+        if (retry.contains(record.id) || background_.cold.awaits_upload(background_, record))
+          garbage.dead -= std::min(garbage.dead, record.dead_bytes());
+        else if (settled(record, background_.wall()))
+          candidates.push_back(std::move(record));
+  }
+  co_return choose_for_compaction(std::move(candidates), garbage, background_.wall(), policy);
 }
 
 Task<Result<u64>> Compactor::compact(SegmentBatch batch) {

@@ -6,9 +6,26 @@
 
 #include <map>
 
+#include "data/detail/background/queues.h"
 #include "data/detail/background/repack.h"
 
 namespace claudefs::data {
+
+struct CompactionPolicy {
+  double dead_share_allowed = 0.08;  // as a part of the live bytes
+  double always_from = 0.5;          // a segment with a larger dead part is always compacted
+};
+struct Garbage {  // over all segments with live data
+  u64 live = 0, dead = 0;
+  bool exceeds(CompactionPolicy policy) const {
+    return dead > static_cast<u64>(static_cast<double>(live) * policy.dead_share_allowed);
+  }
+};
+// Chooses the next segments to compact, out of those that are settled and partly dead. It prefers many dead
+// bytes, in segments that have not changed for long, at a low cost in bytes to read and write. It stops when
+// the dead bytes that remain are within what the policy allows. Pure.
+std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> records, Garbage garbage, Hlc now,
+                                                 CompactionPolicy policy);
 
 class Compactor {
  public:
@@ -22,6 +39,9 @@ class Compactor {
  private:
   struct Moving;  // chunks on their way
   runtime::Task<std::vector<SegmentRecord>> choose(ShardId shard, const RetryTimes<SegmentId>& retry);
+  runtime::Task<std::vector<SegmentRecord>> choose_in(const SegmentQueues& queues, SegmentQueue queue,
+                                                      Garbage garbage, CompactionPolicy policy,
+                                                      const RetryTimes<SegmentId>& retry);
   runtime::Task<Result<u64>> compact(SegmentBatch batch);
   runtime::Task<Result<void>> find_chunks(Moving& moving, const std::vector<SegmentRecord>& segments);
   runtime::Task<Result<void>> read_chunks(Moving& moving, SegmentPtr record);
@@ -34,15 +54,5 @@ class Compactor {
   std::map<ShardId, u64> moved_of_;
   u64 moved_ = 0;
 };
-
-// Chooses the next segments to compact, out of those that are settled and partly dead. It prefers many dead
-// bytes, in segments that have not changed for long, at a low cost in bytes to read and write. It stops when
-// the dead bytes that remain are within what the policy allows. Pure.
-struct CompactionPolicy {
-  double dead_share_allowed = 0.08;  // as a part of the live bytes
-  double always_from = 0.5;          // a segment with a larger dead part is always compacted
-};
-std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> records, Hlc now,
-                                                 CompactionPolicy policy);
 
 }  // namespace claudefs::data

@@ -20,7 +20,8 @@ constexpr runtime::Duration kReclaimRound = 1s;
 constexpr runtime::Duration kWhilePinned = 5s;
 constexpr runtime::Duration kSafeFor = 1500ms;
 constexpr runtime::Duration kProvedFor = 3s;
-constexpr int kRoundsOfProof = 4;  // the first two finish what an earlier proof began
+constexpr runtime::Duration kFetchedFor = 400ms;  // the leaders of a node begin their rounds together
+constexpr int kRoundsOfProof = 4;                 // the first two finish what an earlier proof began
 constexpr int kBatchesARound = 64;
 constexpr std::size_t kReclaimedAStep = 512;
 
@@ -72,7 +73,7 @@ bool Reclaimer::has_old_chunks(ShardId shard) const {
 
 // Returns false if nothing could go yet.
 Task<bool> Reclaimer::reclaim_chunks(ShardId shard) {
-  const std::optional<Hlc> safe = co_await safe_point();
+  const std::optional<Hlc> safe = co_await fetch({.of_two_messages = false});
   if (!safe) co_return false;
   for (int batch = 0; batch < kBatchesARound; ++batch) {
     ReclaimChunks op;
@@ -89,18 +90,14 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
   std::vector<SegmentId> out;
   const meta::ReadContext* state = background_.state(shard);
   if (state == nullptr) return out;
-  std::vector<SegmentId> dead;
   state->scan(kDeadSegmentPrefix, kDeadSegmentPrefix, [&](std::string_view key, std::string_view) {
-    if (const auto id = parse_segment_key(key)) dead.push_back(*id);
-    return true;
-  });
-  for (const SegmentId id : dead) {
-    const std::optional<SegmentRecord> record = state->load<SegmentRecord>(segment_key(id));
+    const auto id = parse_segment_key(key);
+    const auto record = id ? state->load<SegmentRecord>(segment_key(*id)) : std::nullopt;
     if (record && removable(*record, safe, background_.wall()) &&
         !background_.cold.keeps_for_backup(background_, *record))
-      out.push_back(id);
-    if (out.size() == kReclaimedAStep) break;
-  }
+      out.push_back(*id);
+    return out.size() < kReclaimedAStep;
+  });
   return out;
 }
 
@@ -108,7 +105,7 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
 Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
   for (;;) {
     if (removable_of(shard, background_.wall()).empty()) co_return;
-    const std::optional<Hlc> safe = co_await safe_point_of_two();
+    const std::optional<Hlc> safe = co_await fetch({.of_two_messages = true});
     if (!safe) co_return;
     RemoveSegments op;
     op.safe = *safe;
@@ -127,6 +124,18 @@ Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
     co_await remove_shards(background_.env, background_.nodes, std::move(shards));
     if (!more || none) co_return;
   }
+}
+
+Task<std::optional<Hlc>> Reclaimer::fetch(FindSafePoint request) {
+  const auto lock = co_await fetching_.lock();
+  Fetched& known = request.of_two_messages ? fetched_of_two_ : fetched_;
+  if (background_.env.now() < known.until) co_return known.safe;
+  const auto reply = co_await background_.router.call(ShardId{0}, request).result();
+  known.safe = reply ? reply->safe : std::nullopt;
+  // During an upgrade shard 0's leader may not know the request.
+  if (!reply && reply.error().code == Errc::unsupported) known.safe = co_await compute(request);
+  known.until = background_.env.now() + kFetchedFor;
+  co_return known.safe;
 }
 
 Task<std::optional<Hlc>> Reclaimer::safe_point() {

@@ -53,7 +53,7 @@ i64 SpaceReservation::limit_of(NodeId node) const {
 // Those that have granted the most. Among equals a hash spreads the writers over the cluster.
 std::vector<NodeId> SpaceReservation::preferred_nodes() const {
   std::vector<NodeId> out = nodes_.writable_by_map();
-  out = choose_nodes(SegmentId{nodes_.writer().value}, out, out.size());
+  out = rank_nodes(SegmentId{nodes_.writer().value}, std::move(out));
   std::ranges::stable_sort(out, std::ranges::greater{}, [this](NodeId node) { return limit_of(node); });
   out.resize(std::min(out.size(), kReservedNodes));
   return out;

@@ -115,27 +115,42 @@ Task<Result<void>> BlobChecker::mark_lost(ShardId shard, BlobId blob, bool lost)
   co_return Result<void>();
 }
 
+// The first object from `from` on whose turn it is in this round.
+static std::optional<BlobId> next_in_turn(const SegmentQueues& queues, BlobId from, u64 round) {
+  for (std::optional<BlobId> blob = next_live_blob(queues, from); blob;) {
+    const u64 ahead = (round % kRoundsForAll + kRoundsForAll - blob->value % kRoundsForAll) % kRoundsForAll;
+    if (ahead == 0) return blob;
+    blob = next_live_blob(queues, BlobId{blob->value + ahead});
+  }
+  return std::nullopt;
+}
+
 // A store seldom loses one object alone. So after a loss this asks for all objects that flash can replace. It
 // begins with the oldest: that finds a store that was emptied, and goes on where another leader has ended.
 Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
   Progress& progress = progress_[shard];
   const std::set<BlobId> suspects = progress.suspects;
-  std::optional<BlobContents> blobs = co_await find_blob_contents(&background_, shard);
-  if (!blobs) co_return fail(Errc::unavailable, "the shard has moved away");
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
   bool is_first = true, asks_all = false;
   bool retries_lost = true;  // the operator may have put them back
-  for (auto& [blob, inside] : *blobs) {
-    const auto is_on_flash = [](const StoredSegment& one) {
-      return one.record.state == SegmentState::sealed;
-    };
-    const bool on_flash = std::ranges::any_of(inside, is_on_flash);
-    const bool replaceable = std::ranges::all_of(inside, is_on_flash);
+  for (BlobId from{}; !background_.stopping;) {
+    if (!queues || queues->state() == nullptr) co_return fail(Errc::unavailable, "the shard has moved away");
+    std::set<BlobId> due;
+    if (const auto at = suspects.lower_bound(from); at != suspects.end()) due.insert(*at);
+    if (const auto at = progress.lost.lower_bound(from); retries_lost && at != progress.lost.end())
+      due.insert(*at);
+    if (const auto turn = round ? next_in_turn(*queues, from, *round) : std::nullopt) due.insert(*turn);
+    const auto on_flash = next_partition(*queues->rows(), SegmentQueue::object_flash, from.value);
+    if (on_flash && (is_first || asks_all)) due.insert(BlobId{*on_flash});
+    if (due.empty()) break;
+    const BlobId blob = *due.begin();
+    from = BlobId{blob.value + 1};
+    std::vector<StoredSegment> inside = find_blob_contents(*queues, blob);
+    if (inside.empty()) continue;
+    const bool replaceable = std::ranges::all_of(
+        inside, [](const StoredSegment& one) { return one.record.state == SegmentState::sealed; });
     const bool was_lost = progress.lost.contains(blob);
-    const bool has_turn = round && blob.value % kRoundsForAll == *round % kRoundsForAll;
-    const bool is_asked = has_turn || suspects.contains(blob) || (was_lost && retries_lost) ||
-                          (on_flash && (is_first || asks_all));
-    is_first = is_first && !on_flash;
-    if (!is_asked || background_.stopping) continue;
+    is_first = is_first && on_flash != blob.value;
     const bool there = co_await confirm_object(&background_, shard, blob, std::move(inside));
     co_await mark_lost(shard, blob, !there && !replaceable);
     if (was_lost && !there) retries_lost = false;

@@ -9,19 +9,31 @@ namespace claudefs::data {
 
 using runtime::Task;
 
-Task<std::optional<BlobContents>> find_blob_contents(Background* background, ShardId shard) {
-  BlobContents out;
-  SegmentWalk walk(*background, shard);
-  while (co_await walk.next()) {
-    const meta::ReadContext* state = background->state(shard);
-    if (state == nullptr) co_return std::nullopt;
-    const std::map<SegmentId, StoredPlace> stored = load_stored(*state, walk.segments);
-    for (SegmentRecord& record : walk.segments)
-      if (const auto place = stored.find(record.id); place != stored.end() && record.live_bytes > 0)
-        out[place->second.blob].push_back({std::move(record), place->second});
+std::vector<StoredSegment> find_blob_contents(const SegmentQueues& queues, BlobId blob) {
+  std::set<SegmentId> segments;
+  for (const SegmentQueue queue : {SegmentQueue::object_flash, SegmentQueue::object_evicted}) {
+    const std::string prefix = queue_prefix(queue, blob.value);
+    queues.rows()->scan(prefix, prefix, [&](std::string_view key, std::string_view) {
+      segments.insert(segment_in_queue(key));
+      return true;
+    });
   }
-  if (!walk.saw_all()) co_return std::nullopt;
-  co_return std::move(out);
+  std::vector<StoredSegment> out;
+  for (const SegmentId segment : segments) {
+    auto record = queues.state()->load<SegmentRecord>(segment_key(segment));
+    const auto place = queues.state()->load<StoredPlace>(stored_key(segment));
+    if (record && record->live_bytes > 0 && place && place->blob == blob)
+      out.push_back({std::move(*record), *place});
+  }
+  return out;
+}
+
+std::optional<BlobId> next_live_blob(const SegmentQueues& queues, BlobId from) {
+  constexpr u64 kNone = ~u64{0};
+  const u64 next =
+      std::min(next_partition(*queues.rows(), SegmentQueue::object_flash, from.value).value_or(kNone),
+               next_partition(*queues.rows(), SegmentQueue::object_evicted, from.value).value_or(kNone));
+  return next == kNone ? std::nullopt : std::optional(BlobId{next});
 }
 
 static Task<Result<void>> check_head(const ColdStore* store, BlobId blob,

@@ -1,9 +1,9 @@
 // Which segments lie in a blob, and whether its object has them.
 #pragma once
 
-#include <map>
 #include <vector>
 
+#include "data/detail/background/queues.h"
 #include "data/detail/tier/cold_store.h"
 
 namespace claudefs::data {
@@ -12,11 +12,11 @@ struct StoredSegment {
   SegmentRecord record;
   StoredPlace place;
 };
-using BlobContents = std::map<BlobId, std::vector<StoredSegment>>;
 
-// The stored segments of a shard in which something lives. Nothing: this node does not have the shard any
-// more.
-runtime::Task<std::optional<BlobContents>> find_blob_contents(Background* background, ShardId shard);
+// These two require that the shard is on this node. The segments of an object in which something lives:
+std::vector<StoredSegment> find_blob_contents(const SegmentQueues& queues, BlobId blob);
+// The first object from `from` on in which something lives.
+std::optional<BlobId> next_live_blob(const SegmentQueues& queues, BlobId from);
 
 // Reads the head of the object, and compares it with `inside`. Errors: corrupt, if the object is not there or
 // has something else; those of the store.

@@ -5,7 +5,9 @@
 #include "base/log.h"
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
+#include "data/restore.h"
 #include "meta/hlc.h"
+#include "meta/restore.h"
 
 namespace claudefs::data {
 
@@ -14,6 +16,7 @@ using runtime::Task;
 
 constexpr double kMonthsToPay = 3;
 constexpr int kRewriteLooks = 8;  // while an object becomes old enough
+constexpr std::size_t kObjectsPerRound = 512;
 
 // With more than half alive, more would be written than is freed.
 static bool is_mostly_dead(const BlobUse& use) { return 2 * use.live + kBlobHeadBytes <= use.length; }
@@ -46,26 +49,45 @@ static BlobUse use_of(const BlobRecord& blob, const std::vector<StoredSegment>& 
 }
 
 Task<void> BlobRewriter::run(ShardId shard) {
+  // An arbitrary start, so that frequent changes of the leader starve no part of a large table.
+  const u64 objects =
+      background_.state(shard) ? meta::count_of(*background_.state(shard), kObjectCounter) : 0;
+  BlobId cursor{
+      make_segment_id(SiteId{0}, shard, static_cast<u64>(background_.env.now().ns) % (objects + 1)).value};
   while (!background_.stopping) {
     co_await background_.env.executor().sleep(
         std::min(store_.pace.rewrite_after / kRewriteLooks, store_.pace.check_round));
     // While room is short, new content needs all that the store takes.
     if (store_.of(background_, shard) == nullptr || uploader_.lags(shard)) continue;
-    const Result<void> done = co_await rewrite(shard).result();
+    const Result<void> done = co_await rewrite(shard, &cursor).result();
     if (!done)
       log::debug("tier", "objects that are mostly dead stay for now; it will be tried again",
                  {log::kv("shard", shard), log::kv("error", done.error().to_string())});
   }
 }
 
-Task<Result<void>> BlobRewriter::rewrite(ShardId shard) {
-  std::optional<BlobContents> blobs = co_await find_blob_contents(&background_, shard);
-  if (!blobs) co_return Result<void>();
+// The next objects from the cursor on. They wrap around, so a small table is seen whole in each round.
+static std::set<BlobId> next_objects(const SegmentQueues& queues, BlobId& cursor) {
+  std::set<BlobId> out;
+  while (out.size() < kObjectsPerRound) {
+    std::optional<BlobId> next = next_live_blob(queues, cursor);
+    if (!next) next = next_live_blob(queues, BlobId{});
+    if (!next || !out.insert(*next).second) break;
+    cursor = BlobId{next->value + 1};
+  }
+  return out;
+}
+
+Task<Result<void>> BlobRewriter::rewrite(ShardId shard, BlobId* cursor) {
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues || queues->state() == nullptr) co_return Result<void>();
   std::optional<meta::Tier> tier;
   std::vector<Uploader::Batch> batches(1);
-  for (auto& [id, inside] : *blobs) {
-    const meta::ReadContext* state = background_.state(shard);
-    const auto blob = state == nullptr ? std::nullopt : state->load<BlobRecord>(blob_key(id));
+  for (const BlobId id : next_objects(*queues, *cursor)) {
+    co_await background_.env.executor().sleep(1ms);
+    if (queues->state() == nullptr || background_.stopping) break;
+    std::vector<StoredSegment> inside = find_blob_contents(*queues, id);
+    const auto blob = inside.empty() ? std::nullopt : queues->state()->load<BlobRecord>(blob_key(id));
     if (!blob) continue;
     const BlobUse use = use_of(*blob, inside, background_.wall());
     if (use.age < store_.pace.rewrite_after || !is_mostly_dead(use)) continue;

@@ -23,7 +23,7 @@ class BlobRewriter {
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
 
  private:
-  runtime::Task<Result<void>> rewrite(ShardId shard);
+  runtime::Task<Result<void>> rewrite(ShardId shard, BlobId* cursor);
 
   Background& background_;
   const ColdStore& store_;

@@ -54,15 +54,14 @@ std::shared_ptr<objects::ObjectStore> ColdStore::of(const Background& background
   return now();
 }
 
-void ColdStore::leave_out_unstored(const Background& background, ShardId shard,
-                                   std::vector<SegmentRecord>& records) const {
-  if (of(background, shard) == nullptr || is_room_short(background)) return;
-  const std::map<SegmentId, StoredPlace> stored = load_stored(*background.state(shard), records);
-  FlashRules rules(*background.state(shard), records, background.wall());
-  std::erase_if(records, [&](const SegmentRecord& record) {
-    return record.state == SegmentState::sealed && !stored.contains(record.id) &&
-           rules.is_awaited_in_store(record) && later(record.granted, kStoredWithin) > background.wall();
-  });
+bool ColdStore::awaits_upload(const Background& background, const SegmentRecord& record) const {
+  const ShardId shard = shard_of(record.id);
+  if (record.state != SegmentState::sealed || later(record.granted, kStoredWithin) <= background.wall() ||
+      of(background, shard) == nullptr || is_room_short(background))
+    return false;
+  const meta::ReadContext& state = *background.state(shard);
+  return !state.get(stored_key(record.id)) &&
+         FlashRules(state, background.wall()).is_awaited_in_store(record);
 }
 
 bool ColdStore::is_room_short(const Background& background) const {

@@ -25,8 +25,7 @@ struct ColdStore {
   std::shared_ptr<objects::ObjectStore> of(const Background& background, ShardId shard) const;
   // Content does not move out of a segment that is about to be stored. A copy of the metadata may name it
   // there, and if the cluster is lost, the object is all that there is.
-  void leave_out_unstored(const Background& background, ShardId shard,
-                          std::vector<SegmentRecord>& records) const;
+  bool awaits_upload(const Background& background, const SegmentRecord& record) const;
   bool is_room_short(const Background& background) const;  // segments are to leave flash
 };
 

@@ -22,7 +22,9 @@ constexpr runtime::Duration kTryAgainAfter = 5min;
 std::vector<NodeId> store_readers(const Nodes& nodes, SegmentId segment) {
   const SegmentId first{segment.value - segment.value % kSegmentsTogether};
   const std::vector<NodeId> usable = nodes.usable_for_store();
-  return choose_nodes(first, usable, std::min(usable.size(), kStoreReadersMost));
+  std::vector<NodeId> readers = rank_nodes(first, usable);
+  readers.resize(std::min(readers.size(), kStoreReadersMost));
+  return readers;
 }
 
 DirectReader::DirectReader(Parts parts)

@@ -1,10 +1,12 @@
 #include "data/detail/tier/evictor.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "data/detail/index/promises.h"
 #include "data/detail/tier/flash_rules.h"
 #include "runtime/rounds.h"
 
@@ -17,7 +19,10 @@ constexpr runtime::Duration kEvictRound = 1s;
 constexpr runtime::Duration kUnusedRound = 1min;  // while there is room
 // What was freed is in the nodes' figures after that time.
 constexpr runtime::Duration kFiguresFollow = 5s;
-constexpr runtime::Duration kSeenFor = 1h;  // then the object is looked at again
+// Pinned segments stay at the head of the queue. These pauses limit the rate at which they are read again.
+constexpr runtime::Duration kPausePerSkipped = 100ms, kPausePerSkippedWhenFull = 1ms;
+constexpr std::size_t kEvictionsPerRound = 4096;  // of a volume
+constexpr runtime::Duration kSeenFor = 1h;        // then the object is looked at again
 
 Task<void> Evictor::run(ShardId shard) {
   bool evicting = false;
@@ -31,12 +36,19 @@ Task<void> Evictor::run(ShardId shard) {
     const bool looks =
         background_.env.now() >= next_look && meta::any_volume_tiers(*background_.state(shard));
     if (!evicting && !looks) continue;
-    next_look = background_.env.now() + kUnusedRound;
-    const Result<void> done = co_await evict(shard, co_await choose(shard, evicting ? part : 0)).result();
+    Choice choice = co_await choose(shard, evicting ? part : 0);
+    const auto skipped = static_cast<i64>(choice.skipped);
+    next_look = background_.env.now();
+    if (choice.unused.size() < kEvictionsPerRound)
+      next_look = next_look + std::max(kUnusedRound, skipped * kPausePerSkipped);
+    std::ranges::move(choice.oldest, std::back_inserter(choice.unused));
+    const Result<void> done = co_await evict(shard, std::move(choice.unused)).result();
+    if (!done) next_look = std::max(next_look, background_.env.now() + kUnusedRound);
     if (!done)
       log::warn("tier", "segments cannot leave flash now; it will be tried again",
                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
-    if (evicting) co_await background_.env.executor().sleep(kFiguresFollow);
+    if (evicting)
+      co_await background_.env.executor().sleep(std::max(kFiguresFollow, skipped * kPausePerSkippedWhenFull));
   }
 }
 
@@ -53,34 +65,59 @@ double Evictor::part_to_free() const {
   return part;
 }
 
-Task<std::vector<StoredSegment>> Evictor::choose(ShardId shard, double part) {
-  std::vector<StoredSegment> all, chosen;
-  u64 on_flash = 0, freed = 0;
-  SegmentWalk walk(background_, shard);
-  while (co_await walk.next()) {
-    const meta::ReadContext* state = background_.state(shard);
-    if (state == nullptr) co_return std::vector<StoredSegment>();
-    const std::map<SegmentId, StoredPlace> stored = load_stored(*state, walk.segments);
-    FlashRules rules(*state, walk.segments, background_.wall());
+Task<Evictor::Choice> Evictor::choose(ShardId shard, double part) {
+  Choice choice;
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues || queues->rows() == nullptr) co_return choice;
+  const auto goal =
+      static_cast<u64>(std::ceil(part * static_cast<double>(queues->head().totals.flash_bytes)));
+  for (const auto& [volume, sums] : load_volume_sums(*queues->rows()))
+    if (sums.evictions != 0) co_await choose_of(&*queues, volume, goal, &choice);
+  u64 freed = 0;
+  for (const StoredSegment& one : choice.unused) freed += one.record.length;
+  std::ranges::sort(choice.oldest, {},
+                    [](const StoredSegment& one) { return std::pair(one.record.changed, one.record.id); });
+  std::size_t count = 0;
+  for (; count < choice.oldest.size() && count < kEvictionsPerRound && freed < goal; ++count)
+    freed += choice.oldest[count].record.length;
+  choice.oldest.resize(count);
+  co_return choice;
+}
+
+// Adds the volume's unused segments, and its oldest others up to `bytes`.
+Task<void> Evictor::choose_of(const SegmentQueues* queues, VolumeId volume, u64 bytes, Choice* choice) {
+  if (queues->state() == nullptr) co_return;
+  const Hlc now = background_.wall();
+  const meta::TierPolicy policy = FlashRules(*queues->state(), now).policy_of(volume);
+  const bool tiered = policy.use == meta::TierUse::tiered;
+  if (policy.use == meta::TierUse::off || (bytes == 0 && !tiered)) co_return;
+  const Hlc unused_before = tiered ? earlier(now, std::chrono::seconds(policy.after_seconds)) : Hlc{};
+  const std::string queue = queue_prefix(SegmentQueue::evict, volume.value);
+  QueueWalk walk(*queues, queue, queue_key_after(queue, bytes == 0 ? unused_before : now));
+  std::size_t taken = 0;
+  u64 found = 0;
+  // Keys have coarse times, so the walk ends only at a segment that is clearly younger than the last one
+  // needed.
+  std::string enough;
+  while (taken < kEvictionsPerRound && co_await walk.next()) {
+    FlashRules rules(*queues->state(), background_.wall());
     for (SegmentRecord& record : walk.segments) {
-      if (record.state != SegmentState::sealed || record.live_bytes <= 0) continue;
-      on_flash += record.length;
-      const auto place = stored.find(record.id);
-      if (place == stored.end() || !rules.may_leave_flash(record)) continue;
-      const bool has_to = rules.has_to_leave_flash(record);
-      if (has_to) freed += record.length;
-      (has_to ? chosen : all).push_back({std::move(record), place->second});
+      if (!enough.empty() && queue_key_after(queue, record.changed) > enough &&
+          record.changed > unused_before)
+        co_return;
+      const auto place = queues->state()->load<StoredPlace>(stored_key(record.id));
+      if (record.state != SegmentState::sealed || record.live_bytes <= 0 || !place) continue;
+      const bool is_unused = rules.has_to_leave_flash(record);
+      if (!rules.may_leave_flash(record) || (bytes == 0 && !is_unused)) {
+        ++choice->skipped;
+        continue;
+      }
+      ++taken;
+      found += record.length;
+      if (found >= bytes && enough.empty()) enough = queue_key_after(queue, record.changed);
+      (is_unused ? choice->unused : choice->oldest).push_back({std::move(record), *place});
     }
   }
-  std::ranges::sort(all, {},
-                    [](const StoredSegment& one) { return std::pair(one.record.changed, one.record.id); });
-  const auto end = std::ranges::find_if(all, [&](const StoredSegment& one) {
-    if (static_cast<double>(freed) >= part * static_cast<double>(on_flash)) return true;
-    freed += one.record.length;
-    return false;
-  });
-  std::move(all.begin(), end, std::back_inserter(chosen));
-  co_return chosen;
 }
 
 Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chosen) {

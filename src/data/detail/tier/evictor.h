@@ -14,7 +14,13 @@ class Evictor {
 
  private:
   double part_to_free() const;
-  runtime::Task<std::vector<StoredSegment>> choose(ShardId shard, double part);
+  struct Choice {
+    std::vector<StoredSegment> unused;  // their volume's policy evicts them
+    std::vector<StoredSegment> oldest;  // they may leave if space is needed
+    std::size_t skipped = 0;            // pinned or in use
+  };
+  runtime::Task<Choice> choose(ShardId shard, double part);
+  runtime::Task<void> choose_of(const SegmentQueues* queues, VolumeId volume, u64 bytes, Choice* choice);
   runtime::Task<Result<void>> evict(ShardId shard, std::vector<StoredSegment> chosen);
 
   Background& background_;

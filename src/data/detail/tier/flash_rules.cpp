@@ -8,18 +8,24 @@ namespace claudefs::data {
 
 using meta::TierUse;
 
-meta::TierPolicy FlashRules::policy_of(const SegmentRecord& record) {
-  const VolumeId volume = meta::volume_of(record.owner);
+meta::TierPolicy FlashRules::policy_of(VolumeId volume) {
   if (volume == VolumeId{}) return {};
   const auto [at, fresh] = policies_.try_emplace(volume);
   if (fresh) at->second = meta::tier_policy_of(state_, volume);
+  if (at->second.use == TierUse::off &&
+      CFS_MUTANT(data_stores_what_is_to_stay, "data: content of a volume with tier=off goes to the store"))
+    return {};
   return at->second;
+}
+
+meta::TierPolicy FlashRules::policy_of(const SegmentRecord& record) {
+  return policy_of(meta::volume_of(record.owner));
 }
 
 // An eighth later, so that the leaders of files have seen what was read shortly before (flash_keeper.cpp).
 bool FlashRules::is_unused(const SegmentRecord& record, const meta::TierPolicy& policy) const {
   const std::chrono::seconds after(policy.after_seconds + policy.after_seconds / 8);
-  return !is_kept(record) && later(record.changed, after) < now_;
+  return later(record.changed, after) < now_ && !is_kept(record);
 }
 
 bool FlashRules::is_new(const SegmentRecord& record) const {
@@ -29,8 +35,7 @@ bool FlashRules::is_new(const SegmentRecord& record) const {
 }
 
 bool FlashRules::is_kept(const SegmentRecord& record) const {
-  const auto kept = kept_.find(record.id);
-  return kept != kept_.end() && kept->second > now_;
+  return state_.load<KeptRecord>(kept_key(record.id)).value_or(KeptRecord{}).until > now_;
 }
 
 bool FlashRules::is_awaited_in_store(const SegmentRecord& record) {
@@ -39,10 +44,7 @@ bool FlashRules::is_awaited_in_store(const SegmentRecord& record) {
 
 bool FlashRules::goes_to_store(const SegmentRecord& record) {
   const meta::TierPolicy policy = policy_of(record);
-  if (policy.use == TierUse::off)
-    return CFS_MUTANT(data_stores_what_is_to_stay,
-                      "data: content of a volume with tier=off goes to the store");
-  return policy.use == TierUse::cache || is_unused(record, policy);
+  return policy.use == TierUse::cache || (policy.use == TierUse::tiered && is_unused(record, policy));
 }
 
 bool FlashRules::may_leave_flash(const SegmentRecord& record) {

@@ -17,9 +17,8 @@ inline constexpr runtime::Duration kPinsKnownAfter = std::chrono::seconds(15);
 // For one look at a shard's segments. `state` is valid until the next suspension, and so is this.
 class FlashRules {
  public:
-  // `segments`: those that will be asked for, in the order of the table.
-  FlashRules(const meta::ReadContext& state, const std::vector<SegmentRecord>& segments, Hlc now)
-      : state_(state), now_(now), kept_(load_kept(state, segments)) {}
+  FlashRules(const meta::ReadContext& state, Hlc now) : state_(state), now_(now) {}
+  meta::TierPolicy policy_of(VolumeId volume);
   // A copy of the metadata that names its content is worth something only with the content: it has to get to
   // the store soon.
   bool is_awaited_in_store(const SegmentRecord& record);
@@ -35,7 +34,6 @@ class FlashRules {
 
   const meta::ReadContext& state_;
   Hlc now_;
-  std::map<SegmentId, Hlc> kept_;
   std::map<VolumeId, meta::TierPolicy> policies_;
 };
 

@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "data/detail/index/records.h"
+#include "data/detail/index/segment_index.h"
 
 namespace claudefs::data {
 
@@ -35,10 +36,18 @@ void remove_blob(meta::ApplyContext& context, BlobId blob) {
   context.remove(key_of_blob(kEmptyBlobPrefix, blob));
 }
 
+void put_stored(meta::ApplyContext& context, SegmentId segment, const StoredPlace& place) {
+  SegmentChange change(context, segment);
+  context.store(stored_key(segment), place);
+  change.commit();
+}
+
 void forget_stored(meta::ApplyContext& context, SegmentId segment) {
   const auto place = context.load<StoredPlace>(stored_key(segment));
   if (!place) return;
+  SegmentChange change(context, segment);
   context.remove(stored_key(segment));
+  change.commit();
   std::optional<BlobRecord> blob = context.load<BlobRecord>(blob_key(place->blob));
   if (!blob || blob->segments == 0) return;
   --blob->segments;
@@ -49,36 +58,7 @@ void forget_stored(meta::ApplyContext& context, SegmentId segment) {
   put_blob(context, *blob);
 }
 
-// Rows of a table about segments, for all between the first and the last of these.
-template <class Row>
-static std::map<SegmentId, Row> load_rows(const meta::ReadContext& context, std::string_view table,
-                                          const std::vector<SegmentRecord>& segments) {
-  std::map<SegmentId, Row> out;
-  if (segments.empty()) return out;
-  context.scan(table, std::string(table) + big_endian(segments.front().id.value),
-               [&](std::string_view key, std::string_view value) {
-                 const std::optional<SegmentId> segment = parse_segment_key(key);
-                 if (!segment || *segment > segments.back().id) return false;
-                 if (Result<Row> row = wire::decode<Row>(as_bytes(value))) out[*segment] = *row;
-                 return true;
-               });
-  return out;
-}
-
-std::map<SegmentId, StoredPlace> load_stored(const meta::ReadContext& context,
-                                             const std::vector<SegmentRecord>& segments) {
-  return load_rows<StoredPlace>(context, kStoredPrefix, segments);
-}
-
 std::string kept_key(SegmentId segment) { return std::string(kKeptPrefix) + big_endian(segment.value); }
-
-std::map<SegmentId, Hlc> load_kept(const meta::ReadContext& context,
-                                   const std::vector<SegmentRecord>& segments) {
-  std::map<SegmentId, Hlc> out;
-  for (const auto& [segment, row] : load_rows<KeptRecord>(context, kKeptPrefix, segments))
-    out[segment] = row.until;
-  return out;
-}
 
 void forget_kept(meta::ApplyContext& context, SegmentId segment) {
   if (context.get(kept_key(segment))) context.remove(kept_key(segment));

@@ -208,16 +208,11 @@ std::string stored_key(SegmentId segment);
 std::string kept_key(SegmentId segment);
 void put_blob(meta::ApplyContext& context, const BlobRecord& record);
 void remove_blob(meta::ApplyContext& context, BlobId blob);
-// Until when those of these segments stay on flash that somebody wants there.
-std::map<SegmentId, Hlc> load_kept(const meta::ReadContext& context,
-                                   const std::vector<SegmentRecord>& segments);
 void forget_kept(meta::ApplyContext& context, SegmentId segment);
+void put_stored(meta::ApplyContext& context, SegmentId segment, const StoredPlace& place);
 // The segment is gone, or counts as not stored: its blob has one less.
 void forget_stored(meta::ApplyContext& context, SegmentId segment);
 
-// The rows of those of these segments that are stored. They are one behind the other in the table.
-std::map<SegmentId, StoredPlace> load_stored(const meta::ReadContext& context,
-                                             const std::vector<SegmentRecord>& segments);
 // The blobs in which no segment is.
 std::vector<BlobRecord> empty_blobs(const meta::ReadContext& context);
 

@@ -18,10 +18,14 @@ using runtime::Task;
 
 constexpr runtime::Duration kStoreRound = 2s;
 constexpr runtime::Duration kWaitMost = 1min;  // after failures, between two tries
+// Segments in use stay at the head of a tiered volume's queue. This limits the rate at which they are read.
+constexpr runtime::Duration kPausePerUnstored = 100ms;
+constexpr runtime::Duration kUnreadableFor = 10min;
 
 Task<void> Uploader::run(ShardId shard) {
   store_.backups.erase(shard);  // another leader may have reclaimed content meanwhile
   runtime::Duration wait = kStoreRound;
+  runtime::Instant tiered_at = background_.env.now();
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), wait);
     const runtime::Duration longer =
@@ -32,7 +36,7 @@ Task<void> Uploader::run(ShardId shard) {
       store_.backups.erase(shard);
       continue;
     }
-    for (Batch& batch : co_await choose(shard)) {
+    for (Batch& batch : co_await choose(shard, &tiered_at)) {
       if (background_.stopping) break;
       const Result<void> done = co_await store(shard, std::move(batch)).result();
       if (done) continue;
@@ -52,7 +56,7 @@ void Uploader::summarize(ShardId shard, StorageSummaryReply& reply) const {
   reply.stored_bytes = figures->second.stored;
   reply.away_bytes = figures->second.away;
   reply.unstored_bytes = figures->second.unstored;
-  reply.blobs = figures->second.blobs.size();
+  reply.blobs = figures->second.blobs;
   reply.store_looked = figures->second.began;
   reply.oldest_unstored = figures->second.oldest_unstored;
 }
@@ -69,57 +73,75 @@ bool Uploader::lags(ShardId shard) const {
 }
 
 // Groups what waits into objects. The last one may be small; then it waits until its oldest segment is due.
-Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard) {
-  Figures figures;
+Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Instant* tiered_at) {
+  Round round;
+  Figures& figures = round.figures;
   figures.began = background_.wall();
   figures.scanned = background_.env.now();
-  std::vector<Batch> batches(1);
-  Hlc oldest{~u64{0}};  // in the last batch
-  SegmentWalk walk(background_, shard);
-  while (co_await walk.next()) {
-    const meta::ReadContext* state = background_.state(shard);
-    if (state == nullptr) co_return std::vector<Batch>();
-    const std::map<SegmentId, StoredPlace> stored = load_stored(*state, walk.segments);
-    FlashRules rules(*state, walk.segments, background_.wall());
-    for (SegmentRecord& record : walk.segments) {
-      const bool is_stored = stored.contains(record.id);
-      if (record.live_bytes <= 0 && (is_stored || !store_.backup_may_need(background_, record))) continue;
-      if (record.state == SegmentState::away && !is_stored) continue;  // lost before a restore
-      if (!is_stored &&
-          (rules.is_awaited_in_store(record) ||
-           CFS_MUTANT(data_copies_wait_for_flash,
-                      "data: copies of the metadata wait for content that stays out of the object store")))
-        figures.oldest_unstored = std::min(figures.oldest_unstored, record.granted);
-      if (!record.is_final()) {
-        figures.oldest_open = std::min(figures.oldest_open, record.granted);
-        continue;
-      }
-      if (const auto place = stored.find(record.id); place != stored.end()) {
-        figures.stored += record.length;
-        figures.blobs.insert(place->second.blob);
-        if (record.state == SegmentState::away) figures.away += record.length;
-        continue;
-      }
-      if (!rules.goes_to_store(record)) continue;
-      figures.unstored += record.length;
-      if (batches.back().segments.size() == kBlobSegmentsMost) {
-        batches.emplace_back();
-        oldest = Hlc{~u64{0}};
-      }
-      oldest = std::min(oldest, record.granted);
-      batches.back().segments.push_back(std::move(record));
-    }
+  background_.forget_past(unreadable_);
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues || queues->rows() == nullptr) co_return std::vector<Batch>();
+  figures.stored = queues->head().totals.stored_bytes;
+  figures.away = queues->head().totals.evicted_bytes;
+  figures.blobs = queues->head().objects;
+  const bool tiered_due = figures.scanned >= *tiered_at;
+  for (const auto& [volume, sums] : load_volume_sums(*queues->rows())) {
+    if (sums.uploads == 0) continue;
+    meta::TierPolicy policy = FlashRules(*queues->state(), figures.began).policy_of(volume);
+    if (CFS_MUTANT(data_copies_wait_for_flash,
+                   "data: copies of the metadata wait for content that stays out of the object store"))
+      policy.use = meta::TierUse::cache;
+    const bool uploads_all = policy.use == meta::TierUse::cache;
+    const u64 before = figures.unstored;
+    if (uploads_all || (tiered_due && policy.use == meta::TierUse::tiered))
+      co_await choose_of(&*queues, volume, policy, &round);
+    if (uploads_all) figures.unstored = std::max(figures.unstored, before + sums.unstored_bytes);
+    if (queues->state() == nullptr || background_.stopping) co_return std::vector<Batch>();
   }
-  if (!walk.saw_all()) co_return std::vector<Batch>();
+  if (tiered_due) *tiered_at = figures.scanned + static_cast<i64>(round.skipped) * kPausePerUnstored;
+  std::ranges::sort(round.segments, {}, &SegmentRecord::id);
+  std::vector<Batch> batches(1);
+  for (SegmentRecord& record : round.segments) {
+    if (batches.back().segments.size() == kBlobSegmentsMost) batches.emplace_back();
+    batches.back().segments.push_back(std::move(record));
+  }
+  const Hlc oldest = round.segments.empty() ? Hlc{~u64{0}} : batches.back().segments.front().granted;
   const Hlc wanted = store_.backup_at(shard);
   const bool is_wanted = oldest <= wanted && wanted < figures.began && wanted < figures.oldest_open;
-  figures_[shard] = std::move(figures);
+  figures_[shard] = figures;
   // When room is short, nothing waits for company.
   const bool is_due = batches.back().segments.size() == kBlobSegmentsMost ||
                       store_.is_room_short(background_) || is_wanted ||
                       later(oldest, store_.pace.store_after) <= background_.wall();
   if (batches.back().segments.empty() || !is_due) batches.pop_back();
   co_return batches;
+}
+
+// The queue is in the order of grants. So the oldest segment that a backup waits for is among the first.
+Task<void> Uploader::choose_of(const SegmentQueues* queues, VolumeId volume, meta::TierPolicy policy,
+                               Round* round) {
+  Figures& figures = round->figures;
+  const bool is_awaited = policy.use == meta::TierUse::cache;
+  const Hlc unused_before = earlier(figures.began, std::chrono::seconds(policy.after_seconds));
+  QueueWalk walk(*queues, queue_prefix(SegmentQueue::upload, volume.value));
+  for (std::size_t taken = 0; taken < kSegmentsPerRound && co_await walk.next();) {
+    FlashRules rules(*queues->state(), background_.wall());
+    for (SegmentRecord& record : walk.segments) {
+      if (!is_awaited && record.granted > unused_before) co_return;
+      if (record.state == SegmentState::away || queues->state()->get(stored_key(record.id))) continue;
+      if (record.live_bytes <= 0 && !store_.backup_may_need(background_, record)) continue;
+      if (is_awaited) figures.oldest_unstored = std::min(figures.oldest_unstored, record.granted);
+      if (!record.is_final()) {
+        figures.oldest_open = std::min(figures.oldest_open, record.granted);
+      } else if (rules.goes_to_store(record)) {
+        if (!unreadable_.contains(record.id)) ++taken;
+        figures.unstored += record.length;
+        round->segments.push_back(std::move(record));
+      } else {
+        ++round->skipped;
+      }
+    }
+  }
 }
 
 // Reading, hashing and sending take the processor from clients, and most of their bursts are short. What has
@@ -156,6 +178,7 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
       if (!checked) pieces = fail(checked.error());
     }
     if (!pieces) {  // repair looks after it
+      unreadable_[id] = background_.env.now() + kUnreadableFor;
       log::debug("tier", "a segment cannot be read now, and is stored later",
                  {log::kv("segment", id), log::kv("error", pieces.error().to_string())});
       continue;

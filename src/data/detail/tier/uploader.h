@@ -3,7 +3,9 @@
 
 #include <map>
 
+#include "data/detail/background/queues.h"
 #include "data/detail/tier/cold_store.h"
+#include "meta/tier_policy.h"
 
 namespace claudefs::data {
 
@@ -30,19 +32,28 @@ class Uploader {
   static constexpr std::size_t kAtOnce = 2;  // objects, over all shards of this node
   struct Figures {
     u64 stored = 0, away = 0, unstored = 0;  // bytes of segments
-    std::set<BlobId> blobs;
+    u64 blobs = 0;
     Hlc began{};
     runtime::Instant scanned{};  // the same time, by the monotonic clock
     Hlc oldest_unstored{~u64{0}};
     Hlc oldest_open{~u64{0}};
   };
-  runtime::Task<std::vector<Batch>> choose(ShardId shard);
+  struct Round {
+    Figures figures;
+    std::vector<SegmentRecord> segments;
+    std::size_t skipped = 0;  // of volumes that upload only unused data
+  };
+  // `tiered_at`: when the volumes that upload only unused data are due.
+  runtime::Task<std::vector<Batch>> choose(ShardId shard, runtime::Instant* tiered_at);
+  runtime::Task<void> choose_of(const SegmentQueues* queues, VolumeId volume, meta::TierPolicy policy,
+                                Round* round);
   runtime::Task<void> wait_for_turn(ShardId shard, Hlc granted, u64 length);
 
   Background& background_;
   const ColdStore& store_;
   runtime::Semaphore permits_;
   std::map<ShardId, Figures> figures_;
+  RetryTimes<SegmentId> unreadable_;  // they do not count towards a round's limit, or they could fill it
 };
 
 }  // namespace claudefs::data

@@ -1,0 +1,78 @@
+#include "data/detail/background/queues.h"
+
+#include <algorithm>
+
+#include "meta/level.h"
+#include "runtime/rounds.h"
+
+namespace claudefs::data {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+// Pages begin small, because an idle task only peeks at its queue.
+constexpr std::size_t kQueuePageMin = 8;
+constexpr std::size_t kQueuePageMax = 256;
+constexpr runtime::Duration kQueuePagePause = 5ms;
+constexpr runtime::Duration kFallbackPause = 80ms;  // several tasks scan at once
+constexpr runtime::Duration kIndexerRound = 2s;
+constexpr runtime::Duration kIndexerPause = 20ms;
+
+Task<std::optional<SegmentQueues>> SegmentQueues::open(Background* background, ShardId shard) {
+  SegmentQueues queues(background, shard);
+  if (queues.state() == nullptr || background->stopping) co_return std::nullopt;
+  queues.head_ = queues.state()->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead());
+  if (queues.head_.is_complete()) co_return std::move(queues);
+  queues.memory_ = std::make_unique<MemorySegmentIndex>();
+  SegmentWalk walk(*background, shard);
+  while (co_await walk.next()) {
+    for (const SegmentRecord& record : walk.segments) queues.memory_->add(*queues.state(), record);
+    if (!walk.saw_all()) co_await background->env.executor().sleep(kFallbackPause);
+  }
+  if (!walk.saw_all() || queues.state() == nullptr) co_return std::nullopt;
+  queues.head_ = queues.memory_->head();
+  co_return std::move(queues);
+}
+
+Task<bool> QueueWalk::next() {
+  if (next_.empty()) co_return false;
+  Background& background = queues_.background();
+  if (rows_read_ >= kQueuePageMax) co_await background.env.executor().sleep(kQueuePagePause);
+  const meta::ReadContext* state = queues_.state();
+  failed_ = state == nullptr || background.stopping;
+  if (failed_) co_return false;
+  const std::size_t page = std::clamp(rows_read_, kQueuePageMin, kQueuePageMax);
+  std::vector<SegmentId> ids;
+  queues_.rows()->scan(prefix_, std::exchange(next_, {}), [&](std::string_view key, std::string_view) {
+    if (!end_.empty() && key >= end_) return false;
+    if (ids.size() == page)
+      next_ = key;
+    else
+      ids.push_back(segment_in_queue(key));
+    return next_.empty();
+  });
+  rows_read_ += ids.size();
+  segments.clear();
+  for (const SegmentId id : ids)
+    if (auto record = state->load<SegmentRecord>(segment_key(id))) segments.push_back(std::move(*record));
+  co_return !ids.empty();
+}
+
+bool SegmentIndexer::has_work(ShardId shard) const {
+  const meta::ReadContext* state = background_.state(shard);
+  return state != nullptr && !background_.stopping &&
+         !state->load<SegmentIndexHead>(kIndexHeadKey).value_or(SegmentIndexHead()).is_complete() &&
+         meta::level_of(*state) >= 3;
+}
+
+// This never ends, because a restore from an older backup replaces the shard's rows.
+Task<void> SegmentIndexer::run(ShardId shard) {
+  runtime::Executor& executor = background_.env.executor();
+  while (!background_.stopping) {
+    while (has_work(shard) && co_await background_.router.call(shard, IndexSegments()).result())
+      co_await executor.sleep(kIndexerPause);
+    co_await runtime::sleep_until_round(executor, kIndexerRound);
+  }
+}
+
+}  // namespace claudefs::data

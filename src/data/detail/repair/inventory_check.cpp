@@ -1,0 +1,261 @@
+#include "data/detail/repair/inventory_check.h"
+
+#include <algorithm>
+#include <functional>
+#include <ranges>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "data/detail/background/queues.h"
+#include "data/detail/index/promises.h"
+#include "data/detail/index/wanted.h"
+#include "data/messages.h"
+#include "runtime/rounds.h"
+
+namespace claudefs::data {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr runtime::Duration kInventoryRound = 1500ms;
+constexpr runtime::Duration kAuditEvery = 5min;
+// A strip that was moved to a node before it lost its disk may enter the table after the node is back.
+constexpr runtime::Duration kCheckAgainAfter = 30s;
+constexpr runtime::Duration kClocksDiffer = 1s;  // status warns of more
+// A check pauses while so many losses wait for repair. That bounds memory when a node returns empty.
+constexpr std::size_t kLossesMax = 65536;
+
+namespace {
+struct HolderAnswer {
+  NodeId node{};
+  std::optional<std::vector<u8>> held;  // nothing: no answer
+};
+Task<HolderAnswer> ask_holder(Nodes* nodes, NodeId node, ShardHolds message) {
+  const std::size_t count = message.keys.size();
+  auto reply = co_await nodes->call(node, std::move(message), 10s).result();
+  HolderAnswer answer{node, std::nullopt};
+  if (reply && reply->message.held.size() == count) answer.held = std::move(reply->message.held);
+  co_return answer;
+}
+}  // namespace
+
+bool needs_protection(const SegmentRecord& record) {
+  if (record.live_bytes <= 0 &&
+      CFS_MUTANT(data_repair_waits_for_references,
+                 "data: a segment is not repaired while its references are on their way"))
+    return false;
+  return record.state == SegmentState::sealed && record.may_be_needed();
+}
+
+Task<void> InventoryCheck::run() {
+  runtime::Env& env = background_.env;
+  runtime::Instant audit_at = env.now() + kAuditEvery;
+  while (!background_.stopping) {
+    co_await round();
+    if (env.now() >= audit_at) {
+      audit_at = env.now() + kAuditEvery;
+      co_await audit();
+    }
+    co_await runtime::sleep_until_round(env.executor(), kInventoryRound);
+  }
+}
+
+void InventoryCheck::summarize(const StorageSummary& op, StorageSummaryReply& reply) const {
+  for (std::size_t i = 0; i < op.up.size() && i < op.incarnations.size(); ++i) {
+    const auto known = checked_.find(op.up[i]);
+    if (known == checked_.end() || known->second.incarnation != op.incarnations[i] ||
+        std::ranges::count(doubts_, op.up[i], &std::pair<SegmentId, NodeId>::second) != 0)
+      reply.unchecked.push_back(op.up[i]);
+  }
+}
+
+std::optional<SegmentRecord> InventoryCheck::load(SegmentId segment) const {
+  const meta::ReadContext* state = background_.state(shard_);
+  return state == nullptr ? std::nullopt : state->load<SegmentRecord>(segment_key(segment));
+}
+
+Task<void> InventoryCheck::round() {
+  review_losses();
+  co_await check_pending();
+  const Starts starts = background_.watch.incarnations();
+  const std::set<NodeId> due = nodes_due(starts);
+  if (due.empty() && doubts_.empty()) co_return;
+  watch_open_segments(starts, !due.empty());
+  if (due.empty()) co_return;
+  std::map<NodeId, NodeCheck> checks;
+  for (const NodeId node : due) {
+    NodeCheck& check = checks[node] = {starts.at(node), background_.watch.seen_starting(node)};
+    const auto known = checked_.find(node);
+    if (known == checked_.end() || known->second.started != check.started)
+      check.again = background_.env.now() + kCheckAgainAfter;
+  }
+  const std::set<NodeId> answered = co_await check_table(due);
+  for (const auto& [node, check] : checks)
+    if (answered.contains(node))
+      checked_[node] = check;
+    else
+      checked_.erase(node);
+}
+
+std::set<NodeId> InventoryCheck::nodes_due(const Starts& starts) const {
+  std::set<NodeId> due;
+  for (const NodeId node : starts | std::views::keys) {
+    const auto known = checked_.find(node);
+    if (known == checked_.end() || known->second.started != background_.watch.seen_starting(node) ||
+        (known->second.again && *known->second.again <= background_.env.now()))
+      due.insert(node);
+  }
+  return due;
+}
+
+// Some strips of an open segment may be written already, and a check of the table does not see them.
+void InventoryCheck::watch_open_segments(const Starts& starts, bool checks_nodes) {
+  const meta::ReadContext* state = background_.state(shard_);
+  if (state == nullptr) return;
+  std::vector<SegmentId> open;
+  state->scan(kOpenSegmentPrefix, kOpenSegmentPrefix, [&](std::string_view key, std::string_view) {
+    if (const auto id = parse_segment_key(key)) open.push_back(*id);
+    return true;
+  });
+  std::set<std::pair<SegmentId, NodeId>> doubts;
+  for (const SegmentId id : open) {
+    if (checks_nodes && !CFS_MUTANT(data_repair_trusts_late_seal,
+                                    "data: shards that enter the table after a check count as there"))
+      pending_.insert(id);
+    const SegmentRecord record = load(id).value_or(SegmentRecord());
+    for (const NodeId node : record.journals)
+      if (is_in_doubt(record, node, starts)) doubts.emplace(id, node);
+  }
+  // A segment that was sealed a moment ago stays in doubt until its strips have been checked.
+  for (const auto& doubt : doubts_)
+    if (pending_.contains(doubt.first) && !std::ranges::binary_search(open, doubt.first))
+      doubts.insert(doubt);
+  doubts_ = std::move(doubts);
+}
+
+bool InventoryCheck::is_in_doubt(const SegmentRecord& open, NodeId journal, const Starts& starts) const {
+  // With a journal down the segment counts as weak anyway, and may stay open for long.
+  if (!std::ranges::all_of(open.journals, [&](NodeId node) { return starts.contains(node); }) ||
+      CFS_MUTANT(data_restarted_journal_trusted,
+                 "data: a node that came back empty counts as a journal's copy"))
+    return false;
+  // A segment that is younger than the node's start has lost nothing. So a mere change of the leader raises
+  // no doubt.
+  const runtime::Duration runs = background_.env.now() - background_.watch.seen_starting(journal);
+  if (later(open.granted, runs) > later(background_.wall(), kClocksDiffer)) return false;
+  const auto known = checked_.find(journal);
+  return known == checked_.end() || known->second.incarnation != starts.at(journal) ||
+         doubts_.contains({open.id, journal});
+}
+
+// Forgets the losses of deleted segments. If another task has moved a strip, the loss may remain.
+void InventoryCheck::review_losses() {
+  std::vector<std::pair<SegmentId, u32>> page;
+  const auto& all = losses_.all();
+  for (auto at = all.upper_bound(reviewed_); at != all.end() && page.size() < kSegmentsPerRound; ++at)
+    page.emplace_back(at->first, at->second.generation);
+  reviewed_ = page.size() < kSegmentsPerRound ? SegmentId{} : page.back().first;
+  for (const auto& [segment, generation] : page) {
+    const std::optional<SegmentRecord> record = load(segment);
+    if (!record || !needs_protection(*record))
+      losses_.forget(segment);
+    else if (record->generation != generation)
+      pending_.insert(segment);
+  }
+}
+
+Task<void> InventoryCheck::check_pending() {
+  std::vector<SegmentRecord> records;
+  std::erase_if(pending_, [&](SegmentId segment) {
+    if (records.size() == kSegmentsPerRound) return false;
+    std::optional<SegmentRecord> record = load(segment);
+    if (record && record->state == SegmentState::open) return false;
+    if (record && needs_protection(*record)) records.push_back(std::move(*record));
+    return true;
+  });
+  if (!records.empty()) co_await check(std::move(records));
+}
+
+// Returns the nodes that answered for the whole table.
+Task<std::set<NodeId>> InventoryCheck::check_table(std::set<NodeId> nodes) {
+  SegmentWalk walk(background_, shard_);
+  while (!nodes.empty() && co_await walk.next()) {
+    std::erase_if(walk.segments, std::not_fn(needs_protection));
+    for (const NodeId node : co_await ask_holders(std::move(walk.segments), nodes)) nodes.erase(node);
+    while (losses_.all().size() >= kLossesMax + retry_.size() && !background_.stopping) {
+      co_await runtime::sleep_until_round(background_.env.executor(), kInventoryRound);
+      review_losses();
+      co_await check_pending();
+    }
+  }
+  if (!walk.saw_all()) nodes.clear();
+  co_return nodes;
+}
+
+// One page at a time, so that an idle cluster reads the same number of rows at any size.
+Task<void> InventoryCheck::audit() {
+  const meta::ReadContext* state = background_.state(shard_);
+  if (state == nullptr) co_return;
+  std::vector<SegmentRecord> records = load_segments(*state, audited_, kSegmentsPerRound);
+  audited_ = records.size() < kSegmentsPerRound ? SegmentId{} : records.back().id;
+  if (std::ranges::any_of(records,
+                          [state](const SegmentRecord& record) { return index_misses(*state, record); })) {
+    log::error("data", "the segment index is wrong, and is built again", {log::kv("shard", shard_)});
+    (void)co_await background_.router.call(shard_, IndexSegments{.discard = true}).result();
+  }
+  std::erase_if(records, std::not_fn(needs_protection));
+  co_await check(std::move(records));
+}
+
+Task<void> InventoryCheck::check(std::vector<SegmentRecord> records) {
+  std::set<NodeId> up;
+  for (const NodeId node : background_.watch.incarnations() | std::views::keys) up.insert(node);
+  for (const NodeId node : co_await ask_holders(std::move(records), std::move(up))) checked_.erase(node);
+}
+
+// Returns those of `nodes` that did not answer. What was known of their strips, and of other nodes', stays.
+Task<std::set<NodeId>> InventoryCheck::ask_holders(std::vector<SegmentRecord> records,
+                                                   std::set<NodeId> nodes) {
+  std::map<NodeId, ShardHolds> requests;
+  std::map<NodeId, std::vector<std::pair<std::size_t, unsigned>>> places;  // record and strip, as asked
+  for (std::size_t r = 0; r < records.size(); ++r)
+    for (unsigned i = 0; i < records[r].nodes.size(); ++i)
+      if (const NodeId node = records[r].nodes[i]; nodes.contains(node)) {
+        requests[node].keys.push_back(records[r].key_of(i));
+        places[node].emplace_back(r, i);
+      }
+  std::vector<Task<HolderAnswer>> calls;
+  calls.reserve(requests.size());
+  for (auto& [node, request] : requests)
+    calls.push_back(ask_holder(&background_.nodes, node, std::move(request)));
+  std::set<NodeId> silent;
+  std::vector<ShardMask> held(records.size()), absent(records.size());
+  for (const HolderAnswer& answer :
+       co_await runtime::join_all(background_.env.executor(), std::move(calls))) {
+    if (!answer.held) silent.insert(answer.node);
+    if (!answer.held || CFS_MUTANT(data_repair_skips_missing, "data: lost shards are never noticed"))
+      continue;
+    for (std::size_t n = 0; n < answer.held->size(); ++n) {
+      const auto [r, i] = places[answer.node][n];
+      ((*answer.held)[n] != 0 ? held : absent)[r] |= ShardMask{1} << i;
+    }
+  }
+  for (std::size_t r = 0; r < records.size(); ++r) {
+    const SegmentRecord& record = records[r];
+    const ShardMask lies = losses_.lies(record);
+    const ShardMask lost = (losses_.lost(record) & ~held[r]) | absent[r] | lies;
+    if (lost == 0 && !losses_.all().contains(record.id)) continue;
+    // A strip of a segment that has moved meanwhile may be rightly gone, and the loss may be of a holder that
+    // was not asked.
+    const std::optional<SegmentRecord> now = load(record.id);
+    if (!now || now->generation != record.generation || now->state != SegmentState::sealed) {
+      pending_.insert(record.id);
+      continue;
+    }
+    if (losses_.all().contains(record.id) && losses_.lost(record) == 0) pending_.insert(record.id);
+    losses_.set(record, lost, lies, wanted_of(*background_.state(shard_), record.id));
+  }
+  co_return silent;
+}
+
+}  // namespace claudefs::data
