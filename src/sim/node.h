@@ -37,6 +37,8 @@ class Node final : public runtime::Env {
   const std::string& name() const { return name_; }
   u64 index() const { return index_; }
   bool is_up() const { return up_; }
+  u64 messages_sent() const { return messages_sent_; }  // writes to connections
+  void count_message() { ++messages_sent_; }
 
   void crash();
   // Like crash(), but only the process ends. The next one sees what was not flushed, and a crash may still
@@ -107,6 +109,7 @@ class Node final : public runtime::Env {
   World& world_;
   std::string name_;
   u64 index_;
+  u64 messages_sent_ = 0;
   bool up_ = true;
   u32 slowness_ = 1;
   runtime::Instant paused_until_{};

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "simulator/scale_run.h"
 
 namespace claudefs::simtool {
 
@@ -47,6 +48,8 @@ struct DamageOptions {
   bool logs = false, json = false;
 };
 int damage_command(const DamageOptions& options);
+
+int scale_command(const simulator::ScaleOptions& options, bool json);
 
 struct KillOptions {
   std::vector<std::string> names;

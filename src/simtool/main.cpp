@@ -96,6 +96,15 @@ int main(int argc, char** argv) {
   damage->add_option("--mutant", damage_options.mutant, "Switch this seeded bug on");
   damage->add_flag("--json", damage_options.json, "Print the table as JSON");
 
+  simulator::ScaleOptions scale_options;
+  bool scale_json = false;
+  CLI::App* scale =
+      app.add_subcommand("scale", "Count the messages of a large cluster, idle and for each file");
+  scale->add_option("--servers", scale_options.servers, "(default 3)")->check(CLI::Range(1, 200));
+  scale->add_option("--clients", scale_options.clients, "(default 10)")->check(CLI::Range(1, 2000));
+  scale->add_option("--shards", scale_options.shards, "(default 256)")->check(CLI::Range(1, 1024));
+  scale->add_flag("--json", scale_json, "Print the figures as JSON");
+
   CLI::App* mutants = app.add_subcommand("mutants", "The seeded bugs of this build");
   mutants->require_subcommand(1);
   CLI::App* list = mutants->add_subcommand("list", "Name them");
@@ -122,6 +131,7 @@ int main(int argc, char** argv) {
   if (run->parsed()) return simtool::run_command(run_options);
   if (crashes->parsed()) return simtool::crash_command(crash_options);
   if (damage->parsed()) return simtool::damage_command(damage_options);
+  if (scale->parsed()) return simtool::scale_command(scale_options, scale_json);
   if (list->parsed()) return simtool::list_mutants();
   if (kill->parsed()) return simtool::kill_mutants(kill_options);
   return simtool::show_probes(probe_options);

@@ -28,6 +28,8 @@ constexpr runtime::Duration kReduceAfter = 3s;    // short, so that chunks becom
 // Small, because there is little data: shards must still move to new servers.
 constexpr double kBalanceTolerance = 0.0005;
 
+bool has_bit(u32 set, u32 number) { return number < 32 && (set >> number & 1) != 0; }
+
 std::string rack_of(const ClusterOptions& options, u32 server) {
   return options.racks == 0 ? "" : fmt::format("rack{}", server % options.racks);
 }
@@ -66,7 +68,7 @@ Server& Cluster::add_machine() {
   Server& server = *servers_.back();
   server.number = static_cast<u32>(servers_.size() - 1);
   server.machine = &world_.add_node(fmt::format("server{}", servers_.size()));
-  if ((options_.older_servers >> server.number & 1) != 0) server.reads = 1;
+  if (has_bit(options_.older_servers, server.number)) server.reads = 1;
   return server;
 }
 
@@ -154,7 +156,7 @@ store::DeviceDirectories Cluster::directories(const Server& server) const {
   const std::vector<std::string> files = server.machine->file_names();
   const bool is_directory = std::ranges::any_of(
       files, [](const std::string& name) { return name.starts_with(std::string(kDataDirectory) + "/"); });
-  const bool wants_device = options_.fast_devices && (options_.raw_servers >> server.number & 1) != 0;
+  const bool wants_device = options_.fast_devices && has_bit(options_.raw_servers, server.number);
   for (u32 disk = 2; disk <= options_.data_disks; ++disk)
     out.more.emplace_back(fmt::format("{}{}", kDataDirectory, disk));
   out.raw_data = server.machine->file_identity(kDataDirectory) != nullptr;
@@ -274,7 +276,7 @@ void Cluster::start_client(Client& client, std::function<void(Client&)> on_ready
   client::ClusterMount::Settings settings =
       mount_settings(options_.second_volume ? kSecondVolume : meta::kDefaultVolumeName, names_of(client));
   settings.connect_within = 10min;
-  if ((options_.disk_caches >> client.number & 1) != 0)
+  if (has_bit(options_.disk_caches, client.number))
     client.disk_cache =
         data::DiskCache::create(*client.machine, {.path = "cache", .bytes = 16_MiB, .slot_bytes = 4_MiB});
   settings.chunks.disk = client.disk_cache.get();

@@ -53,6 +53,7 @@ Task<Result<void>> SimConnection::write(int side, std::vector<Buffer> pieces) {
   const std::shared_ptr<SimConnection> self = shared_from_this();
   End& end = ends_[side];
   End& peer = ends_[1 - side];
+  end.node.count_message();
   for (const Buffer& piece : pieces) {
     for (std::size_t at = 0; at < piece.size();) {
       while (!end.closed && !end.lost && peer.unread_or_under_way >= kWindow) co_await end.has_room.wait();
