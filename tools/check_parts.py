@@ -86,6 +86,10 @@ FULL = [
         f"env -u CLAUDEFS_LAB {CLUSTER} --package build/package/*.deb --gate",
         f"{CLUSTER} --package build/package/*.deb main_job",
     ], needs=["setup"]),
+    Part("shards", "the gate's scenarios with 256 metadata shards, as installed; a large simulated cluster", [
+        f"CLAUDEFS_PLAYGROUND_SHARDS=256 env -u CLAUDEFS_LAB {CLUSTER} --gate",
+        f"{SIM} scale --servers 30 --clients 100",
+    ], needs=["build", "build-tests"]),
     Part("seeds", "the simulator and the consensus search, from fresh seeds", [
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",

@@ -14,6 +14,8 @@
 
 namespace claudefs::app {
 
+inline constexpr u16 kDefaultShards = 256;  // of installations and playgrounds alike
+
 inline constexpr const char* kClusterFile = "/etc/claudefs/cluster.toml";
 
 // False for users who have to ask the process behind a mount instead. Only the file's usual place can be

@@ -27,6 +27,8 @@ void collect_shard_sums(const StatusReport& status, admin::MetricSet& set) {
   const data::StorageSummaryReply& storage = status.storage;
   gauge("claudefs_cluster_at_risk_bytes", "Data that one more failure would lose, or that is unreadable now.",
         storage.at_risk);
+  gauge("claudefs_cluster_failures_survived", "Nodes that may fail now with all files still readable.",
+        static_cast<u64>(std::max<i64>(failures_survived(status).all(), 0)));
   gauge("claudefs_cluster_degraded_bytes", "Data with reduced redundancy that still survives a failure.",
         storage.degraded);
   gauge("claudefs_cluster_unreadable_segments", "Segments with too few good shards.",

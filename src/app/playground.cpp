@@ -118,6 +118,7 @@ Result<Playground> Playground::open(const std::string& directory) {
   out.options_.fast_bytes = state.value("fast_size", u64{0});
   out.options_.reduce_minutes = state.value("reduce_minutes", PlaygroundOptions().reduce_minutes);
   TRY_ASSIGN(out.spec_, load_cluster_file(directory + "/cluster.toml"));
+  out.options_.shards = out.spec_.shards;
   out.options_.trash_hours = out.spec_.trash_hours;
   return out;
 }
@@ -137,7 +138,8 @@ Result<Playground> Playground::open_or_create(const PlaygroundOptions& options) 
   for (unsigned n = 1; n <= options.nodes; ++n)
     nodes.push_back(
         {NodeId{static_cast<u16>(n)}, fmt::format("127.0.0.1:{}", port + static_cast<int>(n) - 1)});
-  TRY_ASSIGN(const cluster::ClusterSpec spec, make_cluster("playground", nodes, 16, options.trash_hours));
+  TRY_ASSIGN(const cluster::ClusterSpec spec,
+             make_cluster("playground", nodes, options.shards, options.trash_hours));
   TRY(write_file(options.directory + "/cluster.toml", cluster::format_spec(spec), 0600));
   TRY(save(options));
   TRY_ASSIGN(Playground made, open(options.directory));

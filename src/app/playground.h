@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "app/cluster_access.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "cluster/spec.h"
@@ -22,6 +23,7 @@ struct PlaygroundOptions {
   u64 size_bytes = 0;             // per node
   u64 fast_bytes = 0;             // size of the fast device of each node; 0: there is none
   unsigned trash_hours = 24;      // used only at creation, when it is written to the cluster file
+  u16 shards = kDefaultShards;    // likewise
   unsigned reduce_minutes = 60;   // of its servers
   std::optional<int> first_port;  // used only at creation; none: the directory's name decides
 };

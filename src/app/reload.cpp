@@ -9,9 +9,9 @@
 namespace claudefs::app {
 namespace {
 
-const std::set<std::string> kTakenWhileRunning = {"log-level",   "scrub-days",        "reduce-minutes",
-                                                  "metrics",     "metrics-tls",       "metrics-certificate",
-                                                  "metrics-key", "metrics-token-file"};
+const std::set<std::string> kTakenWhileRunning = {"log-level",   "scrub-days",         "reduce-minutes",
+                                                  "metrics",     "metrics-tls",        "metrics-certificate",
+                                                  "metrics-key", "metrics-token-file", "repair-rate"};
 // They serve to join a cluster, which this node has done.
 const std::set<std::string> kOnlyToJoin = {"join", "token", "address", "rack"};
 
@@ -25,6 +25,7 @@ runtime::Task<Result<void>> reload(runtime::Env& env, ServerOptions& options, no
   co_await page.apply(now.metrics);  // first, because only this can fail
   set_log_level(now.log_level);
   node.data().set_pace(scrub_every(now), reduce_after(now));
+  node.data().set_repair_rate(now.repair_rate);
   const OptionChanges changes = compare_options(options.texts, now.texts);
   log::info("server", "the options were read again",
             {log::kv("changed", changes.taken.empty() ? "nothing" : changes.taken)});

@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include <fmt/format.h>
+#include <filesystem>
 
 #include "admin/activity.h"
 #include "admin/describe.h"
@@ -11,6 +12,7 @@
 #include "app/peers_file.h"
 #include "app/process.h"
 #include "app/reload.h"
+#include "app/server_budgets.h"
 #include "app/server_metrics.h"
 #include "base/log.h"
 #include "cluster/address.h"
@@ -22,9 +24,13 @@
 namespace claudefs::app {
 namespace {
 
+// `size_limit` 0: the node may use the whole disk.
 runtime::Task<Result<std::unique_ptr<store::Kv>>> make_rocks(runtime::Env& env, std::string directory,
-                                                             store::RocksOptions options) {
-  co_return store::open_rocks(env, directory, options);
+                                                             u64 size_limit, u64 cache_bytes) {
+  Hardware hardware = probe_hardware();
+  hardware.metadata_disk = (co_await env.disk().space(std::filesystem::path(directory).parent_path())).total;
+  if (size_limit != 0) hardware.metadata_disk = std::min(hardware.metadata_disk, size_limit);
+  co_return store::open_rocks(env, directory, rocks_budget(hardware, cache_bytes));
 }
 
 runtime::Task<Result<std::unique_ptr<store::Kv>>> read_rocks(runtime::Env& env, std::string directory) {
@@ -54,10 +60,10 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   out.fast_bytes = options.fast_bytes;
   out.scrub_every = scrub_every(options);
   out.reduce_after = reduce_after(options);
-  store::RocksOptions rocks;
-  rocks.cache_bytes = options.cache_bytes;
-  out.open_kv = [rocks](runtime::Env& env, std::string directory) {
-    return make_rocks(env, std::move(directory), rocks);
+  out.repair_rate = options.repair_rate;
+  out.open_kv = [size = options.directories.has_fast() ? options.fast_bytes : options.size_bytes,
+                 cache = options.cache_bytes](runtime::Env& env, std::string directory) {
+    return make_rocks(env, std::move(directory), size, cache);
   };
   out.open_kv_read_only = read_rocks;
   out.open_http = runtime::Http::create;
@@ -195,7 +201,8 @@ runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOp
   const std::string report = co_await node::accept_data_loss(reactor.env(), settings);
   fmt::print(
       "The loss is accepted, and recorded in {}.\nStart the server without --accept-data-loss, remount all "
-      "clients, and run `claudefs fsck`.\n",
+      "clients, and run `claudefs fsck --repair`.\nFiles that changed shortly before the damage may have "
+      "their older content.\n",
       report);
   co_return Result<void>();
 }

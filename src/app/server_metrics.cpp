@@ -1,6 +1,7 @@
 #include "app/server_metrics.h"
 
 #include "app/process.h"
+#include "store/inspect.h"
 
 namespace claudefs::app {
 
@@ -34,6 +35,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   const auto counter = [&set](const char* name, const char* help, u64 value) {
     set.add(MetricKind::counter, name, help, static_cast<double>(value));
   };
+  counter("claudefs_metadata_rows_read_total", "Rows read from the metadata store, past the row cache.",
+          store::rocks_rows_read());
   const data::DataFigures figures = node.data().figures();
   counter("claudefs_reclaimed_bytes_total", "Bytes of segments that this node, as their leader, gave back.",
           figures.reclaimed_bytes);

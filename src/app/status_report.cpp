@@ -59,6 +59,8 @@ void add_figures(StatusReport& report, const ShardFigures& more) {
   s.full += more.storage.full;
   s.degraded += more.storage.degraded;
   s.at_risk += more.storage.at_risk;
+  if (const std::optional<i64> survived = more.storage.failures_survived)
+    s.failures_survived = std::min(s.failures_survived.value_or(*survived), *survived);
   s.segments += more.storage.segments;
   s.chunks += more.storage.chunks;
   s.missing_shards += more.storage.missing_shards;
@@ -215,6 +217,27 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
     report.racks[i].lost_bytes = report.storage.lost_with_racks[i];
   judge(report);
   co_return report;
+}
+
+FailuresSurvived failures_survived(const StatusReport& report) {
+  const data::StorageSummaryReply& storage = report.storage;
+  const auto counts = [&](NodeId id) {
+    const cluster::NodeView* node = report.map.find(id);
+    return node != nullptr && node->state == cluster::NodeState::up && node->stats.disk_fault.empty() &&
+           std::ranges::count(storage.behind, id) == 0;
+  };
+  FailuresSurvived out{static_cast<i64>(report.map.nodes.size()), storage.failures_survived};
+  for (const cluster::ShardView& shard : report.map.shards) {
+    const auto majority = static_cast<i64>(shard.replicas.size() / 2 + 1);
+    out.metadata =
+        std::min(out.metadata, static_cast<i64>(std::ranges::count_if(shard.replicas, counts)) - majority);
+  }
+  // A replica that does not count may still vote, so only a missing leader proves an outage.
+  out.metadata =
+      report.shards_without_leader != 0 ? std::min<i64>(out.metadata, -1) : std::max<i64>(out.metadata, 0);
+  // Leaders of earlier releases report only bytes.
+  if (storage.at_risk != 0) out.data = std::min<i64>(out.data.value_or(0), 0);
+  return out;
 }
 
 std::string tls_setting(const StatusReport& report) {

@@ -49,6 +49,13 @@ struct StatusReport {
 
 runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& rpc, cluster::Router& router);
 std::string tls_setting(const StatusReport& report);  // that of the least strict node
+// How many more nodes may fail, whichever they are, with all files still readable. Negative: some are not.
+struct FailuresSurvived {
+  i64 metadata = 0;
+  std::optional<i64> data;  // nothing: there is none on flash
+  i64 all() const { return std::min(metadata, data.value_or(metadata)); }
+};
+FailuresSurvived failures_survived(const StatusReport& report);
 std::string status_text(const StatusReport& report);
 nlohmann::json status_json(const StatusReport& report);
 

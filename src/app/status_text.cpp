@@ -103,6 +103,16 @@ nlohmann::json clock_json(const StatusReport& report, std::size_t node) {
   return static_cast<double>(*clocks[node]) / 1000;
 }
 
+std::string survival_text(const StatusReport& report) {
+  const FailuresSurvived survived = failures_survived(report);
+  if (survived.all() < 0) return "survives: no failure; some files are unavailable now\n";
+  std::string out =
+      fmt::format("survives: {} more failed node{}", survived.all(), survived.all() == 1 ? "" : "s");
+  if (survived.data && *survived.data != survived.metadata)
+    out += fmt::format(" (metadata {}, data {})", survived.metadata, *survived.data);
+  return out + (report.storage.unchecked.empty() ? "\n" : ", if the nodes being checked are intact\n");
+}
+
 }  // namespace
 
 std::string status_text(const StatusReport& report) {
@@ -120,6 +130,7 @@ std::string status_text(const StatusReport& report) {
   out += devices_text(report);
   out += fmt::format("\nredundancy: full {}, degraded {}, at risk {}\n", format_size(report.storage.full),
                      format_size(report.storage.degraded), format_size(report.storage.at_risk));
+  out += survival_text(report);
   const data::Layout layout = data::policy_layout(report.map.nodes.size() - report.map.draining.size());
   out += fmt::format("layout: {}+{} by the number of nodes", layout.data_shards, layout.parity_shards);
   for (const auto& [volume, redundancy] : report.redundancy)
@@ -216,6 +227,7 @@ nlohmann::json status_json(const StatusReport& report) {
            {{"full", report.storage.full},
             {"degraded", report.storage.degraded},
             {"at_risk", report.storage.at_risk},
+            {"failures_survived", failures_survived(report).all()},
             {"volumes", report.redundancy},
             {"racks", racks},
             {"missing_shards", report.storage.missing_shards},

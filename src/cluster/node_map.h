@@ -46,10 +46,11 @@ struct NodeMap {
     static auto fields(auto& self) { return std::tie(self.client, self.until); }
   };
   std::vector<Revoked> revoked;
+  u8 metadata_replicas = kDefaultReplicas;  // of each shard; another number needs level 3
   bool operator==(const NodeMap&) const = default;
   static auto fields(auto& self) {
     return std::tie(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
-                    self.tls_only, self.revoked, self.maintenance);
+                    self.tls_only, self.revoked, self.maintenance, self.metadata_replicas);
   }
   const NodeEntry* find(NodeId id) const;
   bool drains(NodeId id) const;

@@ -348,15 +348,15 @@ std::string listen_address(const std::string& wanted, const std::string& own) {
   return means_own ? own : wanted;
 }
 
-std::vector<NodeId> replicas_of(std::vector<NodeId> nodes, ShardId shard, const Racks& racks) {
-  constexpr std::size_t kReplicas = 3;
+std::vector<NodeId> replicas_of(std::vector<NodeId> nodes, ShardId shard, const Racks& racks,
+                                std::size_t count) {
   const u64 seed = mix(u64{shard.value} + 1);
   std::sort(nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) {
     const u64 score_a = mix(seed ^ a.value);
     const u64 score_b = mix(seed ^ b.value);
     return score_a != score_b ? score_a > score_b : a < b;
   });
-  return spread_over_racks(nodes, std::min(nodes.size(), kReplicas), racks);
+  return spread_over_racks(nodes, std::min(nodes.size(), count), racks);
 }
 
 }  // namespace claudefs::cluster

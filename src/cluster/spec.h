@@ -38,8 +38,10 @@ Result<ClusterSpec> parse_spec(std::string_view toml);
 std::string format_spec(const ClusterSpec& spec);
 // Checks that the address is host:port. The error says what is wrong with it.
 Result<void> check_address(std::string_view address);
-// Chooses the nodes that hold a shard: min(3, nodes) of `nodes` by rendezvous hashing, in as many racks as
+inline constexpr u8 kDefaultReplicas = 3;
+// Chooses the nodes that hold a shard: up to `count` of `nodes` by rendezvous hashing, in as many racks as
 // possible.
-std::vector<NodeId> replicas_of(std::vector<NodeId> nodes, ShardId shard, const Racks& racks = {});
+std::vector<NodeId> replicas_of(std::vector<NodeId> nodes, ShardId shard, const Racks& racks = {},
+                                std::size_t count = kDefaultReplicas);
 
 }  // namespace claudefs::cluster

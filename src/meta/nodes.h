@@ -21,6 +21,17 @@ struct AddNode {
   std::string rack;
   static auto fields(auto& self) { return std::tie(self.address, self.rack); }
 };
+// To the leader of shard 0; the shards then change their members one at a time. invalid_argument: too few
+// nodes.
+struct SetMetadataReplicas {
+  static constexpr u16 kKind = 0x01b6;
+  struct Reply {
+    u8 replicas = 0;
+    static auto fields(auto& self) { return std::tie(self.replicas); }
+  };
+  u8 replicas = 0;  // 3 or 5; 0 only asks
+  static auto fields(auto& self) { return std::tie(self.replicas); }
+};
 // Proposed by shard 0's leader. conflict: another change came first, so the epoch is not the next one.
 struct PutNodes {
   static constexpr u16 kKind = 0x01b1;

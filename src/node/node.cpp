@@ -24,6 +24,7 @@ constexpr u64 kJournalMin = 64_MiB;
 constexpr u64 kJournalMax = 2_GiB;
 constexpr u64 kRaftFileMin = 8_MiB;
 constexpr u64 kRaftFileMax = 32_MiB;
+constexpr u64 kCatchUpLogMax = 8_GiB;
 constexpr u64 kRaftFilesKept = 2;
 constexpr u64 kRaftFilesMost = kRaftFilesKept + 3;  // also the one being written, and two spares
 
@@ -197,6 +198,10 @@ runtime::Task<Result<void>> Node::start_services() {
   raft_options.log_directory = options_.directories.raft();
   raft_options.log_file_bytes = raft_file_bytes_;
   raft_options.log_keep_bytes = kRaftFilesKept * raft_file_bytes_;
+  raft_options.catch_up_log_bytes = [this] {
+    const Device home = options_.directories.has_fast() ? devices().back() : devices().front();
+    return std::min({kCatchUpLogMax, home.total / 32, home.free.value_or(0) / 4});
+  };
   raft_options.proposals_max = options_.proposals_max;
   raft_options.nodes = [nodes = nodes_] { return nodes->map().ids(); };
   raft_options.waits_for = [this] { return founding_->waits_for(); };
@@ -235,7 +240,8 @@ runtime::Task<Result<void>> Node::start_services() {
                                       options_.balance_tolerance,
                                       options_.object_store,
                                       options_.tier,
-                                      options_.spec.id};
+                                      options_.spec.id,
+                                      options_.repair_rate};
   data_ = data::NodeService::create(data_parts);
   if (options_.object_store && options_.copies.every > 0ns) {
     const CopierParts parts{
@@ -277,7 +283,7 @@ runtime::Task<Result<void>> Node::start_serving() {
   client_->call_self_by(*server_);
   co_await restore_client_rights(*kv_, *server_);
   if (!raft_->is_whole()) {
-    const bool holds_data = journal_->live_bytes() != 0 || !shards().list().empty();
+    const bool holds_data = journal_->live_bytes() != 0 || !shards().list({}, 1).empty();
     co_await founding_->start(options_.listen_for_others, holds_data);
   }
   raft_->start();

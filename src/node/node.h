@@ -35,6 +35,7 @@ struct Options {
   runtime::Duration scrub_every = data::kScrubEvery;    // how often the node reads all that it holds
   runtime::Duration reduce_after = data::kReduceAfter;  // see data/node_service.h
   double balance_tolerance = data::kBalanceTolerance;   // see data/node_service.h
+  u64 repair_rate = 0;                                  // see data/node_service.h
   meta::SplitPolicy split;
   std::size_t proposals_max = raft::HostOptions().proposals_max;  // under way in one shard; then clients wait
   // The newest format of stored data that this node reads. Tests set 1 to let it act like the first release.

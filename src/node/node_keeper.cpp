@@ -337,6 +337,27 @@ Task<Result<Buffer>> NodeKeeper::require_tls(ShardId shard, Buffer body) {
   co_return co_await edit_map(shard, [&](NodeMap& map) { map.tls_only = op.required; }).result();
 }
 
+Task<Result<Buffer>> NodeKeeper::set_replicas(ShardId shard, Buffer body) {
+  const meta::SetMetadataReplicas op = co_await wire::decode<meta::SetMetadataReplicas>(body);
+  co_await service_.barrier(shard);
+  if (op.replicas != 0) {
+    if (op.replicas != 3 && op.replicas != 5)
+      co_return fail(Errc::invalid_argument, "a metadata shard has 3 or 5 replicas");
+    if (meta::level_of(service_.machine(shard)->reader()) < 3)
+      co_return fail(Errc::unsupported, meta::kNeedsLevel);
+    const NodeMap map = current(shard);
+    const auto nodes = std::ranges::count_if(
+        map.nodes, [&](const NodeEntry& node) { return node.joined && !map.drains(node.id); });
+    if (op.replicas > map.metadata_replicas && nodes < op.replicas)
+      co_return fail(Errc::invalid_argument,
+                     fmt::format("{0} replicas need {0} nodes, and the cluster has {1}: add nodes first "
+                                 "(`claudefs node token`)",
+                                 op.replicas, nodes));
+    co_await edit_map(shard, [&](NodeMap& edited) { edited.metadata_replicas = op.replicas; });
+  }
+  co_return wire::encode(meta::SetMetadataReplicas::Reply{current(shard).metadata_replicas});
+}
+
 void register_node_keeper(meta::ShardService& service, std::shared_ptr<cluster::NodeList> nodes,
                           NodeKeeper::Sight sight) {
   const auto keeper = std::make_shared<NodeKeeper>(service, std::move(nodes), std::move(sight));
@@ -359,6 +380,10 @@ void register_node_keeper(meta::ShardService& service, std::shared_ptr<cluster::
   service.add_procedure(meta::SetClientRights::kKind,
                         [keeper](ShardId shard, cluster::RequestId, Buffer body) {
                           return keeper->set_rights(shard, std::move(body));
+                        });
+  service.add_procedure(meta::SetMetadataReplicas::kKind,
+                        [keeper](ShardId shard, cluster::RequestId, Buffer body) {
+                          return keeper->set_replicas(shard, std::move(body));
                         });
   service.add_procedure(meta::RequireTls::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
     return keeper->require_tls(shard, std::move(body));

@@ -49,7 +49,8 @@ std::vector<NodeId> ShardSpreader::wanted(ShardId shard) const {
     if (!is_given_up(node.id)) there.push_back(node.id);
   }
   if (there.size() >= kMembersLeast) joined = std::move(there);
-  return cluster::replicas_of(std::move(joined), shard, parts_.nodes->map().racks());
+  const cluster::NodeMap& map = parts_.nodes->map();
+  return cluster::replicas_of(std::move(joined), shard, map.racks(), map.metadata_replicas);
 }
 
 void ShardSpreader::note_who_is_away() {

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "meta/nodes.h"
 #include "meta/remove_node.h"
 
 namespace claudefs::simulator {
@@ -23,11 +24,15 @@ constexpr u32 kFirstGateway = 10'000'000;
 constexpr u32 kFirstNfsUser = 11'000'000;
 constexpr u32 kPowerCut = 12'000'000;
 constexpr u32 kFirstJob = 13'000'000;
+constexpr u32 kFirstReplicas = 14'000'000;
 
 runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<NodeId> members) {
   (void)co_await host->change_members(shard, std::move(members), {}, 20s).result();
 }
 runtime::Task<void> drain_node(meta::ShardService* service, meta::DrainNode op) {
+  (void)co_await service->call_op(ShardId{0}, op).result();
+}
+runtime::Task<void> set_replicas(meta::ShardService* service, meta::SetMetadataReplicas op) {
   (void)co_await service->call_op(ShardId{0}, op).result();
 }
 }  // namespace
@@ -85,6 +90,7 @@ void Chaos::begin_round(u32 round) {
   strike_often(round, "filling", kFirstFilling, plan_.fillings, &Chaos::fill_disk);
   strike_often(round, "new server", kFirstNewServer, round < plan_.new_servers ? 1 : 0, &Chaos::add_server);
   strike_often(round, "drain", kFirstDrain, plan_.new_servers != 0 ? 3 : 0, &Chaos::drain_server);
+  strike_often(round, "replicas", kFirstReplicas, plan_.replica_changes, &Chaos::change_replicas);
   strike_often(round, "visitor", kFirstVisitor, plan_.visitors, &Chaos::admit_visitor);
   strike_often(round, "gateway", kFirstGateway, plan_.gateways, &Chaos::end_gateway);
   strike_often(round, "nfs user", kFirstNfsUser, plan_.nfs_users, &Chaos::begin_nfs);
@@ -125,6 +131,16 @@ void Chaos::drain_server(sim::RandomStream random) {
     workload_.note(fmt::format("{} server {}", drain ? "DRAIN  " : "USE    ", node.number + 1));
     const meta::DrainNode op{NodeId{static_cast<u16>(node.number + 1)}, drain, false};
     return asked->scope->spawn(drain_node(&asked->node->service(), op));
+  }
+}
+
+void Chaos::change_replicas(sim::RandomStream random) {
+  const meta::SetMetadataReplicas op{random.between(0, 3) != 0 ? u8{5} : u8{3}};
+  for (const auto& asked : cluster_.servers()) {
+    if (!asked->serves()) continue;
+    cluster_.world().count_fault("replicas changed");
+    workload_.note(fmt::format("REPLICAS {}", op.replicas));
+    return asked->scope->spawn(set_replicas(&asked->node->service(), op));
   }
 }
 

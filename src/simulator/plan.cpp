@@ -96,6 +96,14 @@ Plan draw(u64 seed, bool dense) {
     plan.wrong_clock = static_cast<u32>(clocks.between(0, plan.cluster.servers - 1));
   sim::RandomStream growth(seed, "growth");
   if (growth.chance(300'000)) plan.new_servers = static_cast<u32>(growth.between(1, 2));
+  if (plan.cluster.servers >= 5)
+    plan.replica_changes = static_cast<u32>(sim::RandomStream(seed, "replicas").between(0, 2));
+  // As installed. Such runs are slow, so they are few and short.
+  if (sim::RandomStream(seed, "installed shape").chance(15'000)) {
+    plan.cluster.shards = 256;
+    plan.rounds = 1;
+    plan.round_time = std::min<runtime::Duration>(plan.round_time, 20s);
+  }
   sim::RandomStream racks(seed, "racks");
   if (racks.chance(400'000)) plan.cluster.racks = static_cast<u8>(racks.between(2, 4));
   sim::RandomStream releases(seed, "releases");

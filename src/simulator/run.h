@@ -47,11 +47,12 @@ struct Plan {
   u32 fillings = 0;                     // how often per round something else fills the victim's disk
   bool power_cut = false;               // once all servers crash, and the victim loses its log or its disk
   u32 moves = 0;                        // how often per round a metadata shard moves to other servers
-  u32 new_servers = 0;                  // servers that are added to the cluster, one per round
-  u32 gateways = 0;                     // per round that end while their clients have locks
-  u32 nfs_users = 0;                    // clients per round that use a gateway, which crashes
-  u32 jobs = 0;                         // per round, whose programs append and use files without names
-  u32 visitors = 0;                     // clients per round whose leave to be there ends
+  u32 replica_changes = 0;   // per round: an operator asks for five metadata replicas, or for three again
+  u32 new_servers = 0;       // servers that are added to the cluster, one per round
+  u32 gateways = 0;          // per round that end while their clients have locks
+  u32 nfs_users = 0;         // clients per round that use a gateway, which crashes
+  u32 jobs = 0;              // per round, whose programs append and use files without names
+  u32 visitors = 0;          // clients per round whose leave to be there ends
   u32 handovers = 0;         // per round: two clients pass a file to and fro while a fault strikes its leader
   u32 limits = 0;            // quota limits that are set per round
   StoreFaults store_faults;  // of the object store, if there is one

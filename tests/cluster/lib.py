@@ -313,8 +313,11 @@ class Playground:
         Playground.made.append(self)
 
     def verb(self, *arguments, limit=120):
+        # Older releases lack these flags, and ignore the variables.
+        variables = {name: value for name, value in os.environ.items() if name == "CLAUDEFS_PLAYGROUND_SHARDS"}
+        variables["CLAUDEFS_FIRST_PORT"] = str(self.first_port)
         return must([claudefs(), "playground", arguments[0], "--dir", self.directory] + list(arguments[1:]), limit,
-                    env=dict(clean_environment(self.work), CLAUDEFS_FIRST_PORT=str(self.first_port)))  # older releases lack the flag
+                    env=clean_environment(self.work) | variables)
 
     def up(self):
         more = ["--nodes", str(self.nodes), "--mount", self.mount or "none", "--trash-hours", str(self.trash_hours)]

@@ -17,7 +17,7 @@ struct ClusterFlags {
   std::vector<std::string> nodes;
   std::vector<std::string> racks;
   std::string out = "cluster.toml";
-  unsigned shards = 256;
+  unsigned shards = kDefaultShards;
   unsigned trash_hours = 24;
 };
 
@@ -128,6 +128,7 @@ void add_cluster(Cli& cli) {
   add_node_commands(cli, group);
   add_upgrade_command(cli, group);
   add_tls_command(cli, group);
+  add_replicas_command(cli, group);
   add_certificate_command(cli, group);
 }
 

@@ -22,6 +22,7 @@ struct PlaygroundFlags {
   std::string size = "0";
   std::string fast_size = "0";
   unsigned trash_hours = 24;
+  unsigned shards = kDefaultShards;
   unsigned reduce_minutes = PlaygroundOptions().reduce_minutes;
   int first_port = 0;
   bool web = false;
@@ -52,6 +53,7 @@ void say_what_stays(const PlaygroundFlags& options, const PlaygroundOptions& wan
       {"--nodes", wanted.nodes != there.nodes},
       {"--size", wanted.size_bytes != there.size_bytes},
       {"--fast-size", wanted.fast_bytes != there.fast_bytes},
+      {"--shards", wanted.shards != there.shards},
       {"--trash-hours", wanted.trash_hours != there.trash_hours},
       {"--reduce-minutes", wanted.reduce_minutes != there.reduce_minutes},
   };
@@ -67,6 +69,7 @@ Result<void> up(const PlaygroundFlags& options) {
   wanted.nodes = options.nodes;
   wanted.directory = absolute_path(options.directory);
   wanted.mount = options.mount == "none" ? "" : absolute_path(options.mount);
+  wanted.shards = static_cast<u16>(options.shards);
   wanted.trash_hours = options.trash_hours;
   wanted.reduce_minutes = options.reduce_minutes;
   if (options.first_port != 0) wanted.first_port = options.first_port;
@@ -155,6 +158,10 @@ void add_playground(Cli& cli) {
   verb->add_option("--reduce-minutes", options->reduce_minutes,
                    "reduce what has not changed for so many minutes (when it is made)")
       ->check(CLI::Range(1, 525'600))
+      ->capture_default_str();
+  verb->add_option("--shards", options->shards, "metadata shards (when it is made)")
+      ->check(CLI::Range(1, 16384))
+      ->envname("CLAUDEFS_PLAYGROUND_SHARDS")
       ->capture_default_str();
   verb->add_option("--first-port", options->first_port,
                    "look for free ports from this one on (when it is made)")

@@ -43,7 +43,8 @@ struct ServerFlags {
   std::string fast_size = "0";
   bool pair_devices = false;
   bool accept_data_loss = false;
-  std::string cache = "64MiB";
+  std::string cache = "0";
+  std::string repair_rate = "0";
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
   std::string log_file;
@@ -179,6 +180,7 @@ runtime::Task<Result<void>> pair(runtime::Reactor& reactor, const ServerOptions&
 constexpr u64 kDataLeast = 128_MiB;
 constexpr u64 kFastLeast = 128_MiB;
 constexpr u64 kCacheLeast = 64_KiB;
+constexpr u64 kRepairRateMin = 1_MiB;
 
 runtime::Task<Result<void>> read_number(runtime::Reactor& reactor, const ServerOptions& server,
                                         unsigned& node) {
@@ -245,6 +247,7 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   TRY_ASSIGN(server.size_bytes, parse_capacity("--size", options.size, kDataLeast));
   TRY_ASSIGN(server.fast_bytes, parse_capacity("--fast-size", options.fast_size, kFastLeast));
   TRY_ASSIGN(server.cache_bytes, parse_capacity("--cache", options.cache, kCacheLeast));
+  TRY_ASSIGN(server.repair_rate, parse_capacity("--repair-rate", options.repair_rate, kRepairRateMin));
   if (!options.listen.empty()) TRY(cluster::check_address(options.listen));
   server.listen = options.listen;
   server.metrics = options.metrics;
@@ -346,7 +349,11 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
                  "do not serve: give up what a damaged log has lost and no other node has, so that this node "
                  "can start")
       ->excludes("--pair-devices");
-  add_option(command, "cache", options->cache, "memory for metadata")->capture_default_str();
+  add_option(command, "cache", options->cache,
+             "memory for metadata (default: by memory and disk size, 64MiB to 16GiB)");
+  add_option(command, "repair-rate", options->repair_rate,
+             "bytes per second for repair and other background work while clients are active (default: this "
+             "node's capacity per day, at least 48MiB)");
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")
       ->check(CLI::Range(1, 365))

@@ -25,7 +25,6 @@ namespace {
 
 namespace fs = std::filesystem;
 constexpr double kAnswersWithin = 60;
-constexpr u16 kShards = 256;
 constexpr u64 kTokenMinutes = 60;
 
 struct SetupFlags {
@@ -178,7 +177,8 @@ Result<void> set_up(SetupFlags options) {
                                             options.data, size));
   } else if (options.join.empty()) {
     own.node = NodeId{1};
-    TRY_ASSIGN(own.spec, make_cluster(options.name, {{own.node, options.address, options.rack}}, kShards));
+    TRY_ASSIGN(own.spec,
+               make_cluster(options.name, {{own.node, options.address, options.rack}}, kDefaultShards));
   } else {
     TRY_ASSIGN(const MountSource at, parse_mount_source(with_default_port(options.join)));
     TRY_ASSIGN(

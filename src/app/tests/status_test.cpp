@@ -46,6 +46,21 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   EXPECT_TRUE(report.alerts.empty());
 }
 
+TEST(Status, SaysHowManyFailuresTheClusterSurvives) {
+  StatusReport report = healthy(6);
+  for (cluster::ShardView& shard : report.map.shards) shard.replicas = {NodeId{1}, NodeId{2}, NodeId{3}};
+  report.storage.failures_survived = 2;
+  EXPECT_TRUE(status_text(report).contains("survives: 1 more failed node (metadata 1, data 2)\n"));
+  for (cluster::ShardView& shard : report.map.shards)
+    shard.replicas.insert(shard.replicas.end(), {NodeId{4}, NodeId{5}});
+  EXPECT_EQ(status_json(report)["redundancy"]["failures_survived"], 2);
+  report.map.nodes[0].state = NodeState::down;
+  report.storage.behind = {NodeId{2}};
+  EXPECT_EQ(failures_survived(report).all(), 0);
+  report.shards_without_leader = 1;
+  EXPECT_TRUE(status_text(report).contains("some files are unavailable now"));
+}
+
 TEST(Status, WarnsOfOptionalTlsAndOfMaintenance) {
   StatusReport report = healthy();
   report.tls = {{NodeId{1}, "required"}, {NodeId{2}, "unknown"}};

@@ -141,12 +141,12 @@ struct Growth : ::testing::Test {
     return static_cast<double>(stage.cluster.servers()[0]->node->shards().used_bytes()) /
            static_cast<double>(stage.cluster.servers()[0]->node->shards().capacity_bytes());
   }
-  bool shards_are_spread() {
+  bool shards_are_spread(std::size_t replicas = 3) {
     std::vector<NodeId> nodes;
     for (const auto& server : stage.cluster.servers())
       nodes.push_back(NodeId{static_cast<u16>(server->number + 1)});
     for (u16 shard = 0; shard < stage.cluster.options().shards; ++shard) {
-      std::vector<NodeId> wanted = cluster::replicas_of(nodes, ShardId{shard});
+      std::vector<NodeId> wanted = cluster::replicas_of(nodes, ShardId{shard}, {}, replicas);
       std::ranges::sort(wanted);
       const bool there = std::ranges::any_of(stage.cluster.servers(), [&](const auto& server) {
         return server->serves() && server->node->service().leads(ShardId{shard}) &&
@@ -314,6 +314,27 @@ TEST_F(Growth, a_dead_node_is_removed_and_another_may_fail) {
 }
 
 // What it holds is made anew only when it stays away for longer than was said.
+TEST_F(Growth, five_replicas_survive_two_failed_nodes) {
+  ASSERT_TRUE(begin());
+  stage.cluster.world().run_for(15s);
+  EXPECT_EQ(ask(meta::SetMetadataReplicas{5}), Errc::invalid_argument) << "there are three nodes";
+  for (int i = 0; i < 3; ++i) {
+    Server& server = stage.cluster.add_server();
+    ASSERT_TRUE(stage.reach("the new server serves", 30s, [&] { return server.serves(); }));
+  }
+  stage.cluster.world().run_for(15s);
+  EXPECT_EQ(ask(meta::SetMetadataReplicas{4}), Errc::invalid_argument);
+  ASSERT_EQ(ask(meta::SetMetadataReplicas{5}), Errc::ok);
+  write_files("f");
+  ASSERT_TRUE(settle("each shard has five replicas", 10min, [&] { return shards_are_spread(5); }));
+  stage.cluster.world().run_for(1min);  // until the journals are sealed
+  for (const std::size_t server : {0, 1}) stage.cluster.crash_server(*stage.cluster.servers()[server]);
+  audit();
+  for (const std::size_t server : {0, 1}) stage.cluster.start_server(*stage.cluster.servers()[server]);
+  ASSERT_EQ(ask(meta::SetMetadataReplicas{3}), Errc::ok);
+  EXPECT_TRUE(settle("each shard has three replicas", 10min, [&] { return shards_are_spread(); }));
+}
+
 TEST_F(Growth, a_node_in_maintenance_is_waited_for) {
   ASSERT_TRUE(begin_with_four());
   stage.cluster.world().run_for(2min);  // until the second tier has moved what it moves

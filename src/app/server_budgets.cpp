@@ -1,0 +1,56 @@
+#include "app/server_budgets.h"
+
+#include <sched.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+
+#include "app/process.h"
+
+namespace claudefs::app {
+namespace {
+
+// The least limit of this process's cgroup (version 2) and its ancestors.
+u64 cgroup_memory_limit() {
+  u64 least = ~u64{0};
+  const std::string groups = "\n" + read_file("/proc/self/cgroup").value_or("");
+  const std::size_t line = groups.find("\n0::/");
+  if (line == std::string::npos) return least;
+  const std::size_t begin = line + 4;
+  for (std::filesystem::path group = groups.substr(begin, groups.find('\n', begin) - begin);;
+       group = group.parent_path()) {
+    const std::string text = read_file("/sys/fs/cgroup" + group.string() + "/memory.max").value_or("");
+    u64 limit = ~u64{0};
+    std::from_chars(text.data(), text.data() + text.size(), limit);  // "max" leaves it
+    least = std::min(least, limit);
+    if (!group.has_relative_path()) return least;
+  }
+}
+
+}  // namespace
+
+Hardware probe_hardware() {
+  Hardware hardware;
+  const auto physical =
+      static_cast<u64>(::sysconf(_SC_PHYS_PAGES)) * static_cast<u64>(::sysconf(_SC_PAGESIZE));
+  hardware.memory = std::min(physical, cgroup_memory_limit());
+  cpu_set_t allowed;
+  if (::sched_getaffinity(0, sizeof allowed, &allowed) == 0)
+    hardware.cores = static_cast<unsigned>(CPU_COUNT(&allowed));
+  return hardware;
+}
+
+store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes) {
+  store::RocksOptions rocks;
+  // Metadata takes about that share of a disk with data, so a larger cache would stay empty.
+  const u64 useful = std::min(hardware.memory / 16, hardware.metadata_disk / 512);
+  rocks.cache_bytes = cache_bytes != 0 ? cache_bytes : std::clamp<u64>(useful, 64_MiB, 16_GiB);
+  // A checkpoint flushes the write buffer every ten seconds, so more than this is never filled.
+  rocks.write_buffer_bytes = std::clamp<u64>(std::min(rocks.cache_bytes, useful) / 16, 16_MiB, 256_MiB);
+  rocks.background_jobs = static_cast<int>(std::clamp(hardware.cores / 4, 2u, 16u));
+  return rocks;
+}
+
+}  // namespace claudefs::app

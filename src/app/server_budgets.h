@@ -1,0 +1,19 @@
+// Defaults that follow a server's hardware: docs/sizing.md#budgets.
+#pragma once
+
+#include "store/kv.h"
+
+namespace claudefs::app {
+
+struct Hardware {
+  u64 memory = 0;  // that this process may use
+  unsigned cores = 1;
+  u64 metadata_disk = 0;  // that the node may use of the disk with its metadata
+};
+// Memory and cores, within the limits of this process's cgroup and CPU set.
+Hardware probe_hardware();
+
+// `cache_bytes` 0: derived from the hardware. Pure.
+store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes);
+
+}  // namespace claudefs::app
