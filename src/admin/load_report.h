@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "admin/activity.h"
+#include "admin/io_latency.h"
 
 namespace claudefs::admin {
 
@@ -24,6 +25,7 @@ struct LoadReport {
   std::vector<LoadRow> volumes, clients, users;     // most operations first; users are named by their uid
   std::map<NodeId, runtime::Duration> round_trips;  // of the nodes that answered
   std::vector<NodeId> silent_nodes;                 // mounts that report to these are missing
+  std::map<NodeId, IoLatency> io;                   // nodes of older releases are missing
 };
 
 LoadReport summarize_load(const std::vector<MountActivity>& mounts);

@@ -14,6 +14,10 @@ namespace claudefs::app {
 namespace {
 
 constexpr runtime::Duration kSlowRoundTrip = std::chrono::milliseconds(20);
+constexpr runtime::Duration kSlowDisk = std::chrono::milliseconds(100);  // if far above the other disks
+constexpr runtime::Duration kSlowRegardless = std::chrono::seconds(1);   // also for the object store
+constexpr runtime::Duration kDiskStall = std::chrono::seconds(3);
+constexpr runtime::Duration kStoreStall = std::chrono::seconds(10);
 constexpr double kContendedRecallsPerSecond = 10;
 
 using Problems = std::vector<Problem>;
@@ -65,6 +69,72 @@ void diagnose_links(const admin::LoadReport& load, Problems& out) {
                      "Check its network link and its CPU load."});
 }
 
+runtime::Duration from_microseconds(u64 count) {
+  return std::chrono::microseconds(std::min<u64>(count, INT64_MAX / 10'000));
+}
+
+struct DiskOperation {
+  const char* name;
+  admin::RecentLatency admin::DiskLatency::* latency;
+};
+
+// The lower median of the disks that have samples, so that one of two disks can stand out.
+runtime::Duration typical_latency(const admin::LoadReport& load, DiskOperation operation) {
+  std::vector<u64> medians;
+  for (const auto& [node, io] : load.io)
+    for (const admin::DiskLatency& disk : io.disks)
+      if (const u64 median = (disk.*operation.latency).median_us; median != 0) medians.push_back(median);
+  std::ranges::sort(medians);
+  return from_microseconds(medians.empty() ? 0 : medians[(medians.size() - 1) / 2]);
+}
+
+// Returns an empty string if the disk is not slow at this operation.
+std::string slow_disk_evidence(const admin::DiskLatency& disk, DiskOperation operation,
+                               runtime::Duration typical) {
+  const runtime::Duration median = from_microseconds((disk.*operation.latency).median_us);
+  const runtime::Duration stalled = from_microseconds((disk.*operation.latency).stalled_us);
+  if (stalled > kDiskStall)
+    return fmt::format("No {} on {} has completed for {}.", operation.name, disk.directory,
+                       format_time_span(stalled));
+  if (median < kSlowRegardless && (median < kSlowDisk || median < 5 * typical)) return "";
+  return fmt::format("A {} on {} takes {}; the median of all disks is {}.", operation.name, disk.directory,
+                     format_time_span(median), format_time_span(typical));
+}
+
+void diagnose_disks(const admin::LoadReport& load, Problems& out) {
+  constexpr DiskOperation kFlush{"flush", &admin::DiskLatency::flush},
+      kRead{"read", &admin::DiskLatency::read};
+  const runtime::Duration typical_flush = typical_latency(load, kFlush),
+                          typical_read = typical_latency(load, kRead);
+  for (const auto& [node, io] : load.io)
+    for (const admin::DiskLatency& disk : io.disks) {
+      std::string evidence = slow_disk_evidence(disk, kFlush, typical_flush);
+      if (evidence.empty()) evidence = slow_disk_evidence(disk, kRead, typical_read);
+      if (!evidence.empty())
+        out.push_back({"slow_disk", fmt::format("A disk of node {} is slow", node), evidence,
+                       "Check its SMART data, the kernel log, and other programs that use it. If it is "
+                       "failing, replace it."});
+    }
+}
+
+void diagnose_store(const admin::LoadReport& load, Problems& out) {
+  std::vector<NodeId> nodes;
+  runtime::Duration worst{};
+  for (const auto& [node, io] : load.io) {
+    const runtime::Duration median = from_microseconds(io.store.median_us),
+                            stalled = from_microseconds(io.store.stalled_us);
+    if (median < kSlowRegardless && stalled < kStoreStall) continue;
+    nodes.push_back(node);
+    worst = std::max(worst, stalled < kStoreStall ? median : stalled);
+  }
+  if (!nodes.empty())
+    out.push_back({"slow_store", "The object store is slow",
+                   fmt::format("A small request takes {}, from node {}.", format_time_span(worst),
+                               fmt::join(nodes, ", ")),
+                   "Check the store and the link to it with `claudefs tier test`. Backups and reads of "
+                   "evicted files wait for it."});
+}
+
 void diagnose_contention(const admin::LoadReport& load, Problems& out) {
   const auto worst = std::ranges::max_element(load.clients, {}, &admin::LoadRow::lease_recalls);
   if (worst == load.clients.end() || worst->lease_recalls < kContendedRecallsPerSecond) return;
@@ -107,6 +177,8 @@ std::vector<Problem> diagnose(const Result<StatusReport>& status, const admin::L
              "Start the nodes, or check the network between this machine and them."}};
   Problems out;
   if (status->state != "starting") diagnose_status(*status, out);
+  diagnose_disks(load, out);
+  diagnose_store(load, out);
   diagnose_links(load, out);
   diagnose_contention(load, out);
   return out;

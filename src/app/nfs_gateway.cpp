@@ -153,8 +153,8 @@ void collect(const access::nfs::GatewayStats& stats, admin::MetricSet& set) {
         stats.delegations);
   counter("claudefs_nfs_delegations_recalled_total", "Files that clients were asked to give back.",
           stats.delegations_recalled);
-  counter("claudefs_nfs_reclaims_refused_total",
-          "Locks and share reservations that returning clients had lost.", stats.reclaims_refused);
+  counter("claudefs_nfs_reclaims_refused_total", "Locks and share reservations lost before a reclaim.",
+          stats.reclaims_refused);
 }
 
 Result<net::Credentials> issue_for_page(const NfsOptions& options) {

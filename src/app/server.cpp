@@ -6,6 +6,7 @@
 
 #include "admin/activity.h"
 #include "admin/describe.h"
+#include "admin/io_latency.h"
 #include "admin/metrics.h"
 #include "app/enrolment.h"
 #include "app/peers_file.h"
@@ -75,6 +76,13 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   return out;
 }
 
+std::vector<std::string> device_paths(const store::DeviceDirectories& directories) {
+  std::vector<std::string> paths;
+  for (const store::DevicePath& disk : directories.data_disks()) paths.push_back(disk.path);
+  if (directories.has_fast()) paths.push_back(directories.fast);
+  return paths;
+}
+
 std::string default_metrics_address(const std::string& listen) {
   const std::size_t colon = listen.rfind(':');
   int port = 0;
@@ -85,12 +93,13 @@ std::string default_metrics_address(const std::string& listen) {
 std::string host_of(const std::string& address) { return address.substr(0, address.rfind(':')); }
 
 MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
-                                 const admin::ActivityTable& activity) {
+                                 const admin::ActivityTable& activity, const admin::IoMonitor& io) {
   node::Node* at = &node;
   const std::string name = node.address_of(options.node);
-  const auto collect = [at, &activity](admin::MetricSet& set) {
+  const auto collect = [at, &activity, &io](admin::MetricSet& set) {
     collect_server(*at, set);
     activity.collect(set);
+    io.collect(describe_state(*at).devices, set);
   };
   return {node.env(), collect, default_metrics_address(cluster::listen_address(options.listen, name)),
           [spec = &options.spec, hosts = std::vector{host_of(name), host_of(node.address()), host_name(),
@@ -142,14 +151,15 @@ runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& optio
 }
 
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
-                                const admin::ActivityTable& activity, std::optional<MetricsPage>& metrics) {
+                                const admin::ActivityTable& activity, const admin::IoMonitor& io,
+                                std::optional<MetricsPage>& metrics) {
   runtime::Event stopping(reactor.env().executor());
   reactor.on_signal([&stopping](int signal) {
     log::info("server", "stopping", {log::kv("signal", signal)});
     stopping.set();
   });
   co_await node.start();
-  metrics.emplace(metrics_parts(node, options, activity));
+  metrics.emplace(metrics_parts(node, options, activity, io));
   co_await metrics->apply(options.metrics);
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
@@ -174,15 +184,22 @@ runtime::Duration reduce_after(const ServerOptions& options) {
 
 runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions options) {
   admin::ActivityTable activity(reactor.env());
+  admin::IoMonitor io(reactor.env(), device_paths(options.directories));
   node::Options settings = node_options(options, reactor.on_io_uring());
-  settings.register_methods = [&activity, others = settings.register_methods](node::Node& node,
-                                                                              net::MethodTable& methods) {
+  settings.open_http = [&io](runtime::Env& env,
+                             runtime::HttpOptions http) -> Result<std::unique_ptr<runtime::Http>> {
+    TRY_ASSIGN(std::unique_ptr<runtime::Http> client, runtime::Http::create(env, std::move(http)));
+    return io.timed(std::move(client));
+  };
+  settings.register_methods = [&activity, &io, others = settings.register_methods](
+                                  node::Node& node, net::MethodTable& methods) {
     others(node, methods);
     activity.register_methods(methods);
+    io.register_methods(methods);
   };
-  node::Node node(reactor.env(), std::move(settings));
+  node::Node node(io.env(), std::move(settings));
   std::optional<MetricsPage> metrics;
-  Result<void> outcome = co_await run(reactor, options, node, activity, metrics).result();
+  Result<void> outcome = co_await run(reactor, options, node, activity, io, metrics).result();
   if (metrics) co_await metrics->stop();
   co_await node.stop();
   co_return outcome;

@@ -26,8 +26,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
             static_cast<double>(device.total), labels);
     if (device.free)
       set.add(MetricKind::gauge, "claudefs_device_free_bytes",
-              "Bytes that are free on the disk below the device's directory, whoever uses the rest.",
-              static_cast<double>(*device.free), labels);
+              "Free space on the device's disk, which others may share.", static_cast<double>(*device.free),
+              labels);
     set.add(MetricKind::gauge, "claudefs_device_healthy", "0 when the device takes no data any more.",
             device.fault.empty() ? 1 : 0, labels);
   }
@@ -37,10 +37,9 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   const data::DataFigures figures = node.data().figures();
   counter("claudefs_reclaimed_bytes_total", "Bytes of segments that this node, as their leader, gave back.",
           figures.reclaimed_bytes);
-  counter("claudefs_compaction_moved_bytes_total",
-          "Bytes that this node moved out of segments that were partly dead.", figures.moved_bytes);
-  counter("claudefs_second_tier_saved_bytes_total",
-          "Bytes by which this node made stored chunks shorter, as deltas or packed harder.",
+  counter("claudefs_compaction_moved_bytes_total", "Bytes that this node's compaction moved.",
+          figures.moved_bytes);
+  counter("claudefs_second_tier_saved_bytes_total", "Bytes saved by this node's recompression.",
           figures.saved_bytes);
   counter("claudefs_balance_moved_bytes_total", "Bytes of shards that this node moved to emptier nodes.",
           figures.balanced_bytes);
@@ -57,18 +56,15 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   }
   if (const node::MetadataCopier* copier = node.copier();
       copier != nullptr && copier->newest() != meta::Hlc{})
-    gauge("claudefs_metadata_copy_timestamp_seconds",
-          "The time of the newest copy of the metadata in the object store. Only one node says it.",
+    gauge("claudefs_metadata_copy_timestamp_seconds", "Newest backup, from one node.",
           static_cast<u64>(meta::time_of(copier->newest()).seconds));
   if (const auto age = node.copier() != nullptr ? node.copier()->backup_age() : std::nullopt)
-    gauge("claudefs_backup_age_seconds",
-          "Age of the newest complete backup in the object store. Only one node reports it.",
+    gauge("claudefs_backup_age_seconds", "Age of the newest complete backup. Only one node reports it.",
           static_cast<u64>(*age / std::chrono::seconds(1)));
   const meta::SplitFigures& directories = *node.options().split.figures;
   counter("claudefs_directory_splits_total", "Directories that this node, as a leader, split.",
           directories.splits);
-  counter("claudefs_directory_merges_total",
-          "Fragments of split directories that this node, as a leader, brought together again.",
+  counter("claudefs_directory_merges_total", "Directory fragments that this node merged as a leader.",
           directories.merges);
   const data::ScrubReply scrub = node.data().scrub({});
   counter("claudefs_scrub_verified_bytes_total", "Bytes of shards and journal read to see that they check.",
@@ -76,8 +72,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   counter("claudefs_scrub_found_total", "Damaged copies that scrubbing found on this node.", scrub.found);
   counter("claudefs_scrub_repaired_total", "Of them, those that are replaced or not needed any more.",
           scrub.repaired);
-  gauge("claudefs_scrub_last_complete_timestamp_seconds",
-        "When a pass over everything last ended; 0: not since the start.",
+  gauge("claudefs_scrub_last_complete_timestamp_seconds", "End of the last pass, or 0.",
         static_cast<u64>(scrub.last_complete));
   gauge("claudefs_metadata_bytes", "Bytes of metadata on disk.", stats.metadata_bytes);
   gauge("claudefs_rpc_connections", "Connections that peers and clients hold.", node.connections());
@@ -100,12 +95,10 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   for (const cluster::NodeView& peer : node.membership().map().nodes)
     set.add(MetricKind::gauge, "claudefs_node_up", "1 when this node hears from the peer.",
             peer.state == cluster::NodeState::up ? 1 : 0, {{"node", std::to_string(peer.id.value)}});
-  set.add(MetricKind::gauge, "claudefs_clock_skew_seconds",
-          "How far this machine's clock is ahead of the one that the nodes agree on; negative: behind.",
+  set.add(MetricKind::gauge, "claudefs_clock_skew_seconds", "This machine's clock minus cluster time.",
           seconds_of(node.clock().own_skew()));
   set.add(MetricKind::gauge, "claudefs_stamps_ahead_seconds",
-          "How far the newest stamp of a change is ahead of the clock that the nodes agree on.",
-          seconds_of(node.stamps_ahead()));
+          "How far the newest timestamp is ahead of cluster time.", seconds_of(node.stamps_ahead()));
 }
 
 }  // namespace claudefs::app

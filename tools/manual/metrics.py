@@ -10,6 +10,7 @@ PAGE = "docs/metrics.md"
 NAME = re.compile(r"\b(?:claudefs|process)_[a-z0-9_]+\b")
 TABLES = {
     "src/app/server_metrics.cpp": "metric of a server",
+    "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/app/cluster_metrics.cpp": "metric of the cluster",
     "src/app/client_metrics.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
@@ -35,7 +36,7 @@ def metrics() -> tuple[dict[str, Metric], list[str]]:
     out: dict[str, Metric] = {}
     problems: list[str] = []
     for file in program_sources():
-        if "MetricKind" not in text_of(file):
+        if "MetricKind" not in text_of(file) and "set.histogram(" not in text_of(file):
             continue
         tokens = tokens_of(file)
         for call in calls(tokens, {"gauge", "counter", "histogram", "add"}):

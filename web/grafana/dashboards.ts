@@ -26,6 +26,7 @@ const operationPanels = (select: (name: string) => string, histogram: string) =>
   graph("Operations", "ops", { "{{operation}}": rate(select(`${histogram}_count`), "operation") }),
   graph("Latency, 99th percentile", "s", { "{{operation}}": p99(select(`${histogram}_bucket`), "operation") }),
 ];
+const diskIo = (part: string) => rate(instance(`device_io_duration_seconds_${part}`), "instance, device, operation");
 const volumeLatency = "volume_operation_duration_seconds";
 const clientLatency = "client_operation_duration_seconds";
 
@@ -51,6 +52,9 @@ const dashboards = [
   dashboard("Nodes", instancesOf("server"), [
     graph("Fullest devices", "percentunit", {
       "{{instance}} {{device}}": `topk(20, ${instance("device_used_bytes")} / ${instance("device_total_bytes")})`,
+    }),
+    graph("Slowest disks, mean latency", "s", {
+      "{{instance}} {{device}} {{operation}}": `topk(20, ${diskIo("sum")} / (${diskIo("count")} > 0))`,
     }),
     graph("Metadata commits", "ops", topRate("instance", instance("raft_commit_index_total"))),
     graph("Shards led", "none", top("instance", instance("raft_groups_led"))),
@@ -87,6 +91,9 @@ const dashboards = [
       balance: rate(job("balance_moved_bytes_total")),
     }),
     graph("Object store traffic", "binBps", topRate("kind", job("object_store_bytes_total"))),
+    graph("Object store latency, 99th percentile", "s", {
+      p99: p99(job("object_store_duration_seconds_bucket"), "job"),
+    }),
     graph("Object store errors", "ops", topRate("kind", job("object_store_errors_total"))),
     graph("Backup age", "s", { age: `max(${job("backup_age_seconds")})` }),
     graph("Trash", "bytes", { trash: cluster("trash_bytes") }),

@@ -15,6 +15,7 @@ constexpr int kRoundTripProbes = 3;  // the fastest counts, so that one pause of
 struct NodeLoad {
   std::vector<MountActivity> mounts;
   runtime::Duration round_trip = kNodeTimeout;
+  std::optional<IoLatency> io;
 };
 
 runtime::Task<Result<NodeLoad>> ask_node_load(runtime::Env& env, net::Client& rpc, cluster::NodeView node) {
@@ -26,6 +27,8 @@ runtime::Task<Result<NodeLoad>> ask_node_load(runtime::Env& env, net::Client& rp
     co_await net::call(rpc, node.address, DescribeNode(), kNodeTimeout);
     load.round_trip = std::min(load.round_trip, env.now() - began);
   }
+  if (auto io = co_await net::call(rpc, node.address, GetIoLatency(), kNodeTimeout).result())
+    load.io = std::move(io->message);
   co_return load;
 }
 
@@ -86,6 +89,7 @@ runtime::Task<Result<LoadReport>> ask_load(runtime::Env& env, net::Client& rpc, 
     if (reply) mounts.insert(mounts.end(), reply->mounts.begin(), reply->mounts.end());
   LoadReport report = summarize_load(mounts);
   for (std::size_t i = 0; i < nodes.size(); ++i) {
+    if (replies[i] && replies[i]->io) report.io[nodes[i].id] = *replies[i]->io;
     if (replies[i])
       report.round_trips[nodes[i].id] = replies[i]->round_trip;
     else

@@ -52,6 +52,35 @@ TEST_F(Diagnosis, BlamesASlowNodeButNotADistantObserver) {
   EXPECT_EQ(kinds(), "");
 }
 
+TEST_F(Diagnosis, BlamesADiskThatIsSlowerThanTheOthersOrSlowByAnyStandard) {
+  const auto set_flushes = [this](u64 second_us, u64 others_us) {
+    for (const u16 node : {1, 2, 3})
+      load.io[NodeId{node}].disks = {{"/data", {}, {node == 2 ? second_us : others_us}}};
+  };
+  set_flushes(20'000, 100);
+  EXPECT_EQ(kinds(), "");
+  set_flushes(300'000, 200'000);
+  EXPECT_EQ(kinds(), "");
+  set_flushes(300'000, 2'000);
+  EXPECT_EQ(kinds(), "slow_disk ");
+  EXPECT_EQ(diagnose(status, load).at(0).evidence,
+            "A flush on /data takes 300 ms; the median of all disks is 2 ms.");
+  set_flushes(2'000'000, 2'000'000);
+  EXPECT_EQ(kinds(), "slow_disk slow_disk slow_disk ");
+  set_flushes(0, 0);
+  load.io[NodeId{3}].disks[0].read.stalled_us = 5'000'000;
+  EXPECT_EQ(diagnose(status, load).at(0).evidence, "No read on /data has completed for 5.0 s.");
+}
+
+TEST_F(Diagnosis, NamesASlowStoreOnce) {
+  load.io[NodeId{1}].store = {200'000, 3'000'000};
+  EXPECT_EQ(kinds(), "");
+  load.io[NodeId{2}].store.median_us = 1'500'000;
+  load.io[NodeId{3}].store.stalled_us = 20'000'000;
+  EXPECT_EQ(kinds(), "slow_store ");
+  EXPECT_EQ(diagnose(status, load).at(0).evidence, "A small request takes 20.0 s, from node 2, 3.");
+}
+
 TEST_F(Diagnosis, MetricsOmitSumsThatLackShards) {
   EXPECT_TRUE(exported().contains("claudefs_cluster_at_risk_bytes 0\n"));
   status.shards_without_leader = 2;

@@ -1,0 +1,184 @@
+#include "admin/io_latency.h"
+
+#include <algorithm>
+
+#include "admin/metrics.h"
+#include "runtime/direct_file.h"
+
+namespace claudefs::admin {
+using runtime::Task;
+namespace {
+
+constexpr runtime::Duration kDiskWindow = std::chrono::seconds(30);
+constexpr runtime::Duration kStoreWindow = std::chrono::minutes(3);  // an idle cluster uploads every 40 s
+constexpr std::size_t kMinSamples = 3;
+constexpr std::size_t kMaxTimedRequestBytes = 1 << 20;  // larger requests measure bandwidth, not latency
+
+u64 microseconds_of(runtime::Duration time) { return static_cast<u64>(time.count() / 1000); }
+
+// Plain writes are not timed, as they usually end in the page cache.
+class TimedFile : public runtime::File {
+ public:
+  TimedFile(std::unique_ptr<runtime::File> file, IoMonitor::DiskWindows& disk)
+      : file_(std::move(file)), disk_(disk) {}
+  Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override {
+    return disk_.read.time(file_->read_at(offset, into));
+  }
+  Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override {
+    return file_->write_at(offset, std::move(pieces));
+  }
+  Task<Result<void>> flush() override { return disk_.flush.time(file_->flush()); }
+  Task<Result<void>> flush_and_drop_cache() override { return file_->flush_and_drop_cache(); }
+  Task<Result<void>> write_durably_at(u64 offset, std::vector<Buffer> pieces) override {
+    return disk_.flush.time(file_->write_durably_at(offset, std::move(pieces)));
+  }
+  Task<Result<void>> allocate(u64 size) override { return file_->allocate(size); }
+  Task<Result<void>> truncate(u64 size) override { return file_->truncate(size); }
+  Task<Result<u64>> size() override { return file_->size(); }
+
+ protected:
+  const std::unique_ptr<runtime::File> file_;
+
+ private:
+  IoMonitor::DiskWindows& disk_;
+};
+
+class TimedDirectFile final : public TimedFile, public runtime::DirectFile {
+ public:
+  using TimedFile::TimedFile;
+  Task<Result<void>> go_direct() override { return direct().go_direct(); }
+  Task<Result<void>> discard(u64 offset, u64 length) override { return direct().discard(offset, length); }
+
+ private:
+  runtime::DirectFile& direct() { return dynamic_cast<runtime::DirectFile&>(*file_); }
+};
+
+class TimedEnv final : public runtime::Env, private runtime::Disk {
+ public:
+  TimedEnv(runtime::Env& env, std::deque<IoMonitor::DiskWindows>& disks) : env_(env), disks_(disks) {}
+  runtime::Executor& executor() override { return env_.executor(); }
+  runtime::Random& random() override { return env_.random(); }
+  runtime::Offload& offload() override { return env_.offload(); }
+  runtime::Network& network() override { return env_.network(); }
+  runtime::Disk& disk() override { return *this; }
+
+ private:
+  // One device may be mounted below another, so the longest match counts.
+  IoMonitor::DiskWindows* disk_of(std::string_view path) {
+    IoMonitor::DiskWindows* best = nullptr;
+    for (IoMonitor::DiskWindows& disk : disks_) {
+      const std::size_t size = disk.directory.size();
+      const bool contains = path.starts_with(disk.directory) &&
+                            (path.size() == size || path[size] == '/' || disk.directory.ends_with('/'));
+      if (contains && (best == nullptr || size > best->directory.size())) best = &disk;
+    }
+    return best;
+  }
+  Task<Result<std::unique_ptr<runtime::File>>> open(std::string path, runtime::OpenMode mode) override {
+    IoMonitor::DiskWindows* const disk = disk_of(path);
+    std::unique_ptr<runtime::File> file = co_await env_.disk().open(std::move(path), mode);
+    if (disk == nullptr) co_return std::move(file);
+    if (dynamic_cast<runtime::DirectFile*>(file.get()) != nullptr)
+      co_return std::make_unique<TimedDirectFile>(std::move(file), *disk);
+    co_return std::make_unique<TimedFile>(std::move(file), *disk);
+  }
+  Task<Result<void>> remove(std::string path) override { return env_.disk().remove(std::move(path)); }
+  Task<Result<void>> rename(std::string from, std::string to) override {
+    return env_.disk().rename(std::move(from), std::move(to));
+  }
+  Task<Result<void>> make_directory(std::string path) override {
+    return env_.disk().make_directory(std::move(path));
+  }
+  Task<Result<std::vector<std::string>>> list(std::string path) override {
+    return env_.disk().list(std::move(path));
+  }
+  Task<Result<void>> sync_directory(std::string path) override {
+    return env_.disk().sync_directory(std::move(path));
+  }
+  Task<Result<runtime::DiskSpace>> space(std::string path) override {
+    return env_.disk().space(std::move(path));
+  }
+
+  runtime::Env& env_;
+  std::deque<IoMonitor::DiskWindows>& disks_;
+};
+
+class TimedHttp final : public runtime::Http {
+ public:
+  TimedHttp(std::unique_ptr<runtime::Http> http, LatencyWindow& window)
+      : http_(std::move(http)), window_(window) {}
+  Task<Result<runtime::HttpReply>> send(runtime::HttpRequest request) override {
+    std::size_t bytes = 0;
+    for (const Buffer& piece : request.body) bytes += piece.size();
+    if (std::max(bytes, request.reply_most) > kMaxTimedRequestBytes) return http_->send(std::move(request));
+    return window_.time(http_->send(std::move(request)));
+  }
+
+ private:
+  const std::unique_ptr<runtime::Http> http_;
+  LatencyWindow& window_;
+};
+
+Task<Result<net::TypedReply<IoLatency>>> reply_with_latency(IoLatency latency) {
+  co_return net::TypedReply<IoLatency>{std::move(latency), {}};
+}
+
+}  // namespace
+
+void LatencyWindow::record(runtime::Instant began) {
+  progress_ = executor_.now();
+  histogram_.record(progress_ - began);
+  samples_[count_++ % samples_.size()] = {progress_, progress_ - began};
+}
+
+RecentLatency LatencyWindow::recent() const {
+  const runtime::Instant now = executor_.now();
+  std::vector<runtime::Duration> latencies;
+  for (std::size_t i = 0; i < std::min<u64>(count_, samples_.size()); ++i)
+    if (now - samples_[i].ended < max_age_) latencies.push_back(samples_[i].latency);
+  std::ranges::sort(latencies);
+  RecentLatency out;
+  if (latencies.size() >= kMinSamples)
+    out.median_us = std::max<u64>(1, microseconds_of(latencies[(latencies.size() - 1) / 2]));
+  if (pending_ != 0) out.stalled_us = microseconds_of(now - progress_);
+  return out;
+}
+
+IoMonitor::IoMonitor(runtime::Env& env, const std::vector<std::string>& directories)
+    : store_(env.executor(), kStoreWindow), env_(std::make_unique<TimedEnv>(env, disks_)) {
+  for (const std::string& directory : directories)
+    disks_.push_back({directory, {env.executor(), kDiskWindow}, {env.executor(), kDiskWindow}});
+}
+IoMonitor::~IoMonitor() = default;
+
+runtime::Env& IoMonitor::env() { return *env_; }
+
+std::unique_ptr<runtime::Http> IoMonitor::timed(std::unique_ptr<runtime::Http> store_client) {
+  return std::make_unique<TimedHttp>(std::move(store_client), store_);
+}
+
+IoLatency IoMonitor::recent() const {
+  IoLatency out{.store = store_.recent()};
+  for (const DiskWindows& disk : disks_)
+    out.disks.push_back({disk.directory, disk.read.recent(), disk.flush.recent()});
+  return out;
+}
+
+void IoMonitor::register_methods(net::MethodTable& methods) {
+  methods.on<GetIoLatency>(
+      [this](GetIoLatency, const net::Request&) { return reply_with_latency(recent()); });
+}
+
+void IoMonitor::collect(const std::vector<Device>& devices, MetricSet& set) const {
+  for (const Device& device : devices) {
+    const auto disk = std::ranges::find(disks_, device.directory, &DiskWindows::directory);
+    if (disk == disks_.end()) continue;
+    for (const auto& [operation, window] : {std::pair("read", &disk->read), std::pair("flush", &disk->flush)})
+      set.histogram("claudefs_device_io_duration_seconds", "Latency of reads and flushes.",
+                    window->histogram(), {{"device", device.name}, {"operation", operation}});
+  }
+  set.histogram("claudefs_object_store_duration_seconds", "Latency of requests of up to 1 MiB.",
+                store_.histogram(), {});
+}
+
+}  // namespace claudefs::admin
