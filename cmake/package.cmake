@@ -22,8 +22,8 @@ if(CLAUDEFS_PORTABLE)  # what it brings: the library that is not in the executab
   install(TARGETS claudefs RUNTIME_DEPENDENCY_SET libraries RUNTIME DESTINATION bin)
   install(RUNTIME_DEPENDENCY_SET libraries
     PRE_INCLUDE_REGEXES "^libisal" PRE_EXCLUDE_REGEXES "." LIBRARY DESTINATION lib/claudefs)
-  foreach(package libbz2-dev libcli11-dev libfmt-dev libgflags-dev libisal-dev libjemalloc-dev liblz4-dev librocksdb-dev
-      libsnappy-dev libtomlplusplus-dev liburing-dev libzstd-dev llvm-19-dev nlohmann-json3-dev zlib1g-dev)
+  foreach(package libbz2-dev libcli11-dev libcpp-jwt-dev libfmt-dev libgflags-dev libisal-dev libjemalloc-dev liblz4-dev
+      librocksdb-dev libsnappy-dev libtomlplusplus-dev liburing-dev libzstd-dev llvm-19-dev nlohmann-json3-dev zlib1g-dev)
     install(FILES /usr/share/doc/${package}/copyright RENAME ${package} DESTINATION share/doc/claudefs/libraries)
   endforeach()
 endif()

@@ -1,9 +1,8 @@
 #include "app/admin_access.h"
 
-#include <algorithm>
-
 #include <fmt/format.h>
 
+#include "admin/join_tokens.h"
 #include "base/log.h"
 
 namespace claudefs::app {
@@ -18,19 +17,9 @@ runtime::Task<Result<void>> with_admin_client(runtime::Env& env, cluster::Cluste
   co_return done;
 }
 
-runtime::Task<Result<void>> probe_join_address(ClusterClient& cluster, std::string& found) {
-  cluster::ClusterMap map = cluster.router->map();
-  std::ranges::sort(map.nodes, {}, [&map](const cluster::NodeView& node) {
-    const auto leaves =
-        std::ranges::count(map.draining, node.id) + std::ranges::count(map.maintained, node.id);
-    return std::tuple(node.state != cluster::NodeState::up, leaves, node.id);
-  });
-  for (const cluster::NodeView& node : map.nodes) {
-    found = node.address;
-    if (co_await net::call(*cluster.rpc, node.address, cluster::AskNodes(), 2s).result())
-      co_return Result<void>();
-  }
-  co_return fail(Errc::unavailable, "no node of the cluster answers: see `claudefs status`");
+runtime::Task<Result<void>> probe_join_address(admin::Cluster cluster, std::string& found) {
+  found = co_await admin::find_join_address(cluster);
+  co_return Result<void>();
 }
 
 }  // namespace
@@ -53,8 +42,8 @@ Result<void> run_as_admin(const std::string& cluster_file, AdminWork work) {
 
 Result<std::string> find_join_address(const std::string& cluster_file) {
   std::string found;
-  TRY(run_as_admin(cluster_file, [&found](runtime::Env&, ClusterClient& cluster) {
-    return probe_join_address(cluster, found);
+  TRY(run_as_admin(cluster_file, [&found](runtime::Env& env, ClusterClient& cluster) {
+    return probe_join_address(admin_of(env, cluster), found);
   }));
   return found;
 }

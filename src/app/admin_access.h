@@ -1,6 +1,7 @@
 // Access to a cluster for the commands that administer it.
 #pragma once
 
+#include "admin/clients.h"
 #include "app/cluster_access.h"
 
 namespace claudefs::app {
@@ -12,7 +13,11 @@ Result<cluster::ClusterSpec> load_admin_file(const std::string& path);
 using AdminWork = std::function<runtime::Task<Result<void>>(runtime::Env&, ClusterClient&)>;
 Result<void> run_as_admin(const std::string& cluster_file, AdminWork work);
 
-// The address of a node that answers now, for a new machine. Prefers nodes that are expected to stay.
+inline admin::Cluster admin_of(runtime::Env& env, ClusterClient& cluster) {
+  return {env, *cluster.rpc, *cluster.router};
+}
+
+// admin::find_join_address() for a command.
 Result<std::string> find_join_address(const std::string& cluster_file);
 
 }  // namespace claudefs::app

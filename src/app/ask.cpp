@@ -83,6 +83,16 @@ Result<std::string> find_passphrase(const std::string& file, const char* questio
   return has_terminal() ? ask_unseen(question) : "";
 }
 
+Result<void> check_new_passphrase(const std::string& passphrase) {
+  if (!passphrase.empty() && passphrase.size() < kPassphraseLeast)
+    return fail(
+        Errc::invalid_argument,
+        fmt::format("the passphrase needs {} characters or more: who can read the store can try short "
+                    "ones",
+                    kPassphraseLeast));
+  return {};
+}
+
 Result<std::string> find_new_passphrase(const std::string& file, const char* question) {
   TRY_ASSIGN(std::optional<std::string> found, given_passphrase(file));
   if (!found) {
@@ -90,12 +100,7 @@ Result<std::string> find_new_passphrase(const std::string& file, const char* que
     if (!found->empty() && ask_unseen("Once more") != *found)
       return fail(Errc::invalid_argument, "the two passphrases differ");
   }
-  if (!found->empty() && found->size() < kPassphraseLeast)
-    return fail(
-        Errc::invalid_argument,
-        fmt::format("the passphrase needs {} characters or more: who can read the store can try short "
-                    "ones",
-                    kPassphraseLeast));
+  TRY(check_new_passphrase(*found));
   return *found;
 }
 

@@ -18,5 +18,6 @@ Result<std::string> find_passphrase(const std::string& file, const char* questio
 // The same for one that is to be used from now on: typed twice, and refused if it is easily guessed. Errors:
 // invalid_argument
 Result<std::string> find_new_passphrase(const std::string& file, const char* question);
+Result<void> check_new_passphrase(const std::string& passphrase);  // an empty one passes
 
 }  // namespace claudefs::app

@@ -1,10 +1,11 @@
 #include "app/enrolment.h"
 
-#include <sys/random.h>
 #include <unistd.h>
 
 #include <fmt/format.h>
 
+#include "admin/join_tokens.h"
+#include "app/admin_access.h"
 #include "app/cluster_access.h"
 #include "app/process.h"
 #include "base/log.h"
@@ -70,6 +71,11 @@ runtime::Task<Result<void>> renew_now(runtime::Env& env, std::string file) {
   co_return Result<void>();
 }
 
+runtime::Task<Result<void>> store_token(runtime::Task<Result<std::string>> created, std::string& out) {
+  out = co_await std::move(created);
+  co_return Result<void>();
+}
+
 }  // namespace
 
 Result<void> renew_certificate(const std::string& cluster_file) {
@@ -122,17 +128,11 @@ Result<std::string> make_token(const std::string& cluster_file, const std::strin
         Errc::access_denied,
         fmt::format("{} is the file of an enrolled client; tokens are made where the cluster's own file is",
                     cluster_file));
-  cluster::Token token;
-  if (::getrandom(token.secret.data(), token.secret.size(), 0) != static_cast<ssize_t>(token.secret.size()))
-    return fail_errno(errno, "draw a token");
-  TRY_ASSIGN(token.authority, net::fingerprint_of(net::Authority::of(spec.id, spec.secret).certificate()));
-  const meta::MakeToken op{.hash = net::sha256(token.secret),
-                           .enrols = rights.empty() ? meta::Enrols::node : meta::Enrols::client,
-                           .rights = rights,
-                           .until = static_cast<u64>(::time(nullptr)) + 60 * minutes};
-  const auto told = call_cluster(spec, op);
-  if (!told) return fail(explained(told.error(), cluster_file));
-  return cluster::format_token(token);
+  std::string token;
+  TRY(run_as_admin(cluster_file, [&](runtime::Env& env, ClusterClient& cluster) {
+    return store_token(admin::create_join_token(admin_of(env, cluster), spec, rights, minutes), token);
+  }));
+  return token;
 }
 
 runtime::Task<void> keep_certificate(runtime::Env& env, std::string cluster_file, TakeCredentials take) {

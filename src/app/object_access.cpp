@@ -64,7 +64,7 @@ void print_expiration(const std::string& printed) {
 
 }  // namespace
 
-Result<StoreAccess> find_access(const StoreFlags& flags) {
+Result<StoreAccess> check_store_flags(const StoreFlags& flags) {
   StoreAccess out;
   out.options = flags.store;
   out.options.bucket_in = flags.bucket_in == "path"   ? objects::BucketIn::path
@@ -73,6 +73,11 @@ Result<StoreAccess> find_access(const StoreFlags& flags) {
   out.options.try_for = kTryStoreFor;
   while (out.options.endpoint.ends_with('/')) out.options.endpoint.pop_back();
   TRY(objects::check_options(out.options));
+  return out;
+}
+
+Result<StoreAccess> find_access(const StoreFlags& flags) {
+  TRY_ASSIGN(StoreAccess out, check_store_flags(flags));
   if (!flags.authorities.empty()) {
     TRY_ASSIGN(out.authorities, read_file(flags.authorities));
     if (!out.authorities.contains("-----BEGIN CERTIFICATE-----"))

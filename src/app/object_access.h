@@ -21,6 +21,8 @@ struct StoreAccess {
   std::string authorities;  // PEM text
   objects::S3Credentials credentials;
 };
+// Checks and normalises the options. The result has neither credentials nor certificates.
+Result<StoreAccess> check_store_flags(const StoreFlags& flags);
 // Checks the options, reads the file, and finds the credentials. Errors name the option or file.
 Result<StoreAccess> find_access(const StoreFlags& flags);
 

@@ -4,6 +4,7 @@
 
 #include "app/admin_access.h"
 #include "app/cli.h"
+#include "app/cluster_admin.h"
 #include "app/status_report.h"
 #include "base/log.h"
 #include "meta/clients.h"
@@ -31,10 +32,7 @@ Result<void> set_tls(const TlsFlags& options) {
   log::set_level(log::Level::error);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(options.file));
   const bool required = options.wanted == "required";
-  if (!required && spec.tls_only)
-    return fail(Errc::invalid_argument, fmt::format("{} has the line `tls = \"required\"`: first remove it "
-                                                    "on every node, and restart the nodes one at a time",
-                                                    options.file));
+  TRY(check_tls_change(spec, required, options.file));
   const auto done = call_cluster(spec, meta::RequireTls{required});
   if (!done) return fail(explained(done.error(), options.file));
   if (options.json)

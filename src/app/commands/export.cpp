@@ -9,6 +9,7 @@
 #include "access/nfs/exports.h"
 #include "app/cli.h"
 #include "app/cluster_access.h"
+#include "app/export_admin.h"
 #include "app/text.h"
 #include "base/log.h"
 #include "meta/exports.h"
@@ -17,80 +18,11 @@
 namespace claudefs::app {
 namespace {
 
-struct ExportFlags {
+struct ExportFlags : ExportRequest {
   std::string file = kClusterFile;
-  std::string place;  // VOLUME[/DIRECTORY]
-  std::vector<std::string> networks;
-  std::string squash = "root";
-  std::string security = "sys";
-  std::string client_ports;
-  meta::ExportOptions options;
-  bool read_only = false;
   bool json = false;
 };
 using ExportShared = std::shared_ptr<ExportFlags>;
-
-constexpr std::array<std::string_view, 3> kSquashes = {"root", "all", "none"};  // as meta::Squash
-constexpr std::array<std::string_view, 4> kSecurities = {"sys", "krb5", "krb5i",
-                                                         "krb5p"};  // as meta::Security
-
-// "krb5p,krb5i", or with colons as in exports(5).
-Result<meta::Securities> parse_security(const std::string& text) {
-  meta::Securities out;
-  for (std::size_t from = 0; from <= text.size();) {
-    const std::size_t end = std::min(text.find_first_of(",:", from), text.size());
-    const auto* const known = std::ranges::find(kSecurities, text.substr(from, end - from));
-    const auto one = static_cast<meta::Security>(known - kSecurities.begin());
-    if (known == kSecurities.end() || std::ranges::find(out, one) != out.end())
-      return fail(Errc::invalid_argument,
-                  fmt::format("--sec {}: give sys, krb5, krb5i or krb5p, or several, as krb5p,krb5i", text));
-    out.push_back(one);
-    from = end + 1;
-  }
-  return out;
-}
-
-std::vector<std::string_view> names_of(const meta::Securities& all) {
-  std::vector<std::string_view> out;
-  for (const meta::Security one : all) out.push_back(kSecurities.at(static_cast<std::size_t>(one)));
-  if (out.empty()) out.push_back(kSecurities.front());
-  return out;
-}
-
-meta::Export export_of(const ExportFlags& flags) {
-  meta::Export out;
-  std::string place = flags.place;
-  while (place.starts_with('/')) place.erase(0, 1);
-  while (place.ends_with('/')) place.pop_back();
-  const std::size_t slash = place.find('/');
-  out.volume = place.substr(0, slash);
-  if (slash != std::string::npos) out.directory = place.substr(slash + 1);
-  out.networks = flags.networks;
-  out.read_only = flags.read_only;
-  out.squash = static_cast<meta::Squash>(std::ranges::find(kSquashes, flags.squash) - kSquashes.begin());
-  return out;
-}
-
-runtime::Task<Result<void>> check_directory(client::FileSystem& files, std::string directory) {
-  Result<client::Inode> resolved = co_await files.resolve(directory).result();
-  if (!resolved && (resolved.error().code == Errc::not_found || resolved.error().code == Errc::not_directory))
-    co_return fail(resolved.error().code,
-                   fmt::format("the directory {} does not exist in this volume: create it first", directory));
-  const client::Inode found = co_await std::move(resolved);
-  if (found.type != client::FileType::directory)
-    co_return fail(Errc::not_directory, fmt::format("{} is no directory", directory));
-  co_return Result<void>();
-}
-
-runtime::Task<Result<void>> find_missing_exports(client::FileSystem& files, std::vector<meta::Export> exports,
-                                                 std::set<std::string>* missing) {
-  for (const meta::Export& one : exports) {
-    const Result<void> found = co_await check_directory(files, one.directory).result();
-    if (!found && (found.error().code == Errc::not_found || found.error().code == Errc::not_directory))
-      missing->insert(access::nfs::path_of(one));
-  }
-  co_return Result<void>();
-}
 
 // The paths of exports whose directory or volume is known to be gone.
 std::set<std::string> missing_exports(const std::string& cluster_file, const meta::Exports& exports) {
@@ -108,44 +40,32 @@ std::set<std::string> missing_exports(const std::string& cluster_file, const met
   return missing;
 }
 
-Result<void> store_export(const cluster::ClusterSpec& spec, const meta::SetExport& set) {
-  TRY(call_cluster(spec, set));
-  if (set.options == meta::ExportOptions()) return {};
-  // A leader of an older release ignores the options.
-  TRY_ASSIGN(const meta::Exports now, call_cluster(spec, meta::ListExports()));
-  if (!now.options.empty()) return {};
-  return fail(Errc::unsupported,
-              "exported, but without --client-ports, --ro-to, --anon-uid and --anon-gid: "
-              "repeat the command when all nodes are upgraded");
+runtime::Task<Result<void>> send_export(runtime::Env& env, cluster::ClusterSpec spec, meta::SetExport set) {
+  const ClusterClient cluster = connect_cluster(env, spec, {}, std::chrono::seconds(30));
+  const Result<void> done = co_await store_export(*cluster.router, std::move(set)).result();
+  co_await cluster.rpc->stop();
+  co_return done;
 }
 
 Result<void> add(const ExportFlags& flags) {
-  const meta::Export wanted = export_of(flags);
-  for (const std::string& network : wanted.networks) TRY(access::nfs::Network::parse(network));
-  meta::ExportOptions options = flags.options;
-  for (const std::string& network : options.read_only_networks) TRY(access::nfs::Network::parse(network));
-  if (!flags.client_ports.empty())
-    options.ports = flags.client_ports == "any" ? meta::ClientPorts::any : meta::ClientPorts::reserved;
-  TRY_ASSIGN(const meta::Securities security, parse_security(flags.security));
+  TRY_ASSIGN(const meta::SetExport set, parse_export(flags));
   log::set_level(log::Level::error);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(flags.file));
-  TRY(call_cluster(spec, meta::FindVolume(wanted.volume)));
-  if (!wanted.directory.empty())
-    TRY(run_on_files(flags.file, {.volume = wanted.volume}, [&](runtime::Env&, client::FileSystem& files) {
-      return check_directory(files, wanted.directory);
+  TRY(call_cluster(spec, meta::FindVolume(set.to.volume)));
+  if (!set.to.directory.empty())
+    TRY(run_on_files(flags.file, {.volume = set.to.volume}, [&](runtime::Env&, client::FileSystem& files) {
+      return check_export_directory(files, set.to.directory);
     }));
-  TRY(store_export(spec, meta::SetExport{wanted, security, options}));
-  const std::string choice = security == meta::Securities{meta::Security::sys}
-                                 ? ""
-                                 : fmt::format("-o sec={} ", names_of(security).front());
-  fmt::print("mount -t nfs {}HOST:{} /mnt        # HOST: any node\n", choice, access::nfs::path_of(wanted));
+  TRY(run_on_reactor([&](runtime::Reactor& reactor) { return send_export(reactor.env(), spec, set); }));
+  const std::string best = flags.security.substr(0, flags.security.find_first_of(",:"));
+  fmt::print("mount -t nfs {}HOST:{} /mnt        # HOST: any node\n",
+             flags.security == "sys" ? "" : "-o sec=" + best + " ", access::nfs::path_of(set.to));
   return {};
 }
 
 Result<void> remove(const ExportFlags& flags) {
-  const meta::Export one = export_of(flags);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(flags.file));
-  TRY(call_cluster(spec, meta::RemoveExport{one.volume, one.directory}));
+  TRY(call_cluster(spec, export_removal(flags.place)));
   return {};
 }
 
@@ -159,27 +79,16 @@ Result<void> list(const ExportFlags& flags) {
       {"EXPORT", "TO", "ACCESS", "NOBODY", "SECURITY", "PORTS", "STATE"}};
   for (std::size_t i = 0; i < exports.all.size(); ++i) {
     const meta::Export& one = exports.all[i];
-    const auto security = names_of(i < exports.security.size() ? exports.security[i] : meta::Securities());
-    const std::string_view squash = kSquashes.at(static_cast<std::size_t>(one.squash));
-    const meta::ExportOptions options = exports.options_of(i);
-    const std::string ports = options.ports == meta::ClientPorts::reserved ? "reserved" : "any";
+    nlohmann::json& row = all.emplace_back(export_json(exports, i));
     const bool is_missing = missing.contains(access::nfs::path_of(one));
+    row["missing"] = is_missing;
     std::vector<std::string> networks = one.networks;
+    const meta::ExportOptions options = exports.options_of(i);
     for (const std::string& network : options.read_only_networks) networks.push_back(network + " (ro)");
-    all.push_back({{"volume", one.volume},
-                   {"directory", one.directory},
-                   {"to", one.networks},
-                   {"read_only", one.read_only},
-                   {"squash", squash},
-                   {"security", security},
-                   {"client_ports", ports},
-                   {"read_only_to", options.read_only_networks},
-                   {"anon_uid", options.anonymous_uid},
-                   {"anon_gid", options.anonymous_gid},
-                   {"missing", is_missing}});
     rows.push_back({access::nfs::path_of(one), fmt::format("{}", fmt::join(networks, ", ")),
-                    one.read_only ? "read" : "read, write", std::string(squash),
-                    fmt::format("{}", fmt::join(security, ", ")), ports, is_missing ? "missing" : "ok"});
+                    one.read_only ? "read" : "read, write", row["squash"].get<std::string>(),
+                    fmt::format("{}", fmt::join(row["security"].get<std::vector<std::string>>(), ", ")),
+                    row["client_ports"].get<std::string>(), is_missing ? "missing" : "ok"});
   }
   if (flags.json)
     fmt::print("{}\n", all.dump(2));

@@ -5,16 +5,15 @@
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
-#include <set>
 
 #include <fmt/format.h>
 
+#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
+#include "app/cluster_admin.h"
 #include "app/process.h"
 #include "base/log.h"
 #include "base/progress_line.h"
-#include "node/backup_guard.h"
 
 namespace claudefs::app {
 using namespace std::chrono_literals;
@@ -28,23 +27,6 @@ struct FsckFlags {
   bool json = false;
   bool quiet = false;
 };
-
-nlohmann::json to_json(const data::FsckReport& report) {
-  nlohmann::json findings = nlohmann::json::array();
-  for (const data::FsckFinding& finding : report.findings)
-    findings.push_back({{"kind", finding.kind}, {"text", finding.text}, {"repaired", finding.repaired}});
-  return {{"inodes", report.inodes},
-          {"entries", report.entries},
-          {"extents", report.extents},
-          {"chunks", report.chunks},
-          {"segments", report.segments},
-          {"undecided", report.undecided},
-          {"split_directories", report.split_directories},
-          {"fragments", report.fragments},
-          {"found", report.found()},
-          {"repaired", report.repaired()},
-          {"findings", findings}};
-}
 
 // Names of files may hold any bytes, also those that a terminal obeys.
 std::string harmless(const std::string& text) {
@@ -72,19 +54,6 @@ void print(const data::FsckReport& report, bool repair) {
     fmt::print("{} things are wrong; `claudefs fsck --repair` mends what can be mended\n", report.found());
 }
 
-runtime::Task<void> verify_newest_backup(cluster::Router& router, data::FsckReport& report) {
-  std::set<std::string> problems;
-  for (node::VerifyBackup request;;) {
-    const auto reply = co_await router.call(ShardId{0}, request).result();
-    if (reply) problems.insert(reply->problems.begin(), reply->problems.end());
-    if (!reply && reply.error().code != Errc::unsupported)  // which nodes of an older release answer
-      problems.insert("the newest backup cannot be verified: " + reply.error().text);
-    if (!reply || !reply->next) break;
-    request.from = *reply->next;
-  }
-  for (const std::string& problem : problems) report.findings.push_back({"backup", problem});
-}
-
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec spec, FsckFlags options,
                                 data::FsckReport& out) {
   std::vector<std::string> seeds;
@@ -94,18 +63,14 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec 
   data::FsckOptions how;
   how.repair = options.repair;
   how.asks_store = options.asks_store;
+  const auto show = [&line](const data::FsckProgress& progress) {
+    line.show(progress.phase, progress.done, progress.total);
+  };
   Result<data::FsckReport> report =
-      co_await data::fsck(reactor.env(), *cluster.rpc, *cluster.router, how,
-                          [&line](const data::FsckProgress& progress) {
-                            line.show(progress.phase, progress.done, progress.total);
-                          })
-          .result();
-  if (report && options.asks_store) co_await verify_newest_backup(*cluster.router, *report);
+      co_await check_file_system(admin_of(reactor.env(), cluster), how, show).result();
   line.end();
   co_await cluster.rpc->stop();
-  if (!report)
-    co_return fail(report.error().code, "fsck needs every shard of the cluster: " + report.error().text);
-  out = std::move(*report);
+  out = co_await std::move(report);
   co_return Result<void>();
 }
 
@@ -115,8 +80,9 @@ Result<void> check(FsckFlags options, Cli& cli) {
   data::FsckReport report;
   TRY(run_on_reactor([&](runtime::Reactor& reactor) { return run(reactor, spec, options, report); }));
   if (options.json)
-    std::fputs((to_json(report).dump(2, ' ', false, nlohmann::json::error_handler_t::replace) + "\n").c_str(),
-               stdout);
+    std::fputs(
+        (fsck_json(report).dump(2, ' ', false, nlohmann::json::error_handler_t::replace) + "\n").c_str(),
+        stdout);
   else
     print(report, options.repair);
   if (report.found() > report.repaired()) cli.exit_code = kLeftWrong;

@@ -4,17 +4,12 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "admin/join_tokens.h"
 #include "app/admin_access.h"
 #include "app/text.h"
-#include "base/hex.h"
-#include "cluster/enrolment.h"
-#include "meta/client_admin.h"
-#include "meta/rights.h"
 
 namespace claudefs::app {
 namespace {
-
-using JoinToken = meta::ListJoinTokens::Row;
 
 struct JoinTokenFlags {
   std::string file = kClusterFile;
@@ -24,27 +19,16 @@ struct JoinTokenFlags {
 };
 using JoinTokenWork = runtime::Task<Result<void>> (*)(runtime::Env&, ClusterClient&, JoinTokenFlags);
 
-std::string join_token_id(const meta::TokenHash& hash) { return hex_text(hash).substr(0, 12); }
-
-runtime::Task<Result<std::vector<JoinToken>>> usable_join_tokens(runtime::Env& env, ClusterClient& cluster,
-                                                                 meta::Enrols enrols) {
-  meta::ListJoinTokens::Reply all = co_await cluster.router->call(ShardId{0}, meta::ListJoinTokens());
-  const u64 now = static_cast<u64>(env.wall_now().ns / 1'000'000'000);
-  std::erase_if(all.tokens,
-                [&](const JoinToken& each) { return each.enrols != enrols || each.until <= now; });
-  co_return std::move(all.tokens);
-}
-
 runtime::Task<Result<void>> list_join_tokens(runtime::Env& env, ClusterClient& cluster,
                                              JoinTokenFlags options) {
-  const std::vector<JoinToken> tokens = co_await usable_join_tokens(env, cluster, options.enrols);
+  const auto tokens = co_await admin::list_join_tokens(admin_of(env, cluster), options.enrols);
   nlohmann::json json{{"tokens", nlohmann::json::array()}};
   std::vector<std::vector<std::string>> rows{{"ID", "NAME", "EXPIRES"}};
-  for (const JoinToken& each : tokens) {
-    const std::string name = meta::parse_rights(each.rights).value_or(meta::Rights()).name;
-    rows.push_back({join_token_id(each.hash), name.empty() ? "-" : name,
+  for (const admin::JoinToken& each : tokens) {
+    const nlohmann::json& row = json["tokens"].emplace_back(admin::join_token_json(each));
+    const std::string name = row["name"];
+    rows.push_back({row["id"].get<std::string>(), name.empty() ? "-" : name,
                     fmt::format("{:%F %R} UTC", fmt::gmtime(static_cast<std::time_t>(each.until)))});
-    json["tokens"].push_back({{"id", join_token_id(each.hash)}, {"name", name}, {"expires", each.until}});
   }
   if (options.json)
     fmt::print("{}\n", json.dump(2));
@@ -55,21 +39,13 @@ runtime::Task<Result<void>> list_join_tokens(runtime::Env& env, ClusterClient& c
 
 runtime::Task<Result<void>> cancel_join_token(runtime::Env& env, ClusterClient& cluster,
                                               JoinTokenFlags options) {
-  const Result<cluster::Token> whole = cluster::parse_token(options.token);
-  const std::string id = whole ? join_token_id(net::sha256(whole->secret)) : options.token;
-  const std::vector<JoinToken> tokens = co_await usable_join_tokens(env, cluster, options.enrols);
-  for (const JoinToken& each : tokens) {
-    if (join_token_id(each.hash) != id) continue;
-    co_await cluster.router->call(ShardId{0}, meta::CancelJoinToken{each.hash});
-    if (options.json)
-      fmt::print("{}\n", nlohmann::json{{"id", id}, {"cancelled", true}}.dump());
-    else
-      fmt::print("Token {} is cancelled.\n", id);
-    co_return Result<void>();
-  }
-  co_return fail(
-      Errc::not_found,
-      "there is no such unused token: `claudefs client tokens` and `claudefs node tokens` list them");
+  const std::string id =
+      co_await admin::cancel_join_token(admin_of(env, cluster), options.enrols, options.token);
+  if (options.json)
+    fmt::print("{}\n", nlohmann::json{{"id", id}, {"cancelled", true}}.dump());
+  else
+    fmt::print("Token {} is cancelled.\n", id);
+  co_return Result<void>();
 }
 
 void add_join_token_work(Cli& cli, CLI::App* command, const std::shared_ptr<JoinTokenFlags>& options,

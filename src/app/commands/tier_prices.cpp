@@ -1,32 +1,24 @@
 // `claudefs tier prices`: what the operator of the object store asks for, so that `tier status` can count the
 // cost. docs/tier.md
-#include <cmath>
-
 #include <fmt/format.h>
 
 #include "app/cli.h"
 #include "app/cluster_access.h"
+#include "app/tier_admin.h"
 #include "base/log.h"
 #include "meta/tier.h"
 
 namespace claudefs::app {
 namespace {
 
-struct PriceFlags {
+struct PriceFlags : StorePrices {
   std::string file = kClusterFile;
-  std::string currency;
-  double puts = 0, gets = 0, read = 0, stored = 0;
-  u32 least_days = 0;
 };
 
 Result<void> set_prices(const PriceFlags& options) {
   log::set_level(log::Level::error);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
-  const auto billionths = [](double price) { return static_cast<u64>(std::llround(price * 1e9)); };
-  meta::SetTierPrices op;
-  op.prices = {options.currency, billionths(options.puts), billionths(options.gets), billionths(options.read),
-               billionths(options.stored)};
-  op.least_days = options.least_days;
+  TRY_ASSIGN(meta::SetTierPrices op, to_operation(options));
   const auto done = call_cluster(spec, std::move(op));
   if (!done) return fail(explained(done.error(), options.file));
   fmt::print(
