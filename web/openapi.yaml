@@ -41,6 +41,30 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /session/methods:
+    get:
+      operationId: getSignInMethods
+      summary: Whether single sign-on is configured
+      security: []
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SignInMethods"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /oidc/login:
+    get:
+      operationId: beginSingleSignOn
+      summary: Send a browser to the identity provider
+      security: []
+      responses:
+        "303": {description: A redirect}
+        default: {description: The reason, content: {text/plain: {}}}
+  /oidc/callback:
+    get:
+      operationId: finishSingleSignOn
+      summary: The redirect URI. Sets the session cookie, and sends the browser to the UI
+      security: []
+      responses:
+        "303": {description: A redirect}
+        default: {description: The reason, content: {text/plain: {}}}
   /health:
     get:
       operationId: getHealth
@@ -81,9 +105,9 @@ paths:
       summary: Nodes
       x-role: viewer
       parameters: &paging
-        - {name: q, in: query, description: Only items with this text in a string field, schema: {type: string}}
-        - {name: offset, in: query, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
+        - &q {name: q, in: query, description: Only items with this text in a string field, schema: {type: string}}
+        - &offset {name: offset, in: query, schema: {type: integer, minimum: 0, default: 0}}
+        - &limit {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NodePage"}}}}
         default: {$ref: "#/components/responses/Error"}
@@ -115,6 +139,25 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {type: object}}}}
         default: {$ref: "#/components/responses/Error"}
+  /nodes/{node}/remove:
+    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
+    post:
+      operationId: removeNode
+      summary: Start draining a node, also a dead one, and then remove it
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes/{node}/rack:
+    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
+    put:
+      operationId: setRack
+      summary: Set a node's failure domain
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Rack"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
   /disks:
     get:
       operationId: listDisks
@@ -131,6 +174,214 @@ paths:
       x-role: viewer
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Tier"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: connectTier
+      summary: Test a store and start using it
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TierConnection"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TierConnected"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: disconnectTier
+      summary: Stop using the store, unless some data is only there
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tier/test:
+    post:
+      operationId: testTier
+      summary: Write, read and delete an object of 4 MiB from the gateway
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Store"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/StoreSteps"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tier/credentials:
+    put:
+      operationId: renewTier
+      summary: Replace the store's credentials
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/StoreKeys"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tier/prices:
+    put:
+      operationId: setTierPrices
+      summary: Replace the store's prices
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Prices"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tier/retention:
+    put:
+      operationId: setRetention
+      summary: Set how long metadata backups are kept
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Retention"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /scrub:
+    post:
+      operationId: startScrub
+      summary: Start a scrub on every node. /status shows its progress
+      x-role: operator
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ScrubStarted"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /fsck:
+    get:
+      operationId: getFsck
+      summary: This gateway's latest consistency check
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Fsck"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: startFsck
+      summary: Start a consistency check
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/FsckOptions"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Fsck"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /upgrade/finish:
+    post:
+      operationId: finishUpgrade
+      summary: Enable the newest formats now, which rules out a downgrade
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Upgrade"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tls:
+    put:
+      operationId: setTls
+      summary: Require TLS on all connections, or allow releases without it
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Tls"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /mounts:
+    get:
+      operationId: listMounts
+      summary: Sessions of mounts and gateways
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/MountPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /mounts/{session}/evict:
+    parameters: [{name: session, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: evictMount
+      summary: End a session, which frees its locks and leases
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /clients:
+    get:
+      operationId: listClients
+      summary: Enrolled clients
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ClientPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /clients/{client}/rights:
+    parameters: [{name: client, in: path, required: true, schema: {type: string}}]
+    put:
+      operationId: setClientRights
+      summary: Replace all rights of a client
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Rights"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Client"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /clients/{client}/revoke:
+    parameters: [{name: client, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: revokeClient
+      summary: Revoke a client's certificate and end its sessions
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /client-tokens:
+    post:
+      operationId: createClientToken
+      summary: Create a single-use token for a new client
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ClientTokenRequest"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /node-tokens:
+    post:
+      operationId: createNodeToken
+      summary: Create a single-use token for a new node. Its user gets the cluster secret
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TokenRequest"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tokens:
+    get:
+      operationId: listTokens
+      summary: Unused join tokens
+      x-role: admin
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TokenPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tokens/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: cancelToken
+      summary: Cancel an unused join token
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /exports:
+    get:
+      operationId: listExports
+      summary: NFS exports
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ExportPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: putExport
+      summary: Add or replace an NFS export
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Export"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteExport
+      summary: Remove an NFS export
+      x-role: admin
+      parameters: [{name: path, in: query, required: true, schema: {type: string}}]
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /addresses:
+    get:
+      operationId: listAddresses
+      summary: Floating addresses, and the nodes that hold them
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AddressPage"}}}}
         default: {$ref: "#/components/responses/Error"}
   /volumes:
     get:
@@ -171,11 +422,21 @@ paths:
     parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
     patch:
       operationId: changeQuota
-      summary: Limit a volume, or a user or group in it
+      summary: Limit a volume, or a user, group or directory in it
       x-role: operator
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QuotaChange"}}}}
       responses:
         "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/directories:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: listDirectoryQuotas
+      summary: Directories with a quota, largest first, with their paths
+      x-role: operator
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QuotaPage"}}}}
         default: {$ref: "#/components/responses/Error"}
   /volumes/{volume}/trash:
     parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
@@ -197,12 +458,30 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Restored"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/trash/empty:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: emptyTrash
+      summary: Permanently delete the volume's trash
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/EmptyTrash"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Message"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /space:
+    get:
+      operationId: getSpace
+      summary: The 100 largest volumes, each with its 30 largest users and groups
+      x-role: viewer
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SpaceMap"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /quotas:
     get:
       operationId: listQuotas
       summary: Usage and limits, largest first
       x-role: viewer
-      parameters: *paging
+      parameters: [*q, *offset, *limit, {name: kind, in: query, description: Only this kind, schema: {type: string}}]
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QuotaPage"}}}}
         default: {$ref: "#/components/responses/Error"}
@@ -331,8 +610,11 @@ components:
     Status:
       type: object
       description: The output of `claudefs status --json` without `nodes`. Only the main fields are listed here.
-      required: [space, redundancy, counts, alerts]
+      required: [cluster, upgrade, scrub, space, redundancy, counts, alerts]
       properties:
+        cluster: {$ref: "#/components/schemas/ClusterSettings"}
+        upgrade: {$ref: "#/components/schemas/Upgrade"}
+        scrub: {$ref: "#/components/schemas/Scrub"}
         space: {$ref: "#/components/schemas/Space"}
         redundancy: {$ref: "#/components/schemas/Redundancy"}
         counts: {$ref: "#/components/schemas/Counts"}
@@ -395,12 +677,14 @@ components:
         silent_nodes: {type: array, items: {type: integer}}
     Node:
       type: object
-      required: [id, address, state, mode, version, raw_used, raw_total, shards_led]
+      required: [id, address, state, mode, leaving, rack, version, raw_used, raw_total, shards_led]
       properties:
         id: {type: integer}
         address: {type: string}
         state: {type: string}
         mode: {type: string, enum: [active, draining, maintenance]}
+        leaving: {type: boolean}
+        rack: {type: string}
         version: {type: string}
         raw_used: {type: integer}
         raw_total: {type: integer}
@@ -416,6 +700,8 @@ components:
         total: {type: integer}
         free: {type: integer}
         fault: {type: string}
+        read_seconds: {type: number, description: "Recent median latency, if the disk is in use"}
+        flush_seconds: {type: number, description: Likewise}
     Maintenance:
       type: object
       properties:
@@ -423,7 +709,7 @@ components:
     Tier:
       type: object
       description: The output of `claudefs tier status --json`. Only the main fields are listed here.
-      required: [state, endpoint, bucket, prefix, stored, only_there, waiting, objects]
+      required: [state, endpoint, bucket, prefix, stored, only_there, waiting, objects, prices]
       properties:
         state: {type: string, enum: ["on", "off", leaving]}
         endpoint: {type: string}
@@ -433,6 +719,15 @@ components:
         only_there: {type: integer}
         waiting: {type: integer}
         objects: {type: integer}
+        prices: {$ref: "#/components/schemas/Prices"}
+        metadata:
+          type: object
+          nullable: true
+          required: [copies, keep, last_error]
+          properties:
+            copies: {type: array, items: {$ref: "#/components/schemas/Backup"}}
+            keep: {type: integer}
+            last_error: {type: string}
     Policy:
       type: object
       description: The keys and values of `claudefs volume set`.
@@ -477,6 +772,7 @@ components:
       properties:
         kind: {type: string, enum: [volume, user, group, directory]}
         volume_name: {type: string}
+        path: {type: string, description: Only in a volume's list of directories. Empty if the directory is gone}
         id: {type: string}
         bytes: {type: integer}
         inodes: {type: integer}
@@ -489,7 +785,9 @@ components:
       description: Omitted limits stay as they are, and 0 removes one. `id` is a numeric uid or gid.
       required: [kind]
       properties:
-        kind: {type: string, enum: [volume, user, group]}
+        kind: {type: string, enum: [volume, user, group, directory]}
+        path: {type: string, description: Of a directory. Its first quota waits until its contents are counted}
+        grace_seconds: {type: integer}
         id: {type: string}
         limit_bytes: {type: integer}
         limit_inodes: {type: integer}
@@ -529,6 +827,287 @@ components:
         arguments: {$ref: "#/components/schemas/Object"}
         outcome: {type: string, enum: [started, done, failed, denied]}
         error: {type: string}
+    SignInMethods:
+      type: object
+      required: [oidc]
+      properties:
+        oidc: {type: boolean}
+    Rack:
+      type: object
+      required: [rack]
+      properties:
+        rack: {type: string}
+    Tls:
+      type: object
+      required: [required]
+      properties:
+        required: {type: boolean}
+    Message:
+      type: object
+      required: [message]
+      properties:
+        message: {type: string}
+    ClusterSettings:
+      type: object
+      required: [tls]
+      properties:
+        tls: {type: string}
+    Upgrade:
+      type: object
+      required: [level, newest, older_nodes, nodes_away]
+      properties:
+        level: {type: integer}
+        newest: {type: integer}
+        older_nodes: {type: array, items: {type: integer}}
+        nodes_away: {type: array, items: {type: integer}}
+    Scrub:
+      type: object
+      required: [running, read, of, last_complete, found, repaired]
+      properties:
+        running: {type: boolean}
+        read: {type: integer}
+        of: {type: integer}
+        last_complete: {type: integer}
+        found: {type: integer}
+        repaired: {type: integer}
+    ScrubStarted:
+      type: object
+      required: [missed_nodes]
+      properties:
+        missed_nodes: {type: array, items: {type: integer}}
+    FsckOptions:
+      type: object
+      properties:
+        repair: {type: boolean}
+        store: {type: boolean}
+    Finding:
+      type: object
+      required: [kind, text, repaired]
+      properties:
+        kind: {type: string}
+        text: {type: string}
+        repaired: {type: boolean}
+    FsckReport:
+      description: The output of `claudefs fsck --json`, with at most 1,000 findings.
+      type: object
+      required: [inodes, chunks, found, repaired, findings]
+      properties:
+        inodes: {type: integer}
+        chunks: {type: integer}
+        found: {type: integer}
+        repaired: {type: integer}
+        findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+    Fsck:
+      type: object
+      required: [state]
+      properties:
+        state: {type: string, enum: [none, running, done, failed]}
+        started: {type: integer}
+        repair: {type: boolean}
+        phase: {type: string}
+        done: {type: integer}
+        total: {type: integer}
+        error: {type: string}
+        report: {$ref: "#/components/schemas/FsckReport"}
+    StoreKeys:
+      type: object
+      required: [access_key, secret_key]
+      properties:
+        access_key: {type: string}
+        secret_key: {type: string}
+        session_token: {type: string}
+    Store:
+      allOf:
+        - {$ref: "#/components/schemas/StoreKeys"}
+        - type: object
+          required: [endpoint, bucket]
+          properties:
+            endpoint: {type: string}
+            bucket: {type: string}
+            prefix: {type: string}
+            region: {type: string}
+            bucket_in: {type: string, enum: [any, path, host]}
+            ca_certificates: {type: string}
+    TierConnection:
+      allOf:
+        - {$ref: "#/components/schemas/Store"}
+        - type: object
+          properties:
+            passphrase: {type: string}
+            after_loss: {type: boolean}
+    TierConnected:
+      type: object
+      required: [has_keys]
+      properties:
+        has_keys: {type: boolean}
+    StoreStep:
+      type: object
+      required: [what, bytes, seconds]
+      properties:
+        what: {type: string}
+        bytes: {type: integer}
+        seconds: {type: number}
+    StoreSteps: {type: array, items: {$ref: "#/components/schemas/StoreStep"}}
+    Prices:
+      description: Per 1,000 requests, per GB read, and per GB and month stored.
+      type: object
+      required: [currency]
+      properties:
+        currency: {type: string}
+        puts: {type: number}
+        gets: {type: number}
+        read: {type: number}
+        stored: {type: number}
+        least_days: {type: integer}
+    Retention:
+      description: A duration such as 90m, 36h or 7d.
+      type: object
+      required: [keep]
+      properties:
+        keep: {type: string}
+    Backup:
+      type: object
+      required: [seconds, bytes, complete]
+      properties:
+        seconds: {type: integer}
+        bytes: {type: integer}
+        complete: {type: boolean}
+    Mount:
+      type: object
+      required: [session, client, mount, from, volume, open_files, dirty_bytes, write_leases, silent_ms, version]
+      properties:
+        session: {type: string}
+        client: {type: integer}
+        mount: {type: string}
+        from: {type: string}
+        volume: {type: string}
+        open_files: {type: integer}
+        dirty_bytes: {type: integer}
+        write_leases: {type: integer}
+        silent_ms: {type: integer}
+        version: {type: string}
+    Rights:
+      description: Empty lists allow all. A uid entry is a number or a range such as 1000-1999.
+      type: object
+      properties:
+        volumes: {type: array, items: {type: string}}
+        uids: {type: array, items: {type: string}}
+        read_only: {type: boolean}
+        root: {type: boolean}
+    Client:
+      type: object
+      required: [client, name, host, since, revoked, may_use, rights]
+      properties:
+        client: {type: integer}
+        name: {type: string}
+        host: {type: string}
+        since: {type: integer}
+        revoked: {type: boolean}
+        may_use: {type: string}
+        rights: {$ref: "#/components/schemas/Rights"}
+    TokenRequest:
+      type: object
+      properties:
+        minutes: {type: integer}
+    ClientTokenRequest:
+      allOf:
+        - {$ref: "#/components/schemas/Rights"}
+        - type: object
+          required: [name]
+          properties:
+            name: {type: string}
+            minutes: {type: integer}
+    NewToken:
+      type: object
+      required: [token, minutes, address]
+      properties:
+        token: {type: string}
+        minutes: {type: integer}
+        address: {type: string}
+    Token:
+      type: object
+      required: [id, kind, name, expires]
+      properties:
+        id: {type: string}
+        kind: {type: string, enum: [client, node]}
+        name: {type: string}
+        expires: {type: integer}
+    Export:
+      description: The path is /VOLUME or /VOLUME/DIRECTORY. The rest are the options of `claudefs export add`.
+      type: object
+      required: [path, to]
+      properties:
+        path: {type: string}
+        to: {type: array, items: {type: string}}
+        read_only_to: {type: array, items: {type: string}}
+        read_only: {type: boolean}
+        security: {type: array, items: {type: string, enum: [sys, krb5, krb5i, krb5p]}}
+        squash: {type: string, enum: [root, all, none]}
+        client_ports: {type: string, enum: [reserved, any]}
+        anon_uid: {type: integer}
+        anon_gid: {type: integer}
+    Address:
+      type: object
+      required: [address, node, since]
+      properties:
+        address: {type: string}
+        node: {type: string}
+        since: {type: integer}
+    EmptyTrash:
+      type: object
+      properties:
+        older_than: {type: string}
+    SpaceUse:
+      type: object
+      required: [name, bytes, inodes]
+      properties:
+        name: {type: string}
+        bytes: {type: integer}
+        inodes: {type: integer}
+    VolumeSpace:
+      allOf:
+        - {$ref: "#/components/schemas/SpaceUse"}
+        - type: object
+          required: [users, groups]
+          properties:
+            users: {type: array, items: {$ref: "#/components/schemas/SpaceUse"}}
+            groups: {type: array, items: {$ref: "#/components/schemas/SpaceUse"}}
+    SpaceMap:
+      type: object
+      required: [bytes, volumes]
+      properties:
+        bytes: {type: integer}
+        volumes: {type: array, items: {$ref: "#/components/schemas/VolumeSpace"}}
+    MountPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Mount"}}
+        total: {type: integer}
+    ClientPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Client"}}
+        total: {type: integer}
+    TokenPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Token"}}
+        total: {type: integer}
+    ExportPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Export"}}
+        total: {type: integer}
+    AddressPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Address"}}
+        total: {type: integer}
     NodePage:
       type: object
       required: [items, total]

@@ -49,6 +49,25 @@ Result<std::shared_ptr<const net::TlsServer>> load_web_tls(WebOptions options) {
   return tls;
 }
 
+// Returns nullptr without --oidc-issuer. The provider may be down: it is first asked at a sign-in.
+Result<std::unique_ptr<web::OidcClient>> make_oidc_client(runtime::Env& env, const WebOptions& options) {
+  web::OidcOptions oidc = options.oidc;
+  if (oidc.issuer.empty() && oidc.client_id.empty()) return nullptr;
+  TRY(web::check_options(oidc));
+  if (!options.oidc_secret_file.empty()) {
+    TRY_ASSIGN(const std::string text, read_file(options.oidc_secret_file));
+    oidc.client_secret = text.substr(0, text.find_first_of("\r\n"));
+    if (oidc.client_secret.empty())
+      return fail(Errc::invalid_argument, options.oidc_secret_file + " has no secret on its first line");
+  }
+  runtime::HttpOptions http_options{.silent_for = std::chrono::seconds(10)};
+  if (!options.oidc_ca_file.empty()) {
+    TRY_ASSIGN(http_options.authorities, read_file(options.oidc_ca_file));
+  }
+  TRY_ASSIGN(std::unique_ptr<runtime::Http> http, runtime::Http::create(env, std::move(http_options)));
+  return std::make_unique<web::OidcClient>(env, std::move(http), std::move(oidc));
+}
+
 runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptions& options,
                                        api::Context& context, MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
@@ -59,9 +78,8 @@ runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptio
     co_await reset_web_admin(env, options.state);
     log::info("web", "sign in as admin", {log::kv("password_file", options.state + kInitialPasswordFile)});
   }
-  std::vector<web::Route> routes = api::cluster_routes(&context);
-  for (web::Route& route : api::volume_routes(&context)) routes.push_back(std::move(route));
-  const auto site = web::Site::create(env, users, options.state, std::move(routes));
+  std::unique_ptr<web::OidcClient> oidc = co_await make_oidc_client(env, options);
+  const auto site = web::Site::create(env, users, options.state, api::all_routes(&context), std::move(oidc));
   co_await metrics.apply(options.metrics);
   const auto server =
       co_await http::Server::start(env, http_options, std::bind_front(&web::Site::handle, site.get()));
@@ -91,7 +109,8 @@ runtime::Task<Result<void>> serve_web(runtime::Reactor& reactor, WebOptions opti
   co_await prepare_web_state(options.state);
   ClusterMonitor monitor(env, options.spec);
   const ClusterClient cluster = connect_cluster(env, options.spec, {}, std::chrono::seconds(10));
-  api::Context context{env, options.spec, *cluster.rpc, *cluster.router, monitor.view()};
+  runtime::Scope jobs(env.executor());
+  api::Context context{env, options.spec, *cluster.rpc, *cluster.router, monitor.view(), jobs};
   const auto issue = [&options] {
     return net::Authority::of(options.spec.id, options.spec.secret)
         .issue_for_hosts(certificate_hosts(options.metrics.address));
@@ -101,6 +120,7 @@ runtime::Task<Result<void>> serve_web(runtime::Reactor& reactor, WebOptions opti
   const Result<void> outcome = co_await serve_site(reactor, options, context, metrics).result();
   co_await metrics.stop();
   co_await cluster.rpc->stop();
+  co_await jobs.join();
   co_await monitor.stop();
   co_return outcome;
 }

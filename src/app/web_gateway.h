@@ -6,6 +6,7 @@
 #include "app/metrics_page.h"
 #include "cluster/spec.h"
 #include "runtime/reactor.h"
+#include "web/oidc.h"
 
 namespace claudefs::app {
 
@@ -17,6 +18,8 @@ struct WebOptions {
   std::string state = "/var/lib/claudefs-web";
   std::string certificate, key;  // PEM files; empty: a self-signed certificate in `state`
   MetricsOptions metrics{.address = "127.0.0.1:9823"};
+  web::OidcOptions oidc;
+  std::string oidc_secret_file, oidc_ca_file;
 };
 
 // Runs until SIGTERM or SIGINT.

@@ -21,10 +21,10 @@ struct HttpField {
 };
 using OnPart = std::function<void(const Buffer& so_far)>;
 struct HttpRequest {
-  std::string method;  // GET, PUT or DELETE
+  std::string method;  // GET, PUT, POST or DELETE
   std::string url;
   std::vector<HttpField> fields;
-  std::vector<Buffer> body;           // of a PUT
+  std::vector<Buffer> body;           // of a PUT or POST
   std::size_t reply_most = 64 << 10;  // bytes in the answer's body; a longer one is an error
   // Learns on the executor's thread, after each further MiB, what has come of a successful answer.
   OnPart on_part = {};

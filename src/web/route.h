@@ -15,8 +15,9 @@ namespace claudefs::web {
 using Json = nlohmann::json;
 using Reply = runtime::Task<Result<Json>>;
 
-struct Field {                      // of a request's body
-  enum Type : u8 { text, number };  // a number is an integer from 0 to 2^63 - 1
+struct Field {  // of a request's body
+  // A secret is text that the audit log hides. A number is an integer from 0 to 2^63 - 1.
+  enum Type : u8 { text, secret, texts, number, decimal, flag };
   std::string name;
   Type type = text;
   bool required = false;
@@ -31,6 +32,12 @@ struct Call {
 
   std::optional<std::string> text(const char* field) const;
   std::optional<i64> number(const char* field) const;
+  // These return an empty list, 0 and false for a missing field.
+  std::vector<std::string> texts(const char* field) const;
+  double decimal(const char* field) const;
+  bool flag(const char* field) const;
+  // Returns `absent` for a missing field. Errors: invalid_argument.
+  Result<u64> number_in(const char* field, u64 min, u64 max, u64 absent) const;
 };
 
 struct Route {
@@ -43,6 +50,8 @@ struct Route {
 
 // Returns the segment that stands for {}, or an empty string, if the path is the route's.
 std::optional<std::string> match_path(std::string_view pattern, std::string_view path);
+// Returns null for invalid JSON, and for nesting so deep that copying the value could overflow the stack.
+Json parse_shallow(std::string_view text);
 // Errors of these: invalid_argument.
 Result<Json> parse_body(std::string_view text, const std::vector<Field>& fields);
 Result<u64> parse_number(std::string_view what, std::string_view text, u64 max, int base = 10);

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "web/oidc.h"
 #include "web/route.h"
 
 namespace claudefs::web {
@@ -14,7 +15,7 @@ class Site {
  public:
   // The audit log goes to `directory`. `env` and `users` outlive the site.
   static std::unique_ptr<Site> create(runtime::Env& env, Users& users, const std::string& directory,
-                                      std::vector<Route> routes);
+                                      std::vector<Route> routes, std::unique_ptr<OidcClient> oidc = nullptr);
   virtual ~Site() = default;
   virtual runtime::Task<http::Response> handle(http::Request request) = 0;
 };

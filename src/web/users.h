@@ -24,6 +24,7 @@ struct User {
   u32 scrypt_cost = 0;
   std::string salt;  // new with each password
   std::array<std::byte, 32> hash{};
+  bool is_local() const { return !salt.empty(); }  // otherwise an identity provider vouches for the user
   static auto fields(auto& self) {
     return std::tie(self.name, self.role, self.scrypt_cost, self.salt, self.hash);
   }

@@ -5,11 +5,15 @@ import itertools
 import json
 import os
 import re
+import shutil
+import signal
 import ssl
+import subprocess
 import threading
+from pathlib import Path
 
 import jsonschema
-from lib import call, check, claudefs, clean_environment, metrics, noise, wait_for
+from lib import ROOT, Skip, call, check, claudefs, clean_environment, living, metrics, must, noise, wait_for
 
 
 class Gateway:
@@ -25,11 +29,23 @@ class Gateway:
         check(found, f"playground up does not say how to sign in:\n{printed}")
         self.port, self.password, self.token = int(found[1]), found[2], ""
         self.metrics_address = f"127.0.0.1:{self.port + 1}"
+        self.url = f"https://127.0.0.1:{self.port}/"
         self.trust = ssl.create_default_context(cafile=os.path.join(self.state, "certificate.pem"))
+
+    def restart(self, *options: str) -> None:
+        """At the same address, with further options."""
+        pid_file, log = Path(self.state, "pid"), Path(self.state, "log")
+        os.kill(living(pid_file), signal.SIGTERM)
+        wait_for(lambda: not living(pid_file), 60, "the end of the gateway")
+        starts = log.read_text().count("serving")
+        command = [claudefs(), "web", "--cluster", self.pg.cluster_file, "--state", self.state, "--log-file", log,
+                   "--listen", f"127.0.0.1:{self.port}", "--metrics", self.metrics_address, *options]
+        pid_file.write_text(str(subprocess.Popen(command, env=clean_environment(self.pg.work)).pid))
+        wait_for(lambda: log.read_text().count("serving") > starts, 60, "the gateway's start")
 
     def send(self, method, target, body=None):
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=60, context=self.trust)
+        connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=180, context=self.trust)
         with contextlib.closing(connection):
             connection.request(method, target, body and json.dumps(body), headers)
             response = connection.getresponse()
@@ -79,6 +95,20 @@ class Gateway:
             return why.code == 3 and kind in [each["kind"] for each in json.loads(why.out)["problems"]]
 
         wait_for(named, 90, f"the problem {kind}", 0.5)
+
+
+def need_browser() -> None:
+    if not (shutil.which("chromium") and shutil.which("npm")):
+        raise Skip("install npm, and run tools/setup browser")
+    must([f"{ROOT}/tools/check-web", "--install"], 300)
+    must(["esbuild", f"{ROOT}/web/tests/browser.ts", f"--outfile={ROOT}/build/web/browser.mjs"])
+
+
+def browse(web: Gateway, part: str, **more: object) -> None:
+    """Runs a part of web/tests/browser.ts."""
+    settings = {"port": web.port, "password": web.password, "state": web.state, "part": part, **more,
+                "chromium": shutil.which("chromium"), "screenshots": f"{ROOT}/build/web/screenshots"}
+    must(["node", f"{ROOT}/build/web/browser.mjs", json.dumps(settings)], 600)
 
 
 @contextlib.contextmanager

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from gateway import Gateway, light_load
 from lib import Failure, Playground, check, living, wait_for
+from web_admin_steps import ADMIN_STEPS
 
 SCENARIO = {"area": "admin", "limit": 400, "gate": True}
 ROLES = ["viewer", "operator", "admin"]
@@ -21,10 +22,10 @@ def roles(web):
             web.sign_in().api("POST", "/users", name=role, role=role, password=PASSWORD)
             web.sign_in(role, PASSWORD)
         for method, path, operation in web.operations():
-            if operation["operationId"] in ("signIn", "signOut"):
+            if operation.get("security") == [] or operation["operationId"] == "signOut":
                 continue
             # The unknown field stops each permitted change.
-            status, _ = web.send(method, "/api/v1" + re.sub(r"{\w+}", "1", path), {"unknown": 1})
+            status, _ = web.send(method, "/api/v1" + re.sub(r"{\w+}", "default", path), {"unknown": 1})
             permitted = role and ROLES.index(role) >= ROLES.index(operation["x-role"])
             expected = (200 if method == "GET" else 400) if permitted else 403 if role else 401
             check(status == expected, f"{method} {path} as {role}: status {status} instead of {expected}")
@@ -123,10 +124,12 @@ def run(context):
     web = Gateway(pg).sign_in()
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
-    for part in (roles, volumes_and_quotas, trash, load, nodes, faults):
+    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, faults):
         part(web)
-    untested = {operation["operationId"] for _, _, operation in web.operations()} - web.succeeded
-    check(untested == {"exportAudit", "drainNode"}, f"not compared with the description: {untested}")
+    elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
+    untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}
+    untested -= web.succeeded
+    check(untested == {"exportAudit", "drainNode", "removeNode"}, f"not compared with the description: {untested}")
     pg.down()
     check(not living(os.path.join(web.state, "pid")), "playground down leaves the gateway running")
     pg.destroy()

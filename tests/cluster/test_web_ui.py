@@ -1,23 +1,40 @@
 """The web UI in Chromium, behind a proxy's subpath: web/tests/browser.ts. Screenshots go to build/web/screenshots."""
 import json
-import shutil
+import os
 from pathlib import Path
 
-from gateway import Gateway, light_load
-from lib import ROOT, Playground, Skip, check, must
+from gateway import Gateway, browse, light_load, need_browser
+from identity_provider import IdentityProvider
+from lib import IS_ROOT, Playground, check, free_ports
+from stores import Store
 
-SCENARIO = {"area": "admin", "limit": 600, "gate": False}
+SCENARIO = {"area": "admin", "limit": 1200, "gate": False}
 MARKUP_NAME = "<img src=x onerror=alert(1)>=1+1\n\udcff.txt"
+MIB_BY_VOLUME = {"datasets": {"imagenet": 21, "speech/raw": 9, "speech": 4}, "home": {"ada": 8, "otto": 5, "vera": 2}}
+
+
+def fill_volumes(web: Gateway) -> None:
+    for volume, sizes in MIB_BY_VOLUME.items():
+        web.api("POST", "/volumes", name=volume)
+        with web.pg.fresh_mount(volume=volume) as mount:
+            for uid, (directory, mib) in enumerate(sizes.items(), 1001):
+                file = Path(mount, directory, "data")
+                file.parent.mkdir(parents=True, exist_ok=True)
+                file.write_bytes(b"x" * (mib << 20))
+                if IS_ROOT:
+                    os.chown(file, uid, 100)
+        for directory in sizes:
+            web.api("PATCH", f"/volumes/{volume}/quota", kind="directory", path=directory, limit_bytes=32 << 20)
 
 
 def run(context):
-    if not (shutil.which("chromium") and shutil.which("npm")):
-        raise Skip("install npm, and run tools/setup browser")
-    must([f"{ROOT}/tools/check-web", "--install"], 300)
-    script = f"{ROOT}/build/web/browser.mjs"
-    must(["esbuild", f"{ROOT}/web/tests/browser.ts", f"--outfile={script}"])
+    need_browser()
+    store = Store(context.work).start()
     pg = Playground(context.work, nodes=4, size="1GiB", trash_hours=1).up()
     web = Gateway(pg)
+    (proxy_port,) = free_ports(1)
+    provider = IdentityProvider(context.work, f"https://127.0.0.1:{proxy_port}/storage/")
+    web.restart(*provider.options())
     names = [MARKUP_NAME, *(f"result-{number:02}.csv" for number in range(30))]
     for name in names:
         Path(pg.mount, name).write_text("content")
@@ -25,18 +42,18 @@ def run(context):
         for name in names:
             Path(mount, name).unlink()
     pg.wait_whole()
-
-    def browse(part):
-        settings = {"port": web.port, "password": web.password, "state": web.state, "part": part,
-                    "chromium": shutil.which("chromium"), "screenshots": f"{ROOT}/build/web/screenshots"}
-        must(["node", script, json.dumps(settings)], 400)
-
+    fill_volumes(web.sign_in())
     with light_load(pg.mount, 0.05):
-        browse("healthy")
+        browse(web, "healthy", proxyPort=proxy_port, store={
+            "endpoint": store.options()[1], "bucket": "cold", "access_key": store.key, "secret_key": store.secret})
     check(Path(pg.mount, MARKUP_NAME).read_text() == "content", "the UI did not restore the file")
-    check(pg.status()["drain"]["nodes"] == [4], "the UI did not drain node 4")
+    check(json.loads(web.command("export", "list", "--json").out)[0]["read_only"], "the UI did not change the export")
+    status = pg.status()
+    check(status["drain"]["leaving"] == [4] or len(status["nodes"]) == 3, "the UI did not remove node 4")
     pg.umount(pg.mount)
     pg.kill(1)
     pg.kill(2)
-    browse("outage")
+    browse(web, "outage")
+    provider.stop()
     pg.destroy()
+    store.stop()

@@ -1,4 +1,12 @@
-import { type FormEvent, type InputHTMLAttributes, type ReactNode, useEffect, useRef, useState } from "react";
+import {
+  type FormEvent,
+  type InputHTMLAttributes,
+  isValidElement,
+  type ReactNode,
+  useEffect,
+  useRef,
+  useState,
+} from "react";
 import { type Schema, useHasRole } from "./api";
 import { Failure } from "./widgets";
 
@@ -27,6 +35,33 @@ export function Select(props: { label: string; name: string; options: string[]; 
   );
 }
 
+export function Checkbox({ label, ...rest }: { label: string } & InputHTMLAttributes<HTMLInputElement>) {
+  return (
+    <label className="checkbox">
+      <input type="checkbox" {...rest} />
+      {label}
+    </label>
+  );
+}
+
+export function More({ children }: { children: ReactNode }) {
+  return (
+    <details>
+      <summary>More options</summary>
+      <div className="fields">{children}</div>
+    </details>
+  );
+}
+
+// For actions that cannot be undone: the browser submits the form only if the user has typed `word`.
+export function Confirm({ word }: { word: string }) {
+  const pattern = word.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
+  return <Input label={`Type ${word} to confirm`} name="confirmation" pattern={pattern} required />;
+}
+
+export const words = (text = "") => text.split(/[\s,]+/).filter(Boolean);
+export const optionalNumber = (text?: string) => (text === undefined ? undefined : Number(text));
+
 export function NewPassword({ required = true }) {
   return (
     <Input
@@ -43,23 +78,36 @@ export function NewPassword({ required = true }) {
 interface FormProps {
   verb: string;
   danger?: boolean;
+  // If it resolves to an element, the dialog stays open and shows that.
   submit: (values: Values) => Promise<unknown>;
   children?: ReactNode;
 }
 
 export function Form({ verb, danger, submit, close, children }: FormProps & { close?: () => void }) {
-  const [{ busy, error }, setState] = useState<{ busy?: boolean; error?: string }>({});
+  const [{ busy, error, result }, setState] = useState<{ busy?: boolean; error?: string; result?: ReactNode }>({});
   async function onSubmit(event: FormEvent<HTMLFormElement>) {
     event.preventDefault();
     const filled = [...new FormData(event.currentTarget)].filter(([, value]) => value !== "");
     setState({ busy: true });
     try {
-      await submit(Object.fromEntries(filled) as Values);
-      close?.();
+      const result = await submit(Object.fromEntries(filled) as Values);
+      if (isValidElement(result)) setState({ result });
+      else close?.();
     } catch (failure) {
       setState({ error: (failure as Error).message });
     }
   }
+  if (result)
+    return (
+      <div className="fields" role="status">
+        {result}
+        <footer>
+          <button type="button" className="primary" onClick={close} ref={(button) => button?.focus()}>
+            Close
+          </button>
+        </footer>
+      </div>
+    );
   return (
     <form onSubmit={onSubmit}>
       {children}
@@ -71,7 +119,7 @@ export function Form({ verb, danger, submit, close, children }: FormProps & { cl
           </button>
         )}
         <button type="submit" className={danger ? "danger" : "primary"} disabled={busy}>
-          {verb}
+          {busy ? "Working…" : verb}
         </button>
       </footer>
     </form>

@@ -15,4 +15,5 @@ export function parseSize(text: string): number {
 export const count = (value: number) => Math.round(value).toLocaleString("en");
 export const throughput = (bytes: number) => `${size(bytes)}/s`;
 export const latency = (seconds: number) => `${(seconds * 1000).toFixed(2)} ms`;
+export const plural = (value: number, noun: string) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 export const dateTime = (seconds: number) => new Date(seconds * 1000).toLocaleString();

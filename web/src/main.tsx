@@ -1,13 +1,29 @@
 import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
-import { events, request, type Schema, UserContext } from "./api";
+import { events, request, type Schema, UserContext, usePoll } from "./api";
 import { Form, Input } from "./form";
 import { Brand, Shell } from "./shell";
 
+// The page to open after single sign-on, whose redirects lose the URL's fragment.
+const returnKey = "claudefs-return";
+
 function SignIn({ done }: { done: (user: Schema["User"]) => void }) {
+  const methods = usePoll<Schema["SignInMethods"]>("/session/methods").data;
   return (
     <main className="card sign-in">
       <Brand />
+      {methods?.oidc && (
+        <>
+          <a
+            className="button primary"
+            href="api/v1/oidc/login"
+            onClick={() => sessionStorage.setItem(returnKey, location.hash)}
+          >
+            Sign in with single sign-on
+          </a>
+          <p className="muted">Or use a local account:</p>
+        </>
+      )}
       <Form verb="Sign in" submit={(values) => request<Schema["Session"]>("POST", "/session", values).then(done)}>
         <Input label="User name" name="name" autoComplete="username" autoCapitalize="none" required autoFocus />
         <Input label="Password" name="password" type="password" autoComplete="current-password" required />
@@ -37,4 +53,7 @@ function App() {
   );
 }
 
+const returnTo = sessionStorage.getItem(returnKey);
+if (returnTo && !location.hash) history.replaceState(null, "", returnTo);
+sessionStorage.removeItem(returnKey);
 createRoot(document.getElementById("root") as HTMLElement).render(<App />);

@@ -1,34 +1,50 @@
 // The frame around all pages. The URL's fragment selects the page, so deep links work under any path.
-import { useContext, useEffect, useSyncExternalStore } from "react";
-import { request, type Schema, UserContext, useHasRole, usePoll } from "./api";
+import { Fragment, useContext, useEffect, useSyncExternalStore } from "react";
+import { request, roles, type Schema, UserContext, usePoll } from "./api";
 import { Action, Input, NewPassword } from "./form";
 import { Activity } from "./pages/activity";
 import { Alerts } from "./pages/alerts";
 import { Audit } from "./pages/audit";
+import { Clients } from "./pages/clients";
+import { Exports } from "./pages/exports";
+import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Space } from "./pages/space";
 import { Tier } from "./pages/tier";
 import { Trash } from "./pages/trash";
 import { Users } from "./pages/users";
 import { Volumes } from "./pages/volumes";
-import { Badge, Failure } from "./widgets";
+import { Badge, Failure, Prose, toneOf } from "./widgets";
 
-const home = { hash: "#/", title: "Overview", View: Overview };
-const commonPages = [
-  home,
-  { hash: "#/alerts", title: "Alerts", View: Alerts },
-  { hash: "#/activity", title: "Activity", View: Activity },
-  { hash: "#/nodes", title: "Nodes and disks", View: Nodes },
-  { hash: "#/volumes", title: "Volumes", View: Volumes },
-  { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
-  { hash: "#/tier", title: "Object store", View: Tier },
-];
-const adminPages = [
-  { hash: "#/trash", title: "Trash", View: Trash },
-  { hash: "#/users", title: "Users", View: Users },
-  { hash: "#/audit", title: "Audit log", View: Audit },
-];
+type Page = { hash: string; title: string; View: () => JSX.Element; needs?: Schema["Role"] };
+
+const home: Page = { hash: "#/", title: "Overview", View: Overview };
+const sections: Record<string, Page[]> = {
+  Monitor: [
+    home,
+    { hash: "#/alerts", title: "Alerts", View: Alerts },
+    { hash: "#/activity", title: "Activity", View: Activity },
+  ],
+  Data: [
+    { hash: "#/volumes", title: "Volumes", View: Volumes },
+    { hash: "#/space", title: "Space", View: Space },
+    { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
+    { hash: "#/trash", title: "Trash", View: Trash, needs: "admin" },
+  ],
+  Cluster: [
+    { hash: "#/nodes", title: "Nodes and disks", View: Nodes },
+    { hash: "#/tier", title: "Object store", View: Tier },
+    { hash: "#/maintenance", title: "Maintenance", View: Maintenance },
+  ],
+  Access: [
+    { hash: "#/clients", title: "Clients", View: Clients },
+    { hash: "#/exports", title: "NFS exports", View: Exports },
+    { hash: "#/users", title: "Users", View: Users, needs: "admin" },
+    { hash: "#/audit", title: "Audit log", View: Audit, needs: "admin" },
+  ],
+};
 
 function onHashChange(listener: () => void) {
   addEventListener("hashchange", listener);
@@ -50,17 +66,25 @@ function Account() {
       <span className="muted" title={`Role: ${user.role}`}>
         {user.name}
       </span>
-      <Action
-        needs="viewer"
-        label="Password"
-        verb="Change"
-        title="Change your password"
-        submit={(values) => request("PUT", "/session/password", values)}
-      >
-        <p>You will be signed out everywhere.</p>
-        <Input label="Current password" name="old_password" type="password" autoComplete="current-password" required />
-        <NewPassword />
-      </Action>
+      {!user.name.startsWith("oidc:") && (
+        <Action
+          needs="viewer"
+          label="Password"
+          verb="Change"
+          title="Change your password"
+          submit={(values) => request("PUT", "/session/password", values)}
+        >
+          <p>You will be signed out everywhere.</p>
+          <Input
+            label="Current password"
+            name="old_password"
+            type="password"
+            autoComplete="current-password"
+            required
+          />
+          <NewPassword />
+        </Action>
+      )}
       <button type="button" onClick={() => request("DELETE", "/session")}>
         Sign out
       </button>
@@ -69,9 +93,13 @@ function Account() {
 }
 
 export function Shell() {
-  const pages = useHasRole("admin") ? [...commonPages, ...adminPages] : commonPages;
+  const { role } = useContext(UserContext);
+  const isVisible = (page: Page) => roles.indexOf(role) >= roles.indexOf(page.needs ?? "viewer");
   const hash = useSyncExternalStore(onHashChange, () => location.hash);
-  const current = pages.find((page) => page.hash === hash) ?? home;
+  const current =
+    Object.values(sections)
+      .flat()
+      .find((page) => page.hash === hash && isVisible(page)) ?? home;
   const { data: health, error } = usePoll<Schema["Health"]>("/health", 3);
   const [worst, ...others] = health?.problems ?? [];
   useEffect(() => {
@@ -82,10 +110,15 @@ export function Shell() {
       <aside>
         <Brand />
         <nav>
-          {pages.map((page) => (
-            <a key={page.hash} href={page.hash} aria-current={page === current && "page"}>
-              {page.title}
-            </a>
+          {Object.entries(sections).map(([name, pages]) => (
+            <Fragment key={name}>
+              <span>{name}</span>
+              {pages.filter(isVisible).map((page) => (
+                <a key={page.hash} href={page.hash} aria-current={page === current && "page"}>
+                  {page.title}
+                </a>
+              ))}
+            </Fragment>
           ))}
         </nav>
       </aside>
@@ -101,8 +134,8 @@ export function Shell() {
         </header>
         <Failure error={error} />
         {worst && current.View !== Alerts && (
-          <p role="alert" className="notice warn">
-            <strong>{worst.cause}.</strong> {worst.evidence}{" "}
+          <p role="alert" className={`notice ${toneOf(worst.kind)}`}>
+            <strong>{worst.cause}.</strong> <Prose text={worst.evidence} />{" "}
             <a href="#/alerts">{others.length ? `See ${others.length} more` : "See what to do"}</a>
           </p>
         )}

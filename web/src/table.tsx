@@ -41,7 +41,9 @@ export function Table<T>({ rows, columns, rowKey, empty }: Layout<T> & { rows: T
 }
 
 // A table that the server filters and pages.
-export function List<T>(props: Layout<T> & { title: string; path: string; refresh?: number; tools?: ReactNode }) {
+export function List<T>(
+  props: Layout<T> & { title: string; path: string; refresh?: number; tools?: ReactNode; filter?: boolean },
+) {
   const [typed, setTyped] = useState("");
   const [{ filter, offset }, setView] = useState({ filter: "", offset: 0 });
   useEffect(() => {
@@ -50,22 +52,31 @@ export function List<T>(props: Layout<T> & { title: string; path: string; refres
     return () => clearTimeout(timer);
   }, [typed, filter]);
   const query = new URLSearchParams({ q: filter, offset: `${offset}`, limit: `${pageSize}` });
-  const { data, error } = usePoll<Page<T>>(`${props.path}?${query}`, props.refresh);
+  const { data, error } = usePoll<Page<T>>(
+    `${props.path}${props.path.includes("?") ? "&" : "?"}${query}`,
+    props.refresh,
+  );
   const turn = (pages: number) => setView({ filter, offset: offset + pages * pageSize });
   const tools = (
     <>
-      <input
-        type="search"
-        aria-label="Filter"
-        placeholder="Filter"
-        onChange={(event) => setTyped(event.target.value)}
-      />
+      {props.filter !== false && (
+        <input
+          type="search"
+          aria-label="Filter"
+          placeholder="Filter"
+          onChange={(event) => setTyped(event.target.value)}
+        />
+      )}
       {props.tools}
     </>
   );
   return (
     <Card title={props.title} tools={tools}>
-      {data ? <Table {...props} rows={data.items} /> : <Pending error={error} />}
+      {data ? (
+        <Table {...props} rows={data.items} empty={filter ? undefined : props.empty} />
+      ) : (
+        <Pending error={error} />
+      )}
       {data && (offset > 0 || data.total > pageSize) && (
         <footer>
           <span className="muted">

@@ -1,4 +1,4 @@
-import type { ReactNode } from "react";
+import { Fragment, type ReactNode } from "react";
 import { size } from "./format";
 
 export function Card({ title, tools, children }: { title: string; tools?: ReactNode; children: ReactNode }) {
@@ -22,8 +22,8 @@ export function Stat({ title, value, children }: { title: string; value: string;
   );
 }
 
-const good = ["healthy", "up", "active", "done"];
-const bad = ["unavailable", "unreachable", "down", "failed", "denied"];
+const good = ["healthy", "up", "active", "done", "required", "complete"];
+const bad = ["unavailable", "unreachable", "down", "failed", "denied", "revoked"];
 
 export function Badge({ state }: { state: string }) {
   return (
@@ -31,20 +31,32 @@ export function Badge({ state }: { state: string }) {
   );
 }
 
-export function Usage({ used, total }: { used: number; total: number }) {
+const grave = ["unreachable", "no_quorum", "data_unreadable", "disk_failed", "journal_data_lost"];
+export const toneOf = (problemKind: string) => (grave.includes(problemKind) ? "bad" : "warn");
+
+// `plain`: it shows progress, so being nearly full is not a warning.
+export function Usage({ used, total, plain }: { used: number; total: number; plain?: boolean }) {
   if (!total) return <>{size(used)}</>;
   return (
     <label className="usage">
       {size(used)} <span className="muted">of {size(total)}</span>
-      <progress className={used > 0.9 * total ? "bad" : ""} value={used} max={total} />
+      <progress className={!plain && used > 0.9 * total ? "bad" : ""} value={used} max={total} />
     </label>
   );
+}
+
+// The server's messages put commands in backticks.
+export function Prose({ text }: { text: string }) {
+  const parts = [...text.matchAll(/`([^`]+)`|[^`]+|`/g)];
+  return parts.map(({ 0: whole, 1: code, index }) => (
+    <Fragment key={index}>{code ? <code>{code}</code> : whole}</Fragment>
+  ));
 }
 
 export function Failure({ error }: { error?: string }) {
   return error ? (
     <p role="alert" className="notice bad">
-      {error}
+      <Prose text={error} />
     </p>
   ) : null;
 }

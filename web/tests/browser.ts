@@ -1,4 +1,4 @@
-// Uses the UI as an administrator would. tests/cluster/test_web_ui.py provides the cluster.
+// Uses the UI as an administrator would. tests/cluster/test_web_ui.py and test_diagnosis.py provide the cluster.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -6,9 +6,13 @@ import https from "node:https";
 import type { AddressInfo } from "node:net";
 import { chromium } from "playwright-core";
 
-const settings: Record<"port" | "password" | "state" | "part" | "chromium" | "screenshots", string> = JSON.parse(
-  process.argv[2] ?? "",
-);
+type Settings = Record<"port" | "password" | "state" | "part" | "chromium" | "screenshots", string> & {
+  proxyPort?: number;
+  store?: Record<string, string>;
+  problem?: string;
+  kind?: string;
+};
+const settings: Settings = JSON.parse(process.argv[2] ?? "");
 
 // A reverse proxy under a subpath, which rewrites Host and passes no WebSockets. Returns its URL.
 async function startProxy() {
@@ -23,13 +27,17 @@ async function startProxy() {
       ),
     );
   });
-  await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+  await once(proxy.listen(settings.proxyPort, "127.0.0.1").unref(), "listening");
   return `https://127.0.0.1:${(proxy.address() as AddressInfo).port}/storage/`;
 }
 
 const browser = await chromium.launch({
   executablePath: settings.chromium,
-  args: ["--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--disable-gpu"],
+  args: [
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+    "--disable-gpu",
+  ],
 });
 const page = await browser.newPage({
   ignoreHTTPSErrors: true,
@@ -43,7 +51,7 @@ page.on("console", (message) => message.text().includes("Content Security Policy
 
 const see = (text: string | RegExp) => page.getByText(text).first().waitFor();
 const shoot = (name: string) => page.screenshot({ path: `${settings.screenshots}/${name}.png`, caret: "initial" });
-const visit = (name: string) => page.getByRole("navigation").getByText(name).click();
+const visit = (name: string) => page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
 const row = (hasText: string | RegExp) => page.getByRole("row").filter({ hasText }).first();
 const press = (name: string, within = page.locator("body")) => within.getByRole("button", { name }).press("Enter");
 
@@ -57,8 +65,15 @@ async function confirm(fields?: Record<string, string>) {
   await page.locator("form").waitFor({ state: "detached" });
 }
 
-async function signInThroughDeepLink() {
+async function singleSignOnThroughDeepLink() {
   await page.goto(`${await startProxy()}#/volumes`);
+  await page.getByRole("link", { name: "single sign-on" }).press("Enter");
+  await see("oidc:ada");
+  await see("All volumes");
+  await press("Sign out");
+}
+
+async function signInWithPassword() {
   await submit({ name: "admin", password: "wrong" });
   await see("wrong user name or password");
   await shoot("sign-in");
@@ -89,6 +104,77 @@ async function volumesAndQuotas() {
   await row("scratch").getByRole("button", { name: "Edit" }).waitFor({ state: "detached" });
 }
 
+async function space() {
+  await visit("Space");
+  const area = async (title: RegExp) => {
+    const box = await page.getByTitle(title).boundingBox();
+    return box ? box.width * box.height : 0;
+  };
+  const ratio = (await area(/^datasets: 34/)) / (await area(/^home: 15/));
+  assert(Math.abs(ratio - 34 / 15) < 0.2, `the areas are as ${ratio} to 1`);
+  await shoot("space");
+  await page
+    .getByTitle(/^home › /)
+    .first()
+    .click();
+  await see("15.0 MiB of file data");
+  await page.getByRole("combobox", { name: "Volume" }).selectOption("");
+  await page.getByTitle(/^datasets: /).press("Enter");
+  await page.getByLabel("Divide by").selectOption("directories");
+  await page.getByTitle("/speech › /speech/raw: 9.0 MiB").waitFor();
+  await shoot("space-directories");
+  await visit("Usage and quotas");
+  await press("Directories");
+  await page.getByRole("combobox", { name: "Volume" }).selectOption("home");
+  await press("Limit", row("/ada"));
+  await confirm({ bytes: "77 MiB" });
+  await row("/ada").getByText("of 77.0 MiB").waitFor();
+  await shoot("directory-quotas");
+}
+
+async function clientsAndExports() {
+  await visit("Clients");
+  await press("Enrol a client");
+  await confirm({ name: "gpu-17", volumes: "datasets, home" });
+  await see(/claudefs enroll 127.0.0.1:\d+ --token cfs1-/);
+  await shoot("token");
+  await press("Close");
+  await row("client gpu-17").waitFor();
+  await shoot("clients");
+  await press("Evict", row("pg.mnt"));
+  await see("of uncommitted writes");
+  await page.keyboard.press("Escape");
+  await press("Delete", row("client gpu-17"));
+  await confirm();
+  await see("There are none");
+  await visit("NFS exports");
+  await press("New export");
+  await confirm({ path: "/datasets/imagenet", to: "10.0.0.0/8 192.168.1.7" });
+  await press("Edit", row("192.168.1.7"));
+  await page.getByLabel("Read-only").check();
+  await shoot("export-dialog");
+  await confirm();
+  await row("read-only").waitFor();
+  await shoot("exports");
+}
+
+async function maintenanceAndStore() {
+  await visit("Maintenance");
+  for (const action of ["Scrub now", "Check now"]) {
+    await press(action);
+    await confirm();
+  }
+  await see("no problems");
+  await shoot("maintenance");
+  await visit("Object store");
+  await press("Connect a store");
+  await confirm(settings.store);
+  await see("you need the cluster file");
+  await press("Close");
+  await press("Prices");
+  await confirm({ currency: "EUR", stored: "0.02" });
+}
+
 async function trash() {
   await visit("Trash");
   await see("<img src=x onerror=alert(1)>");
@@ -100,12 +186,20 @@ async function trash() {
   await press("Restore", row("<img"));
   await confirm();
   await see("Nothing found");
+  await page.getByLabel("Filter").fill("result");
+  await row("result-00").waitFor();
+  await press("Empty trash");
+  await submit({ confirmation: "other" });
+  await see(/up to \d\d files/);
+  await confirm({ confirmation: "default" });
+  await see("emptied 30 files");
+  await press("Close");
 }
 
 async function reports() {
   const expected = {
     Activity: "pg.mnt",
-    "Object store": "No object store",
+    "Object store": "Metadata backups",
     "Audit log": "DELETE /volumes/scratch",
     Overview: "4 of 4",
   };
@@ -124,6 +218,9 @@ async function drain() {
   await confirm();
   await see("Resume");
   await shoot("nodes");
+  await press("Remove", row(/^4/));
+  await see("leaves the cluster for good");
+  await confirm({ confirmation: "node4" });
 }
 
 async function viewerSeesNoActions() {
@@ -137,7 +234,19 @@ async function viewerSeesNoActions() {
   await confirm(viewer);
   await visit("Volumes");
   await row("default").waitFor();
-  assert.deepEqual(await page.getByRole("button").allTextContents(), ["Password", "Sign out"]);
+  const pages = {
+    Volumes: "datasets",
+    Clients: "pg.mnt",
+    "NFS exports": "imagenet",
+    Maintenance: "feature level",
+    "Object store": "Connection",
+    "Nodes and disks": "Shards led",
+  };
+  for (const [title, text] of Object.entries(pages)) {
+    await visit(title);
+    await see(text);
+    assert.deepEqual(await page.getByRole("button").allTextContents(), ["Password", "Sign out"]);
+  }
 }
 
 async function outageInDarkModeAndOnAPhone() {
@@ -148,7 +257,11 @@ async function outageInDarkModeAndOnAPhone() {
     await see(text);
   await shoot("alerts");
   await page.setViewportSize({ width: 390, height: 790 });
-  for (const [title, text] of Object.entries({ "Nodes and disks": "Shards led", Overview: "Unknown" })) {
+  for (const [title, text] of Object.entries({
+    "Nodes and disks": "Shards led",
+    Maintenance: "Encryption in transit",
+    Overview: "Unknown",
+  })) {
     await visit(title);
     await see(text);
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
@@ -156,9 +269,31 @@ async function outageInDarkModeAndOnAPhone() {
   await shoot("phone");
 }
 
-const healthy = [signInThroughDeepLink, volumesAndQuotas, trash, reports, drain, viewerSeesNoActions];
+async function alertsNameTheProblem() {
+  await page.goto(`https://127.0.0.1:${settings.port}/#/alerts`);
+  await confirm({ name: "admin", password: settings.password });
+  await page.getByRole("article").filter({ hasText: settings.problem }).first().waitFor();
+  await shoot(`fault-${settings.kind}`);
+}
+
+const parts: Record<string, (() => Promise<void>)[]> = {
+  healthy: [
+    singleSignOnThroughDeepLink,
+    signInWithPassword,
+    volumesAndQuotas,
+    space,
+    trash,
+    clientsAndExports,
+    maintenanceAndStore,
+    reports,
+    drain,
+    viewerSeesNoActions,
+  ],
+  outage: [outageInDarkModeAndOnAPhone],
+  diagnosis: [alertsNameTheProblem],
+};
 try {
-  for (const step of settings.part === "healthy" ? healthy : [outageInDarkModeAndOnAPhone]) await step();
+  for (const step of parts[settings.part] ?? assert.fail("unknown part")) await step();
   assert.deepEqual(errors, []);
 } catch (failure) {
   console.error(errors);

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "admin/clients.h"
 #include "app/cluster_monitor.h"
 #include "web/route.h"
 
@@ -15,9 +16,26 @@ struct Context {  // outlives the routes
   net::Client& rpc;
   cluster::Router& router;
   const ClusterView& view;
+  runtime::Scope& jobs;  // work that outlasts its request; it must end once `rpc` is stopped
 };
 
-std::vector<web::Route> cluster_routes(Context* context);  // health, load, nodes, object store
-std::vector<web::Route> volume_routes(Context* context);   // volumes, quotas, trash
+std::vector<web::Route> all_routes(Context* context);
+
+std::vector<web::Route> cluster_routes(Context* context);      // health, load, nodes
+std::vector<web::Route> maintenance_routes(Context* context);  // scrub, fsck, upgrade, TLS
+std::vector<web::Route> volume_routes(Context* context);       // volumes, trash
+std::vector<web::Route> quota_routes(Context* context);        // quotas, space
+std::vector<web::Route> client_routes(Context* context);       // sessions, enrolled clients, join tokens
+std::vector<web::Route> export_routes(Context* context);       // NFS exports, floating addresses
+std::vector<web::Route> tier_routes(Context* context);         // the object store
+
+runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
+
+// Runs `work` in a session that is bound to `volume`, or to none if that is empty. A session lasts for one
+// request, so that an idle gateway holds no leases.
+using SessionWork = web::Reply (*)(VolumeAdmin, web::Call);
+web::Reply in_session(Context* context, std::string volume, SessionWork work, web::Call call);
+// The same for the volume in the route's path.
+web::Reply in_volume(Context* context, SessionWork work, web::Call call);
 
 }  // namespace claudefs::app::api

@@ -2,7 +2,6 @@
 
 #include "app/api/api.h"
 #include "app/load_text.h"
-#include "app/tier_report.h"
 #include "meta/remove_node.h"
 
 namespace claudefs::app::api {
@@ -46,15 +45,28 @@ Reply get_load_history(Context* context, Call) {
 Reply list_nodes(Context* context, Call call) {
   Json status = co_await current_status(context->view);
   const cluster::ClusterMap& map = context->view.status->map;
-  for (Json& node : status["nodes"]) {
+  for (std::size_t index = 0; Json & node : status["nodes"]) {
     const NodeId id{node["id"].get<u16>()};
     const auto is_among = [id](const std::vector<NodeId>& nodes) {
       return std::ranges::count(nodes, id) != 0;
     };
     node["mode"] = is_among(map.draining) ? "draining" : is_among(map.maintained) ? "maintenance" : "active";
+    node["leaving"] = is_among(map.leaving);
+    node["rack"] = index < map.racks.size() ? map.racks[index] : "";
     node.erase("devices");
+    ++index;
   }
   co_return web::page_of(call, std::move(status["nodes"]));
+}
+
+void add_latency(const admin::LoadReport& load, Json& disk) {
+  const auto node = load.io.find(NodeId{disk["node"].get<u16>()});
+  if (node == load.io.end()) return;
+  for (const admin::DiskLatency& each : node->second.disks) {
+    if (disk["directory"] != each.directory) continue;
+    if (each.read.median_us != 0) disk["read_seconds"] = static_cast<double>(each.read.median_us) / 1e6;
+    if (each.flush.median_us != 0) disk["flush_seconds"] = static_cast<double>(each.flush.median_us) / 1e6;
+  }
 }
 
 Reply list_disks(Context* context, Call call) {
@@ -62,6 +74,7 @@ Reply list_disks(Context* context, Call call) {
   Json disks = Json::array();
   for (Json& node : status["nodes"])
     for (Json& device : node["devices"]) disks.emplace_back(std::move(device))["node"] = node["id"];
+  for (Json& disk : disks) add_latency(context->view.load, disk);
   co_return web::page_of(call, std::move(disks));
 }
 
@@ -78,15 +91,32 @@ Reply set_draining(Context* context, bool drain, Call call) {
 
 Reply begin_maintenance(Context* context, Call call) {
   const NodeId node = co_await node_of(call);
-  const i64 hours = call.number("hours").value_or(4);
-  if (hours < 1 || hours > 168) co_return fail(Errc::invalid_argument, "'hours' must be from 1 to 168");
-  co_await context->router.call(ShardId{0}, meta::MaintainNode{node, static_cast<u64>(hours) * 3600});
+  const u64 hours = co_await call.number_in("hours", 1, 168, 4);
+  co_await context->router.call(ShardId{0}, meta::MaintainNode{node, hours * 3600});
   co_return Json::object();
 }
 
-Reply get_tier(Context* context, Call) {
+Reply remove_node(Context* context, Call call) {
+  const NodeId node = co_await node_of(call);
   co_await context->router.refresh();
-  co_return tier_json(co_await ask_tier(context->env, context->rpc, context->router));
+  const std::vector<cluster::NodeView> awaited = context->router.map().awaited;
+  if (std::ranges::count(awaited, node, &cluster::NodeView::id) != 0)
+    co_await context->router.call(ShardId{0}, meta::RemoveNode{node});
+  else
+    co_await context->router.call(ShardId{0}, meta::DrainNode{node, true, true});
+  co_return Json::object();
+}
+
+Reply put_rack(Context* context, Call call) {
+  const NodeId id = co_await node_of(call);
+  co_await context->router.refresh();
+  const cluster::ClusterMap map = context->router.map();
+  const cluster::NodeView* const node = map.find(id);
+  if (node == nullptr) co_return fail(Errc::not_found, "there is no such node");
+  const meta::AddNode op{node->address, *call.text("rack")};
+  if (op.rack.empty()) co_return fail(Errc::invalid_argument, "a rack label can be changed, but not removed");
+  co_await context->router.call(ShardId{0}, op);
+  co_return Json::object();
 }
 
 }  // namespace
@@ -101,8 +131,13 @@ std::vector<web::Route> cluster_routes(Context* context) {
       {"GET", "/load/history", Role::viewer, bind_front(get_load_history, context)},
       {"GET", "/nodes", Role::viewer, bind_front(list_nodes, context)},
       {"GET", "/disks", Role::viewer, bind_front(list_disks, context)},
-      {"GET", "/tier", Role::viewer, bind_front(get_tier, context)},
       {"POST", "/nodes/{}/drain", Role::operator_, bind_front(set_draining, context, true)},
+      {"POST", "/nodes/{}/remove", Role::admin, bind_front(remove_node, context)},
+      {"PUT",
+       "/nodes/{}/rack",
+       Role::admin,
+       bind_front(put_rack, context),
+       {{"rack", web::Field::text, true}}},
       {"POST", "/nodes/{}/use", Role::operator_, bind_front(set_draining, context, false)},
       {"POST",
        "/nodes/{}/maintenance",

@@ -38,6 +38,26 @@ Result<void> run_web(const WebFlags& flags) {
   return run_on_reactor([&](runtime::Reactor& reactor) { return serve_web(reactor, options); });
 }
 
+void add_oidc_options(CLI::App* command, WebOptions& web) {
+  web::OidcOptions& oidc = web.oidc;
+  add_option(command, "public-url", oidc.public_url,
+             "URL at which browsers reach the UI; for single sign-on");
+  add_option(command, "oidc-issuer", oidc.issuer, "URL of the OpenID Connect provider for single sign-on");
+  add_option(command, "oidc-client-id", oidc.client_id, "this gateway's client ID at the provider");
+  add_option(command, "oidc-secret-file", web.oidc_secret_file,
+             "file with the client secret (default: a public client)");
+  add_option(command, "oidc-ca-file", web.oidc_ca_file,
+             "PEM file with the certificates to trust for the provider");
+  add_option(command, "oidc-scopes", oidc.scopes, "scopes to request")->capture_default_str();
+  add_option(command, "oidc-role-claim", oidc.role_claim, "claim that lists a user's groups or roles")
+      ->capture_default_str();
+  add_option(command, "oidc-admins", oidc.admins, "values of that claim that grant the role admin")
+      ->delimiter(',');
+  add_option(command, "oidc-operators", oidc.operators, "values that grant the role operator")
+      ->delimiter(',');
+  add_option(command, "oidc-viewers", oidc.viewers, "values that grant the role viewer")->delimiter(',');
+}
+
 }  // namespace
 
 void add_web(Cli& cli) {
@@ -54,6 +74,7 @@ void add_web(Cli& cli) {
   add_option(command, "metrics", web.metrics.address, "HOST:PORT of the Prometheus page, or off")
       ->capture_default_str();
   add_metrics_access(command, web.metrics);
+  add_oidc_options(command, web);
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(command, "log-level", flags->log_level, "debug, info, warn or error")
       ->check(CLI::IsMember({"debug", "info", "warn", "error"}))

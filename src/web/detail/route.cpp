@@ -9,11 +9,33 @@ namespace claudefs::web {
 namespace {
 
 constexpr u64 kMaxPageSize = 1000;
+constexpr int kMaxJsonDepth = 32;
 
 bool has_text(const Json& item, const std::string& wanted) {
   return std::any_of(item.begin(), item.end(), [&](const Json& value) {
     return value.is_string() && value.get_ref<const std::string&>().contains(wanted);
   });
+}
+
+// Returns what the value must be, or nullptr if it is.
+const char* type_error(const Json& value, Field::Type type) {
+  switch (type) {
+    case Field::text:
+    case Field::secret:
+      return value.is_string() ? nullptr : "a string";
+    case Field::texts:
+      return value.is_array() && std::all_of(value.begin(), value.end(), std::mem_fn(&Json::is_string))
+                 ? nullptr
+                 : "a list of strings";
+    case Field::number:
+      return value.is_number_unsigned() && value.get<u64>() <= INT64_MAX ? nullptr
+                                                                         : "an integer from 0 to 2^63 - 1";
+    case Field::decimal:
+      return value.is_number() ? nullptr : "a number";
+    case Field::flag:
+      return value.is_boolean() ? nullptr : "true or false";
+  }
+  std::unreachable();
 }
 
 }  // namespace
@@ -24,6 +46,30 @@ std::optional<std::string> Call::text(const char* field) const {
 
 std::optional<i64> Call::number(const char* field) const {
   return body.contains(field) ? std::optional(body[field].get<i64>()) : std::nullopt;
+}
+
+std::vector<std::string> Call::texts(const char* field) const {
+  return body.value(field, std::vector<std::string>());
+}
+
+double Call::decimal(const char* field) const { return body.value(field, 0.0); }
+bool Call::flag(const char* field) const { return body.value(field, false); }
+
+Result<u64> Call::number_in(const char* field, u64 min, u64 max, u64 absent) const {
+  const u64 value = body.value(field, absent);
+  if (value >= min && value <= max) return value;
+  return fail(Errc::invalid_argument, fmt::format("'{}' must be from {} to {}", field, min, max));
+}
+
+Json parse_shallow(std::string_view text) {
+  bool is_deep = false;
+  const auto limit_depth = [&is_deep](int depth, Json::parse_event_t, Json&) {
+    is_deep = is_deep || depth > kMaxJsonDepth;
+    return true;
+  };
+  Json value = Json::parse(text, limit_depth, false);
+  if (is_deep || value.is_discarded()) return nullptr;
+  return value;
 }
 
 std::optional<std::string> match_path(std::string_view pattern, std::string_view path) {
@@ -43,10 +89,8 @@ Result<Json> parse_body(std::string_view text, const std::vector<Field>& fields)
     const auto field = std::ranges::find(fields, name, &Field::name);
     if (field == fields.end())
       return fail(Errc::invalid_argument, fmt::format("unknown field '{}': see /api/v1/openapi.json", name));
-    if (field->type == Field::text && !value.is_string())
-      return fail(Errc::invalid_argument, fmt::format("'{}' must be a string", name));
-    if (field->type == Field::number && !(value.is_number_unsigned() && value.get<u64>() <= INT64_MAX))
-      return fail(Errc::invalid_argument, fmt::format("'{}' must be an integer from 0 to 2^63 - 1", name));
+    if (const char* wanted = type_error(value, field->type))
+      return fail(Errc::invalid_argument, fmt::format("'{}' must be {}", name, wanted));
   }
   for (const Field& field : fields)
     if (field.required && !body.contains(field.name))

@@ -38,7 +38,7 @@ std::string Sessions::begin(const User& user) {
     sessions_.erase(
         std::ranges::min_element(sessions_, {}, [](const auto& entry) { return entry.second.expires; }));
   std::string token = random_secret(env_, 32);
-  sessions_[net::sha256(as_bytes(token))] = {user.name, user.salt, env_.now() + kSessionLifetime};
+  sessions_[net::sha256(as_bytes(token))] = {user, env_.now() + kSessionLifetime};
   return token;
 }
 
@@ -48,8 +48,9 @@ runtime::Task<std::optional<User>> Sessions::user_of(std::string token) {
   const auto found = sessions_.find(net::sha256(as_bytes(token)));
   if (found == sessions_.end() || found->second.expires <= env_.now()) co_return std::nullopt;
   const Session session = found->second;
-  const Result<User> user = co_await users_.find(session.user);
-  if (!user || user->salt != session.salt) co_return std::nullopt;
+  if (!session.user.is_local()) co_return session.user;
+  const Result<User> user = co_await users_.find(session.user.name);
+  if (!user || user->salt != session.user.salt) co_return std::nullopt;
   co_return *user;
 }
 

@@ -21,12 +21,12 @@ class Sessions {
   runtime::Task<Result<User>> check_password(std::string name, std::string password, std::string source);
   std::string begin(const User& user);  // returns the token
   void end(std::string_view token);
-  // Returns the user with the current role. A session ends when its user is deleted or gets a new password.
+  // Returns the user with the current role. A local user's session ends with the user or the password.
   runtime::Task<std::optional<User>> user_of(std::string token);
 
  private:
   struct Session {
-    std::string user, salt;
+    User user;
     runtime::Instant expires;
   };
   runtime::Env& env_;

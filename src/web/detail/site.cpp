@@ -15,12 +15,16 @@ namespace {
 
 constexpr std::string_view kApiPrefix = "/api/v1";
 constexpr std::string_view kSessionCookie = "__Host-claudefs";
+constexpr std::string_view kLoginCookie = "__Host-claudefs-login";
+constexpr std::chrono::seconds kLoginLifetime = std::chrono::minutes(10);
 constexpr const char* kContentPolicy =
     "default-src 'self'; base-uri 'none'; object-src 'none'; form-action 'none'; frame-ancestors 'none'";
 
 unsigned status_of(Errc code) {
   switch (code) {
     case Errc::invalid_argument:
+    case Errc::not_directory:
+    case Errc::too_big:
     case Errc::name_too_long:
     case Errc::out_of_range:
       return 400;
@@ -60,6 +64,20 @@ Response with_cookie(Response response, std::string_view token, std::chrono::sec
   return response;
 }
 
+// Lax, because the provider's redirect is a navigation from another site.
+Response with_login_cookie(Response response, std::string_view secret, std::chrono::seconds lifetime) {
+  response.headers.emplace_back(
+      "Set-Cookie", fmt::format("{}={}; Max-Age={}; Path=/; Secure; HttpOnly; SameSite=Lax", kLoginCookie,
+                                secret, lifetime.count()));
+  return response;
+}
+
+Response redirect_to(std::string location) {
+  Response response = http::make_response(303, "");
+  response.headers.emplace_back("Location", std::move(location));
+  return response;
+}
+
 // Pages cannot forge these fields. Sec-Fetch-Site comes first, because a proxy may rewrite Host.
 bool is_cross_site(const Request& request) {
   if (const std::string_view site = request.header("sec-fetch-site"); !site.empty())
@@ -85,8 +103,13 @@ std::string source_of(const Request& request) { return request.peer.substr(0, re
 
 class SiteImpl final : public Site {
  public:
-  SiteImpl(runtime::Env& env, Users& users, const std::string& directory, std::vector<Route> routes)
-      : env_(env), sessions_(env, users), audit_(env, directory), routes_(std::move(routes)) {
+  SiteImpl(runtime::Env& env, Users& users, const std::string& directory, std::vector<Route> routes,
+           std::unique_ptr<OidcClient> oidc)
+      : env_(env),
+        sessions_(env, users),
+        audit_(env, directory),
+        routes_(std::move(routes)),
+        oidc_(std::move(oidc)) {
     for (Route& route : user_routes(users, sessions_)) routes_.push_back(std::move(route));
     routes_.push_back({"GET", "/audit", Role::admin, std::bind_front(&SiteImpl::list_audit, this)});
   }
@@ -109,8 +132,12 @@ class SiteImpl final : public Site {
 
  private:
   Task<Result<Response>> handle_api(const Request& request) {
+    // The state parameter protects these two, which browsers reach from other sites.
+    if (request.method == "GET" && (request.path == kOidcLoginPath || request.path == kOidcCallbackPath))
+      co_return co_await single_sign_on(request);
     if (is_cross_site(request)) co_return fail(Errc::access_denied, "requests from other sites are refused");
     const std::string operation = request.method + " " + request.path;
+    if (operation == "GET /session/methods") co_return json_response({{"oidc", oidc_ != nullptr}});
     if (operation == "POST /session") co_return co_await sign_in(request);
     const std::string token(request.bearer_token().empty() ? request.cookie(kSessionCookie)
                                                            : request.bearer_token());
@@ -147,8 +174,8 @@ class SiteImpl final : public Site {
     Json& arguments = record["arguments"];
     for (const auto& [name, value] : call.query) arguments[name] = value;
     arguments.update(call.body);
-    for (auto& [name, value] : arguments.get_ref<Json::object_t&>())
-      if (name.contains("password")) value = "(hidden)";
+    for (const Field& field : route.fields)
+      if (field.type == Field::secret && arguments.contains(field.name)) arguments[field.name] = "(hidden)";
     if (const Result<void> written = co_await audit_.append(record).result(); !written)
       co_return fail(Errc::unavailable,
                      "nothing was changed, because the audit log cannot be written: " + written.error().text);
@@ -169,6 +196,43 @@ class SiteImpl final : public Site {
     Json reply = user_json(*user);
     reply["token"] = token;
     co_return with_cookie(json_response(reply), token, kSessionLifetime);
+  }
+
+  // A person sees the response, so errors are plain text.
+  Task<Response> single_sign_on(const Request& request) {
+    if (!oidc_) co_return http::make_response(404, "Single sign-on is not configured.\n");
+    Result<Response> response =
+        co_await (request.path == kOidcLoginPath ? begin_oidc() : finish_oidc(request));
+    if (response) co_return std::move(*response);
+    const Error& error = response.error();
+    log::warn("web", "single sign-on failed",
+              {log::kv("from", source_of(request)), log::kv("error", error.text)});
+    co_return http::make_response(status_of(error.code),
+                                  fmt::format("Single sign-on failed: {}\n", error.text));
+  }
+
+  Task<Result<Response>> begin_oidc() {
+    const std::string secret = random_secret(env_, 32);
+    std::string url = co_await oidc_->authorization_url(secret);
+    co_return with_login_cookie(redirect_to(std::move(url)), secret, kLoginLifetime);
+  }
+
+  Task<Result<Response>> finish_oidc(const Request& request) {
+    const OidcIdentity identity =
+        co_await oidc_->finish(std::string(request.cookie(kLoginCookie)), request.query);
+    const User user{.name = identity.name, .role = identity.role.value_or(Role::viewer)};
+    Json record = record_of(request, user);
+    record["arguments"] = {{"subject", identity.subject},
+                           {"role", identity.role ? name_of(user.role) : "none"}};
+    if (!identity.role) {
+      const std::string error = user.name + " has no role here: ask an administrator";
+      co_await record_outcome(std::move(record), "denied", error);
+      co_return fail(Errc::access_denied, error);
+    }
+    co_await record_outcome(std::move(record), "done", "");
+    // Relative, because a proxy may serve the UI under any path.
+    const Response home = with_login_cookie(redirect_to("../../../"), "", std::chrono::seconds(0));
+    co_return with_cookie(home, sessions_.begin(user), kSessionLifetime);
   }
 
   Json record_of(const Request& request, const User& user) {
@@ -204,13 +268,14 @@ class SiteImpl final : public Site {
   Sessions sessions_;
   AuditLog audit_;
   std::vector<Route> routes_;
+  const std::unique_ptr<OidcClient> oidc_;  // may be nullptr
 };
 
 }  // namespace
 
 std::unique_ptr<Site> Site::create(runtime::Env& env, Users& users, const std::string& directory,
-                                   std::vector<Route> routes) {
-  return std::make_unique<SiteImpl>(env, users, directory, std::move(routes));
+                                   std::vector<Route> routes, std::unique_ptr<OidcClient> oidc) {
+  return std::make_unique<SiteImpl>(env, users, directory, std::move(routes), std::move(oidc));
 }
 
 }  // namespace claudefs::web

@@ -12,6 +12,8 @@ Result<void> check_not_self(const Call& call) {
 Reply show_self(Call call) { co_return user_json(call.user); }
 
 Reply change_own_password(Users* users, Sessions* sessions, Call call) {
+  if (!call.user.is_local())
+    co_return fail(Errc::invalid_argument, "you use single sign-on: change your password at the provider");
   co_await sessions->check_password(call.user.name, *call.text("old_password"), "a session");
   co_return user_json(co_await users->save(call.user.name, std::nullopt, call.text("password")));
 }
@@ -50,20 +52,25 @@ Json user_json(const User& user) { return {{"name", user.name}, {"role", name_of
 
 std::vector<Route> user_routes(Users& users, Sessions& sessions) {
   const auto required = [](const char* name) { return Field{name, Field::text, true}; };
+  const auto secret = [](const char* name) { return Field{name, Field::secret, true}; };
   return {
       {"GET", "/session", Role::viewer, show_self},
       {"PUT",
        "/session/password",
        Role::viewer,
        std::bind_front(change_own_password, &users, &sessions),
-       {required("old_password"), required("password")}},
+       {secret("old_password"), secret("password")}},
       {"GET", "/users", Role::admin, std::bind_front(list_users, &users)},
       {"POST",
        "/users",
        Role::admin,
        std::bind_front(add_user, &users),
-       {required("name"), required("role"), required("password")}},
-      {"PATCH", "/users/{}", Role::admin, std::bind_front(change_user, &users), {{"role"}, {"password"}}},
+       {required("name"), required("role"), secret("password")}},
+      {"PATCH",
+       "/users/{}",
+       Role::admin,
+       std::bind_front(change_user, &users),
+       {{"role"}, {"password", Field::secret}}},
       {"DELETE", "/users/{}", Role::admin, std::bind_front(delete_user, &users)},
   };
 }

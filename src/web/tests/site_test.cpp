@@ -161,6 +161,31 @@ TEST_F(WebSite, ChangesNothingIfTheAuditLogCannotBeWritten) {
   EXPECT_EQ(changes, 0);
 }
 
+TEST(WebBody, ChecksTheTypeOfEachField) {
+  const std::vector<Field> fields = {
+      {"l", Field::texts}, {"d", Field::decimal}, {"f", Field::flag}, {"s", Field::secret}};
+  for (const char* body : {R"({"l":"a"})", R"({"l":["a",1]})", R"({"d":"1"})", R"({"f":1})", R"({"s":null})"})
+    EXPECT_FALSE(parse_body(body, fields)) << body;
+  const Call call{.body = parse_body(R"({"l":["a"],"d":2,"f":true})", fields).value()};
+  EXPECT_EQ(call.texts("l"), std::vector<std::string>{"a"});
+  EXPECT_EQ(call.decimal("d"), 2.0);
+  EXPECT_TRUE(call.flag("f"));
+  EXPECT_TRUE(parse_shallow(std::string(100'000, '[') + std::string(100'000, ']')).is_null());
+}
+
+TEST(WebOidc, AllowsPlainHttpOnlyOnLoopback) {
+  const auto accepts = [](const char* issuer) {
+    return check_options({.issuer = issuer, .client_id = "c", .public_url = "https://ui", .admins = {"a"}})
+        .has_value();
+  };
+  for (const char* issuer :
+       {"https://idp.example/realm", "http://127.0.0.1:8080", "http://localhost:1/realm"})
+    EXPECT_TRUE(accepts(issuer)) << issuer;
+  for (const char* issuer : {"", "idp.example", "http://idp.example", "http://localhost:1@idp.example/",
+                             "http://127.0.0.1.example:80", "https://idp.example/\r\nX: y"})
+    EXPECT_FALSE(accepts(issuer)) << issuer;
+}
+
 TEST(WebPage, FiltersAndThenPagesThousandsOfItems) {
   Json items;
   for (int i = 0; i < 3000; ++i) items.push_back({{"name", "disk" + std::to_string(i)}});

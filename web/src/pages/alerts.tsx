@@ -1,5 +1,5 @@
 import { type Schema, usePoll } from "../api";
-import { Card, Pending } from "../widgets";
+import { Card, Pending, Prose, toneOf } from "../widgets";
 
 export function Alerts() {
   const { data: health, error } = usePoll<Schema["Health"]>("/health", 3);
@@ -9,13 +9,15 @@ export function Alerts() {
       <Card title="Diagnosis">
         {!health && <Pending error={error} />}
         {health?.problems.length === 0 && <p className="empty">No problem found.</p>}
-        {health?.problems.map(({ cause, evidence, fix }) => (
-          <article key={cause + evidence} className="notice warn">
+        {health?.problems.map(({ kind, cause, evidence, fix }) => (
+          <article key={cause + evidence} className={`notice ${toneOf(kind)}`}>
             <h3>{cause}</h3>
-            <p>{evidence}</p>
+            <p>
+              <Prose text={evidence} />
+            </p>
             {fix && (
               <p>
-                <strong>Fix:</strong> {fix}
+                <strong>Fix:</strong> <Prose text={fix} />
               </p>
             )}
           </article>
@@ -25,7 +27,9 @@ export function Alerts() {
         {!status.data && <Pending error={status.error} />}
         {status.data?.alerts.length === 0 && <p className="empty">No alerts.</p>}
         {status.data?.alerts.map((text) => (
-          <p key={text}>{text}</p>
+          <p key={text}>
+            <Prose text={text} />
+          </p>
         ))}
       </Card>
     </>

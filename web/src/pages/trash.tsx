@@ -1,26 +1,49 @@
 import { useState } from "react";
 import { type Page, request, type Schema, usePoll } from "../api";
-import { Action, Input } from "../form";
-import { dateTime, size } from "../format";
+import { Action, Confirm, Input, type Values } from "../form";
+import { count, dateTime, size } from "../format";
 import { List } from "../table";
+import { VolumeChooser } from "../volume-chooser";
+
+function TrashPlan({ path }: { path: string }) {
+  const total = usePoll<Page<Schema["TrashEntry"]>>(`${path}?limit=0`).data?.total;
+  return (
+    <p>
+      This permanently deletes up to <strong>{total === undefined ? "…" : count(total)}</strong> files and directories
+      of all users.
+    </p>
+  );
+}
 
 export function Trash() {
   const [volume, setVolume] = useState("default");
-  const volumes = usePoll<Page<Schema["Volume"]>>("/volumes?limit=1000").data?.items;
   const path = `/volumes/${encodeURIComponent(volume)}/trash`;
-  const chooser = (
-    <select aria-label="Volume" value={volume} onChange={(event) => setVolume(event.target.value)}>
-      {volumes?.map(({ id, name }) => (
-        <option key={id}>{name}</option>
-      ))}
-    </select>
+  async function empty({ older_than }: Values) {
+    return <p>Done: {(await request<Schema["Message"]>("POST", `${path}/empty`, { older_than })).message}.</p>;
+  }
+  const tools = (
+    <>
+      <VolumeChooser value={volume} onChange={setVolume} />
+      <Action
+        needs="admin"
+        danger
+        label="Empty trash"
+        verb="Delete"
+        title={`Empty the trash of ${volume}`}
+        submit={empty}
+      >
+        <TrashPlan path={path} />
+        <Input label="Only entries older than (such as 12h or 7d)" name="older_than" />
+        <Confirm word={volume} />
+      </Action>
+    </>
   );
   return (
     <List<Schema["TrashEntry"]>
       key={volume}
       title="Deleted files"
       path={path}
-      tools={chooser}
+      tools={tools}
       rowKey={(entry) => `${entry.id} ${entry.removed}`}
       columns={{
         Path: (entry) => <span className="text">{entry.path + (entry.directory ? "/" : "")}</span>,

@@ -1,5 +1,5 @@
 import { request, type Schema } from "../api";
-import { Action, Input, Select, type Values } from "../form";
+import { Action, Input, More, Select, type Values } from "../form";
 import { count, size } from "../format";
 import { List } from "../table";
 import { Badge, Usage } from "../widgets";
@@ -12,6 +12,11 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
       <Input label="Compression (lz4, zstd or off)" name="compression" placeholder={current.compression} />
       <Input label="Trash (on, off, or such as 7d)" name="trash" placeholder={current.trash} />
       <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
+      <More>
+        <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
+        <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
+        <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
+      </More>
     </>
   );
 }

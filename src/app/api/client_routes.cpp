@@ -1,0 +1,114 @@
+#include <fmt/format.h>
+
+#include "admin/join_tokens.h"
+#include "app/api/api.h"
+
+namespace claudefs::app::api {
+using web::Call;
+using web::Field;
+using web::Json;
+using web::Reply;
+namespace {
+
+admin::RightsRequest rights_request_of(const Call& call) {
+  return {call.texts("volumes"), call.texts("uids"), call.flag("read_only"), call.flag("root")};
+}
+
+// With the rights in the form of a request, so that a change can start from them.
+Json client_item(const meta::EnrolledClient& client, const admin::VolumeNames& names) {
+  const meta::Rights rights = meta::parse_rights(client.rights).value_or(meta::Rights());
+  std::vector<std::string> volumes, uids;
+  for (const VolumeId volume : rights.volumes)
+    volumes.push_back(names.contains(volume) ? names.at(volume) : fmt::format("deleted:{}", volume));
+  for (const auto& [from, to] : rights.uids) uids.push_back(fmt::format("{}-{}", from, to));
+  Json item = admin::enrolled_json(client, names);
+  item["rights"] = {
+      {"volumes", volumes}, {"uids", uids}, {"read_only", rights.read_only}, {"root", !rights.squash_root}};
+  return item;
+}
+
+Reply get_sessions(Context* context, Call call) {
+  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
+  const auto sessions = co_await admin::list_sessions(co_await with_fresh_map(context));
+  Json items = Json::array();
+  for (const auto& [id, session] : sessions) items.push_back(admin::session_json(session, names));
+  co_return web::page_of(call, std::move(items));
+}
+
+Reply post_evict(Context* context, Call call) {
+  co_await admin::evict_session(co_await with_fresh_map(context), call.id);
+  co_return Json::object();
+}
+
+Reply get_clients(Context* context, Call call) {
+  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
+  const std::vector<meta::EnrolledClient> clients = co_await admin::list_enrolled(context->router);
+  Json items = Json::array();
+  for (const meta::EnrolledClient& client : clients) items.push_back(client_item(client, names));
+  co_return web::page_of(call, std::move(items));
+}
+
+Reply put_rights(Context* context, Call call) {
+  const admin::VolumeNames names = co_await admin::read_volume_names(context->router);
+  co_return client_item(co_await admin::set_client_rights(context->router, call.id, rights_request_of(call)),
+                        names);
+}
+
+Reply post_revoke(Context* context, Call call) {
+  co_await admin::revoke_client(co_await with_fresh_map(context), call.id);
+  co_return Json::object();
+}
+
+Reply get_tokens(Context* context, Call call) {
+  const auto tokens = co_await admin::list_join_tokens(co_await with_fresh_map(context), std::nullopt);
+  Json items = Json::array();
+  for (const admin::JoinToken& token : tokens)
+    items.emplace_back(admin::join_token_json(token))["kind"] =
+        token.enrols == meta::Enrols::node ? "node" : "client";
+  co_return web::page_of(call, std::move(items));
+}
+
+Reply issue_token(Context* context, std::string rights, Call call) {
+  const u64 minutes = co_await call.number_in("minutes", 1, admin::kMaxTokenMinutes, 60);
+  const admin::Cluster cluster = co_await with_fresh_map(context);
+  const std::string address = co_await admin::find_join_address(cluster);
+  const std::string token =
+      co_await admin::create_join_token(cluster, context->spec, std::move(rights), minutes);
+  co_return Json{{"token", token}, {"minutes", minutes}, {"address", address}};
+}
+
+Reply post_client_token(Context* context, Call call) {
+  const meta::Rights rights =
+      co_await admin::resolve_rights(context->router, *call.text("name"), rights_request_of(call));
+  co_return co_await issue_token(context, meta::format_rights(rights), std::move(call));
+}
+
+Reply delete_token(Context* context, Call call) {
+  co_await admin::cancel_join_token(co_await with_fresh_map(context), std::nullopt, call.id);
+  co_return Json::object();
+}
+
+}  // namespace
+
+std::vector<web::Route> client_routes(Context* context) {
+  using std::bind_front;
+  using web::Role;
+  const Field minutes{"minutes", Field::number};
+  const std::vector<Field> rights = {
+      {"volumes", Field::texts}, {"uids", Field::texts}, {"read_only", Field::flag}, {"root", Field::flag}};
+  std::vector<Field> client_token = rights;
+  client_token.insert(client_token.end(), {{"name", Field::text, true}, minutes});
+  return {
+      {"GET", "/mounts", Role::viewer, bind_front(get_sessions, context)},
+      {"POST", "/mounts/{}/evict", Role::admin, bind_front(post_evict, context)},
+      {"GET", "/clients", Role::viewer, bind_front(get_clients, context)},
+      {"PUT", "/clients/{}/rights", Role::admin, bind_front(put_rights, context), rights},
+      {"POST", "/clients/{}/revoke", Role::admin, bind_front(post_revoke, context)},
+      {"GET", "/tokens", Role::admin, bind_front(get_tokens, context)},
+      {"POST", "/client-tokens", Role::admin, bind_front(post_client_token, context), client_token},
+      {"POST", "/node-tokens", Role::admin, bind_front(issue_token, context, ""), {minutes}},
+      {"DELETE", "/tokens/{}", Role::admin, bind_front(delete_token, context)},
+  };
+}
+
+}  // namespace claudefs::app::api
