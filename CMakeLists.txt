@@ -10,6 +10,7 @@ enable_testing()
 add_subdirectory(src)
 include(web)
 include(version)
+include(library)
 
 string(COMPARE EQUAL "${CMAKE_BUILD_TYPE}" Release is_release)
 option(CLAUDEFS_BENCH "Build the benchmarks of bench/; figures mean something in release only" ${is_release})

@@ -13,9 +13,12 @@ pkg_check_modules(jemalloc REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(lz4 REQUIRED IMPORTED_TARGET liblz4)
 pkg_check_modules(zstd REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(isal REQUIRED IMPORTED_TARGET libisal)
+pkg_check_modules(expat REQUIRED IMPORTED_TARGET expat)
 find_library(ROCKSDB_LIBRARY rocksdb REQUIRED)
 add_library(rocksdb INTERFACE)
-target_link_libraries(rocksdb INTERFACE ${ROCKSDB_LIBRARY} ${ROCKSDB_NEEDS})
+# The client library calls nothing of it, but would keep its static constructors.
+target_link_libraries(rocksdb INTERFACE
+  "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:WITHOUT_ROCKSDB>>>:${ROCKSDB_LIBRARY};${ROCKSDB_NEEDS}>")
 
 # BLAKE3 as LLVM ships it: the only packaged C implementation on Debian 12 and Ubuntu 24.04.
 find_library(LLVM_SUPPORT LLVMSupport PATHS /usr/lib/llvm-19/lib REQUIRED NO_DEFAULT_PATH)

@@ -6,6 +6,8 @@
 #include <optional>
 #include <string>
 
+#include "bootstrap/cluster_file.h"
+#include "bootstrap/peers_file.h"
 #include "client/file_system.h"
 #include "cluster/shard_call.h"
 #include "cluster/spec.h"
@@ -14,7 +16,13 @@
 
 namespace claudefs::app {
 
-inline constexpr const char* kClusterFile = "/etc/claudefs/cluster.toml";
+using bootstrap::addresses_of;
+using bootstrap::ClusterClient;
+using bootstrap::connect_cluster;
+using bootstrap::explained;
+using bootstrap::identity_of;
+using bootstrap::kClusterFile;
+using bootstrap::peers_file_of;
 
 // False for users who have to ask the process behind a mount instead. Only the file's usual place can be
 // missing without a mistake.
@@ -24,10 +32,6 @@ Result<cluster::ClusterSpec> load_cluster_file(const std::string& path);
 // Loads the file of the cluster of one node whose data is in `directory`. It is there; release 0.1.0 put it
 // beside the directory. Returns nothing only if there certainly is none.
 Result<std::optional<cluster::ClusterSpec>> load_own_cluster(const std::string& directory);
-// If the answering cluster is not the one of `cluster_file`, makes the error say so.
-Error explained(Error error, const std::string& cluster_file);
-net::Identity identity_of(const cluster::ClusterSpec& spec, NodeId self);
-std::vector<std::string> addresses_of(const cluster::ClusterSpec& spec);
 // Makes the specification of a new cluster, with a random id and secret.
 Result<cluster::ClusterSpec> make_cluster(std::string name, std::vector<cluster::NodeSpec> nodes, u16 shards,
                                           u32 trash_hours = cluster::ClusterSpec().trash_hours);
@@ -40,14 +44,6 @@ Result<void> run_on_reactor(std::function<runtime::Task<Result<void>>(runtime::R
 Result<void> run_on_files(
     const std::string& cluster_file, client::Options options,
     std::function<runtime::Task<Result<void>>(runtime::Env&, client::FileSystem&)> work);
-
-// A client of the cluster that lasts as long as the command.
-struct ClusterClient {
-  std::unique_ptr<net::Client> rpc;
-  std::unique_ptr<cluster::Router> router;
-};
-ClusterClient connect_cluster(runtime::Env& env, const cluster::ClusterSpec& spec,
-                              std::vector<std::string> seeds, runtime::Duration give_up_after);
 
 namespace detail {
 template <class Op>

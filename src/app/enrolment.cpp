@@ -15,7 +15,6 @@ namespace {
 
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAskWithin = 30s;
-constexpr runtime::Duration kLookAtCertificateEvery = 1h;
 
 runtime::Task<Result<void>> ask(runtime::Reactor& reactor, std::string at, net::Fingerprint authority,
                                 cluster::Enrol message, cluster::Enrol::Reply& reply) {
@@ -30,59 +29,15 @@ runtime::Task<Result<void>> ask(runtime::Reactor& reactor, std::string at, net::
   co_return Result<void>();
 }
 
-using TakeCredentials = std::function<Result<void>(const net::Credentials&)>;
-
-runtime::Task<Result<net::Credentials>> renew(runtime::Env& env, const std::string& file,
-                                              cluster::ClusterSpec spec) {
-  const ClusterClient cluster = connect_cluster(env, spec, {}, kAskWithin);
-  net::Credentials own = *spec.enrolled;
-  const std::string public_key = co_await net::public_key_of(own.key);
-  Result<net::TypedReply<cluster::RenewCertificate::Reply>> answer =
-      fail(Errc::unavailable, "no node answers");
-  for (const std::string& address : addresses_of(spec)) {
-    answer = co_await net::call(*cluster.rpc, address, cluster::RenewCertificate{public_key}, 5s).result();
-    if (answer) break;
-  }
-  co_await cluster.rpc->stop();
-  if (!answer) co_return fail(answer.error());
-  own.certificate = std::move(answer->message.certificate);
-  spec.enrolled = std::make_shared<const net::Credentials>(own);
-  co_await write_file(file, cluster::format_spec(spec), 0600);
-  co_return own;
-}
-
-// Renews it when half of its time is over. Another mount of this machine may have done that.
-runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& file, TakeCredentials take) {
-  const cluster::ClusterSpec spec = co_await load_cluster_file(file);
-  if (!spec.enrolled) co_return Result<void>();
-  const net::CertificateFacts facts = co_await net::read_certificate(spec.enrolled->certificate);
-  const std::int64_t half = facts.validity.from.ns / 2 + facts.validity.until.ns / 2;
-  if (env.wall_now().ns < half) co_return take(*spec.enrolled);
-  const net::Credentials renewed = co_await renew(env, file, spec);
-  log::info("cluster", "this client's certificate was renewed", {log::kv("file", file)});
-  co_return take(renewed);
-}
-
-runtime::Task<Result<void>> renew_now(runtime::Env& env, std::string file) {
-  const cluster::ClusterSpec spec = co_await load_cluster_file(file);
-  if (!spec.enrolled) co_return fail(Errc::invalid_argument, file + " is not the file of an enrolled client");
-  co_await renew(env, file, spec);
-  co_return Result<void>();
-}
-
 }  // namespace
 
 Result<void> renew_certificate(const std::string& cluster_file) {
-  return run_on_reactor([&](runtime::Reactor& reactor) { return renew_now(reactor.env(), cluster_file); });
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) { return bootstrap::renew_now(reactor.env(), cluster_file); });
 }
 
 std::string with_default_port(const std::string& address) {
   return address.contains(':') && !address.ends_with(']') ? address : address + ":7700";
-}
-
-std::string host_name() {
-  std::array<char, 256> name{};
-  return ::gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "unknown";
 }
 
 Result<Arrived> arrive(const Arrival& arrival) {
@@ -133,16 +88,6 @@ Result<std::string> make_token(const std::string& cluster_file, const std::strin
   const auto told = call_cluster(spec, op);
   if (!told) return fail(explained(told.error(), cluster_file));
   return cluster::format_token(token);
-}
-
-runtime::Task<void> keep_certificate(runtime::Env& env, std::string cluster_file, TakeCredentials take) {
-  for (;;) {
-    const Result<void> done = co_await renew_in_time(env, cluster_file, take).result();
-    if (!done)
-      log::warn("cluster", "this client's certificate could not be renewed; it is tried again every hour",
-                {log::kv("file", cluster_file), log::kv("error", done.error().to_string())});
-    co_await env.executor().sleep(kLookAtCertificateEvery);
-  }
 }
 
 }  // namespace claudefs::app

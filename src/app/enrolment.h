@@ -4,12 +4,16 @@
 #include <functional>
 #include <string>
 
+#include "bootstrap/certificate.h"
+#include "bootstrap/host.h"
 #include "cluster/enrolment.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::app {
 
-std::string host_name();
+using bootstrap::host_name;
+using bootstrap::keep_certificate;
+
 // "host2" gives "host2:7700". An address with a port is returned as it is.
 std::string with_default_port(const std::string& address);
 
@@ -32,10 +36,5 @@ Result<std::string> make_token(const std::string& cluster_file, const std::strin
 
 // Fetches a certificate with the current rights of an enrolled client, and keeps it in the cluster file.
 Result<void> renew_certificate(const std::string& cluster_file);
-
-// For a mount: renews the certificate of an enrolled client in time, keeps it in the cluster file and passes
-// it on. Does nothing for others.
-runtime::Task<void> keep_certificate(runtime::Env& env, std::string cluster_file,
-                                     std::function<Result<void>(const net::Credentials&)> take);
 
 }  // namespace claudefs::app

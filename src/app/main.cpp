@@ -10,6 +10,7 @@
 
 #include "app/cli.h"
 #include "app/commands/management.h"
+#include "app/commands/sync.h"
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
 #include "app/signals.h"
@@ -60,6 +61,7 @@ int main(int argc, char** argv) {
   add_top(cli);
   add_web(cli);
   add_bench(cli);
+  add_sync(cli);
   add_server(cli);
   add_cluster(cli);
   add_node(cli);

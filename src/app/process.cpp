@@ -22,48 +22,7 @@
 #include "runtime/thread_signals.h"
 
 namespace claudefs::app {
-Result<void> sync_directory(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  // A user may have write access without read access; then the directory cannot be synced.
-  if (fd < 0 && errno == EACCES) return {};
-  if (fd < 0) return fail_errno(errno, "open " + path);
-  const bool good = ::fsync(fd) == 0;
-  const int error = errno;
-  ::close(fd);
-  // Some file systems do not support this call for directories, and do not need it.
-  if (!good && error != EINVAL) return fail_errno(error, "sync " + path);
-  return {};
-}
-
-Result<std::string> read_file(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return fail_errno(errno, "read " + path);
-  std::string out;
-  char chunk[4096];
-  ssize_t n;
-  while ((n = ::read(fd, chunk, sizeof chunk)) > 0) out.append(chunk, static_cast<std::size_t>(n));
-  const int error = errno;
-  ::close(fd);
-  if (n < 0) return fail_errno(error, "read " + path);
-  return out;
-}
-
 namespace {
-bool write_all(int fd, std::string_view content) {
-  while (!content.empty()) {
-    const ssize_t n = ::write(fd, content.data(), content.size());
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return false;
-    content.remove_prefix(static_cast<std::size_t>(n));
-  }
-  return true;
-}
-
-std::string parent_of(const std::string& path) {
-  const std::string parent = std::filesystem::path(path).parent_path().string();
-  return parent.empty() ? "." : parent;
-}
-
 // Its parent has not asked how it ended. In a container the first process may never do so. Linux shows that
 // state as soon as the first thread has ended, while the others still hold the files.
 bool has_ended(pid_t pid) {
@@ -73,31 +32,15 @@ bool has_ended(pid_t pid) {
 
 }  // namespace
 
-Result<void> write_file(const std::string& path, const std::string& content, unsigned mode) {
-  const std::string aside = fmt::format("{}.new.{}", path, ::getpid());
-  const int fd = ::open(aside.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
-  if (fd < 0) return fail_errno(errno, "write " + path);
-  bool good = write_all(fd, content) && ::fsync(fd) == 0;
-  int error = errno;
-  ::close(fd);
-  if (good && ::rename(aside.c_str(), path.c_str()) != 0) {
-    good = false;
-    error = errno;
-  }
-  if (good) return sync_directory(parent_of(path));
-  ::unlink(aside.c_str());
-  return fail_errno(error, "write " + path);
-}
-
 Result<bool> make_directory(const std::string& path) {
   int made = ::mkdir(path.c_str(), 0755);
   if (made != 0 && errno == ENOENT) {
-    TRY(make_directory(parent_of(path)));
+    TRY(make_directory(bootstrap::parent_of(path)));
     made = ::mkdir(path.c_str(), 0755);
   }
   if (made != 0 && errno == EEXIST) return false;
   if (made != 0) return fail_errno(errno, "make the directory " + path);
-  TRY(sync_directory(parent_of(path)));
+  TRY(sync_directory(bootstrap::parent_of(path)));
   return true;
 }
 

@@ -9,18 +9,18 @@
 
 #include "base/ids.h"
 #include "base/result.h"
+#include "bootstrap/host.h"
 
 namespace claudefs::app {
 
-Result<std::string> read_file(const std::string& path);
-// Writes the whole file or nothing, even if power is lost. `mode` is the file's mode.
-Result<void> write_file(const std::string& path, const std::string& content, unsigned mode = 0644);
+using bootstrap::read_file;
+using bootstrap::sync_directory;
+using bootstrap::write_file;
+
 // Also creates missing parents, and makes all of them durable. Returns true if the directory did not exist.
 Result<bool> make_directory(const std::string& path);
 // For what a command is about to write there: also checks that this user may.
 Result<void> make_writable_directory(const std::string& path);
-// Makes new and renamed entries of a directory durable.
-Result<void> sync_directory(const std::string& path);
 std::string own_executable();
 std::string kernel_release();  // such as "6.1.0-30-amd64"
 

@@ -8,11 +8,11 @@
 #include "admin/describe.h"
 #include "admin/metrics.h"
 #include "app/enrolment.h"
-#include "app/peers_file.h"
 #include "app/process.h"
 #include "app/reload.h"
 #include "app/server_metrics.h"
 #include "base/log.h"
+#include "bootstrap/peers_file.h"
 #include "cluster/address.h"
 #include "node/log_damage.h"
 #include "node/node.h"
@@ -115,8 +115,10 @@ void warn_if_alone(const node::Node& node, const ServerOptions& options) {
 
 runtime::Task<void> save_peers(node::Node& node, const ServerOptions& options) {
   const auto saved = std::make_shared<Result<void>>();
-  co_await node.env().offload().run([saved, file = options.cluster_file, id = options.spec.id,
-                                     map = node.node_map()] { *saved = write_peers_file(file, id, map); });
+  co_await node.env().offload().run(
+      [saved, file = options.cluster_file, id = options.spec.id, map = node.node_map()] {
+        *saved = bootstrap::write_peers_file(file, id, map);
+      });
   if (!*saved)
     log::warn("server",
               "the list of nodes cannot be saved: let the server's user write the file, or keep `others` in "

@@ -84,7 +84,7 @@ def names_of_the_role() -> set[str]:
 
 def check() -> Iterator[str]:
     known, problems = metrics()
-    role = names_of_the_role()
+    role = names_of_the_role() | set(re.findall(r"\bclaudefs_\w+", (ROOT / "src/libclaudefs/claudefs.h").read_text()))
     yield from problems
     yield from check_tables(known)
     for name in sorted({*all_pages()} - {PAGE}):

@@ -12,7 +12,6 @@
 #include "app/cli.h"
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
-#include "app/peers_file.h"
 #include "app/process.h"
 #include "app/restore.h"
 #include "app/text.h"

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "objects/detail/refusal.h"
 #include "objects/detail/signature.h"
+#include "objects/s3_client.h"
 
 namespace claudefs::objects {
 namespace {
@@ -28,7 +29,7 @@ std::string host_of(std::string_view endpoint) {
   return std::string(endpoint.substr(endpoint.find("://") + 3));
 }
 
-class S3Store final : public ObjectStore {
+class S3Store final : public ObjectStore, public S3Client {
  public:
   S3Store(runtime::Env& env, runtime::Http& http, S3Options options,
           std::function<S3Credentials()> credentials)
@@ -76,8 +77,19 @@ class S3Store final : public ObjectStore {
       out.header.push_back({std::move(field.name), std::move(field.value)});
     return out;
   }
+  Task<Result<HttpReply>> request(std::string key, S3Query query, HttpRequest request) override {
+    return send(std::move(key), std::move(request), text_of(query));
+  }
 
  private:
+  static std::string text_of(const S3Query& query) {
+    std::string text;
+    for (const auto& [name, value] : query) {
+      text += (text.empty() ? "" : "&") + name + "=";
+      for (const char each : detail::escape_path(value)) text += each == '/' ? "%2F" : std::string(1, each);
+    }
+    return text;
+  }
   static HttpRequest get_request(u64 offset, u64 length) {
     HttpRequest request{.method = "GET", .url = {}, .fields = {}, .body = {}};
     // Some stores take a 0 at the end of a range for no end, and send the whole object.
@@ -86,9 +98,9 @@ class S3Store final : public ObjectStore {
     return request;
   }
   // Makes the request again until it has a definite answer.
-  Task<Result<HttpReply>> send(std::string name, HttpRequest request) {
+  Task<Result<HttpReply>> send(std::string name, HttpRequest request, std::string query = {}) {
     const std::string path = detail::escape_path(path_ + options_.prefix + name);
-    request.url = scheme_ + host_ + path;
+    request.url = scheme_ + host_ + path + (query.empty() ? "" : "?" + query);
     std::string hash = detail::hash_of({});
     if (!request.body.empty()) co_await env_.offload().run([&] { hash = detail::hash_of(request.body); });
     const runtime::Instant end = env_.now() + options_.try_for;
@@ -97,7 +109,7 @@ class S3Store final : public ObjectStore {
     for (;;) {
       if (needs_md5_ && std::exchange(lacks_md5, false)) co_await add_md5(request);
       HttpRequest signed_one = request;
-      detail::sign(signed_one, host_, path, hash, credentials_(), options_.region, env_.wall_now());
+      detail::sign(signed_one, host_, path, hash, credentials_(), options_.region, env_.wall_now(), query);
       Result<HttpReply> reply = co_await http_.send(std::move(signed_one)).result();
       if (reply && reply->status >= 200 && reply->status < 300) co_return reply;
       if (reply && lacks_md5 && detail::demands_checksum(*reply)) {
@@ -157,6 +169,11 @@ Result<void> check_options(const S3Options& options) {
 std::unique_ptr<ObjectStore> open_s3(runtime::Env& env, runtime::Http& http, S3Options options,
                                      std::function<S3Credentials()> credentials) {
   return std::make_unique<S3Store>(env, http, std::move(options), std::move(credentials));
+}
+
+std::unique_ptr<S3Client> open_s3_client(runtime::Env& env, runtime::Http& http, S3Options options,
+                                         S3Credentials credentials) {
+  return std::make_unique<S3Store>(env, http, std::move(options), [credentials] { return credentials; });
 }
 
 }  // namespace claudefs::objects

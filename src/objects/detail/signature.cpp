@@ -69,7 +69,7 @@ std::string escape_path(std::string_view path) {
 
 void sign(runtime::HttpRequest& request, std::string_view host, std::string_view path,
           const std::string& content_hash, const S3Credentials& credentials, std::string_view region,
-          runtime::WallTime now) {
+          runtime::WallTime now, std::string_view query) {
   const std::string time =
       fmt::format("{:%Y%m%dT%H%M%SZ}", fmt::gmtime(static_cast<std::time_t>(now.ns / 1'000'000'000)));
   const std::string day = time.substr(0, 8);
@@ -86,7 +86,7 @@ void sign(runtime::HttpRequest& request, std::string_view host, std::string_view
     names += (names.empty() ? "" : ";") + name;
   }
   const std::string asked =
-      fmt::format("{}\n{}\n\n{}\n{}\n{}", request.method, path, lines, names, content_hash);
+      fmt::format("{}\n{}\n{}\n{}\n{}\n{}", request.method, path, query, lines, names, content_hash);
   const std::string scope = fmt::format("{}/{}/s3/aws4_request", day, region);
   const std::string text =
       fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, hash_of({Buffer::copy_of(asked)}));

@@ -17,9 +17,9 @@ std::string content_md5(const std::vector<Buffer>& content);  // in base64; empt
 std::string escape_path(std::string_view path);
 
 // Adds the fields `x-amz-date`, `x-amz-content-sha256`, perhaps `x-amz-security-token`, and `authorization`,
-// which signs all fields and the host. `path` is escaped, and the request has no query.
+// which signs all fields and the host. `path` and `query` are escaped, and `query` is sorted.
 void sign(runtime::HttpRequest& request, std::string_view host, std::string_view path,
           const std::string& content_hash, const S3Credentials& credentials, std::string_view region,
-          runtime::WallTime now);
+          runtime::WallTime now, std::string_view query = {});
 
 }  // namespace claudefs::objects::detail

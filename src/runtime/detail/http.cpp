@@ -253,7 +253,7 @@ class CurlHttp final : public Http {
         set(CURLOPT_CAINFO, certificates_->path());
       }
     }
-    if (request.method == "PUT") {
+    if (request.method == "PUT" || request.method == "POST") {
       std::size_t size = 0;
       for (const Buffer& piece : request.body) size += piece.size();
       set(CURLOPT_UPLOAD, 1L);
@@ -263,9 +263,9 @@ class CurlHttp final : public Http {
       set(CURLOPT_READDATA, &transfer);
       set(CURLOPT_SEEKFUNCTION, on_seek);
       set(CURLOPT_SEEKDATA, &transfer);
-    } else if (request.method != "GET") {
-      set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
     }
+    if (request.method != "GET" && request.method != "PUT")
+      set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
     set(CURLOPT_BUFFERSIZE, 512L << 10);
     set(CURLOPT_WRITEFUNCTION, on_receive);
     set(CURLOPT_WRITEDATA, &transfer);

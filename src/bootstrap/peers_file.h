@@ -7,7 +7,7 @@
 
 #include "cluster/node_map.h"
 
-namespace claudefs::app {
+namespace claudefs::bootstrap {
 
 std::string peers_file_of(const std::string& cluster_file);
 // Adds the listed addresses to `spec.others`. Ignores a missing file, invalid lines, and another cluster's
@@ -17,4 +17,4 @@ void read_peers_file(const std::string& cluster_file, cluster::ClusterSpec& spec
 Result<void> write_peers_file(const std::string& cluster_file, const net::ClusterId& cluster,
                               const cluster::NodeMap& map);
 
-}  // namespace claudefs::app
+}  // namespace claudefs::bootstrap

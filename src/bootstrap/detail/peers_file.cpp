@@ -1,4 +1,4 @@
-#include "app/peers_file.h"
+#include "bootstrap/peers_file.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -7,10 +7,10 @@
 #include <cerrno>
 #include <sstream>
 
-#include "app/process.h"
 #include "base/hex.h"
+#include "bootstrap/host.h"
 
-namespace claudefs::app {
+namespace claudefs::bootstrap {
 namespace {
 
 std::string peers_heading(const net::ClusterId& cluster) { return "# Nodes of cluster " + hex_text(cluster); }
@@ -48,4 +48,4 @@ Result<void> write_peers_file(const std::string& cluster_file, const net::Cluste
   return {};
 }
 
-}  // namespace claudefs::app
+}  // namespace claudefs::bootstrap

@@ -1,0 +1,202 @@
+"""The fsspec back end for `claudefs://VOLUME/PATH`."""
+from __future__ import annotations
+
+import contextlib
+import datetime
+import errno
+import stat
+from typing import Any
+
+from fsspec import AbstractFileSystem  # type: ignore[import]
+
+from claudefs import Client, File, RawFile, Stat
+
+FSSPEC_OPTIONS = ("use_listings_cache", "listings_expiry_time", "max_paths")
+OPEN_FILES_MAX = 256  # of one batch
+
+# fsspec makes an instance for each thread. They share the sessions and their caches.
+_clients: dict[tuple[str, str], Client] = {}
+
+
+def _describe(name: str, found: Stat) -> dict[str, Any]:
+    kind = "directory" if found.is_dir() else "file" if stat.S_ISREG(found.st_mode) else "other"
+    return {"name": name, "type": kind, "size": found.st_size if kind == "file" else 0, "islink": False,
+            "mtime": found.st_mtime, "created": found.st_birthtime_ns / 1e9, "mode": found.st_mode,
+            "uid": found.st_uid, "gid": found.st_gid, "ino": found.st_ino, "nlink": found.st_nlink}
+
+
+class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
+    """The first component of a path is the volume. Options are those of `claudefs.Client`.
+
+    A file that is opened with "wb" or "xb" appears whole and durable when it is closed. With `auto_mkdir`, its
+    directories are created, as object stores need none.
+    """
+
+    protocol = "claudefs"
+
+    def __init__(self, auto_mkdir: bool = True, **options: Any) -> None:
+        super().__init__(**options)
+        self.auto_mkdir = auto_mkdir
+        self._options = {name: value for name, value in options.items() if name not in FSSPEC_OPTIONS}
+
+    def _locate(self, path: str) -> tuple[Client, str]:
+        volume, _, below = self._strip_protocol(path).partition("/")
+        if not volume:
+            raise OSError(errno.EINVAL, "a path starts with a volume: claudefs://VOLUME/PATH", path)
+        key = (volume, repr(sorted(self._options.items())))
+        return _clients.get(key) or _clients.setdefault(key, Client(volume, **self._options)), below
+
+    def _locate_new(self, path: str) -> tuple[Client, str]:
+        client, below = self._locate(path)
+        if self.auto_mkdir:
+            client.makedirs(below.rpartition("/")[0], exist_ok=True)
+        return client, below
+
+    def _entry(self, path: str, found: Stat) -> dict[str, Any]:
+        """A link to a file counts as that file. Walks must not follow a link to a directory."""
+        if not stat.S_ISLNK(found.st_mode):
+            return _describe(path, found)
+        client, below = self._locate(path)
+        with contextlib.suppress(OSError):
+            if not (target := client.stat(below)).is_dir():
+                found = target
+        return _describe(path, found) | {"islink": True, "destination": client.readlink(below)}
+
+    def info(self, path: str, **_: Any) -> dict[str, Any]:
+        client, below = self._locate(path)
+        try:
+            found = client.stat(below, follow_symlinks=False)
+        except NotADirectoryError as error:
+            raise FileNotFoundError(errno.ENOENT, error.strerror, path) from None
+        entry = self._entry(self._strip_protocol(path), found)
+        return entry | _describe(entry["name"], client.stat(below)) | {"islink": True} if entry["islink"] else entry
+
+    def exists(self, path: str, **_: Any) -> bool:
+        client, below = self._locate(path)
+        return client.exists(below)
+
+    def lexists(self, path: str, **_: Any) -> bool:
+        client, below = self._locate(path)
+        return client.exists(below, follow_symlinks=False)
+
+    def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
+        path = self._strip_protocol(path)
+        client, below = self._locate(path)
+        try:
+            entries = [self._entry(f"{path}/{name}", found) for name, found in sorted(client.scandir(below))]
+        except NotADirectoryError:
+            entries = [self.info(path)]
+        return entries if detail else [entry["name"] for entry in entries]
+
+    def walk(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
+        # By default fsspec omits what it cannot list. In an outage, a dataset would silently lose files.
+        def omit_missing(error: OSError) -> None:
+            if not isinstance(error, (FileNotFoundError, PermissionError)):
+                raise error
+
+        return super().walk(path, maxdepth, **({"on_error": omit_missing} | options))
+
+    def mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:
+        client, below = self._locate(path)
+        if create_parents:
+            client.makedirs(below)
+        else:
+            client.mkdir(below)
+
+    def makedirs(self, path: str, exist_ok: bool = False) -> None:
+        client, below = self._locate(path)
+        client.makedirs(below, exist_ok=exist_ok)
+
+    def rmdir(self, path: str) -> None:
+        client, below = self._locate(path)
+        client.rmdir(below)
+
+    def rm_file(self, path: str) -> None:
+        client, below = self._locate(path)
+        (client.rmdir if client.stat(below, follow_symlinks=False).is_dir() else client.unlink)(below)
+
+    def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
+        for each in [path] if not isinstance(path, list) else path:
+            for top in [each] if self.lexists(each) else reversed(self.expand_path(each)):
+                self._remove(self._strip_protocol(top), maxdepth if recursive else 0)
+
+    def _remove(self, path: str, depth: int | None) -> None:
+        """Never follows a link, and takes no name for a pattern."""
+        client, below = self._locate(path)
+        if depth != 0 and client.stat(below, follow_symlinks=False).is_dir():
+            for name in client.listdir(below):
+                self._remove(f"{path}/{name}", depth and depth - 1)
+        self.rm_file(path)
+
+    def cp_file(self, path1: str, path2: str, **_: Any) -> None:
+        source, below = self._locate(path1)
+        if source.stat(below).is_dir():
+            return self.makedirs(path2, exist_ok=True)
+        destination, target = self._locate_new(path2)
+        if destination is source:
+            return source.copy(below, target)
+        with source.open(below) as reading, destination.open(target, "wb", atomic=True) as writing:
+            while block := reading.read(self.blocksize):
+                writing.write(block)
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
+        """Within a volume, one file or directory is renamed atomically."""
+        if not isinstance(path1, list) and not isinstance(path2, list) and maxdepth is None and self.lexists(path1):
+            (source, old), (destination, _) = self._locate(path1), self._locate(path2)
+            if source is destination and not str(path2).endswith("/") and not self.isdir(path2):
+                return source.rename(old, self._locate_new(path2)[1])
+        super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+
+    def _open(self, path: str, mode: str = "rb", autocommit: bool = True, **_: Any) -> File:
+        client, below = self._locate(path) if "r" in mode else self._locate_new(path)
+        file = client.open(below, mode, atomic=True, autocommit=autocommit)
+        vars(file).update(fs=self, path=path)
+        return file
+
+    def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
+        with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
+            file.write(value)
+
+    def cat_ranges(self, paths: list[str], starts: Any, ends: Any, max_gap: None = None, on_error: str = "return",
+                   **options: Any) -> list[Any]:
+        """Reads concurrently."""
+        bounds = [each if isinstance(each, list) else [each] * len(paths) for each in (starts, ends)]
+        if max_gap is not None or not isinstance(paths, list) or any(len(each) != len(paths) for each in bounds):
+            return list(super().cat_ranges(paths, starts, ends, max_gap, on_error, **options))
+        out: list[Any] = []
+        for first in range(0, len(paths), OPEN_FILES_MAX):
+            part = [each[first:first + OPEN_FILES_MAX] for each in (paths, *bounds)]
+            try:
+                out += self._read_ranges(part[0], part[1], part[2])
+            except (OSError, ValueError):  # one by one, to tell which has failed
+                out += super().cat_ranges(*part, on_error=on_error)
+        return out
+
+    def _read_ranges(self, paths: list[str], starts: list[int | None], ends: list[int | None]) -> list[bytes]:
+        with contextlib.ExitStack() as held:
+            files: dict[str, tuple[RawFile, int]] = {}
+            for path in dict.fromkeys(paths):
+                client, below = self._locate(path)
+                file = held.enter_context(client.open_raw(below))
+                files[path] = file, file.stat().st_size
+            spans = [range(files[path][1])[starts[i]:ends[i]] for i, path in enumerate(paths)]
+            reads = [(files[path][0], spans[i].start, bytearray(len(spans[i]))) for i, path in enumerate(paths)]
+            counts = client.read_batch(reads)
+        return [bytes(memoryview(reads[i][2])[:count]) for i, count in enumerate(counts)]
+
+    def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
+        if truncate or not self.exists(path):
+            self.pipe_file(path, b"", **options)
+        else:
+            client, below = self._locate(path)
+            client.utime(below)
+
+    def chmod(self, path: str, mode: int) -> None:
+        client, below = self._locate(path)
+        client.chmod(below, mode)
+
+    def created(self, path: str) -> datetime.datetime:
+        return datetime.datetime.fromtimestamp(self.info(path)["created"], datetime.timezone.utc)
+
+    def modified(self, path: str) -> datetime.datetime:
+        return datetime.datetime.fromtimestamp(self.info(path)["mtime"], datetime.timezone.utc)

@@ -1,0 +1,139 @@
+// The C functions for open files and directories.
+#include <sys/file.h>
+
+#include <cerrno>
+
+#include "libclaudefs/detail/client.h"
+
+namespace claudefs::libclaudefs {
+namespace {
+
+constexpr u64 kCopyRangeBytes = 1_GiB;  // in one step, as through a mount
+
+Task<Outcome> read_entries(OpenFile& open, claudefs_dirent* out, std::size_t capacity) {
+  const runtime::Mutex::Guard alone = co_await open.listing.lock();
+  if (open.entries.empty()) {
+    std::vector<client::DirectoryEntry> page = co_await open.directory->next(true);
+    std::ranges::move(page, std::back_inserter(open.entries));
+  }
+  std::size_t count = 0;
+  for (; count < capacity && !open.entries.empty(); ++count, open.entries.pop_front()) {
+    out[count] = {stat_of(*open.entries.front().attributes), {}};
+    open.entries.front().name.copy(out[count].name, sizeof out[count].name - 1);
+  }
+  co_return static_cast<i64>(count);
+}
+
+Task<Outcome> change_lock(Session& session, OpenFile& open, claudefs_fd number, int operation) {
+  client::FileSystem& files = session.connection.files();
+  const client::HandleId handle = open.file->handle();
+  const client::Lock lock{
+      .owner = static_cast<u64>(number), .flock = true, .exclusive = (operation & LOCK_EX) != 0};
+  if ((operation & LOCK_UN) != 0) co_return co_await as_status(files.unlock(handle, lock));
+  if ((operation & LOCK_NB) != 0) co_return co_await files.set_lock(handle, lock) ? 0 : -EWOULDBLOCK;
+  co_return co_await files.wait_for_lock(handle, lock, open) == client::LockOutcome::held ? 0 : -EINTR;
+}
+
+Task<Outcome> copy_between(OpenFile& from, u64 from_offset, OpenFile& to, u64 to_offset, u64 length) {
+  u64 done = 0;
+  while (done < length) {
+    const u64 step = std::min(kCopyRangeBytes, length - done);
+    const u64 copied = co_await to.file->copy_from(*from.file, from_offset + done, to_offset + done, step);
+    if (copied == 0) break;
+    done += copied;
+  }
+  co_return static_cast<i64>(done);
+}
+
+}  // namespace
+
+extern "C" {
+
+claudefs_fd claudefs_opendir(claudefs_client* client, const char* path) {
+  return call(client, {path}, OperationClass::open, [&](Session& s) { return s.open_directory(path); });
+}
+
+int64_t claudefs_readdir(claudefs_client* client, claudefs_fd directory, claudefs_dirent* entries,
+                         size_t capacity) {
+  if (entries == nullptr || capacity == 0) return invalid("give space for at least one entry");
+  return call_on_file(client, directory, Needs::directory, OperationClass::readdir,
+                      [&](Session&, OpenFile& open) { return read_entries(open, entries, capacity); });
+}
+
+claudefs_fd claudefs_open(claudefs_client* client, const char* path, int flags, uint32_t mode) {
+  const bool creates = (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE;
+  return call(client, {path}, creates ? OperationClass::create : OperationClass::open,
+              [&](Session& s) { return s.open(path, flags, mode); });
+}
+
+int claudefs_close(claudefs_client* client, claudefs_fd file) {
+  return call(client, {}, OperationClass::other, [&](Session& s) { return s.close(file); });
+}
+
+int64_t claudefs_pread(claudefs_client* client, claudefs_fd file, void* buffer, size_t length,
+                       uint64_t offset) {
+  if (buffer == nullptr && length != 0) return invalid("the buffer is NULL");
+  return call_on_file(client, file, Needs::reading, OperationClass::read, [&](Session& s, OpenFile& open) {
+    return read_into(s, open, {static_cast<std::byte*>(buffer), length}, offset);
+  });
+}
+
+int64_t claudefs_pwrite(claudefs_client* client, claudefs_fd file, const void* buffer, size_t length,
+                        uint64_t offset) {
+  if (buffer == nullptr && length != 0) return invalid("the buffer is NULL");
+  return call_on_file(client, file, Needs::writing, OperationClass::write, [&](Session& s, OpenFile& open) {
+    return write_from(s, open, {static_cast<const std::byte*>(buffer), length}, offset);
+  });
+}
+
+int claudefs_fsync(claudefs_client* client, claudefs_fd file) {
+  return call_on_file(client, file, Needs::file, OperationClass::sync,
+                      [](Session&, OpenFile& open) { return as_status(open.file->sync()); });
+}
+
+int claudefs_fstat(claudefs_client* client, claudefs_fd file, struct claudefs_stat* out) {
+  if (out == nullptr) return invalid("an argument is NULL");
+  return call_on_file(client, file, Needs::file, OperationClass::stat,
+                      [&](Session&, OpenFile& open) { return store_stat(open.file->stat(), out); });
+}
+
+int claudefs_fchmod(claudefs_client* client, claudefs_fd file, uint32_t mode) {
+  return call_on_file(client, file, Needs::writing, OperationClass::setattr, [&](Session&, OpenFile& open) {
+    return as_status(open.file->set_attributes({.mode = mode & 07777}));
+  });
+}
+
+int claudefs_ftruncate(claudefs_client* client, claudefs_fd file, uint64_t size) {
+  return call_on_file(client, file, Needs::writing, OperationClass::setattr,
+                      [&](Session&, OpenFile& open) { return as_status(open.file->truncate(size)); });
+}
+
+int claudefs_flock(claudefs_client* client, claudefs_fd file, int operation) {
+  const int kind = operation & ~LOCK_NB;
+  if (kind != LOCK_SH && kind != LOCK_EX && kind != LOCK_UN)
+    return invalid("give LOCK_SH, LOCK_EX or LOCK_UN");
+  return call_on_file(client, file, Needs::file, OperationClass::other,
+                      [&](Session& s, OpenFile& open) { return change_lock(s, open, file, operation); });
+}
+
+int64_t claudefs_copy_range(claudefs_client* client, claudefs_fd from, uint64_t from_offset, claudefs_fd to,
+                            uint64_t to_offset, uint64_t length) {
+  if (from_offset > INT64_MAX || to_offset > INT64_MAX) return invalid("an offset is negative");
+  return call_on_file(client, from, Needs::reading, OperationClass::other, [&](Session& s, OpenFile& source) {
+    return s.with_file(to, Needs::writing, [&](Session&, OpenFile& target) {
+      return copy_between(source, from_offset, target, to_offset, length);
+    });
+  });
+}
+
+int claudefs_publish(claudefs_client* client, claudefs_fd file, const char* path, unsigned flags) {
+  if (path == nullptr || (flags & ~CLAUDEFS_NOREPLACE) != 0)
+    return invalid("give a path, and 0 or CLAUDEFS_NOREPLACE");
+  const auto replace = flags == 0 ? path::Replace::yes : path::Replace::no;
+  return call_on_file(client, file, Needs::writing, OperationClass::rename, [&](Session& s, OpenFile& open) {
+    return as_status(s.tree->publish(*open.file, path, s.caller(), replace));
+  });
+}
+
+}  // extern "C"
+}  // namespace claudefs::libclaudefs

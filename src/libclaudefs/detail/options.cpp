@@ -1,0 +1,97 @@
+#include "libclaudefs/detail/options.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <cstdlib>
+#include <thread>
+
+#include "bootstrap/host.h"
+
+namespace claudefs::libclaudefs {
+namespace {
+
+constexpr u64 kSecondsMax = 365 * 24 * 3600;
+constexpr u64 kMemoryMin = 64_KiB, kMemoryMax = u64{1} << 40;
+constexpr std::size_t kClientNameMax = 128;
+
+Result<u64> number_in(std::string_view value, u64 min, u64 max, int base = 10) {
+  u64 number = 0;
+  const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number, base);
+  if (error == std::errc() && end == value.data() + value.size() && number >= min && number <= max)
+    return number;
+  if (base == 8) return fail(Errc::invalid_argument, fmt::format("give an octal number up to {:o}", max));
+  return fail(Errc::invalid_argument, fmt::format("give a number from {} to {}", min, max));
+}
+
+// umask(2) cannot read the mask without changing it, which would race with other threads.
+u16 process_umask() {
+  const std::string status = bootstrap::read_file("/proc/self/status").value_or("");
+  constexpr std::string_view kKey = "\nUmask:\t";
+  const std::size_t at = status.find(kKey);
+  if (at == std::string::npos) return 022;
+  return static_cast<u16>(
+      number_in(std::string_view(status).substr(at + kKey.size(), 4), 0, 0777, 8).value_or(022));
+}
+
+Result<void> set_option(Options& options, std::string_view name, std::string_view value) {
+  bootstrap::ConnectOptions& connect = options.connect;
+  if (value.empty() && name != "root") return fail(Errc::invalid_argument, "write NAME=VALUE");
+  if (name == "cluster") {
+    connect.cluster_file = value;
+  } else if (name == "volume") {
+    connect.files.volume = value;
+  } else if (name == "root") {
+    options.root = value;
+  } else if (name == "name") {
+    if (value.size() > kClientNameMax) return fail(Errc::invalid_argument, "give at most 128 bytes");
+    connect.name = value;
+  } else if (name == "names") {
+    if (value != "sync" && value != "fast") return fail(Errc::invalid_argument, "give sync or fast");
+    connect.files.names = value == "sync" ? client::NameSync::sync : client::NameSync::fast;
+  } else if (name == "read_only") {
+    TRY_ASSIGN(options.tree.read_only, number_in(value, 0, 1));
+  } else if (name == "umask") {
+    TRY_ASSIGN(options.tree.umask, number_in(value, 0, 0777, 8));
+  } else if (name == "cache") {
+    TRY_ASSIGN(connect.cache_bytes, number_in(value, kMemoryMin, kMemoryMax));
+  } else if (name == "dirty") {
+    TRY_ASSIGN(connect.files.dirty_bytes_total, number_in(value, kMemoryMin, kMemoryMax));
+  } else if (name == "threads") {
+    TRY_ASSIGN(options.threads, number_in(value, 1, 256));
+  } else if (name == "timeout" || name == "connect_timeout") {
+    TRY_ASSIGN(const u64 seconds, number_in(value, 1, kSecondsMax));
+    (name == "timeout" ? connect.timeout : connect.connect_timeout) = std::chrono::seconds(seconds);
+  } else {
+    return fail(
+        Errc::invalid_argument,
+        "unknown; there are cluster, volume, root, name, names, read_only, umask, cache, dirty, threads, "
+        "timeout and connect_timeout");
+  }
+  return {};
+}
+
+}  // namespace
+
+Options default_options() {
+  Options options;
+  if (const char* file = ::secure_getenv("CLAUDEFS_CLUSTER"); file != nullptr && *file != '\0')
+    options.connect.cluster_file = file;
+  options.connect.name = fmt::format("{}[{}]", program_invocation_short_name, ::getpid());
+  // A mount outlives a program that crashes, and commits what that has closed. This library cannot.
+  options.connect.files.names = client::NameSync::sync;
+  options.tree.umask = process_umask();
+  options.threads = std::clamp(std::thread::hardware_concurrency() / 4, 2u, 8u);
+  return options;
+}
+
+Result<void> apply_option(Options& options, std::string_view text) {
+  const std::size_t sign = std::min(text.find('='), text.size());
+  Result<void> set = set_option(options, text.substr(0, sign), text.substr(std::min(sign + 1, text.size())));
+  if (!set) set.error().text = fmt::format("option '{}': {}", text, set.error().text);
+  return set;
+}
+
+}  // namespace claudefs::libclaudefs

@@ -1,0 +1,110 @@
+// --delete: a pass of its own, after a copy without failures. A name goes only if the source says that it
+// does not exist. The first failure ends the pass.
+#include "migrate/detail/run.h"
+
+namespace claudefs::migrate {
+namespace {
+
+bool is_protected(const Run& run, const std::string& path, const Entry& entry) {
+  if (entry.name.starts_with(kPartialPrefix)) return run.options.shards > 1;  // another host may write it
+  return run.options.filter.excludes(path, entry.is_directory()) ||
+         is_same_directory(entry, run.source_root, true);
+}
+
+Task<Result<void>> make_changeable(Run& run, Folder& parent, Entry& directory) {
+  if (run.options.dry_run || !run.to_posix || run.writer.uid != directory.inode.uid ||
+      (directory.inode.mode & 0700) == 0700)
+    co_return Result<void>();
+  directory.inode.mode |= 0700;
+  co_return co_await parent.change(directory, {.mode = directory.inode.mode}).result();
+}
+
+Task<Result<void>> prune_entry(Run& run, Folder& from, Folder& to, Entry copy, std::string path) {
+  if (copy.error && copy.error->code == Errc::not_found) co_return Result<void>();
+  if (copy.error) co_return fail(*copy.error);
+  if (!copy.is_directory() && !run.is_mine(path)) co_return Result<void>();
+  std::optional<Entry> source = co_await find_entry(&from, copy.name);
+  // A bucket may have an object and a prefix of one name.
+  if (source && !run.to_posix && source->is_directory() != copy.is_directory()) source.reset();
+  if (!source && run.is_mine(path)) co_await remove_tree(run, to, copy, path);
+  if (source && source->is_directory() && copy.is_directory() &&
+      !is_same_directory(*source, run.destination_root, false))
+    co_await delete_extra(run, {&from, &to, std::move(*source), copy.name, path});
+  co_return Result<void>();
+}
+
+Task<void> prune_or_report(Run& run, Folder& from, Folder& to, Entry copy, std::string path,
+                           [[maybe_unused]] runtime::Semaphore::Permit slot) {
+  const Result<void> done = co_await prune_entry(run, from, to, std::move(copy), path);
+  if (done) co_return;
+  run.note_failure(path, done.error());
+  run.counts.deletion_skipped = true;
+}
+
+Task<Result<void>> prune_entries(Run& run, Folder& from, Folder& to, const std::string& parent,
+                                 runtime::Scope& children) {
+  for (;;) {
+    std::vector<Entry> page = co_await to.list();
+    if (page.empty()) co_return Result<void>();
+    for (Entry& entry : page) {
+      co_await run.check_running();
+      if (run.counts.deletion_skipped) co_return Result<void>();
+      std::string path = join_path(parent, entry.name);
+      if (is_protected(run, path, entry)) continue;
+      std::optional<runtime::Semaphore::Permit> slot;
+      if (entry.is_directory())
+        slot = run.directory_slots.try_acquire();
+      else
+        slot = co_await run.file_slots.acquire();
+      if (slot)
+        children.spawn(prune_or_report(run, from, to, std::move(entry), std::move(path), std::move(*slot)));
+      else
+        co_await prune_or_report(run, from, to, std::move(entry), std::move(path), {});
+    }
+  }
+}
+
+}  // namespace
+
+Task<Result<bool>> remove_tree(Run& run, Folder& parent, Entry entry, std::string path) {
+  co_await run.check_running();
+  if (entry.error) co_return fail(*entry.error);
+  if (is_same_directory(entry, run.source_root, true)) co_return false;
+  bool is_empty = true;
+  if (entry.is_directory()) {
+    co_await make_changeable(run, parent, entry);
+    const FolderPtr folder = co_await parent.open(entry);
+    for (std::vector<Entry> page = co_await folder->list(); !page.empty(); page = co_await folder->list())
+      for (Entry& child : page) {
+        const std::string below = join_path(path, child.name);
+        if (is_protected(run, below, child) || !co_await remove_tree(run, *folder, std::move(child), below))
+          is_empty = false;
+      }
+  }
+  if (!is_empty) co_return false;
+  if (!run.options.dry_run) co_await parent.remove(entry);
+  if (run.to_posix || !entry.is_directory()) run.note(Action::remove, path);
+  co_return true;
+}
+
+Task<Result<void>> delete_extra(Run& run, Item item) {
+  std::optional<Entry> copy = co_await find_entry(item.to, item.name);
+  if (!copy || !copy->is_directory()) co_return Result<void>();
+  const meta::Inode before = copy->inode;
+  const FolderPtr from = co_await item.from->open(item.source);
+  co_await make_changeable(run, *item.to, *copy);
+  const FolderPtr to = co_await item.to->open(*copy);
+  runtime::Scope children(run.env.executor());
+  const Result<void> listed = co_await prune_entries(run, *from, *to, item.path, children).result();
+  co_await children.join();
+  if (run.options.dry_run || !run.to_posix) co_return listed;
+  const Entry now = co_await to->stat(".");
+  Change restore;
+  if (now.inode.mode != before.mode && copy->inode.mode != before.mode) restore.mode = before.mode;
+  if (run.from_posix && !has_same_time(run, item.source.inode, now.inode))
+    restore.modified = item.source.inode.modified;
+  if (!restore.empty()) co_await to->change(now, std::move(restore));
+  co_return listed;
+}
+
+}  // namespace claudefs::migrate

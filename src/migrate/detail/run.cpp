@@ -1,0 +1,91 @@
+#include "migrate/detail/run.h"
+
+#include "meta/names.h"
+
+namespace claudefs::migrate {
+
+std::string_view name_of(Action action) {
+  constexpr std::string_view kNames[] = {"create", "replace", "update", "link", "delete"};
+  return kNames[static_cast<u8>(action)];
+}
+
+Run::Run(runtime::Env& env, Endpoint& source, Endpoint& destination, SyncOptions given, Progress& progress)
+    : env(env),
+      options(std::move(given)),
+      progress(progress),
+      counts(progress.counts),
+      writer(destination.caller()),
+      from_posix(source.is_posix()),
+      to_posix(destination.is_posix()),
+      file_slots(env.executor(), options.jobs),
+      directory_slots(env.executor(), options.jobs / 2) {}
+
+bool Run::is_mine(std::string_view key) const {
+  return options.shards == 1 || meta::hash_of_name(key) % options.shards == options.shard;
+}
+
+bool Run::skips(const std::string& path, const Entry& entry) const {
+  return entry.name.starts_with(kPartialPrefix) || options.filter.excludes(path, entry.is_directory()) ||
+         is_same_directory(entry, destination_root, false);
+}
+
+Result<void> Run::check_running() const {
+  if (progress.abort) return fail(*progress.abort);
+  return {};
+}
+
+void Run::note(Action action, const std::string& path) {
+  if (options.verify) {
+    constexpr const char* kProblems[] = {"missing in the destination",
+                                         "differs; copy it again with --checksum", "attributes differ",
+                                         "the hard link is missing", "only in the destination"};
+    return note_failure(path, {Errc::corrupt, fmt::format("verify: {}", kProblems[static_cast<u8>(action)])});
+  }
+  u64* const counters[] = {&counts.created, &counts.replaced, &counts.updated, &counts.linked,
+                           &counts.deleted};
+  ++*counters[static_cast<u8>(action)];
+  if (progress.on_change) progress.on_change(action, path.empty() ? "." : path);
+}
+
+void Run::note_failure(const std::string& path, Error error) {
+  if (progress.abort && (error == *progress.abort || error.code == Errc::cancelled)) return;
+  if (error.text.empty()) error.text = name_of(error.code);
+  // All other entries would fail too, each after its timeout.
+  const bool is_fatal = error.code == Errc::no_space || error.code == Errc::read_only ||
+                        error.code == Errc::timed_out || error.code == Errc::unavailable;
+  if (is_fatal && !progress.abort) progress.abort = error;
+  ++counts.failed;
+  if (progress.on_failure) progress.on_failure(path.empty() ? "." : path, error);
+}
+
+Task<void> Run::pace(u64 bytes) {
+  using namespace std::chrono_literals;
+  if (options.bytes_per_second == 0) co_return;
+  const runtime::Duration cost(static_cast<i64>(bytes * 1'000'000'000 / options.bytes_per_second));
+  next_transfer = std::max(next_transfer, env.now() - 100ms) + cost;
+  for (const runtime::Instant due = next_transfer; env.now() < due && !progress.abort;)
+    co_await env.executor().sleep_until(std::min(due, env.now() + 200ms));
+}
+
+std::string join_path(const std::string& directory, const std::string& name) {
+  return directory.empty() ? name : directory + "/" + name;
+}
+
+bool is_same_directory(const Entry& entry, const std::optional<Entry>& other, bool in_doubt) {
+  if (!other || !entry.is_directory() || entry.inode.id == InodeId{} || entry.inode.id != other->inode.id)
+    return false;
+  if ((entry.device == 0) == (other->device == 0)) return entry.device == other->device;
+  // Two clusters give directories of the same path the same number.
+  if (entry.inode.born == meta::Time{} || other->inode.born == meta::Time{}) return in_doubt;
+  return entry.inode.born == other->inode.born;
+}
+
+Task<Result<std::optional<Entry>>> find_entry(Folder* folder, std::string name) {
+  if (folder == nullptr) co_return std::optional<Entry>();
+  Result<Entry> found = co_await folder->stat(std::move(name)).result();
+  if (found) co_return std::optional(std::move(*found));
+  if (found.error().code == Errc::not_found) co_return std::optional<Entry>();
+  co_return fail(found.error());
+}
+
+}  // namespace claudefs::migrate

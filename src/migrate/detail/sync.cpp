@@ -1,0 +1,101 @@
+#include "migrate/detail/run.h"
+
+namespace claudefs::migrate {
+namespace {
+
+struct Place {
+  std::string directory;
+  std::string name;  // ".": the directory itself
+};
+
+Place place_of(const std::string& path) {
+  const std::size_t slash = path.rfind('/');
+  const std::string name = path.substr(slash + 1);
+  if (name.empty() || name == "." || name == "..") return {path, "."};
+  return {slash == std::string::npos ? "." : path.substr(0, slash + 1), name};
+}
+
+Error of_side(const char* side, const std::string& path, Error error) {
+  error.text = fmt::format("{} '{}': {}", side, path, error.text.empty() ? name_of(error.code) : error.text);
+  return error;
+}
+
+struct Roots {
+  FolderPtr from, to;
+  Item item;
+};
+
+Task<Result<void>> open_source(Side source, Roots& roots) {
+  const Place place = place_of(source.path);
+  roots.from = co_await source.endpoint->open(place.directory, false);
+  roots.item.from = roots.from.get();
+  roots.item.source = co_await roots.from->stat(place.name);
+  roots.item.name = place.name;
+  roots.item.path = place.name == "." ? "" : place.name;
+  co_return Result<void>();
+}
+
+Task<Result<void>> open_destination(Run& run, Side destination, Roots& roots) {
+  Result<FolderPtr> opened = co_await destination.endpoint->open(destination.path, false).result();
+  const bool is_missing = !opened && opened.error().code == Errc::not_found;
+  const Place place = place_of(destination.path);
+  if (!roots.item.source.is_directory() && place.name != "." &&
+      (is_missing || (!opened && opened.error().code == Errc::not_directory))) {
+    destination.path = place.directory;  // one file under another name
+    roots.item.name = place.name;
+  } else if (!is_missing) {
+    roots.to = co_await std::move(opened);
+    co_return Result<void>();
+  }
+  opened = co_await destination.endpoint->open(destination.path, !run.options.dry_run).result();
+  if (opened || !run.options.dry_run || opened.error().code != Errc::not_found)
+    roots.to = co_await std::move(opened);
+  co_return Result<void>();
+}
+
+Task<void> estimate(Run& run, Item item) {
+  (void)co_await count_source(run, *item.from, item.source, item.path);
+  run.counts.expected_all = true;
+}
+
+Task<Result<void>> run_passes(Run& run, Item item) {
+  run.source_root = item.source;
+  if (!item.path.empty() && run.options.filter.excludes(item.path, item.source.is_directory()))
+    co_return Result<void>();
+  if (!item.source.is_directory() && !run.is_mine(item.path)) co_return Result<void>();
+  runtime::Scope estimating(run.env.executor());
+  if (run.options.estimate) estimating.spawn(estimate(run, item));
+  co_await sync_item(run, item, {});
+  run.counts.expected_all = true;
+  co_await estimating.join();
+  if (!run.options.delete_extra || !item.source.is_directory()) co_return Result<void>();
+  run.counts.deletion_skipped = !run.options.verify && (run.counts.failed != 0 || run.progress.abort);
+  if (run.counts.deletion_skipped) co_return Result<void>();
+  if (const Result<void> deleted = co_await delete_extra(run, item).result(); !deleted) {
+    run.note_failure(item.path, deleted.error());
+    run.counts.deletion_skipped = true;
+  }
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<void>> sync(runtime::Env& env, Side source, Side destination, SyncOptions options,
+                        Progress& progress) {
+  if (options.verify) options.dry_run = options.checksum = true;
+  Run run(env, *source.endpoint, *destination.endpoint, std::move(options), progress);
+  Roots roots;
+  if (const Result<void> opened = co_await open_source(source, roots).result(); !opened)
+    co_return fail(of_side("source", source.path, opened.error()));
+  if (const Result<void> opened = co_await open_destination(run, destination, roots).result(); !opened)
+    co_return fail(of_side("destination", destination.path, opened.error()));
+  roots.item.to = roots.to.get();
+  co_await run_passes(run, roots.item);
+  Result<void> durable;
+  if (!run.options.dry_run) durable = co_await destination.endpoint->sync().result();
+  co_await run.check_running();
+  if (!durable) co_return fail(of_side("destination", destination.path, durable.error()));
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::migrate

@@ -1,0 +1,140 @@
+#include "migrate/detail/run.h"
+
+namespace claudefs::migrate {
+namespace {
+
+constexpr std::size_t kWalkedPathMax = 65'536;  // ends a cycle of bind mounts
+
+// All names of a file go to one shard, which can thus link them.
+std::string shard_key(const Entry& entry, const std::string& path) {
+  return !entry.is_directory() && entry.inode.nlink > 1 ? std::to_string(entry.inode.id.value) : path;
+}
+
+u64 size_of(const Entry& entry) { return entry.inode.type == FileType::regular ? entry.inode.size : 0; }
+
+struct Prepared {
+  FolderPtr folder;  // null in a dry run, if it does not exist
+  bool is_new = false;
+};
+
+Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
+  const bool reports = run.is_mine(item.path) && run.to_posix;
+  std::optional<Entry> copy = co_await find_entry(item.to_is_new ? nullptr : item.to, item.name);
+  if (copy && copy->is_directory()) {
+    co_await load_xattrs(run, *item.to, *copy);
+    Change change = difference(run, item.source, *copy);
+    if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work
+    if (reports && change.empty()) ++run.counts.unchanged;
+    if (reports && !change.empty()) run.note(Action::update, item.path);
+    if (!run.options.dry_run && run.to_posix && run.writer.uid == copy->inode.uid &&
+        (copy->inode.mode & 0700) != 0700) {
+      copy->inode.mode |= 0700;
+      co_await item.to->change(*copy, {.mode = copy->inode.mode});
+    }
+    co_return Prepared{co_await item.to->open(*copy)};
+  }
+  Prepared prepared;
+  if (!run.options.dry_run) {
+    if (copy && run.to_posix) {
+      const Result<void> removed = co_await item.to->remove(*copy).result();
+      if (!removed && run.options.shards == 1) co_return fail(removed.error());
+    }
+    Result<Entry> made = co_await item.to->make(item.name, initial_inode(run, item.source)).result();
+    prepared.is_new = made && run.to_posix;
+    if (!made && made.error().code == Errc::exists) made = co_await item.to->stat(item.name).result();
+    prepared.folder = co_await item.to->open(co_await std::move(made));
+  }
+  if (reports) run.note(copy ? Action::replace : Action::create, item.path);
+  co_return std::move(prepared);
+}
+
+Task<Result<void>> start_entries(Run& run, const Item& parent, Folder& from, const Prepared& to,
+                                 std::vector<Entry> page, runtime::Scope& children) {
+  for (; !page.empty(); page = co_await from.list()) {
+    for (Entry& entry : page) {
+      co_await run.check_running();
+      std::string path = join_path(parent.path, entry.name), name = entry.name;
+      if (run.skips(path, entry) ||
+          (!entry.is_directory() && !entry.error && !run.is_mine(shard_key(entry, path))))
+        continue;
+      Item item{&from, to.folder.get(), std::move(entry), std::move(name), std::move(path), to.is_new};
+      if (!item.source.is_directory()) {
+        runtime::Semaphore::Permit slot = co_await run.file_slots.acquire();
+        children.spawn(sync_item(run, std::move(item), std::move(slot)));
+      } else if (auto slot = run.directory_slots.try_acquire()) {
+        children.spawn(sync_item(run, std::move(item), std::move(*slot)));
+      } else {  // to wait for a slot could deadlock, because ancestors hold them
+        co_await sync_item(run, std::move(item), {});
+      }
+    }
+  }
+  co_return Result<void>();
+}
+
+Task<Result<void>> sync_directory(Run& run, Item& item) {
+  if (item.path.size() > kWalkedPathMax)
+    co_return fail(Errc::name_too_long, "the path is longer than 64 KiB");
+  // Nothing is replaced for a directory that cannot be read.
+  const FolderPtr from = co_await item.from->open(item.source);
+  std::vector<Entry> page = co_await from->list();
+  co_await load_xattrs(run, *item.from, item.source);
+  count_losses(run, item.source);
+  const Prepared to = co_await prepare_directory(run, item);
+  if (!run.destination_root) run.destination_root = to.folder ? co_await to.folder->stat(".") : Entry();
+  runtime::Scope children(run.env.executor());
+  const Result<void> listed =
+      co_await start_entries(run, item, *from, to, std::move(page), children).result();
+  co_await children.join();
+  co_await run.check_running();
+  if (run.options.dry_run || !run.to_posix) co_return listed;
+  Entry copy = co_await to.folder->stat(".");
+  co_await load_xattrs(run, *to.folder, copy);
+  co_await apply_change(*to.folder, copy, difference(run, item.source, copy));
+  co_return listed;
+}
+
+// The error may also be the destination's.
+Task<bool> has_vanished(const Item& item, Errc code) {
+  if (code != Errc::not_found && code != Errc::stale) co_return false;
+  const Result<std::optional<Entry>> now = co_await find_entry(item.from, item.source.name);
+  co_return now && !*now;
+}
+
+}  // namespace
+
+Task<void> sync_item(Run& run, Item item, [[maybe_unused]] runtime::Semaphore::Permit slot) {
+  Result<void> done;
+  if (item.source.error)
+    done = fail(*item.source.error);
+  else
+    done = co_await (item.source.is_directory() ? sync_directory(run, item) : sync_file(run, item));
+  ++run.counts.entries;
+  run.counts.bytes += size_of(item.source);
+  if (done) co_return;
+  if (co_await has_vanished(item, done.error().code))
+    ++run.counts.vanished;
+  else
+    run.note_failure(item.path, done.error());
+}
+
+Task<Result<void>> count_source(Run& run, Folder& parent, Entry entry, std::string path) {
+  if (!entry.is_directory() && !run.is_mine(shard_key(entry, path))) co_return Result<void>();
+  ++run.counts.expected_entries;
+  run.counts.expected_bytes += size_of(entry);
+  if (!entry.is_directory() || path.size() > kWalkedPathMax) co_return Result<void>();
+  const FolderPtr folder = co_await parent.open(std::move(entry));
+  for (;;) {
+    std::vector<Entry> page = co_await folder->list();
+    if (page.empty()) co_return Result<void>();
+    for (Entry& child : page) {
+      co_await run.check_running();
+      if (run.counts.expected_all) co_return Result<void>();  // the copy has ended
+      std::string below = join_path(path, child.name);
+      // The copy reports what cannot be read.
+      if (!run.skips(below, child))
+        (void)co_await count_source(run, *folder, std::move(child), below).result();
+    }
+  }
+}
+
+}  // namespace claudefs::migrate

@@ -1,0 +1,104 @@
+// One side of a copy: a local or mounted tree, a ClaudeFS volume, or a bucket. Calls take a directory and a
+// name, and never follow a symbolic link.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "meta/operations.h"
+#include "runtime/env.h"
+
+namespace claudefs::migrate {
+
+using meta::FileType;
+using runtime::Task;
+using Xattrs = std::map<std::string, std::string>;
+
+inline constexpr u64 kPieceBytes = 1_MiB;
+
+struct Entry {
+  std::string name;  // ".": the directory itself
+  meta::Inode inode;
+  u64 device = 0;                // 0: not a local file system
+  std::optional<Xattrs> xattrs;  // empty: not read yet
+  std::string etag;              // of an object
+  std::optional<Error> error;    // the name was listed, but cannot be examined
+
+  bool is_directory() const { return inode.type == FileType::directory; }
+};
+
+struct Change {
+  std::optional<u16> mode;
+  std::optional<u32> uid, gid;
+  std::optional<meta::Time> accessed, modified;
+  Xattrs set;
+  std::vector<std::string> remove;
+
+  bool has_attributes() const { return mode || uid || gid || accessed || modified; }
+  bool empty() const { return !has_attributes() && set.empty() && remove.empty(); }
+};
+
+struct Piece {
+  u64 offset = 0;
+  Buffer data;  // empty: there is no more data, and `offset` is the file's size
+};
+
+// Reads no further than the size that the file had when it was listed.
+class Reader {
+ public:
+  virtual ~Reader() = default;
+  // The next data at or after `offset`; skips holes. Offsets must ascend.
+  virtual Task<Result<Piece>> read(u64 offset) = 0;
+  // Returns false if the file has changed since it was listed. Call it also after an error.
+  virtual Task<Result<bool>> close() = 0;
+};
+
+class Writer {
+ public:
+  virtual ~Writer() = default;
+  virtual const Entry& entry() const = 0;             // as of the open
+  virtual Task<Result<void>> write(Piece piece) = 0;  // offsets ascend
+  virtual Task<Result<void>> truncate(u64 size) = 0;
+  virtual Task<Result<void>> sync() = 0;
+  // Call it also after an error, with `complete` false.
+  virtual Task<Result<void>> close(bool complete) = 0;
+};
+
+// An open directory. Its calls may run concurrently, except list().
+class Folder {
+ public:
+  virtual ~Folder() = default;
+  virtual Task<Result<std::vector<Entry>>> list() = 0;  // the next entries; empty: the end
+  // not_found means that the name certainly does not exist.
+  virtual Task<Result<Entry>> stat(std::string name) = 0;
+  virtual Task<Result<Xattrs>> read_xattrs(Entry entry) = 0;
+  virtual Task<Result<std::unique_ptr<Folder>>> open(Entry directory) = 0;
+  virtual Task<Result<std::unique_ptr<Reader>>> read(Entry file) = 0;
+
+  // Of `like`, only type, mode, rdev, target and size count. Errors: exists.
+  virtual Task<Result<std::unique_ptr<Writer>>> create(std::string name, meta::Inode like) = 0;
+  virtual Task<Result<Entry>> make(std::string name, meta::Inode like) = 0;  // any type but regular
+  virtual Task<Result<std::unique_ptr<Writer>>> reopen(Entry file) = 0;
+  // Applies the extended attributes first.
+  virtual Task<Result<void>> change(Entry entry, Change change) = 0;
+  // `path` leads to `inode` from the folder that Endpoint::open has returned.
+  virtual Task<Result<void>> link(InodeId inode, std::string path, std::string name) = 0;
+  virtual Task<Result<void>> rename(std::string from, std::string to) = 0;
+  virtual Task<Result<void>> remove(Entry entry) = 0;
+};
+
+class Endpoint {
+ public:
+  virtual ~Endpoint() = default;
+  // Follows symbolic links. `create`: also the missing directories of the path.
+  virtual Task<Result<std::unique_ptr<Folder>>> open(std::string path, bool create) = 0;
+  virtual Task<Result<void>> sync() = 0;  // makes all changes durable
+  virtual meta::Caller caller() const = 0;
+  // False for a bucket: it has only files, which have a size and the time of their upload, and appear whole.
+  virtual bool is_posix() const { return true; }
+};
+
+}  // namespace claudefs::migrate

@@ -1,0 +1,66 @@
+#include <gtest/gtest.h>
+
+#include "migrate/detail/bucket_replies.h"
+#include "migrate/job.h"
+
+namespace claudefs::migrate {
+namespace {
+
+bool excludes(std::string_view pattern, std::string_view path, bool is_directory = false) {
+  Filter filter;
+  EXPECT_TRUE(filter.exclude(pattern)) << pattern;
+  return filter.excludes(path, is_directory);
+}
+
+TEST(Filter, FollowsRsync) {
+  const std::tuple<const char*, const char*, bool> cases[] = {
+      {"*.o", "a/b.o", true},     {"*.o", "b.o.c", false},     {"/a", "a", true},
+      {"/a", "b/a", false},       {"a/b", "x/a/b", true},      {"a/b", "xa/b", false},
+      {"a/*/c", "a/b/c", true},   {"a/*/c", "a/b/b/c", false}, {"a/**/c", "a/b/b/c", true},
+      {"**/c", "c", true},        {"a?c", "a/c", false},       {"[!a-c]x", "dx", true},
+      {"[[:digit:]]", "7", true}, {"[]]", "]", true},          {"\\**", "*x", true},
+      {"\\**", "x", false},       {"a\\b", "a\\b", true},      {"tmp/", "tmp", false},
+      {"- a", "a", true}};
+  for (const auto& [pattern, path, expected] : cases)
+    EXPECT_EQ(excludes(pattern, path), expected) << pattern << " " << path;
+  EXPECT_TRUE(excludes("tmp/", "a/tmp", true));
+  EXPECT_TRUE(excludes("/a/***", "a", true));
+  for (const char* wrong : {"", "/", "[a", "+ a"}) EXPECT_FALSE(Filter().exclude(wrong)) << wrong;
+}
+
+TEST(Filter, DoesNotBacktrack) {
+  std::string pattern;
+  for (int i = 0; i < 100; ++i) pattern += "**a";
+  EXPECT_FALSE(excludes(pattern + "b", std::string(4000, 'a')));
+}
+
+TEST(Job, ParsesItsOptions) {
+  EXPECT_EQ(parse_bandwidth("100").value(), 100_KiB);
+  EXPECT_EQ(parse_bandwidth("1.5m").value(), 1536_KiB);
+  EXPECT_EQ(parse_bandwidth("2MB").value(), 2'000'000u);
+  for (const char* wrong : {"", "-1", "nan", "1x", "1MiBs", "0.1b"})
+    EXPECT_FALSE(parse_bandwidth(wrong)) << wrong;
+  EXPECT_EQ(parse_location("claudefs://v").value().path, "/");
+  EXPECT_EQ(parse_location("./a://b").value().kind, Location::Kind::local);
+  for (const char* wrong : {"", "s3://", "claudefs:///a", "http://host/a"})
+    EXPECT_FALSE(parse_location(wrong)) << wrong;
+}
+
+TEST(BucketReplies, AListingIsWholeOrAnError) {
+  const std::string begin =
+      "<ListBucketResult><Contents><Key>a+%2B</Key><Size>5</Size>"
+      "<LastModified>1970-01-02T00:00:01.500Z</LastModified></Contents>"
+      "<EncodingType>url</EncodingType>";
+  const BucketPage page =
+      parse_bucket_page(begin + "<IsTruncated>false</IsTruncated></ListBucketResult>").value();
+  ASSERT_EQ(page.entries.size(), 1u);
+  EXPECT_EQ(page.entries[0].name, "a +");
+  EXPECT_EQ(page.entries[0].inode.modified.seconds, 86'401);
+  EXPECT_FALSE(parse_bucket_page(begin));
+  EXPECT_FALSE(parse_bucket_page(begin + "<IsTruncated>true</IsTruncated></ListBucketResult>"));
+  EXPECT_FALSE(parse_bucket_page("<html></html>"));
+  EXPECT_FALSE(find_element("<Error><Code>InternalError</Code></Error>", "/CompleteMultipartUploadResult"));
+}
+
+}  // namespace
+}  // namespace claudefs::migrate

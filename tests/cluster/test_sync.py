@@ -1,0 +1,260 @@
+"""claudefs sync between directories, volumes and a bucket, judged by rsync: all attributes, failures and kill -9."""
+import concurrent.futures
+import json
+import os
+import shutil
+import signal
+import subprocess
+
+import trees
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, tail, wait_for
+from stores import MinioStore
+
+SCENARIO = {"area": "client", "limit": 400, "gate": ["round_trip", "unreadable_source", "deletion"]}
+USER = 4321
+
+
+def command(pg, *arguments):
+    return [claudefs(), "sync", "--json", "--cluster", pg.cluster_file, *arguments]
+
+
+def sync(pg, *arguments, code=0, env=None, **more):
+    done = call(command(pg, *arguments), 240, env=env or clean_environment(pg.work), **more)
+    check(done.code == code, "sync %s: exit %d\n%s%s" % (arguments, done.code, tail(done.out), tail(done.err)))
+    return json.loads(done.out) if done.out else done.err
+
+
+def expect(report, **counts):
+    counts = dict.fromkeys(("created", "replaced", "updated", "linked", "deleted", "vanished", "failed"), 0) | counts
+    check(all(count is None or report[name] == count for name, count in counts.items()), f"{report}, not {counts}")
+
+
+def same(source, copy, *options):
+    out = must(["rsync", "-aHAXnic", "--delete", "--modify-window=-1", *options, source + "/", copy], 120).out
+    check(out == "", "rsync finds differences between %s and %s:\n%s" % (source, copy, tail(out)))
+
+
+def write(path, content=b"x"):
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "wb") as file:
+        file.write(content)
+
+
+def places(pg, name):
+    """A local directory; one in the volume, as URL and through the mount."""
+    return os.path.join(pg.work, name), "claudefs://default/" + name, os.path.join(pg.mount, name)
+
+
+def round_trip(pg, files):
+    source, url, mounted = places(pg, "tree")
+    trees.sample(source, files)
+    os.symlink("self", source + "/self")
+    os.symlink("shapes", source + "/to a directory")
+    os.link(source + "/shapes/page", source + "/far link")
+    must(["setfacl", "-m", "u:77:r-x,d:g:78:rwx", source + "/shapes"])
+    must(["setfacl", "-m", "g:78:r--", source + "/shapes/page"])
+    if IS_ROOT:
+        write(source + "/capable")
+        os.chown(source + "/capable", 5, 6)
+        os.setxattr(source + "/capable", "security.capability", bytes.fromhex("01000002" + "00200000" + "00" * 12))
+    planned = sync(pg, "--dry-run", source + "/", url)
+    check(not os.path.exists(mounted), "a dry run has created the destination")
+    first = sync(pg, "--verify", source + "/", url)
+    check(first["verified"] == first["entries"] == planned["entries"] == len(planned["changes"]), str(first))
+    same(source, mounted)
+    expect(sync(pg, source + "/", url), copied_bytes=0)
+    # A new file in a directory with a default ACL, other attributes, a broken hard link, and changed types.
+    write(source + "/shapes/new")
+    must(["setfacl", "-b", source + "/shapes/new"])
+    os.setxattr(source + "/shapes/empty", "user.added", b"1")
+    os.unlink(source + "/far link")
+    write(source + "/far link/now a directory")
+    os.unlink(source + "/self")
+    os.link(source + "/shapes/page", source + "/self")
+    expect(sync(pg, source + "/", url), created=2, replaced=None, updated=None, linked=None)
+    same(source, mounted)
+    back = pg.work + "/back"
+    sync(pg, url, back)
+    same(source, back + "/tree")
+    for copy in (mounted, back + "/tree"):
+        check(os.stat(copy + "/shapes/sparse").st_blocks < 8192, "the holes of %s are filled" % copy)
+    return "%d entries in %.1f s" % (first["entries"], first["seconds"])
+
+
+def as_user():
+    os.setgroups([])
+    os.setgid(USER)
+    os.setuid(USER)
+
+
+def unreadable_source(pg):
+    source, url, mounted = places(pg, "partly")
+    for name in ("closed/kept", "open/secret", "open/gone", "read-only/file"):
+        write(os.path.join(source, name))
+    os.chmod(source + "/read-only", 0o555)
+    os.mkdir(mounted)
+    more = {}
+    if IS_ROOT:
+        own = Playground(pg.work, "user", mount=False)
+        Playground.made.remove(own)
+        os.mkdir(own.directory)
+        shutil.copy(pg.cluster_file, own.cluster_file)
+        must(["chown", "-R", "%d:%d" % (USER, USER), source, mounted, own.directory])
+        os.chmod(pg.work, 0o755)
+        pg, more = own, {"preexec": as_user}
+        expect(sync(pg, source + "/open/gone", "claudefs://default/", code=3, **more), failed=1)
+    sync(pg, source + "/", url, **more)
+    os.unlink(source + "/open/gone")
+    write(source + "/open/secret", b"newer")
+    os.chmod(source + "/open/secret", 0)
+    os.chmod(source + "/closed", 0)
+    report = sync(pg, "--delete", source + "/", url, code=3, **more)
+    check(sorted(each["path"] for each in report["failures"]) == ["closed", "open/secret"], str(report))
+    check(report["deletion_skipped"] and not report["complete"], str(report))
+    check(sorted(os.listdir(mounted + "/open")) == ["gone", "secret"] and os.listdir(mounted + "/closed") == ["kept"],
+          "something was deleted although the source could not be read")
+    check(os.path.getsize(mounted + "/open/secret") == 1, "an unreadable file has replaced its copy")
+    check("source" in sync(pg, "--delete", source + "/typo/", url, code=1, **more)["error"], "a missing source")
+    os.chmod(source + "/open/secret", 0o400)
+    os.chmod(source + "/closed", 0o700)
+    expect(sync(pg, "--delete", source + "/", url, **more), replaced=1, updated=None, deleted=1)
+    same(source, mounted)
+
+
+def deletion(pg):
+    source, url, mounted = places(pg, "pruned")
+    for name in ("a.o", "b", "tmp/c", "sub/tmp/d", "sub/e.o", "was a directory"):
+        write(os.path.join(source, name))
+    for name in ("extra/deep/f", "extra2/keep.o", "tmp/mine", "sub/extra", "was a directory/g"):
+        write(os.path.join(mounted, name))
+    options = ["--exclude", "*.o", "--exclude", "/tmp/"]
+    expect(sync(pg, *options, source + "/", url, code=3), created=3, updated=None, failed=1)
+    expect(sync(pg, "-n", "--delete", *options, source + "/", url), replaced=1, deleted=6)
+    expect(sync(pg, "--delete", *options, source + "/", url), replaced=1, deleted=6)
+    check(os.listdir(mounted + "/extra2") == ["keep.o"] and os.listdir(mounted + "/tmp") == ["mine"],
+          "excluded files are gone")
+    same(source, mounted, *options, "--exclude", "/extra2")
+    # One side inside the other.
+    sync(pg, "--delete", url + "/sub/", url)
+    check(os.path.exists(mounted + "/sub/tmp/d") and not os.path.exists(mounted + "/b"), "the source was deleted")
+    sync(pg, source, source + "/")
+    check(os.path.exists(source + "/pruned/b") and not os.path.exists(source + "/pruned/pruned"), "the copy was copied")
+
+
+def verification(pg):
+    source, url, mounted = places(pg, "verified")
+    write(source + "/file", noise("v", 3 << 20))
+    if IS_ROOT:
+        os.setxattr(source + "/file", "trusted.lov", b"stripes")
+    report = sync(pg, "--bwlimit", "1.5M", source + "/", url)
+    check(report["seconds"] > 1.8, "3 MiB at 1.5 MiB/s took %.1f s" % report["seconds"])
+    check(os.listxattr(mounted + "/file") == [], "Lustre's layout was copied")
+    check(report["xattrs_not_kept"] == ({"trusted.lov": 1} if IS_ROOT else {}), str(report))
+    with open(mounted + "/file", "r+b") as file:
+        file.seek(2 << 20)
+        file.write(b"damage")
+    os.utime(mounted + "/file", ns=(0, os.stat(source + "/file").st_mtime_ns))
+    report = sync(pg, "--verify", source + "/", url, code=3)
+    check([each["path"] for each in report["failures"]] == ["file"], str(report))
+    expect(sync(pg, "--checksum", "--verify", source + "/", url), replaced=1)
+    for wrong in (["--bwlimit", "fast"], ["--shard", "0/2"], ["--exclude", "[a"]):
+        check(wrong[1] in sync(pg, *wrong, source + "/", url, code=1), "the error does not name %s" % wrong)
+
+
+def has_checkpoint(directory):
+    names = os.listdir(directory) if os.path.exists(directory) else []
+    return any("user.claudefs.sync" in os.listxattr(os.path.join(directory, name)) for name in names)
+
+
+def resume(pg):
+    source, url, mounted = places(pg, "resumed")
+    os.makedirs(source + "/large")
+    trees.noise(source + "/large/file", 160)
+    for number in range(200):
+        write("%s/small/%d" % (source, number), noise(number, 100_000))
+    process = subprocess.Popen(command(pg, "--bwlimit", "16M", source + "/", url), env=clean_environment(pg.work))
+    wait_for(lambda: has_checkpoint(mounted + "/large"), 120, "a checkpoint")
+    process.kill()
+    check(process.wait(30) == -signal.SIGKILL, "the copy has ended before it was killed")
+    shutil.rmtree(source + "/small")
+    report = sync(pg, "--delete", source + "/", url)
+    check(report["resumed_bytes"] >= 64 << 20 and report["resumed_bytes"] + report["copied_bytes"] == 160 << 20,
+          str(report))
+    same(source, mounted)
+
+
+def vanishing(pg):
+    """With one job at a low rate, the names are listed long before their files are opened."""
+    source, url, mounted = places(pg, "vanishing")
+    for number in range(20):
+        write("%s/%d" % (source, number), noise(number, 1 << 20))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        running = pool.submit(sync, pg, "--jobs", "1", "--bwlimit", "300", source + "/", url)
+        begun = wait_for(lambda: os.path.exists(mounted) and os.listdir(mounted), 60, "the first file")
+        for name in set(os.listdir(source)) - set(begun):
+            os.unlink(os.path.join(source, name))
+        report = running.result()
+    check(report["vanished"] >= 15 and report["vanished"] + report["created"] == 20 and report["complete"], str(report))
+
+
+def shards(pg, files):
+    source, url, mounted = places(pg, "shared")
+    trees.sample(source, files)
+    write(mounted + "/extra/file")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        reports = list(pool.map(lambda i: sync(pg, "--delete", "--shard", "%d/3" % i, source + "/", url), (1, 2, 3)))
+    same(source, mounted)
+    copied = [report["copied_bytes"] for report in reports]
+    alone = sync(pg, source + "/", pg.work + "/alone")["copied_bytes"]
+    check(all(copied) and sum(copied) == alone, "the shards have copied %s bytes of %d" % (copied, alone))
+
+
+def bucket(pg, store):
+    if isinstance(store, Skip):
+        raise store
+    source, url, mounted = places(pg, "objects")
+    for number in range(1010):  # more than a page of a listing
+        write("%s/many/%04d" % (source, number), b"%d" % number)
+    for name in ("a b+c%&<.txt", "d/é\n", "d-"):
+        write(os.path.join(source, name), name.encode())
+    write(source + "/empty", b"")
+    write(source + "/large", noise("large", 9 << 20))
+    os.truncate(source + "/large", 17 << 20)
+    must(["find", source, "-exec", "touch", "-d", "yesterday", "{}", "+"])
+    endpoint = ["--endpoint", "http://%s:%d" % (store.host, store.own_port)]
+
+    def s3_sync(*arguments, code=0):
+        return sync(pg, *endpoint, *arguments, code=code, env=store.environment())
+
+    expect(s3_sync("--verify", source + "/", "s3://cold/in"), created=1015)
+    check(store.objects()["in/large"] == 17 << 20, "the store has not all of the multipart upload")
+    os.unlink(source + "/d-")
+    expect(s3_sync("--delete", source + "/", "s3://cold/in"), deleted=1, unchanged=1014)
+    s3_sync("s3://cold/in/", url)
+    must(["diff", "-r", source, mounted])
+    expect(s3_sync("--delete", "s3://cold/in/", url))
+    check("prefix" in s3_sync("--delete", "s3://cold/typo/", url, code=1)["error"], "a mistyped prefix")
+    os.symlink("large", mounted + "/link")
+    expect(s3_sync(url + "/", "s3://cold/out", code=3), created=1014, failed=1)
+
+
+def start_store(work):
+    try:
+        store = MinioStore(work)
+        store.start()
+        return store
+    except Skip as skip:
+        return skip
+
+
+def run(context):
+    pg = Playground(context.work).up()
+    files = context.pick(300, 2000, 20000)
+    steps = [(round_trip, files), (unreadable_source,), (deletion,), (verification,), (resume,), (vanishing,),
+             (shards, files)]
+    if not context.only or "bucket" in context.only:
+        steps.append((bucket, start_store(context.work)))
+    for function, *arguments in steps:
+        if not context.only or function.__name__ in context.only:
+            context.steps.run(function.__name__, function, pg, *arguments, limit=300)
+    pg.fsck()
