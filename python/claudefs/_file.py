@@ -9,6 +9,7 @@ import os
 import posixpath
 import stat
 import time
+import warnings
 from typing import TYPE_CHECKING, Any
 
 from claudefs._native import NOREPLACE, CStat, Pinned, Stat
@@ -219,8 +220,11 @@ class RawFile(io.RawIOBase):
         self.close()
 
     def __del__(self) -> None:
+        # The garbage collector may come here before a buffer above this file is flushed.
+        if self.fd and self._atomic and self._session.pid == os.getpid():
+            self.discard()
+            warnings.warn(f"{self.name} was not saved, because it was never closed", RuntimeWarning, stacklevel=1)
         self.close()
-        self.discard()  # if it was never committed
 
 
 def _reopen(client: Client, path: str, identity: tuple[int, int], position: int) -> RawFile:

@@ -70,6 +70,13 @@ def test_close_raises_if_the_file_is_not_saved(client, mounted):
     assert (mounted / "f").read_bytes() == b"first"
 
 
+def test_a_forgotten_file_is_whole_or_missing(client, mounted):
+    client.open("whole", "wb", atomic=True).write(b"all")
+    with pytest.warns(RuntimeWarning, match="not saved"):
+        client.open_raw("half", "wb", atomic=True).write(b"some")
+    assert os.listdir(mounted) == ["whole"] and (mounted / "whole").read_bytes() == b"all"
+
+
 def test_batches_from_many_threads(client, mounted):
     def work(number):
         blocks = [os.urandom(1000) for _ in range(600)]

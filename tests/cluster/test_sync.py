@@ -238,6 +238,22 @@ def bucket(pg, store):
     expect(s3_sync(url + "/", "s3://cold/out", code=3), created=1014, failed=1)
 
 
+def no_space(pg):
+    """Closed files are committed later, so their failures must still reach the report."""
+    source, url, mounted = places(pg, "limited")
+    for number in range(60):
+        write("%s/%d" % (source, number), noise(("quota", number), 200_000))
+    os.mkdir(mounted)
+    quota = [claudefs(), "quota", "set", "--cluster", pg.cluster_file, "--directory", mounted, "--bytes"]
+    must([*quota, "4MiB"], env=clean_environment(pg.work))
+    report = sync(pg, source + "/", url, code=3)
+    check(report["created"] == len(os.listdir(mounted)) == 60 - report["failed"] < 60, str(report))
+    same(source, mounted, "--existing")
+    must([*quota, "1GiB"], env=clean_environment(pg.work))
+    expect(sync(pg, source + "/", url), created=report["failed"])
+    same(source, mounted)
+
+
 def start_store(work):
     try:
         store = MinioStore(work)
@@ -251,7 +267,7 @@ def run(context):
     pg = Playground(context.work).up()
     files = context.pick(300, 2000, 20000)
     steps = [(round_trip, files), (unreadable_source,), (deletion,), (verification,), (resume,), (vanishing,),
-             (shards, files)]
+             (shards, files), (no_space,)]
     if not context.only or "bucket" in context.only:
         steps.append((bucket, start_store(context.work)))
     for function, *arguments in steps:

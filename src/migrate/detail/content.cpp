@@ -68,7 +68,7 @@ Task<Result<void>> copy_data(Run& run, const Item& item, Transfer& transfer) {
   // Each checkpoint drains the pipeline, so they become rarer: a resumed run repeats a quarter at most.
   for (u64 unsaved = 0;;) {
     co_await run.check_running();
-    Piece piece = co_await transfer.reader->read(transfer.offset);
+    Piece piece = co_await in_source(transfer.reader->read(transfer.offset));
     const u64 length = piece.data.size(), end = piece.offset + length;
     if (length == 0)
       co_return end == transfer.offset ? Result<void>() : co_await transfer.writer->truncate(end).result();
@@ -143,7 +143,7 @@ bool is_resumable(const Run& run, const Entry& source) {
 
 Task<Result<Copied>> copy_file(Run& run, const Item& item, std::string name, bool durable) {
   Transfer transfer;
-  transfer.reader = co_await item.from->read(item.source);
+  transfer.reader = co_await in_source(item.from->read(item.source));
   Result<void> done = co_await fill_copy(run, item, name, durable, transfer).result();
   run.counts.bytes -= transfer.counted;  // the walk adds the whole size
   const Result<bool> unchanged = co_await transfer.reader->close().result();
@@ -162,7 +162,7 @@ Task<Result<Copied>> copy_file(Run& run, const Item& item, std::string name, boo
 }
 
 Task<Result<bool>> has_same_content(Run& run, const Item& item, Entry copy) {
-  Cursor source{co_await item.from->read(item.source)};
+  Cursor source{co_await in_source(item.from->read(item.source))};
   Result<std::unique_ptr<Reader>> opened = co_await item.to->read(std::move(copy)).result();
   Result<bool> same = false;
   if (opened) {

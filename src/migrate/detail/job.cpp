@@ -36,6 +36,9 @@ Task<Result<void>> open_side(runtime::Env& env, const Job& job, const Location& 
     options.files.volume = location.container;
     options.files.names = client::NameSync::fast;  // the run ends with a sync, and resumes after a crash
     options.files.access_times = client::AccessTimes::none;
+    options.files.held_names_bytes = 48_MiB;  // a finished directory is not needed again
+    if (&location == &job.destination && !job.options.checksum && !job.options.verify)
+      options.cache_bytes = 8_MiB;
     side.connection = std::make_unique<bootstrap::Connection>(env, std::move(options));
     co_await side.connection->start();
     if (&location == &job.destination && !job.options.dry_run && side.connection->is_read_only())

@@ -18,7 +18,8 @@ Run::Run(runtime::Env& env, Endpoint& source, Endpoint& destination, SyncOptions
       from_posix(source.is_posix()),
       to_posix(destination.is_posix()),
       file_slots(env.executor(), options.jobs),
-      directory_slots(env.executor(), options.jobs / 2) {}
+      directory_slots(env.executor(), options.jobs / 2),
+      counting_slots(env.executor(), options.jobs / 2) {}
 
 bool Run::is_mine(std::string_view key) const {
   return options.shards == 1 || meta::hash_of_name(key) % options.shards == options.shard;

@@ -47,11 +47,19 @@ struct Run {
   Counts& counts;
   const meta::Caller writer;
   const bool from_posix, to_posix;
-  runtime::Semaphore file_slots, directory_slots;
+  runtime::Semaphore file_slots, directory_slots, counting_slots;
   std::map<std::pair<u64, InodeId>, std::shared_ptr<LinkGroup>> links;
   std::optional<Entry> source_root, destination_root;  // one may lie in the other
   runtime::Instant next_transfer{};
 };
+
+// Says in an error which side has failed.
+template <class T>
+Task<Result<T>> in_source(Task<Result<T>> call) {
+  Result<T> result = co_await std::move(call).result();
+  if (!result) result.error().text.insert(0, "in the source: ");
+  co_return std::move(result);
+}
 
 std::string join_path(const std::string& directory, const std::string& name);
 // Also between a mount and its volume. `in_doubt` is the answer if the kernel does not tell the time of
@@ -84,7 +92,8 @@ Task<Result<void>> sync_file(Run& run, Item& item);
 
 // walk.cpp
 Task<void> sync_item(Run& run, Item item, runtime::Semaphore::Permit slot);
-Task<Result<void>> count_source(Run& run, Folder& parent, Entry entry, std::string path);
+Task<void> count_source(Run& run, Folder& parent, Entry entry, std::string path,
+                        runtime::Semaphore::Permit slot);
 
 // deletion.cpp
 Task<Result<void>> delete_extra(Run& run, Item directory);

@@ -54,7 +54,7 @@ Task<Result<void>> open_destination(Run& run, Side destination, Roots& roots) {
 }
 
 Task<void> estimate(Run& run, Item item) {
-  (void)co_await count_source(run, *item.from, item.source, item.path);
+  co_await count_source(run, *item.from, item.source, item.path, {});
   run.counts.expected_all = true;
 }
 

@@ -50,7 +50,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
 
 Task<Result<void>> start_entries(Run& run, const Item& parent, Folder& from, const Prepared& to,
                                  std::vector<Entry> page, runtime::Scope& children) {
-  for (; !page.empty(); page = co_await from.list()) {
+  for (; !page.empty(); page = co_await in_source(from.list())) {
     for (Entry& entry : page) {
       co_await run.check_running();
       std::string path = join_path(parent.path, entry.name), name = entry.name;
@@ -75,8 +75,8 @@ Task<Result<void>> sync_directory(Run& run, Item& item) {
   if (item.path.size() > kWalkedPathMax)
     co_return fail(Errc::name_too_long, "the path is longer than 64 KiB");
   // Nothing is replaced for a directory that cannot be read.
-  const FolderPtr from = co_await item.from->open(item.source);
-  std::vector<Entry> page = co_await from->list();
+  const FolderPtr from = co_await in_source(item.from->open(item.source));
+  std::vector<Entry> page = co_await in_source(from->list());
   co_await load_xattrs(run, *item.from, item.source);
   count_losses(run, item.source);
   const Prepared to = co_await prepare_directory(run, item);
@@ -117,24 +117,28 @@ Task<void> sync_item(Run& run, Item item, [[maybe_unused]] runtime::Semaphore::P
     run.note_failure(item.path, done.error());
 }
 
-Task<Result<void>> count_source(Run& run, Folder& parent, Entry entry, std::string path) {
-  if (!entry.is_directory() && !run.is_mine(shard_key(entry, path))) co_return Result<void>();
+// Ignores errors, which the copy reports.
+Task<void> count_source(Run& run, Folder& parent, Entry entry, std::string path,
+                        [[maybe_unused]] runtime::Semaphore::Permit slot) {
+  if (!entry.is_directory() && !run.is_mine(shard_key(entry, path))) co_return;
   ++run.counts.expected_entries;
   run.counts.expected_bytes += size_of(entry);
-  if (!entry.is_directory() || path.size() > kWalkedPathMax) co_return Result<void>();
-  const FolderPtr folder = co_await parent.open(std::move(entry));
-  for (;;) {
-    std::vector<Entry> page = co_await folder->list();
-    if (page.empty()) co_return Result<void>();
-    for (Entry& child : page) {
-      co_await run.check_running();
-      if (run.counts.expected_all) co_return Result<void>();  // the copy has ended
+  if (!entry.is_directory() || path.size() > kWalkedPathMax) co_return;
+  const Result<FolderPtr> folder = co_await parent.open(std::move(entry));
+  runtime::Scope children(run.env.executor());
+  while (folder && !run.counts.expected_all && !run.progress.abort) {
+    Result<std::vector<Entry>> page = co_await (*folder)->list();
+    if (!page || page->empty()) break;
+    for (Entry& child : *page) {
       std::string below = join_path(path, child.name);
-      // The copy reports what cannot be read.
-      if (!run.skips(below, child))
-        (void)co_await count_source(run, *folder, std::move(child), below).result();
+      if (run.skips(below, child)) continue;
+      if (auto free = child.is_directory() ? run.counting_slots.try_acquire() : std::nullopt)
+        children.spawn(count_source(run, **folder, std::move(child), std::move(below), std::move(*free)));
+      else
+        co_await count_source(run, **folder, std::move(child), std::move(below), {});
     }
   }
+  co_await children.join();
 }
 
 }  // namespace claudefs::migrate
