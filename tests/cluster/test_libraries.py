@@ -56,6 +56,8 @@ def python_package(pg, quick):
     pip = [PYTHON, "-m", "pip", "--quiet", "--disable-pip-version-check"]
     must([*pip, "wheel", "--no-index", "--no-build-isolation", "--wheel-dir", pg.work, source], 120)
     must([*pip, "install", "--no-index", "--no-compile", "--target", site, *glob.glob(pg.work + "/*.whl")], 120)
+    version = re.search(r"\d+\.\d+\.\d+", must([claudefs(), "--version"]).out)[0]
+    check(os.path.exists(f"{site}/claudefs-{version}.dist-info"), f"set version {version} in python/pyproject.toml")
     check(os.path.exists(site + "/claudefs/py.typed"), "the wheel does not declare its types")
     selection = ["-k", "not (over_2_gib or glob_edge_cases)"] if quick else []
     done = must([PYTHON, "-m", "pytest", "-q", "--tb=short", *selection], 700,
