@@ -4,6 +4,7 @@ include(GNUInstallDirs)
 install(FILES deploy/systemd/claudefs-server.service deploy/systemd/claudefs-nfs.service deploy/systemd/claudefs-address.service
   deploy/systemd/claudefs-renew.service deploy/systemd/claudefs-renew.timer DESTINATION lib/systemd/system)
 install(FILES deploy/systemd/claudefs-web.service DESTINATION lib/systemd/system)
+install(FILES deploy/systemd/claudefs-s3.service DESTINATION lib/systemd/system)
 install(FILES deploy/prometheus/alerts.yml DESTINATION share/claudefs/prometheus)
 install(DIRECTORY deploy/grafana DESTINATION share/claudefs)
 foreach(package node-chart.js node-react node-react-dom)  # bundled in the web UI
@@ -22,7 +23,7 @@ if(CLAUDEFS_PORTABLE)  # what it brings: the library that is not in the executab
   install(TARGETS claudefs RUNTIME_DEPENDENCY_SET libraries RUNTIME DESTINATION bin)
   install(RUNTIME_DEPENDENCY_SET libraries
     PRE_INCLUDE_REGEXES "^libisal" PRE_EXCLUDE_REGEXES "." LIBRARY DESTINATION lib/claudefs)
-  foreach(package libbz2-dev libcli11-dev libfmt-dev libgflags-dev libisal-dev libjemalloc-dev liblz4-dev librocksdb-dev
+  foreach(package libbz2-dev libcli11-dev libexpat1-dev libfmt-dev libgflags-dev libisal-dev libjemalloc-dev liblz4-dev librocksdb-dev
       libsnappy-dev libtomlplusplus-dev liburing-dev libzstd-dev llvm-19-dev nlohmann-json3-dev zlib1g-dev)
     install(FILES /usr/share/doc/${package}/copyright RENAME ${package} DESTINATION share/doc/claudefs/libraries)
   endforeach()

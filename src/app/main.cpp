@@ -10,6 +10,7 @@
 
 #include "app/cli.h"
 #include "app/commands/management.h"
+#include "app/commands/s3.h"
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
 #include "app/signals.h"
@@ -75,6 +76,7 @@ int main(int argc, char** argv) {
   add_quota(cli);
   add_export(cli);
   add_nfs(cli);
+  add_s3(cli);
   add_address(cli);
   add_completion(cli);
 

@@ -19,6 +19,8 @@ struct Limits {
   runtime::Duration idle_timeout = std::chrono::seconds(75);    // between requests
   runtime::Duration header_timeout = std::chrono::seconds(10);  // for the TLS handshake and a whole header
   runtime::Duration io_timeout = std::chrono::seconds(30);      // for each piece of a body, in or out
+  // Bytes a second. A request body that falls `io_timeout` behind this rate is cut off. 0: no minimum.
+  u64 min_body_rate = 0;
 };
 
 struct ServerOptions {

@@ -12,6 +12,7 @@ using runtime::Task;
 namespace {
 
 constexpr std::size_t kReadBytes = 16u << 10;
+constexpr std::size_t kBodyReadBytes = 256u << 10;
 constexpr runtime::Duration kLinger = std::chrono::seconds(1);
 
 Response response_to_malformed(const Error& error) {
@@ -33,7 +34,7 @@ std::string format_header(const Response& response) {
 
 Task<void> Connection::run() {
   while (co_await serve_request() && !closing_)
-    if (input_.empty() && !co_await receive(env_.now() + options_.limits.idle_timeout)) break;
+    if (input_.empty() && !co_await receive(env_.now() + options_.limits.idle_timeout, kReadBytes)) break;
   close();
 }
 
@@ -51,6 +52,8 @@ Task<Result<void>> Connection::serve_request() {
   if (parse_result_) {
     Request request = std::move(parsed.request);
     if (is_head) request.method = "GET";
+    request.is_head = is_head;
+    body_timeout_ = options_.limits.io_timeout;
     request.peer = stream_->peer();
     request.body = [this] { return read_body(); };
     owes_continue_ = parsed.is_http_1_1 && request.header("expect") == "100-continue";
@@ -70,7 +73,7 @@ Task<Result<void>> Connection::read_header() {
   for (;;) {
     parse_result_ = parser_->consume(input_);
     if (!parse_result_ || parser_->parsed().header_done) co_return Result<void>();
-    const Result<void> received = co_await receive(deadline).result();
+    const Result<void> received = co_await receive(deadline, kReadBytes).result();
     if (received) continue;
     if (options_.on_read_error) options_.on_read_error(stream_->peer(), received.error());
     co_return received;
@@ -79,21 +82,31 @@ Task<Result<void>> Connection::read_header() {
 
 Task<Result<Buffer>> Connection::read_body() {
   ParsedRequest& parsed = parser_->parsed();
+  // Also for an empty body: some clients misread the next response otherwise.
+  if (std::exchange(owes_continue_, false) && parsed.body.empty())
+    co_await transmit("HTTP/1.1 100 Continue\r\n\r\n");
   while (parse_result_ && parsed.body.empty() && !parsed.done) {
-    if (std::exchange(owes_continue_, false)) co_await transmit("HTTP/1.1 100 Continue\r\n\r\n");
-    co_await receive(env_.now() + options_.limits.io_timeout);
+    const runtime::Instant began = env_.now();
+    co_await receive(began + body_timeout_, kBodyReadBytes);
     parse_result_ = parser_->consume(input_);
+    if (const u64 rate = options_.limits.min_body_rate; rate != 0) {
+      const runtime::Duration earned(parsed.body.size() * 1'000'000'000 / rate);
+      body_timeout_ = std::min(options_.limits.io_timeout, body_timeout_ - (env_.now() - began) + earned);
+    }
   }
   if (!parse_result_) co_return fail(parse_result_.error());
   co_return Buffer::adopt(std::exchange(parsed.body, std::string()));
 }
 
 Task<Result<void>> Connection::respond(Response response, bool with_body) {
-  const bool chunked = parser_->parsed().is_http_1_1;  // for HTTP/1.0, closing ends a streamed body
+  // For HTTP/1.0, closing ends a streamed body.
+  const bool chunked = parser_->parsed().is_http_1_1 && !response.stream_length;
   if (response.status == 204 || response.status == 304)
     with_body = false;
   else if (!response.stream)
     response.headers.emplace_back("Content-Length", std::to_string(response.body.size()));
+  else if (response.stream_length)
+    response.headers.emplace_back("Content-Length", std::to_string(*response.stream_length));
   else if (chunked)
     response.headers.emplace_back("Transfer-Encoding", "chunked");
   if (closing_) response.headers.emplace_back("Connection", "close");
@@ -117,14 +130,14 @@ Task<Result<void>> Connection::send_stream(BodyStream stream, bool chunked) {
 // Closing a socket with unread input resets the connection, and the peer could lose our response.
 Task<void> Connection::discard_input() {
   const runtime::Instant deadline = env_.now() + kLinger;
-  while (co_await receive(deadline)) input_.clear();
+  while (co_await receive(deadline, kBodyReadBytes)) input_.clear();
 }
 
-Task<Result<void>> Connection::receive(runtime::Instant deadline) {
+Task<Result<void>> Connection::receive(runtime::Instant deadline, std::size_t max_bytes) {
   if (env_.now() >= deadline) co_return fail(Errc::connection_lost, "the peer is too slow");
   runtime::Scope timer(env_.executor());  // its destructor cancels the timeout
   timer.spawn(close_at(deadline));
-  Buffer block = Buffer::allocate(kReadBytes);
+  Buffer block = Buffer::allocate(max_bytes);
   waiting_since_ = env_.now();
   const Result<std::size_t> count = co_await stream_->read(block.mutable_span()).result();
   waiting_since_ = runtime::Instant::never();

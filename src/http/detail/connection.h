@@ -29,7 +29,7 @@ class Connection {
   runtime::Task<Result<void>> respond(Response response, bool with_body);
   runtime::Task<Result<void>> send_stream(BodyStream stream, bool chunked);
   runtime::Task<void> discard_input();
-  runtime::Task<Result<void>> receive(runtime::Instant deadline);
+  runtime::Task<Result<void>> receive(runtime::Instant deadline, std::size_t max_bytes);
   runtime::Task<Result<void>> transmit(std::string prefix, Buffer body = {}, std::string suffix = {});
   runtime::Task<void> close_at(runtime::Instant deadline);
 
@@ -41,6 +41,7 @@ class Connection {
   Result<void> parse_result_;
   std::string input_;  // received, and not parsed yet
   runtime::Instant waiting_since_ = runtime::Instant::never();
+  runtime::Duration body_timeout_{};  // for the next piece of the request body
   bool handling_ = false;
   bool owes_continue_ = false;
   bool closing_ = false;

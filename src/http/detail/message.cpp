@@ -1,6 +1,7 @@
 #include "http/message.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include <openssl/crypto.h>
 
@@ -47,6 +48,24 @@ runtime::Task<Result<std::string>> read_all(BodyStream body) {
     if (piece.empty()) co_return all;
     all += piece.text();
   }
+}
+
+Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      out += plus_is_space && text[i] == '+' ? ' ' : text[i];
+      continue;
+    }
+    const char* digits = text.data() + i + 1;
+    u8 value = 0;
+    if (i + 2 >= text.size() || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2 ||
+        value == 0)
+      return fail(Errc::invalid_argument, "the URL has an invalid escape: write % as %25");
+    out += static_cast<char>(value);
+    i += 2;
+  }
+  return out;
 }
 
 bool is_same_secret(std::string_view a, std::string_view b) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
 // We never define NDEBUG, and one of Beast's debug assertions is wrong: in Boost 1.81 an empty chunked body
 // that arrives in pieces would abort the process.
@@ -16,24 +15,6 @@ namespace claudefs::http::detail {
 namespace {
 namespace beast = boost::beast;
 
-Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
-  std::string out;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      out += plus_is_space && text[i] == '+' ? ' ' : text[i];
-      continue;
-    }
-    const char* digits = text.data() + i + 1;
-    u8 value = 0;
-    if (i + 2 >= text.size() || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2 ||
-        value == 0)
-      return fail(Errc::invalid_argument, "the URL has an invalid escape: write % as %25");
-    out += static_cast<char>(value);
-    i += 2;
-  }
-  return out;
-}
-
 // Removes and returns what precedes the separator, and drops the separator.
 std::string_view take_until(std::string_view& text, char separator) {
   const std::string_view head = text.substr(0, text.find(separator));
@@ -43,7 +24,8 @@ std::string_view take_until(std::string_view& text, char separator) {
 
 Result<void> decode_target(std::string_view target, Request& request) {
   if (!target.starts_with('/')) return fail(Errc::invalid_argument, "the request target must begin with /");
-  TRY_ASSIGN(request.path, percent_decode(take_until(target, '?'), false));
+  request.raw_path = take_until(target, '?');
+  TRY_ASSIGN(request.path, percent_decode(request.raw_path, false));
   while (!target.empty()) {
     std::string_view pair = take_until(target, '&');
     TRY_ASSIGN(const std::string name, percent_decode(take_until(pair, '='), true));
@@ -60,10 +42,22 @@ class BeastParser final : public Parser, private beast::http::basic_parser<true>
   }
 
   Result<void> consume(std::string& input) override {
+    std::string_view rest = input;
+    const Result<void> outcome = parse(rest);
+    input.erase(0, input.size() - rest.size());
+    return outcome;
+  }
+  ParsedRequest& parsed() override { return parsed_; }
+
+ private:
+  using Text = beast::string_view;
+  using Code = beast::error_code;
+
+  Result<void> parse(std::string_view& input) {
     while (!is_done() && !input.empty()) {
       beast::error_code error;
       const std::size_t used = put(boost::asio::const_buffer(input.data(), input.size()), error);
-      input.erase(0, used);
+      input.remove_prefix(used);
       const bool incomplete = error == beast::http::error::need_more;
       if (!parsed_.header_done) header_bytes_ += used;
       // Beast's own limit covers neither a header that arrives in pieces, nor chunk headers and trailers.
@@ -76,12 +70,6 @@ class BeastParser final : public Parser, private beast::http::basic_parser<true>
     parsed_.done = is_done();
     return {};
   }
-  ParsedRequest& parsed() override { return parsed_; }
-
- private:
-  using Text = beast::string_view;
-  using Code = beast::error_code;
-
   Result<void> refusal(const Code& error) const {
     if (error == beast::http::error::header_limit)
       return fail(Errc::name_too_long, fmt::format("the header is over {} bytes long", limits_.header_bytes));
@@ -110,7 +98,7 @@ class BeastParser final : public Parser, private beast::http::basic_parser<true>
     std::string key(name);
     for (char& c : key) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     const auto [field, is_first] = parsed_.request.headers.try_emplace(std::move(key));
-    field->second.append(is_first ? "" : ", ").append(value.data(), value.size());
+    field->second.append(is_first ? "" : ",").append(value.data(), value.size());
   }
   std::size_t on_body_impl(Text piece, Code&) override {
     parsed_.body.append(piece.data(), piece.size());

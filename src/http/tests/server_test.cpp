@@ -22,6 +22,7 @@ Task<Response> handle(Request request) {
     const Result<std::string> body = co_await read_all(request.body);
     response.body = Buffer::copy_of(body.value_or("failed"));
   } else if (request.path == "/stream" || request.path == "/broken") {
+    if (request.query.contains("sized")) response.stream_length = 20;
     response.stream = [index = 0, breaks = request.path == "/broken"]() mutable {
       return next_piece(index++, breaks);
     };
@@ -109,6 +110,26 @@ TEST_F(HttpServer, StreamsResponsesAndDoesNotEndABrokenOne) {
   EXPECT_TRUE(peer.closed);
   EXPECT_TRUE(
       exchange(connect(), "GET /stream HTTP/1.0\r\n\r\n").ends_with("close\r\n\r\n01234567890123456789"));
+}
+
+TEST_F(HttpServer, SendsAStreamOfKnownLengthWithoutChunks) {
+  Peer& peer = connect();
+  const std::string body = "01234567890123456789";
+  EXPECT_EQ(exchange(peer, "GET /stream?sized HTTP/1.1\r\n\r\n"), ok(body));
+  EXPECT_EQ(exchange(peer, "HEAD /stream?sized HTTP/1.1\r\n\r\n") + body, ok(body));
+}
+
+TEST_F(HttpServer, CutsOffABodyBelowTheMinimumRate) {
+  ASSERT_TRUE(sim::run(world, machine, server->stop(), 1s));
+  server = Server::start(machine, {"server:80", nullptr, {.min_body_rate = 10}}, handle).value();
+  Peer &slow = connect(), &fast = connect();
+  for (Peer* peer : {&slow, &fast}) exchange(*peer, "PUT /echo HTTP/1.1\r\nContent-Length: 9999\r\n\r\n");
+  for (int i = 0; i < 20; ++i) {
+    exchange(slow, "a");
+    exchange(fast, std::string(30, 'a'));
+    world.run_for(2s);
+  }
+  EXPECT_TRUE(slow.closed && !fast.closed);
 }
 
 TEST_F(HttpServer, DecodesTheTargetAndKeepsUserTextInsideItsField) {

@@ -1,0 +1,121 @@
+// The buckets and access keys of a cluster, and the locks of its gateways. They are files in a volume of
+// their own, so every gateway sees a change with its next request. docs/formats/s3.md
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "access/path/tree.h"
+#include "base/lru.h"
+#include "runtime/scope.h"
+
+namespace claudefs::access::s3 {
+
+using client::Caller;
+using runtime::Task;
+using Pairs = std::map<std::string, std::string>;
+
+inline constexpr const char* kCatalogVolume = "claudefs.s3";
+
+// Stored: never renumber.
+enum class Versioning : u8 { off = 0, enabled = 1, suspended = 2 };
+
+struct CorsRule {
+  std::string id;
+  std::vector<std::string> origins, methods, headers, exposed_headers;
+  std::optional<u64> max_age_seconds;
+  static auto fields(auto& self) {
+    return std::tie(self.id, self.origins, self.methods, self.headers, self.exposed_headers,
+                    self.max_age_seconds);
+  }
+};
+
+// A directory of the cluster. The id keeps a later volume of the same name from being served.
+struct Place {
+  std::string volume;
+  VolumeId volume_id{};
+  std::string directory;  // from the volume's root, without outer slashes
+  std::string to_string() const { return directory.empty() ? volume : volume + "/" + directory; }
+  static auto fields(auto& self) { return std::tie(self.volume, self.volume_id, self.directory); }
+};
+
+struct Bucket {
+  std::string name;
+  Place place;
+  i64 created = 0;              // seconds since 1970
+  bool owns_directory = false;  // CreateBucket made it, so DeleteBucket removes it
+  Versioning versioning = Versioning::off;
+  std::vector<CorsRule> cors;
+  Pairs tags;
+  static auto fields(auto& self) {
+    return std::tie(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
+                    self.tags);
+  }
+};
+
+struct AccessKey {
+  std::string name;  // the access key ID
+  std::string secret;
+  std::string user;  // for people
+  Caller caller;
+  i64 created = 0;
+  bool read_only = false;
+  std::vector<std::string> buckets;  // that it may use; empty: all
+  Place new_buckets;                 // where CreateBucket makes directories
+  static auto fields(auto& self) {
+    return std::tie(self.name, self.secret, self.user, self.caller, self.created, self.read_only,
+                    self.buckets, self.new_buckets);
+  }
+};
+
+// Errors: invalid_argument, with the rules.
+Result<void> check_bucket_name(std::string_view name);
+
+class Catalog {
+ public:
+  using Lock = std::shared_ptr<void>;  // held while a copy lives
+
+  // `files` is bound to kCatalogVolume, with names=sync. Records are sealed with the cluster's `secret`.
+  Catalog(runtime::Env& env, client::FileSystem& files, std::string secret);
+  Task<Result<void>> start();  // creates what a new volume lacks
+  Task<void> stop();           // waits until locks are released
+
+  Task<Result<std::optional<Bucket>>> find_bucket(std::string name);
+  Task<Result<std::vector<Bucket>>> list_buckets();                                         // by name
+  Task<Result<void>> add_bucket(Bucket bucket);                                             // exists
+  Task<Result<void>> update_bucket(std::string name, std::function<void(Bucket&)> change);  // not_found
+  Task<Result<void>> remove_bucket(std::string name);                                       // not_found
+
+  Task<Result<std::optional<AccessKey>>> find_key(std::string name);
+  Task<Result<std::vector<AccessKey>>> list_keys();
+  Task<Result<AccessKey>> add_key(AccessKey key);   // fills in name, secret and time
+  Task<Result<void>> remove_key(std::string name);  // not_found
+
+  // Excludes all other holders of `name` in the cluster. Errors: busy, after 30 s.
+  Task<Result<Lock>> lock(std::string name);
+
+ private:
+  template <class Record>
+  Task<Result<std::optional<Record>>> find(std::string directory, std::string name);
+  template <class Record>
+  Task<Result<std::vector<Record>>> list(std::string directory);
+  Task<Result<Buffer>> read_record(std::string file_path);
+  Task<Result<void>> write_record(std::string directory, std::string name, Buffer plain,
+                                  path::Replace replace);
+  Task<Result<path::File>> open_lock_file(u64 number);
+
+  runtime::Env& env_;
+  client::FileSystem& files_;
+  const std::string secret_;
+  path::Tree tree_;
+  Lru<std::pair<InodeId, u64>, Buffer> unsealed_{16_MiB};  // by inode and data version
+  std::map<std::string, std::weak_ptr<runtime::Mutex>> lock_queues_;
+  u64 lock_owners_ = 0;
+  runtime::Scope releasing_;
+};
+
+}  // namespace claudefs::access::s3

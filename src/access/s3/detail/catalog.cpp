@@ -1,0 +1,161 @@
+#include "access/s3/catalog.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <cctype>
+
+#include "access/s3/detail/text.h"
+#include "codec/sealed.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr const char* kSealPurpose = "claudefs s3 catalog";
+constexpr u64 kMaxRecordBytes = 1_MiB;
+
+bool is_access_key(std::string_view name) {
+  return name.size() == 20 && std::ranges::all_of(name, [](unsigned char c) { return std::isalnum(c); });
+}
+
+Task<Result<void>> fill_and_publish(path::Tree& tree, path::File file, Buffer content, std::string name,
+                                    path::Replace replace) {
+  co_await file.write(0, std::move(content));
+  co_return co_await tree.publish(file, std::move(name), Caller(), replace).result();
+}
+
+}  // namespace
+
+Result<void> check_bucket_name(std::string_view name) {
+  const auto is_edge = [](char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9'); };
+  const bool is_address =
+      std::ranges::count(name, '.') == 3 && name.find_first_not_of("0123456789.") == name.npos;
+  if (name.size() >= 3 && name.size() <= 63 && is_edge(name.front()) && is_edge(name.back()) &&
+      std::ranges::all_of(name, [&](char c) { return is_edge(c) || c == '.' || c == '-'; }) &&
+      !name.contains("..") && !name.contains(".-") && !name.contains("-.") && !is_address)
+    return {};
+  return fail(Errc::invalid_argument,
+              "a bucket name is a host name of 3 to 63 characters from a-z 0-9 . - and not an IP address");
+}
+
+Catalog::Catalog(runtime::Env& env, client::FileSystem& files, std::string secret)
+    : env_(env),
+      files_(files),
+      secret_(std::move(secret)),
+      tree_(files, files.volume().root, {.umask = 077, .follow_symlinks = false}),
+      releasing_(env.executor()) {}
+
+Task<Result<void>> Catalog::start() {
+  if ((co_await files_.get_attributes(tree_.root())).mode != 0700) {
+    client::AttributeChange change;
+    change.mode = 0700;
+    co_await files_.set_attributes(tree_.root(), std::move(change));
+  }
+  co_await tree_.make_directories("buckets", Caller());
+  co_await tree_.make_directories("keys", Caller());
+  co_return Result<void>();
+}
+
+Task<void> Catalog::stop() { return releasing_.join(); }
+
+Task<Result<Buffer>> Catalog::read_record(std::string file_path) {
+  const client::Inode inode = co_await tree_.stat(file_path, Caller());
+  if (const Buffer* known = unsealed_.find({inode.id, inode.data_version})) co_return *known;
+  const path::File file = co_await tree_.open(file_path, Caller(), O_RDONLY);
+  const Result<client::ReadResult> content = co_await file.read(0, kMaxRecordBytes).result();
+  co_await file.close();
+  if (!content) co_return fail(content.error());
+  const Result<Buffer> plain = codec::unseal({secret_, kSealPurpose}, Buffer::join(content->pieces));
+  if (!plain)
+    co_return fail(Errc::corrupt, fmt::format("{} in the volume {} is damaged: remove it and add it again",
+                                              file_path, kCatalogVolume));
+  unsealed_.put({file.inode().id, file.inode().data_version}, *plain, plain->size() + 128);
+  co_return plain;
+}
+
+Task<Result<void>> Catalog::write_record(std::string directory, std::string name, Buffer plain,
+                                         path::Replace replace) {
+  codec::AeadNonce nonce;
+  env_.random().fill_secret(nonce);
+  const Buffer sealed = codec::seal({secret_, kSealPurpose}, nonce, plain);
+  const path::File file = co_await tree_.open(directory, Caller(), O_TMPFILE | O_WRONLY);
+  const Result<void> done =
+      co_await fill_and_publish(tree_, file, sealed, directory + "/" + name, replace).result();
+  const Result<void> closed = co_await file.close().result();
+  co_return done ? closed : done;
+}
+
+template <class Record>
+Task<Result<std::optional<Record>>> Catalog::find(std::string directory, std::string name) {
+  const Result<Buffer> plain = co_await read_record(directory + "/" + name).result();
+  if (!plain && plain.error().code == Errc::not_found) co_return std::nullopt;
+  if (!plain) co_return fail(plain.error());
+  Record record = co_await wire::decode<Record>(*plain);
+  if (record.name != name) co_return std::nullopt;  // the seal does not cover the file's name
+  co_return std::move(record);
+}
+
+template <class Record>
+Task<Result<std::vector<Record>>> Catalog::list(std::string directory) {
+  path::Directory listing = co_await tree_.open_directory(directory, Caller());
+  std::vector<Record> out;
+  for (;;) {
+    const std::vector<client::DirectoryEntry> entries = co_await listing.next(false);
+    if (entries.empty()) break;
+    for (const client::DirectoryEntry& entry : entries)
+      if (std::optional<Record> record = co_await find<Record>(directory, entry.name))
+        out.push_back(std::move(*record));
+  }
+  std::ranges::sort(out, {}, &Record::name);
+  co_return out;
+}
+
+Task<Result<std::optional<Bucket>>> Catalog::find_bucket(std::string name) {
+  if (!check_bucket_name(name)) co_return std::nullopt;
+  co_return co_await find<Bucket>("buckets", std::move(name));
+}
+
+Task<Result<std::vector<Bucket>>> Catalog::list_buckets() { return list<Bucket>("buckets"); }
+
+Task<Result<void>> Catalog::add_bucket(Bucket bucket) {
+  co_await check_bucket_name(bucket.name);
+  if (bucket.created == 0) bucket.created = seconds_of(env_.wall_now());
+  co_return co_await write_record("buckets", bucket.name, wire::encode(bucket), path::Replace::no).result();
+}
+
+Task<Result<void>> Catalog::update_bucket(std::string name, std::function<void(Bucket&)> change) {
+  const Lock held = co_await lock("bucket " + name);
+  std::optional<Bucket> bucket = co_await find_bucket(name);
+  if (!bucket) co_return fail(Errc::not_found, "the bucket does not exist");
+  change(*bucket);
+  co_return co_await write_record("buckets", name, wire::encode(*bucket), path::Replace::yes).result();
+}
+
+Task<Result<void>> Catalog::remove_bucket(std::string name) {
+  co_await check_bucket_name(name);
+  const Lock held = co_await lock("bucket " + name);
+  co_return co_await tree_.unlink("buckets/" + name, Caller()).result();
+}
+
+Task<Result<std::optional<AccessKey>>> Catalog::find_key(std::string name) {
+  if (!is_access_key(name)) co_return std::nullopt;
+  co_return co_await find<AccessKey>("keys", std::move(name));
+}
+
+Task<Result<std::vector<AccessKey>>> Catalog::list_keys() { return list<AccessKey>("keys"); }
+
+Task<Result<AccessKey>> Catalog::add_key(AccessKey key) {
+  key.name = "CFS0" + random_hex(env_, 8);
+  for (char& c : key.name) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  key.secret = random_hex(env_, 20);
+  key.created = seconds_of(env_.wall_now());
+  co_await write_record("keys", key.name, wire::encode(key), path::Replace::no);
+  co_return key;
+}
+
+Task<Result<void>> Catalog::remove_key(std::string name) {
+  if (!is_access_key(name)) co_return fail(Errc::not_found);
+  co_return co_await tree_.unlink("keys/" + name, Caller()).result();
+}
+
+}  // namespace claudefs::access::s3

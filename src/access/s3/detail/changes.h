@@ -1,0 +1,36 @@
+// Creates, replaces and removes objects. Each change is atomic, and durable when it returns.
+//
+// Whoever replaces or removes a key's file holds the key's lock. Creating one needs no lock, because a link
+// fails if the name is taken.
+#pragma once
+
+#include "access/s3/detail/conditions.h"
+
+namespace claudefs::access::s3 {
+
+// Refuses early what commit_object() would refuse now. Returns the path of the deepest existing parent.
+Task<Result<std::string>> check_may_put(const OpenBucket& bucket, std::string key,
+                                        WriteConditions conditions);
+// A file without a name, for the content. It vanishes if the gateway dies.
+Task<Result<FilePtr>> stage_object(const OpenBucket& bucket, std::string key, WriteConditions conditions);
+// Makes the content durable, and attaches the record to it.
+Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record);
+// Gives a staged file its key.
+Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr file, ObjectRecord record,
+                                   WriteConditions conditions);
+
+struct Deleted {
+  std::string version;  // that was removed or added; empty without versioning
+  bool is_delete_marker = false;
+};
+// It is no error if the key or version does not exist.
+Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, std::string version,
+                                    std::string if_match);
+
+// For the files of this module that make these changes.
+Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
+                                  path::Replace replace);
+// Removes the empty directories above the key that were created only for objects.
+Task<void> prune_parents(const OpenBucket& bucket, Location at);
+
+}  // namespace claudefs::access::s3

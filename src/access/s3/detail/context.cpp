@@ -1,0 +1,96 @@
+#include "access/s3/detail/context.h"
+
+#include <algorithm>
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr std::size_t kMaxCachedInodes = 65'536;
+
+Task<void> close_held_file(path::File file) { (void)co_await file.close(); }
+
+}  // namespace
+
+FilePtr Context::hold(path::File file) {
+  return {new path::File(std::move(file)), [this](const path::File* unused) {
+            background.spawn(close_held_file(*unused));
+            delete unused;
+          }};
+}
+
+void Context::note_cached(client::FileSystem& files, InodeId inode) {
+  if (!cached.insert(inode).second) return;
+  cached_order.emplace_back(&files, inode);
+  if (cached.size() <= kMaxCachedInodes) return;
+  const auto [owner, oldest] = cached_order.front();
+  owner->forget(oldest);
+  cached.erase(oldest);
+  cached_order.pop_front();
+}
+
+Task<Result<std::optional<Inode>>> OpenBucket::lookup(InodeId directory, std::string name) const {
+  Result<Inode> found = co_await files().lookup(directory, std::move(name)).result();
+  co_await ignoring(found, Errc::not_found, Errc::stale);
+  if (!found) co_return std::nullopt;
+  context.note_cached(files(), found->id);
+  co_return std::move(*found);
+}
+
+Task<Result<Inode>> OpenBucket::ensure_directory(InodeId parent, std::string name, u16 mode) const {
+  if (std::optional<Inode> found = co_await lookup(parent, name)) co_return std::move(*found);
+  const client::NewNode node{.parent = parent, .name = name, .type = FileType::directory, .mode = mode};
+  Result<Inode> made = co_await files().make_directory(node).result();
+  if (failed_with(made, Errc::exists)) made = co_await files().lookup(parent, name).result();
+  if (made) context.note_cached(files(), made->id);
+  co_return made;
+}
+
+Task<Result<std::optional<Inode>>> OpenBucket::private_directory(std::string name, bool create) const {
+  std::optional<Inode> top = co_await lookup(tree.root(), kPrivateDirectory);
+  if (!top && !create) co_return std::nullopt;
+  if (!top) top = co_await ensure_directory(tree.root(), kPrivateDirectory, 0700);
+  // The gateway works in there as root, so nobody else may control it.
+  if (top->type != FileType::directory || top->uid != 0 || (top->mode & 022) != 0)
+    co_return refuse(409, "InvalidBucketState",
+                     fmt::format("{} in the bucket must be a directory that only root can write: run "
+                                 "`chown root` and `chmod 700` on it, or remove it",
+                                 kPrivateDirectory));
+  if (!create) co_return co_await lookup(top->id, std::move(name));
+  if ((top->flags & meta::kHasDefaultAcl) != 0)
+    co_await files().remove_xattr(top->id, "system.posix_acl_default");
+  co_return co_await ensure_directory(top->id, std::move(name), 0700);
+}
+
+Task<Result<Catalog::Lock>> OpenBucket::lock(std::string_view name) const {
+  return context.catalog.lock(fmt::format("{}/{}", tree.root(), name));
+}
+
+Task<Result<Inode>> find_place(client::FileSystem& files, Place place) {
+  path::Tree volume(files, files.volume().root, {.follow_symlinks = false});
+  Result<Inode> found = co_await volume.stat(place.directory + "/", Caller()).result();
+  if (failed_with(found, Errc::not_found, Errc::stale, Errc::not_directory, Errc::symlink_loop))
+    co_return refuse(404, "NoSuchBucket", fmt::format("the directory {} does not exist", place.to_string()));
+  co_return found;
+}
+
+Result<void> check_key_allows(const AccessKey& key, const std::string& bucket) {
+  if (key.buckets.empty() || std::ranges::count(key.buckets, bucket) != 0) return {};
+  return access_denied("this access key is restricted to other buckets");
+}
+
+Task<Result<OpenBucket>> open_bucket(Context& context, std::string name, const AccessKey& key) {
+  co_await check_key_allows(key, name);
+  std::optional<Bucket> record = co_await context.catalog.find_bucket(std::move(name));
+  if (!record) co_return no_such_bucket();
+  const Place& place = record->place;
+  const Result<client::FileSystem*> opened =
+      co_await context.volumes.open(place.volume, place.volume_id).result();
+  if (failed_with(opened, Errc::not_found))
+    co_return refuse(404, "NoSuchBucket", "the bucket's volume has been deleted");
+  client::FileSystem& files = *co_await opened;
+  const InodeId root = (co_await find_place(files, place)).id;
+  path::Tree& tree = context.trees.try_emplace({place.volume_id, root}, files, root).first->second;
+  co_return OpenBucket{context, std::move(*record), tree, key.caller};
+}
+
+}  // namespace claudefs::access::s3

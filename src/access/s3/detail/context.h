@@ -1,0 +1,87 @@
+// What the requests of one gateway share, and a bucket as one request sees it.
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "access/s3/detail/fault.h"
+#include "access/s3/detail/name_cache.h"
+#include "access/s3/gateway.h"
+
+namespace claudefs::access::s3 {
+
+using client::FileType;
+using client::Inode;
+using FilePtr = std::shared_ptr<const path::File>;
+
+struct Context {
+  Context(runtime::Env& environment, Catalog& cluster_catalog, Volumes& all_volumes)
+      : env(environment),
+        catalog(cluster_catalog),
+        volumes(all_volumes),
+        names(environment),
+        background(environment.executor()) {}
+
+  // The file is closed in the background when the last copy goes. Call sync() to learn of failed writes.
+  FilePtr hold(path::File file);
+  // The client caches an inode, and holds its lease, until it is told to forget it. This does so eventually.
+  void note_cached(client::FileSystem& files, InodeId inode);
+
+  runtime::Env& env;
+  Catalog& catalog;
+  Volumes& volumes;
+  NameCache names;
+  Lru<std::string, runtime::Instant> listings{4_MiB};  // when the listing began that a marker continues
+  std::map<std::pair<VolumeId, InodeId>, path::Tree> trees;
+  std::deque<std::pair<client::FileSystem*, InodeId>> cached_order;
+  std::set<InodeId> cached;
+  u64 received_bytes = 0, sent_bytes = 0;  // of objects
+  runtime::Scope background;
+};
+
+struct OpenBucket {
+  Context& context;
+  Bucket record;
+  path::Tree& tree;
+  Caller caller;
+
+  client::FileSystem& files() const { return tree.files(); }
+  Task<Result<Inode>> root() const { return files().get_attributes(tree.root()); }
+  Task<Result<void>> check_access(Inode inode, meta::Access want) const {
+    return path::check_access(files(), std::move(inode), caller, want);
+  }
+  // Without a permission check. Empty: there is no such entry.
+  Task<Result<std::optional<Inode>>> lookup(InodeId directory, std::string name) const;
+  // Creates it as root if it is missing.
+  Task<Result<Inode>> ensure_directory(InodeId parent, std::string name, u16 mode) const;
+  // A directory of the gateway's own, which no user can reach.
+  Task<Result<std::optional<Inode>>> private_directory(std::string name, bool create) const;
+  Task<Result<Catalog::Lock>> lock(std::string_view name) const;
+};
+
+// No key may have a component with this prefix.
+inline constexpr std::string_view kReservedPrefix = ".claudefs-";
+inline constexpr const char* kPrivateDirectory = ".claudefs-s3";
+
+// Follows no symbolic links, or whoever may write a parent could redirect the bucket. Errors: NoSuchBucket.
+Task<Result<Inode>> find_place(client::FileSystem& files, Place place);
+// Errors: NoSuchBucket, AccessDenied (the key is for other buckets).
+Task<Result<OpenBucket>> open_bucket(Context& context, std::string name, const AccessKey& key);
+Result<void> check_key_allows(const AccessKey& key, const std::string& bucket);
+
+// Runs a few at a time, and returns the results in order.
+template <class T>
+Task<std::vector<T>> run_batched(runtime::Env& env, std::vector<Task<T>> tasks) {
+  constexpr std::size_t kBatch = 64;
+  std::vector<T> results;
+  while (results.size() < tasks.size()) {
+    std::vector<Task<T>> batch;
+    for (std::size_t i = results.size(); i < tasks.size() && batch.size() < kBatch; ++i)
+      batch.push_back(std::move(tasks[i]));
+    std::vector<T> done = co_await runtime::join_all(env.executor(), std::move(batch));
+    for (T& result : done) results.push_back(std::move(result));
+  }
+  co_return results;
+}
+
+}  // namespace claudefs::access::s3

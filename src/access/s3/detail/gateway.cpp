@@ -1,0 +1,202 @@
+#include "access/s3/gateway.h"
+
+#include <algorithm>
+
+#include "access/s3/detail/routes.h"
+#include "access/s3/detail/text.h"
+#include "admin/histogram.h"
+#include "base/log.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr u64 kMaxDocumentBytes = 4_MiB;
+constexpr int kStaleAttempts = 8;
+constexpr runtime::Duration kKeepAliveInterval = std::chrono::seconds(10);
+
+struct Exchange {
+  Exchange(Context& context, http::Request request)
+      : call{context, std::move(request)}, began(context.env.now()), answered(context.env.executor()) {}
+  Call call;
+  const Route* route = nullptr;
+  Headers cors;
+  std::string id;
+  runtime::Instant began;
+  runtime::Event answered;
+  std::optional<http::Response> response;
+};
+using ExchangePtr = std::shared_ptr<Exchange>;
+
+// Presigned URLs carry some headers in the query. Not the checksum, which SDKs compute without the body.
+void hoist_parameters(http::Request& request) {
+  for (const auto& [name, value] : request.query) {
+    const std::string header = lower_case(name);
+    const bool is_token = header.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") == header.npos;
+    if (is_token && (header.starts_with("x-amz-") || header == "content-type" || header == "content-md5") &&
+        (!header.starts_with("x-amz-checksum-") || header == "x-amz-checksum-mode"))
+      request.headers.emplace(header, value);
+  }
+}
+
+Task<Result<void>> authenticate(Call& call, std::string resource) {
+  const Claim claim = co_await parse_claim(call.request);
+  std::optional<AccessKey> key = co_await call.context.catalog.find_key(claim.access_key);
+  if (!key) co_return refuse(403, "InvalidAccessKeyId", "the access key does not exist");
+  const i64 now = seconds_of(call.context.env.wall_now());
+  call.signer = co_await verify_claim(claim, call.request, resource, key->secret, now);
+  call.access_key = std::move(*key);
+  if (claim.kind != Claim::Kind::header) hoist_parameters(call.request);
+  co_return Result<void>();
+}
+
+Task<Result<void>> read_document(Call& call, const Route& route) {
+  const Payload::Options options{.max_bytes = kMaxDocumentBytes,
+                                 .ignore_checksum_header = route.has(Route::kObjectChecksum)};
+  const auto payload = co_await Payload::open(call.context.env, call.request, call.signer, options);
+  for (;;) {
+    const Buffer block = co_await payload->next();
+    if (block.empty()) co_return Result<void>();
+    call.document += block.text();
+  }
+}
+
+// Like S3, sends white space so that the client does not time out. An error then arrives in the body.
+Task<Result<Buffer>> next_of_slow_response(ExchangePtr exchange, bool is_first) {
+  if (is_first) co_return Buffer::copy_of(kXmlDeclaration);
+  if (!co_await exchange->answered.wait_until(exchange->call.context.env.now() + kKeepAliveInterval))
+    co_return Buffer::copy_of(" ");
+  const Buffer body = std::exchange(exchange->response->body, Buffer());
+  // SDKs look for such an error only after a change. A listing would look empty, so it is cut off.
+  if (exchange->response->status != 200 && exchange->call.request.method == "GET")
+    co_return fail(Errc::cancelled);
+  co_return body.slice(std::min(body.size(), kXmlDeclaration.size()));
+}
+
+class GatewayImpl final : public Gateway {
+ public:
+  GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, std::vector<std::string> domains)
+      : context_(env, catalog, volumes), domains_(std::move(domains)) {
+    for (std::string& domain : domains_) domain = lower_case(domain);
+  }
+
+  Task<http::Response> handle(http::Request request) override {
+    const auto exchange = std::make_shared<Exchange>(context_, std::move(request));
+    exchange->id = fmt::format("{:016X}", context_.env.random().next());
+    const Result<void> accepted = co_await accept(*exchange);
+    if (!accepted) conclude(*exchange, fail(accepted.error()));
+    if (!exchange->answered.is_set()) context_.background.spawn(run(exchange));
+    const bool may_be_slow = exchange->route != nullptr && exchange->route->has(Route::kMayBeSlow);
+    http::Response response;
+    if (co_await exchange->answered.wait_until(may_be_slow ? context_.env.now() + kKeepAliveInterval
+                                                           : runtime::Instant::never())) {
+      response = std::move(*exchange->response);
+    } else {
+      response = http::make_response(200, "", "application/xml");
+      response.stream = [exchange, is_first = true]() mutable {
+        return next_of_slow_response(exchange, std::exchange(is_first, false));
+      };
+    }
+    for (const Headers* more : {&exchange->call.headers, &exchange->cors})
+      response.headers.insert(response.headers.end(), more->begin(), more->end());
+    response.headers.emplace_back("x-amz-request-id", exchange->id);
+    response.headers.emplace_back("Date", http_date(seconds_of(context_.env.wall_now())));
+    co_return response;
+  }
+
+  void collect(admin::MetricSet& set) const override {
+    const auto counter = [&set](const char* name, const char* help, u64 value, Pairs labels = {}) {
+      set.add(admin::MetricKind::counter, name, help, static_cast<double>(value), std::move(labels));
+    };
+    for (const auto& [kind, count] : requests_)
+      counter("claudefs_s3_requests_total", "S3 requests, by operation and HTTP status.", count,
+              {{"operation", kind.first}, {"status", std::to_string(kind.second)}});
+    for (const auto& [operation, latencies] : latencies_)
+      set.histogram("claudefs_s3_request_seconds", "Time until the response to an S3 request begins.",
+                    latencies, {{"operation", operation}});
+    counter("claudefs_s3_received_bytes_total", "Bytes of objects uploaded.", context_.received_bytes);
+    counter("claudefs_s3_sent_bytes_total", "Bytes of objects downloaded.", context_.sent_bytes);
+    counter("claudefs_s3_sorted_names_total", "Directory entries read and sorted for listings.",
+            context_.names.entries_read());
+  }
+
+  Task<void> stop() override { return context_.background.join(); }
+
+ private:
+  Task<Result<void>> accept(Exchange& exchange) {
+    Call& call = exchange.call;
+    const Address address = address_of(call.request, domains_);
+    call.bucket_name = address.bucket;
+    call.key = address.key;
+    exchange.cors = co_await cors_headers(call);
+    if (call.request.method == "OPTIONS") {
+      conclude(exchange, http::Response());
+      co_return Result<void>();
+    }
+    const Result<const Route*> found = find_route(call.request, address);
+    exchange.route = found.value_or(nullptr);
+    if (!found && call.request.method == "POST") co_await found;  // a form upload is signed in its body
+    co_await authenticate(call, address.resource);
+    // A presigned copy names its source in the query, which has only now become a header.
+    exchange.route = co_await find_route(call.request, address);
+    const Route& route = *exchange.route;
+    co_await check_supported(call.request);
+    if (call.access_key.read_only && call.request.method != "GET")
+      co_return access_denied("this access key is read-only");
+    if (route.target != Target::service && !route.has(Route::kNewBucket))
+      call.bucket.emplace(co_await open_bucket(context_, call.bucket_name, call.access_key));
+    if (!route.has(Route::kStreamsBody)) co_await read_document(call, route);
+    co_return Result<void>();
+  }
+
+  Task<void> run(ExchangePtr exchange) {
+    const Route& route = *exchange->route;
+    // `stale`: the object was replaced between its lookup and its use.
+    const bool is_repeatable = exchange->call.request.method == "GET" || route.has(Route::kCopies);
+    Result<http::Response> outcome = co_await route.run(exchange->call);
+    for (int attempt = 1; is_repeatable && failed_with(outcome, Errc::stale) && attempt < kStaleAttempts;
+         ++attempt) {
+      exchange->call.headers.clear();
+      outcome = co_await route.run(exchange->call);
+    }
+    conclude(*exchange, std::move(outcome));
+  }
+
+  void conclude(Exchange& exchange, Result<http::Response> outcome) {
+    const Call& call = exchange.call;
+    const char* operation = exchange.route != nullptr ? exchange.route->name : "Other";
+    Fault fault;
+    if (!outcome) {
+      fault = fault_of(outcome.error());
+      XmlWriter xml("Error", false);
+      xml.add("Code", fault.code).add("Message", fault.message).add("Resource", call.request.raw_path);
+      outcome = xml.add("RequestId", exchange.id).finish(fault.status);
+    }
+    const unsigned status = outcome->status;
+    ++requests_[{operation, status}];
+    latencies_[operation].record(context_.env.now() - exchange.began);
+    const bool is_our_fault = status >= 500 && status != 501;
+    if (is_our_fault || log::enabled(log::Level::debug))
+      log::write(is_our_fault ? log::Level::warn : log::Level::debug, "s3",
+                 is_our_fault ? "request failed" : "request",
+                 {log::kv("id", exchange.id), log::kv("operation", operation), log::kv("status", status),
+                  log::kv("bucket", call.bucket_name), log::kv("key", call.key),
+                  log::kv("user", call.access_key.user), log::kv("peer", call.request.peer),
+                  log::kv("error", fault.message)});
+    exchange.response = std::move(*outcome);
+    exchange.answered.set();
+  }
+
+  Context context_;
+  std::vector<std::string> domains_;
+  std::map<std::pair<std::string, unsigned>, u64> requests_;
+  std::map<std::string, admin::Histogram> latencies_;
+};
+
+}  // namespace
+
+std::unique_ptr<Gateway> Gateway::create(runtime::Env& env, Catalog& catalog, Volumes& volumes,
+                                         std::vector<std::string> domains) {
+  return std::make_unique<GatewayImpl>(env, catalog, volumes, std::move(domains));
+}
+
+}  // namespace claudefs::access::s3

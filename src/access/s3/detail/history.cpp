@@ -1,0 +1,177 @@
+#include "access/s3/detail/history.h"
+
+#include <algorithm>
+
+#include "access/s3/detail/text.h"
+#include "meta/acl.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr int kMirrorAttempts = 16;  // a neighbour's last removal may prune the directories meanwhile
+
+// .claudefs-SEQUENCE-KIND-ID
+std::optional<ArchivedVersion> parse_version_file(const std::string& name) {
+  const std::vector<std::string_view> parts = split(name, '-');
+  if (!name.starts_with(kReservedPrefix) || parts.size() != 4) return std::nullopt;
+  const std::optional<u64> sequence = parse_number(parts[1]);
+  if (!sequence) return std::nullopt;
+  return ArchivedVersion{name, *sequence, parts[2] == "marker", std::string(parts[3])};
+}
+
+Task<Result<Buffer>> access_acl_of(client::FileSystem& files, const Inode& inode) {
+  if ((inode.flags & meta::kHasAccessAcl) == 0) co_return Buffer();
+  co_return co_await files.get_xattr(inode.id, std::string(meta::kAccessAcl));
+}
+
+Task<Result<void>> copy_permissions(client::FileSystem& files, Inode from, Inode to) {
+  const Buffer acl = co_await access_acl_of(files, from);
+  const Buffer old_acl = co_await access_acl_of(files, to);
+  if (acl == old_acl && std::tie(from.mode, from.uid, from.gid) == std::tie(to.mode, to.uid, to.gid))
+    co_return Result<void>();
+  if (!acl.empty())
+    co_await files.set_xattr(to.id, std::string(meta::kAccessAcl), acl, meta::XattrMode::set);
+  else if (!old_acl.empty())
+    co_await files.remove_xattr(to.id, std::string(meta::kAccessAcl));
+  const client::AttributeChange change{.mode = from.mode, .uid = from.uid, .gid = from.gid};
+  co_await files.set_attributes(to.id, change);
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<Mirror>> find_mirror(const OpenBucket& bucket, const Location& at) {
+  Mirror mirror{.guard = at.directories.back()};
+  std::optional<Inode> next = co_await bucket.private_directory("versions", false);
+  for (std::size_t depth = 0; next; ++depth) {
+    mirror.directories.push_back(std::move(*next));
+    const Inode& directory = mirror.directories.back();
+    if (depth > at.parents.size()) break;
+    if (depth >= at.directories.size() && has_subdirectories(directory)) {
+      co_await bucket.check_access(directory, meta::kMayExecute);
+      mirror.guard = directory;
+    }
+    const std::string& name = depth < at.parents.size() ? at.parents[depth] : at.name;
+    if (name.empty()) break;
+    next = co_await bucket.lookup(directory.id, name);
+  }
+  co_return mirror;
+}
+
+Task<Result<History>> History::load(const OpenBucket& bucket, Location at, std::optional<Object> current) {
+  History history(bucket, std::move(at));
+  history.mirror_ = co_await find_mirror(bucket, history.at_);
+  if (history.has_directory()) co_await history.read_versions(std::move(current));
+  co_return history;
+}
+
+Task<Result<void>> History::read_versions(std::optional<Object> current) {
+  const Inode& directory = mirror_.directories.back();
+  if (directory.size + 2 == directory.nlink) co_return Result<void>();  // only subdirectories
+  path::Directory listing = co_await path::Directory::open(bucket_->files(), directory, Caller());
+  for (;;) {
+    const std::vector<client::DirectoryEntry> entries = co_await listing.next(false);
+    if (entries.empty()) break;
+    for (const client::DirectoryEntry& entry : entries) {
+      std::optional<ArchivedVersion> version = parse_version_file(entry.name);
+      if (!version) continue;
+      last_sequence_ = std::max(last_sequence_, version->sequence);
+      if (at_.has_file() && entry.inode == at_.entry->id)
+        leftovers_.push_back(entry.name);
+      else
+        versions_.push_back(std::move(*version));
+    }
+  }
+  std::ranges::sort(versions_, std::greater(), &ArchivedVersion::sequence);
+  // Each file that a mount creates is a null version. The older ones get IDs of their own, and are kept.
+  std::set<std::string> ids;
+  if (current) ids.insert(current->version());
+  for (ArchivedVersion& version : versions_)
+    if (!ids.insert(version.id).second) version.id += fmt::format(".{}", version.sequence);
+  co_return Result<void>();
+}
+
+std::optional<ArchivedVersion> History::find(std::string_view id) const {
+  const auto found = std::ranges::find(versions_, id, &ArchivedVersion::id);
+  return found == versions_.end() ? std::nullopt : std::optional(*found);
+}
+
+Task<Result<Object>> History::load_version(ArchivedVersion version) const {
+  std::optional<Inode> file = co_await bucket_->lookup(mirror_.directories.back().id, version.file);
+  if (!file) co_return fail(Errc::stale, "the version was just removed");
+  Object object = co_await load_object(bucket_->files(), std::move(*file));
+  object.record.version = version.id;
+  object.is_delete_marker = version.is_delete_marker;
+  co_return object;
+}
+
+Task<Result<void>> History::make_directories() {
+  std::vector<Inode> made;
+  made.push_back((co_await bucket_->private_directory("versions", true)).value());
+  for (const std::string& name : at_.parents) {
+    const std::size_t depth = made.size();
+    made.push_back(co_await bucket_->ensure_directory(made.back().id, name, 0755));
+    const Inode as_if_created{.mode = 0755, .uid = bucket_->caller.uid, .gid = bucket_->caller.gid};
+    if (depth < at_.directories.size())
+      co_await copy_permissions(bucket_->files(), at_.directories[depth], made.back());
+    else if (!has_subdirectories(made.back()))
+      co_await copy_permissions(bucket_->files(), as_if_created, made.back());
+  }
+  made.push_back(co_await bucket_->ensure_directory(made.back().id, at_.name, 0755));
+  mirror_.directories = std::move(made);
+  co_return Result<void>();
+}
+
+Task<Result<void>> History::create_entry(std::optional<InodeId> file, std::string name) {
+  co_await make_directories();
+  client::FileSystem& files = bucket_->files();
+  const InodeId directory = mirror_.directories.back().id;
+  if (file) {
+    co_await files.link(*file, directory, std::move(name), Caller());
+    co_return Result<void>();
+  }
+  const client::NewNode node{.parent = directory, .name = std::move(name), .mode = 0644};
+  const Inode marker = co_await files.make_node(node);
+  bucket_->context.note_cached(files, marker.id);
+  const client::AttributeChange owner{.uid = bucket_->caller.uid, .gid = bucket_->caller.gid};
+  if (bucket_->caller.uid != 0) co_await files.set_attributes(marker.id, owner);
+  co_return Result<void>();
+}
+
+Task<Result<void>> History::add(std::optional<InodeId> file, std::string id) {
+  const std::string name =
+      fmt::format("{}{}-{}-{}", kReservedPrefix, ++last_sequence_, file ? "version" : "marker", id);
+  for (int attempt = 1;; ++attempt) {
+    const Result<void> added = co_await create_entry(file, name).result();
+    if (failed_with(added, Errc::cross_device))
+      co_return not_implemented("versioning below a directory that has a quota of its own");
+    if (!failed_with(added, Errc::stale, Errc::not_found) || attempt == kMirrorAttempts) co_return added;
+  }
+}
+
+Task<Result<void>> History::archive(Object current) { return add(current.inode.id, current.version()); }
+
+Task<Result<void>> History::add_delete_marker(std::string id) { return add(std::nullopt, std::move(id)); }
+
+Task<Result<void>> History::remove(ArchivedVersion version) {
+  client::FileSystem& files = bucket_->files();
+  co_await files.unlink(mirror_.directories.back().id, version.file, Caller());
+  for (std::size_t depth = mirror_.directories.size() - 1; depth > 0; --depth) {
+    const Result<Inode> now = co_await files.get_attributes(mirror_.directories[depth].id).result();
+    const std::string& name = depth > at_.parents.size() ? at_.name : at_.parents[depth - 1];
+    if (!now || now->size != 0) break;
+    if (!co_await files.remove_directory(mirror_.directories[depth - 1].id, name, Caller()).result()) break;
+  }
+  co_return Result<void>();
+}
+
+Task<Result<void>> History::remove_leftovers() {
+  for (const std::string& name : leftovers_) {
+    const ArchivedVersion leftover{.file = name};
+    co_await remove(leftover);
+  }
+  leftovers_.clear();
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::access::s3

@@ -1,0 +1,56 @@
+// The noncurrent versions and delete markers of a key. They are files in a private tree that mirrors the
+// bucket's, with a directory for each key. docs/formats/s3.md
+#pragma once
+
+#include "access/s3/detail/objects.h"
+
+namespace claudefs::access::s3 {
+
+struct ArchivedVersion {
+  std::string file;
+  u64 sequence = 0;
+  bool is_delete_marker = false;
+  std::string id;
+};
+
+struct Mirror {
+  std::vector<Inode> directories;  // the mirror's root, and as many of the key's components as exist
+  // Whose permissions apply to the key: its parent or, where that is gone, the parent's mirror.
+  Inode guard;
+};
+Task<Result<Mirror>> find_mirror(const OpenBucket& bucket, const Location& at);
+inline bool has_subdirectories(const Inode& directory) { return directory.nlink > 2; }
+
+// Changes need the key's lock.
+class History {
+ public:
+  static Task<Result<History>> load(const OpenBucket& bucket, Location at, std::optional<Object> current);
+
+  const std::vector<ArchivedVersion>& versions() const { return versions_; }  // the newest first
+  std::optional<ArchivedVersion> find(std::string_view id) const;
+  const Inode& guard() const { return mirror_.guard; }
+  Task<Result<Object>> load_version(ArchivedVersion version) const;  // Errors: stale
+
+  // Links the current file into the history. That shows only once the file has lost its key.
+  Task<Result<void>> archive(Object current);
+  Task<Result<void>> add_delete_marker(std::string id);
+  Task<Result<void>> remove(ArchivedVersion version);
+  Task<Result<void>> remove_leftovers();
+
+ private:
+  History(const OpenBucket& bucket, Location at) : bucket_(&bucket), at_(std::move(at)) {}
+  bool has_directory() const { return mirror_.directories.size() == at_.parents.size() + 2; }
+  Task<Result<void>> read_versions(std::optional<Object> current);
+  Task<Result<void>> make_directories();
+  Task<Result<void>> add(std::optional<InodeId> file, std::string id);
+  Task<Result<void>> create_entry(std::optional<InodeId> file, std::string name);
+
+  const OpenBucket* bucket_;
+  Location at_;
+  Mirror mirror_;
+  std::vector<ArchivedVersion> versions_;
+  std::vector<std::string> leftovers_;  // links to the current file, from a change that did not finish
+  u64 last_sequence_ = 0;
+};
+
+}  // namespace claudefs::access::s3

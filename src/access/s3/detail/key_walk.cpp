@@ -1,0 +1,123 @@
+#include "access/s3/detail/key_walk.h"
+
+#include <algorithm>
+
+#include "access/s3/detail/history.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr meta::Access kMayList = meta::kMayRead | meta::kMayExecute;
+
+// A directory of the bucket, its mirror, or both. The walk reads the mirror if there is one.
+struct WalkedDirectory {
+  std::string base;  // the prefix of its keys
+  std::optional<Inode> live, mirror;
+  const Inode& guard() const { return live ? *live : *mirror; }
+};
+
+struct KeyWalk {
+  const OpenBucket& bucket;
+  const KeyFilter& filter;
+  Freshness freshness;
+  std::string lowest;
+  std::size_t count;
+  std::vector<ListedKey> found;
+
+  void emit(const std::string& key) {
+    if (key < lowest) return;
+    const std::optional<std::string> common = filter.common_prefix_of(key);
+    found.push_back({common.value_or(key), common.has_value()});
+    lowest = filter.successor(key);
+  }
+
+  Task<Result<void>> walk(WalkedDirectory directory) {
+    const std::string& base = directory.base;
+    if (!directory.mirror && !base.empty()) emit(base);
+    const Result<NameCache::Names> sorted =
+        co_await bucket.context.names
+            .get(bucket.files(), directory.mirror ? *directory.mirror : *directory.live,
+                 directory.mirror.has_value(), freshness)
+            .result();
+    if (!sorted) co_return ignoring(sorted, Errc::stale, Errc::not_found);
+    const std::vector<std::string>& names = (*sorted)->names;
+    for (auto next = names.begin(); found.size() < count; ++next) {
+      if (lowest.starts_with(base)) {
+        const std::string_view rest = std::string_view(lowest).substr(base.size());
+        const std::size_t slash = rest.find('/');
+        next = std::lower_bound(next, names.end(), slash == rest.npos ? rest : rest.substr(0, slash + 1));
+      } else if (lowest > base) {
+        break;
+      }
+      if (next == names.end() || !(base + *next).starts_with(filter.prefix)) break;
+      if (next->ends_with('/'))
+        co_await descend(directory, next->substr(0, next->size() - 1));
+      else
+        emit(base + *next);
+    }
+    co_return Result<void>();
+  }
+
+  Task<Result<void>> descend(const WalkedDirectory& parent, std::string name) {
+    WalkedDirectory child{.base = parent.base + name + "/"};
+    if (parent.mirror) {
+      child.mirror = co_await bucket.lookup(parent.mirror->id, name);
+      if (!child.mirror || !has_subdirectories(*child.mirror)) co_return Result<void>();
+    }
+    if (filter.common_prefix_of(child.base)) {
+      emit(child.base);
+      co_return Result<void>();
+    }
+    if (parent.live) child.live = co_await bucket.lookup(parent.live->id, name);
+    if (child.live && child.live->type != FileType::directory) child.live.reset();
+    if (!child.live && !child.mirror) co_return Result<void>();
+    const Result<void> allowed = co_await bucket.check_access(child.guard(), kMayList).result();
+    if (!allowed) co_return ignoring(allowed, Errc::access_denied, Errc::stale);
+    co_return co_await walk(std::move(child)).result();
+  }
+};
+
+}  // namespace
+
+std::optional<std::string> KeyFilter::common_prefix_of(const std::string& key) const {
+  if (delimiter.empty() || !key.starts_with(prefix)) return std::nullopt;
+  const std::size_t at = key.find(delimiter, prefix.size());
+  return at == key.npos ? std::nullopt : std::optional(key.substr(0, at + delimiter.size()));
+}
+
+std::string KeyFilter::successor(std::string marker) const {
+  if (marker.empty()) return marker;
+  const std::optional<std::string> common = common_prefix_of(marker);
+  // No name has over 255 bytes, so every key in the common prefix sorts before this.
+  return common ? *common + std::string(meta::kNameMax + 1, '\xff') : marker + '\0';
+}
+
+Task<Result<std::vector<ListedKey>>> walk_keys(const OpenBucket& bucket, KeyFilter filter,
+                                               Freshness freshness, std::string lowest, std::size_t count,
+                                               bool with_history) {
+  std::vector<ListedKey> keys;
+  WalkedDirectory start{.base = filter.prefix.substr(0, filter.prefix.rfind('/') + 1)};
+  const Location at = co_await locate(bucket, start.base.empty() || check_key(start.base) ? start.base : "");
+  if (at.key != start.base) co_return keys;
+  lowest = std::max(lowest, filter.prefix);
+  if (at.has_parents()) {
+    start.live = at.directories.back();
+    co_await bucket.check_access(start.guard(), kMayList);
+    KeyWalk live{bucket, filter, freshness, lowest, count};
+    co_await live.walk(start);
+    keys = std::move(live.found);
+  }
+  if (!with_history) co_return keys;
+  const Mirror mirror = co_await find_mirror(bucket, at);
+  if (mirror.directories.size() <= at.parents.size()) co_return keys;
+  start.mirror = mirror.directories.back();
+  co_await bucket.check_access(start.guard(), kMayList);
+  KeyWalk archived{bucket, filter, freshness, lowest, count};
+  co_await archived.walk(start);
+  std::vector<ListedKey> merged;
+  std::ranges::set_union(keys, archived.found, std::back_inserter(merged));
+  merged.resize(std::min(merged.size(), count));
+  co_return merged;
+}
+
+}  // namespace claudefs::access::s3

@@ -1,0 +1,48 @@
+// Directories list their entries in hash order, and S3 lists keys in byte order. This sorts a directory once,
+// and keeps the result for the following pages.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "access/path/file.h"
+#include "base/lru.h"
+#include "runtime/sync.h"
+
+namespace claudefs::access::s3 {
+
+struct SortedNames {
+  std::vector<std::string> names;  // a directory's ends with a slash, which is where its keys sort
+  client::Inode directory;         // before it was read
+  runtime::Instant read_at;
+  bool was_settled = false;  // its last change was long enough ago that the next must change its ctime
+};
+
+struct Freshness {
+  runtime::Instant request;  // when this request began
+  runtime::Instant listing;  // when its first page was requested
+};
+
+class NameCache {
+ public:
+  using Names = std::shared_ptr<const SortedNames>;
+  explicit NameCache(runtime::Env& env);
+  // Checks no permission, and leaves out reserved names. `is_mirror`: each subdirectory also stands for a
+  // key.
+  runtime::Task<Result<Names>> get(client::FileSystem& files, client::Inode directory, bool is_mirror,
+                                   Freshness freshness);
+  u64 entries_read() const { return entries_read_; }
+
+ private:
+  Names find(const client::Inode& directory, Freshness freshness);
+  runtime::Task<Result<Names>> read(client::FileSystem& files, client::Inode directory, bool is_mirror);
+
+  runtime::Env& env_;
+  Lru<InodeId, Names> cache_;
+  std::deque<runtime::Mutex> large_reads_;  // so that parallel listings share one read
+  u64 entries_read_ = 0;
+};
+
+}  // namespace claudefs::access::s3

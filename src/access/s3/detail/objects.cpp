@@ -1,0 +1,140 @@
+#include "access/s3/detail/objects.h"
+
+#include <fcntl.h>
+
+#include "access/s3/detail/text.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr std::size_t kMaxKeyBytes = 1024;
+
+// Empty if the link dangles, loops, or leaves the bucket.
+Task<Result<std::optional<Inode>>> follow_link(const OpenBucket& bucket, std::string link) {
+  Result<Inode> target = co_await bucket.tree.stat(std::move(link), bucket.caller).result();
+  co_await ignoring(target, Errc::not_found, Errc::not_directory, Errc::cross_device, Errc::symlink_loop,
+                    Errc::name_too_long);
+  if (!target) co_return std::nullopt;
+  bucket.context.note_cached(bucket.files(), target->id);
+  co_return std::move(*target);
+}
+
+Task<Result<std::optional<Inode>>> search(const OpenBucket& bucket, const Inode& directory,
+                                          std::string name) {
+  co_await bucket.check_access(directory, meta::kMayExecute);
+  co_return co_await bucket.lookup(directory.id, std::move(name));
+}
+
+}  // namespace
+
+std::string Location::parent_path(std::size_t count) const {
+  std::size_t length = count;
+  for (std::size_t i = 0; i < count; ++i) length += parents[i].size();
+  return key.substr(0, length);
+}
+
+Result<void> check_key(std::string_view key) {
+  if (key.ends_with('/')) key.remove_suffix(1);
+  for (const std::string_view name : split(key, '/')) {
+    if (name.size() > meta::kNameMax)
+      return refuse(400, "KeyTooLongError",
+                    "a key is a path: each part between slashes has at most 255 bytes");
+    if (name.empty() || name == "." || name == ".." || name.contains('\0'))
+      return invalid_argument("a key is a path: no part between slashes may be empty, '.' or '..'");
+    if (name.starts_with(kReservedPrefix))
+      return invalid_argument(fmt::format("names that begin with {} are reserved", kReservedPrefix));
+  }
+  return {};
+}
+
+Result<void> check_new_key(std::string_view key) {
+  if (key.size() > kMaxKeyBytes) return refuse(400, "KeyTooLongError", "a key has at most 1024 bytes");
+  if (!is_utf8(key)) return refuse(400, "InvalidURI", "a key must be UTF-8");
+  return check_key(key);
+}
+
+Task<Result<Location>> locate(const OpenBucket& bucket, std::string key) {
+  Location at{.key = std::move(key)};
+  for (const std::string_view name : split(at.key, '/')) at.parents.emplace_back(name);
+  at.name = std::move(at.parents.back());
+  at.parents.pop_back();
+  at.directories.push_back(co_await bucket.root());
+  for (const std::string& name : at.parents) {
+    std::optional<Inode> found = co_await search(bucket, at.directories.back(), name);
+    if (!found) co_return at;
+    if (found->type == FileType::symlink)
+      found = co_await follow_link(bucket, at.parent_path(at.directories.size()));
+    at.is_blocked = !found || found->type != FileType::directory;
+    if (at.is_blocked) co_return at;
+    at.directories.push_back(std::move(*found));
+  }
+  if (!at.name.empty()) at.entry = co_await search(bucket, at.directories.back(), at.name);
+  co_return at;
+}
+
+std::string synthetic_etag(const Inode& inode) {
+  const std::string identity = fmt::format("{} {} {} {} {}", inode.id, inode.born.seconds,
+                                           inode.born.nanoseconds, inode.data_version, inode.size);
+  return to_hex(digest_of(Algorithm::md5, identity)) + "-1";
+}
+
+Task<Result<Object>> load_object(client::FileSystem& files, Inode inode) {
+  const Result<Buffer> stored = co_await files.get_xattr(inode.id, kRecordXattr).result();
+  co_await ignoring(stored, Errc::no_data);
+  Object object{.inode = std::move(inode)};
+  if (stored) object.record = wire::decode<ObjectRecord>(*stored).value_or(ObjectRecord());
+  Content& content = object.record.content;
+  if (object.is_directory()) {
+    // Only a directory that was PUT is bound to its record.
+    content = {.inode = content.inode, .etag = to_hex(digest_of(Algorithm::md5, ""))};
+  } else if (content.inode != object.inode.id || content.data_version != object.inode.data_version) {
+    content = {.etag = synthetic_etag(object.inode)};
+  }
+  co_return object;
+}
+
+Task<Result<void>> store_record(client::FileSystem& files, InodeId inode, ObjectRecord record,
+                                meta::XattrMode mode) {
+  return files.set_xattr(inode, kRecordXattr, wire::encode(record), mode);
+}
+
+Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, const Location& at) {
+  if (at.name.empty() && at.has_parents()) {
+    Object directory = co_await load_object(bucket.files(), at.directories.back());
+    const bool was_put = directory.record.content.inode != InodeId{};
+    if (was_put || directory.inode.size == 0) co_return directory;
+  }
+  std::optional<Inode> file = at.entry;
+  if (file && file->type == FileType::symlink) file = co_await follow_link(bucket, at.key);
+  if (!file || file->type != FileType::regular) co_return std::nullopt;
+  Object object = co_await load_object(bucket.files(), std::move(*file));
+  if (!at.has_file()) object.record.version.clear();  // that of the link's target
+  co_return object;
+}
+
+Task<Result<FilePtr>> open_content(const OpenBucket& bucket, const Object& object) {
+  client::Opened opened = co_await bucket.files().open(object.inode.id, client::OpenFlags());
+  FilePtr file = bucket.context.hold({bucket.files(), std::move(opened), O_RDONLY, Caller(), false});
+  if (file->inode().data_version != object.inode.data_version)
+    co_return fail(Errc::stale, "the file is being written through a mount; try again");
+  co_return file;
+}
+
+Task<Result<Buffer>> read_content(FilePtr file, u64 offset, u64 length) {
+  length = std::min(length, 1_MiB);
+  if (length == 0) co_return Buffer();
+  const client::ReadResult got = co_await file->read(offset, length);
+  if (got.size() != length || (co_await file->stat()).data_version != file->inode().data_version)
+    co_return fail(Errc::stale, "the file was written through a mount while it was being read");
+  co_return Buffer::join(got.pieces);
+}
+
+Task<Result<void>> check_may_remove(const OpenBucket& bucket, Inode directory, u32 owner) {
+  co_await bucket.check_access(directory, meta::kMayWrite | meta::kMayExecute);
+  const u32 uid = bucket.caller.uid;
+  if ((directory.mode & 01000) != 0 && uid != 0 && uid != directory.uid && uid != owner)
+    co_return access_denied("the directory is sticky, and the object belongs to another user");
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::access::s3

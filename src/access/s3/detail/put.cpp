@@ -1,0 +1,160 @@
+#include <fcntl.h>
+
+#include "access/s3/detail/changes.h"
+#include "access/s3/detail/history.h"
+#include "access/s3/detail/text.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr int kPutAttempts = 32;  // other requests may prune the parents, or create the key, meanwhile
+
+std::unexpected<Error> key_conflict(std::string_view what) {
+  return refuse(409, "KeyConflict", fmt::format("{}; a name cannot be both a file and a directory", what));
+}
+
+Result<void> check_no_conflict(const Location& at) {
+  if (at.is_blocked)
+    return key_conflict(
+        fmt::format("'{}' is not a directory in this bucket", at.parents[at.directories.size() - 1]));
+  if (at.entry && at.entry->type == FileType::directory) return key_conflict("the key is a directory");
+  return {};
+}
+
+Task<Result<Location>> make_parents(const OpenBucket& bucket, std::string key) {
+  Location at = co_await locate(bucket, std::move(key));
+  co_await check_no_conflict(at);
+  while (!at.has_parents()) {
+    const std::string directory = at.parent_path(at.directories.size());
+    const Result<Inode> made = co_await bucket.tree.make_directory(directory, bucket.caller).result();
+    if (failed_with(made, Errc::exists)) co_return fail(Errc::stale, "the key's directories keep changing");
+    at.directories.push_back(co_await made);
+    bucket.context.note_cached(bucket.files(), made->id);
+    const ObjectRecord implied{.is_implied = true};
+    co_await ignoring(
+        co_await store_record(bucket.files(), made->id, implied, meta::XattrMode::create).result(),
+        Errc::exists);
+  }
+  co_return at;
+}
+
+// Without a file, only creates the parents.
+Task<Result<void>> try_publish(const OpenBucket& bucket, std::string key, FilePtr file,
+                               path::Replace replace) {
+  co_await make_parents(bucket, key);
+  if (file) co_await bucket.tree.publish(*file, std::move(key), bucket.caller, replace);
+  co_return Result<void>();
+}
+
+Task<Result<Object>> commit_directory(const OpenBucket& bucket, std::string key, ObjectRecord record,
+                                      WriteConditions conditions) {
+  const Catalog::Lock lock = co_await bucket.lock(key);
+  co_await check_may_put(bucket, key, conditions);
+  co_await publish_object(bucket, key, nullptr, path::Replace::no);
+  const Inode directory = co_await bucket.tree.stat(key, bucket.caller);
+  record.content = {.inode = directory.id};
+  co_await store_record(bucket.files(), directory.id, std::move(record));
+  co_return co_await load_object(bucket.files(), directory);
+}
+
+// Errors: exists, if a PUT without the lock came between.
+Task<Result<void>> replace_locked(const OpenBucket& bucket, std::string key, FilePtr file,
+                                  WriteConditions conditions) {
+  const Location at = co_await locate(bucket, key);
+  const Versioning versioning = bucket.record.versioning;
+  std::optional<Object> current;
+  if (versioning != Versioning::off || !conditions.if_match.empty() || !conditions.if_none_match.empty())
+    current = co_await current_object(bucket, at);
+  co_await conditions.check(current);
+  const path::Replace replace = at.entry ? path::Replace::yes : path::Replace::no;
+  if (versioning == Versioning::off) co_return co_await publish_object(bucket, key, file, replace).result();
+
+  History history = co_await History::load(bucket, at, current);
+  if (at.entry) co_await check_may_remove(bucket, history.guard(), at.entry->uid);
+  std::optional<ArchivedVersion> superseded;
+  if (versioning == Versioning::suspended) superseded = history.find(kNullVersion);
+  if (superseded)
+    co_await check_may_remove(bucket, history.guard(),
+                              (co_await history.load_version(*superseded)).inode.uid);
+  co_await history.remove_leftovers();
+  if (at.has_file() && (versioning == Versioning::enabled || current->version() != kNullVersion))
+    co_await history.archive(*current);
+  co_await publish_object(bucket, key, file, replace);
+  if (superseded) co_await history.remove(*superseded);
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<std::string>> check_may_put(const OpenBucket& bucket, std::string key,
+                                        WriteConditions conditions) {
+  co_await check_new_key(key);
+  const Location at = co_await locate(bucket, std::move(key));
+  co_await check_no_conflict(at);
+  co_await bucket.check_access(at.directories.back(), meta::kMayWrite | meta::kMayExecute);
+  if (!conditions.if_match.empty() || !conditions.if_none_match.empty())
+    co_await conditions.check(co_await current_object(bucket, at));
+  co_return at.parent_path(at.directories.size() - 1);
+}
+
+Task<Result<FilePtr>> stage_object(const OpenBucket& bucket, std::string key, WriteConditions conditions) {
+  for (int attempt = 1;; ++attempt) {
+    Result<std::string> directory = co_await check_may_put(bucket, key, conditions).result();
+    if (directory && key.ends_with('/')) co_return nullptr;
+    if (failed_with(directory, Errc::stale) && attempt < kPutAttempts) continue;
+    // The missing parents would inherit from this one, so the file gets the same group, ACL and quota.
+    const std::string parent = co_await std::move(directory);
+    Result<path::File> file = co_await bucket.tree.open(parent, bucket.caller, O_TMPFILE | O_WRONLY).result();
+    if (file) co_return bucket.context.hold(std::move(*file));
+    if (!failed_with(file, Errc::not_found, Errc::stale) || attempt == kPutAttempts)
+      co_return fail(file.error());
+  }
+}
+
+Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record) {
+  co_await file->sync();
+  Inode inode = co_await file->stat();
+  record.content.inode = inode.id;
+  record.content.data_version = inode.data_version;
+  co_await store_record(files, inode.id, record);
+  co_return Object{std::move(inode), std::move(record)};
+}
+
+Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
+                                  path::Replace replace) {
+  Result<void> done;
+  for (int attempt = 0; attempt < kPutAttempts; ++attempt) {
+    done = co_await try_publish(bucket, key, file, replace).result();
+    if (done || failed_with(done, Errc::exists)) co_return done;
+    if (!failed_with(done, Errc::not_found, Errc::stale)) break;
+  }
+  if (const Result<Location> at = co_await locate(bucket, key).result(); at && file)
+    co_await prune_parents(bucket, *at);
+  if (failed_with(done, Errc::is_directory, Errc::not_directory))
+    co_return key_conflict("another request has created the key or its parent");
+  co_return done;
+}
+
+Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr file, ObjectRecord record,
+                                   WriteConditions conditions) {
+  if (!file) co_return co_await commit_directory(bucket, key, std::move(record), conditions);
+  // An upload may take hours, in which versioning may have been enabled.
+  std::optional<Bucket> now = co_await bucket.context.catalog.find_bucket(bucket.record.name);
+  if (!now) co_return no_such_bucket();
+  bucket.record.versioning = now->versioning;
+  if (now->versioning == Versioning::enabled) record.version = random_hex(bucket.context.env, 16);
+  const Object object = co_await seal_object(bucket.files(), file, std::move(record));
+
+  Result<void> done = fail(Errc::exists);
+  if (conditions.if_match.empty() && now->versioning != Versioning::suspended)
+    done = co_await publish_object(bucket, key, file, path::Replace::no).result();
+  Catalog::Lock lock;
+  for (int attempt = 0; failed_with(done, Errc::exists) && attempt < kPutAttempts; ++attempt) {
+    if (!lock) lock = co_await bucket.lock(key);
+    done = co_await replace_locked(bucket, key, file, conditions).result();
+  }
+  co_await std::move(done);
+  co_return object;
+}
+
+}  // namespace claudefs::access::s3

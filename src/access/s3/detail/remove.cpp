@@ -1,0 +1,134 @@
+#include "access/s3/detail/changes.h"
+#include "access/s3/detail/history.h"
+#include "access/s3/detail/text.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+// Returns true if the parent at `depth` is gone now.
+Task<Result<bool>> prune_parent(const OpenBucket& bucket, const Location& at, std::size_t depth) {
+  const InodeId above = at.directories[depth - 1].id;
+  const std::string& name = at.parents[depth - 1];
+  Catalog::Lock lock;  // against a PUT of the directory itself
+  for (const bool is_locked : {false, true}) {
+    if (is_locked) lock = co_await bucket.lock(at.parent_path(depth));
+    const std::optional<Inode> directory = co_await bucket.lookup(above, name);
+    if (!directory || directory->type != FileType::directory || directory->size != 0) co_return false;
+    if (!(co_await load_object(bucket.files(), *directory)).record.is_implied) co_return false;
+  }
+  co_await bucket.files().remove_directory(above, name, bucket.caller);
+  co_return true;
+}
+
+Task<Result<void>> unlink_entry(const OpenBucket& bucket, const Location& at) {
+  if (!at.entry || at.entry->type == FileType::directory) co_return Result<void>();
+  co_return ignoring(co_await bucket.tree.unlink(at.key, bucket.caller).result(), Errc::not_found);
+}
+
+Task<Result<void>> delete_directory(const OpenBucket& bucket, Location at, Object directory) {
+  Result<void> removed = fail(Errc::not_empty);
+  if (directory.inode.size == 0)
+    removed = co_await bucket.tree.remove_directory(at.key, bucket.caller).result();
+  if (failed_with(removed, Errc::not_empty)) {  // it goes with the last key below it
+    co_await bucket.check_access(directory.inode, meta::kMayWrite);
+    const ObjectRecord implied{.is_implied = true};
+    co_return co_await store_record(bucket.files(), directory.inode.id, implied).result();
+  }
+  co_await ignoring(removed, Errc::not_found, Errc::not_directory);
+  at.directories.pop_back();
+  co_await prune_parents(bucket, std::move(at));
+  co_return Result<void>();
+}
+
+Task<Result<Deleted>> add_delete_marker(const OpenBucket& bucket, const Location& at, History& history,
+                                        std::optional<Object> current) {
+  const bool is_enabled = bucket.record.versioning == Versioning::enabled;
+  const std::string id = is_enabled ? random_hex(bucket.context.env, 16) : kNullVersion;
+  const std::optional<ArchivedVersion> superseded = is_enabled ? std::nullopt : history.find(kNullVersion);
+  if (superseded)
+    co_await check_may_remove(bucket, history.guard(),
+                              (co_await history.load_version(*superseded)).inode.uid);
+  if (at.has_file() && (is_enabled || current->version() != kNullVersion)) co_await history.archive(*current);
+  co_await unlink_entry(bucket, at);
+  co_await history.add_delete_marker(id);
+  if (superseded) co_await history.remove(*superseded);
+  co_return Deleted{id, true};
+}
+
+// Makes an archived version current again. Returns false if there is none, or the key is taken.
+Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at, History& history,
+                                   std::size_t index) {
+  if (index >= history.versions().size() || history.versions()[index].is_delete_marker) co_return false;
+  const ArchivedVersion version = history.versions()[index];
+  const FilePtr file = co_await open_content(bucket, co_await history.load_version(version));
+  const path::Replace replace = at.has_file() ? path::Replace::yes : path::Replace::no;
+  const Result<void> restored = co_await publish_object(bucket, at.key, file, replace).result();
+  if (!restored && (restored.error().code == Errc::exists || fault_of(restored.error()).status == 409))
+    co_return false;
+  co_await restored;
+  co_await history.remove(version);
+  co_return true;
+}
+
+Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& at, History& history,
+                                     std::optional<Object> current, std::string id,
+                                     WriteConditions conditions) {
+  if (current && current->version() == id) {
+    co_await conditions.check(current);
+    if (!at.has_file() || !co_await restore_version(bucket, at, history, 0))
+      co_await unlink_entry(bucket, at);
+    co_return Deleted{id, false};
+  }
+  const std::optional<ArchivedVersion> version = history.find(id);
+  if (!version) co_return Deleted{id, false};
+  const Object object = co_await history.load_version(*version);
+  co_await check_may_remove(bucket, history.guard(), object.inode.uid);
+  co_await conditions.check(object);
+  if (!current && version->is_delete_marker && history.versions().front().id == id)
+    co_await restore_version(bucket, at, history, 1);
+  co_await history.remove(*version);
+  co_return Deleted{id, version->is_delete_marker};
+}
+
+Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location& at, std::string version,
+                                       WriteConditions conditions) {
+  const std::optional<Object> current = co_await current_object(bucket, at);
+  History history = co_await History::load(bucket, at, current);
+  const bool removes_current = current && (version.empty() || version == current->version());
+  co_await check_may_remove(bucket, history.guard(), removes_current ? at.entry->uid : bucket.caller.uid);
+  co_await history.remove_leftovers();
+  if (!version.empty()) co_return co_await delete_version(bucket, at, history, current, version, conditions);
+  if (current) co_await conditions.check(current);
+  co_return co_await add_delete_marker(bucket, at, history, current);
+}
+
+}  // namespace
+
+Task<void> prune_parents(const OpenBucket& bucket, Location at) {
+  for (std::size_t depth = at.directories.size() - 1; depth > 0; --depth)
+    if (!(co_await prune_parent(bucket, at, depth)).value_or(false)) break;
+}
+
+Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, std::string version,
+                                    std::string if_match) {
+  if (!check_key(key)) co_return Deleted();
+  const Catalog::Lock lock = co_await bucket.lock(key);
+  const Location at = co_await locate(bucket, key);
+  const WriteConditions conditions{.if_match = std::move(if_match)};
+  Deleted deleted;
+  if (bucket.record.versioning != Versioning::off && !at.name.empty()) {
+    deleted = co_await delete_versioned(bucket, at, std::move(version), conditions);
+  } else if (!version.empty() && version != kNullVersion) {
+    co_return invalid_argument("this object has only the version null");
+  } else {
+    std::optional<Object> current;
+    if (at.name.empty() || !conditions.if_match.empty()) current = co_await current_object(bucket, at);
+    if (current) co_await conditions.check(current);
+    if (current && at.name.empty()) co_await delete_directory(bucket, at, *current);
+    co_await unlink_entry(bucket, at);
+  }
+  if (at.entry) co_await prune_parents(bucket, at);
+  co_return deleted;
+}
+
+}  // namespace claudefs::access::s3

@@ -1,0 +1,120 @@
+#include "access/s3/detail/routes.h"
+
+#include <algorithm>
+
+#include "access/s3/detail/text.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr Route kRoutes[] = {
+    {"GET", Target::service, "", "ListBuckets", list_buckets},
+    {"PUT", Target::bucket, "", "CreateBucket", create_bucket, Route::kNewBucket},
+    {"HEAD", Target::bucket, "", "HeadBucket", head_bucket},
+    {"DELETE", Target::bucket, "", "DeleteBucket", delete_bucket},
+    {"GET", Target::bucket, "location", "GetBucketLocation", get_bucket_location},
+    {"GET", Target::bucket, "versioning", "GetBucketVersioning", get_bucket_versioning},
+    {"PUT", Target::bucket, "versioning", "PutBucketVersioning", put_bucket_versioning},
+    {"GET", Target::bucket, "tagging", "GetBucketTagging", get_bucket_tagging},
+    {"PUT", Target::bucket, "tagging", "PutBucketTagging", put_bucket_tagging},
+    {"DELETE", Target::bucket, "tagging", "DeleteBucketTagging", put_bucket_tagging},
+    {"GET", Target::bucket, "cors", "GetBucketCors", get_bucket_cors},
+    {"PUT", Target::bucket, "cors", "PutBucketCors", put_bucket_cors},
+    {"DELETE", Target::bucket, "cors", "DeleteBucketCors", put_bucket_cors},
+    {"GET", Target::bucket, "", "ListObjects", list_objects, Route::kMayBeSlow},
+    {"GET", Target::bucket, "versions", "ListObjectVersions", list_object_versions, Route::kMayBeSlow},
+    {"GET", Target::bucket, "uploads", "ListMultipartUploads", list_multipart_uploads, Route::kMayBeSlow},
+    {"POST", Target::bucket, "delete", "DeleteObjects", delete_objects, Route::kMayBeSlow},
+    {"GET", Target::object, "", "GetObject", get_object},
+    {"HEAD", Target::object, "", "HeadObject", get_object},
+    {"PUT", Target::object, "", "PutObject", put_object, Route::kStreamsBody},
+    {"PUT", Target::object, "", "CopyObject", copy_object, Route::kCopies | Route::kMayBeSlow},
+    {"DELETE", Target::object, "", "DeleteObject", delete_one_object},
+    {"GET", Target::object, "tagging", "GetObjectTagging", get_object_tagging},
+    {"PUT", Target::object, "tagging", "PutObjectTagging", put_object_tagging},
+    {"DELETE", Target::object, "tagging", "DeleteObjectTagging", put_object_tagging},
+    {"POST", Target::object, "uploads", "CreateMultipartUpload", create_multipart_upload},
+    {"PUT", Target::object, "uploadId", "UploadPart", upload_part, Route::kStreamsBody},
+    {"PUT", Target::object, "uploadId", "UploadPartCopy", upload_part_copy,
+     Route::kCopies | Route::kMayBeSlow},
+    {"GET", Target::object, "uploadId", "ListParts", list_parts},
+    {"DELETE", Target::object, "uploadId", "AbortMultipartUpload", abort_multipart_upload},
+    {"POST", Target::object, "uploadId", "CompleteMultipartUpload", complete_multipart_upload,
+     Route::kMayBeSlow | Route::kObjectChecksum},
+};
+
+constexpr std::string_view kPlainParameters[] = {"AWSAccessKeyId",    "Expires",      "Signature",
+                                                 "content-md5",       "content-type", "continuation-token",
+                                                 "delimiter",         "key-marker",   "marker",
+                                                 "partNumber",        "prefix",       "start-after",
+                                                 "versionId",         "x-id",         "upload-id-marker",
+                                                 "version-id-marker", "encoding-type"};
+
+// An unknown subresource must not be taken for the object: PUT ?acl would overwrite it.
+std::string subresource_of(const http::Request& request) {
+  std::string out;
+  for (const auto& [name, value] : request.query) {
+    if (name.empty() || lower_case(name).starts_with("x-amz-") || name.starts_with("response-") ||
+        std::ranges::count(kPlainParameters, name) != 0)
+      continue;
+    if (value.empty() || request.method != "GET" || name == "uploadId")
+      out += (out.empty() ? "" : "&") + name;
+  }
+  return out;
+}
+
+}  // namespace
+
+Address address_of(const http::Request& request, const std::vector<std::string>& domains) {
+  const std::string_view header = request.header("host");
+  const std::string host = lower_case(header.substr(0, header.rfind(':')));
+  std::size_t matched = 0;
+  for (const std::string& domain : domains)
+    if (host == domain || host.ends_with("." + domain)) matched = std::max(matched, domain.size());
+  if (matched != 0 && matched < host.size()) {
+    const std::string bucket = host.substr(0, host.size() - matched - 1);
+    return {bucket, request.path.substr(1), "/" + bucket + request.raw_path};
+  }
+  const std::size_t slash = request.path.find('/', 1);
+  if (slash == std::string::npos)
+    return {request.path.substr(1), "", request.path == "/" ? "/" : request.raw_path + "/"};
+  return {request.path.substr(1, slash - 1), request.path.substr(slash + 1), request.raw_path};
+}
+
+Result<const Route*> find_route(const http::Request& request, const Address& address) {
+  const Target target = !address.key.empty()     ? Target::object
+                        : address.bucket.empty() ? Target::service
+                                                 : Target::bucket;
+  const std::string method = request.is_head ? "HEAD" : request.method;
+  const std::string subresource = subresource_of(request);
+  const bool copies = method == "PUT" && request.headers.contains("x-amz-copy-source");
+  for (const Route& route : kRoutes)
+    if (route.method == method && route.target == target && route.subresource == subresource &&
+        route.has(Route::kCopies) == copies)
+      return &route;
+  return not_implemented(method + (subresource.empty() ? " of this resource" : " ?" + subresource));
+}
+
+Result<void> check_supported(const http::Request& request) {
+  constexpr std::string_view kPrefixes[] = {"x-amz-server-side-encryption",
+                                            "x-amz-copy-source-server-side-",
+                                            "x-amz-object-lock-",
+                                            "x-amz-grant-",
+                                            "x-amz-write-offset-bytes",
+                                            "x-amz-website-redirect-location",
+                                            "x-amz-if-match-",
+                                            "x-amz-rename-source"};
+  for (const auto& [name, value] : request.headers) {
+    for (const std::string_view prefix : kPrefixes)
+      if (name.starts_with(prefix)) return not_implemented("the header " + name);
+    if (name == "x-amz-bucket-object-lock-enabled" && lower_case(value) == "true")
+      return not_implemented("object lock");
+    if (name == "x-amz-acl" && !value.empty() && value != "private" && value != "bucket-owner-full-control")
+      return refuse(501, "NotImplemented", "S3 ACLs are not supported; file permissions control access");
+    if (name == "x-amz-storage-class" && !value.empty() && value != "STANDARD")
+      return refuse(400, "InvalidStorageClass", "the only storage class is STANDARD");
+  }
+  return {};
+}
+
+}  // namespace claudefs::access::s3

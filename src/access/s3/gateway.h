@@ -1,0 +1,40 @@
+// The S3 protocol over the client library: an object is a file, and an access key acts as a POSIX user.
+// docs/s3.md, docs/architecture/s3.md
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "access/s3/catalog.h"
+#include "admin/metrics.h"
+#include "http/server.h"
+
+namespace claudefs::access::s3 {
+
+// The gateway limits bodies itself, so that clients get S3 errors.
+inline constexpr http::Limits kHttpLimits{.connections = 4096,
+                                          .body_bytes = UINT64_MAX,
+                                          .io_timeout = std::chrono::seconds(60),
+                                          .min_body_rate = 1_KiB};
+
+class Volumes {
+ public:
+  virtual ~Volumes() = default;
+  // A started client with names=sync, which outlives the gateway. Errors: not_found.
+  virtual Task<Result<client::FileSystem*>> open(std::string name, VolumeId id) = 0;
+};
+
+class Gateway {
+ public:
+  // The host BUCKET.DOMAIN addresses a bucket, for each of `domains`.
+  static std::unique_ptr<Gateway> create(runtime::Env& env, Catalog& catalog, Volumes& volumes,
+                                         std::vector<std::string> domains);
+  virtual ~Gateway() = default;
+  virtual Task<http::Response> handle(http::Request request) = 0;
+  virtual void collect(admin::MetricSet& set) const = 0;
+  // Waits for background work. Call it after all handlers and their streams have ended.
+  virtual Task<void> stop() = 0;
+};
+
+}  // namespace claudefs::access::s3

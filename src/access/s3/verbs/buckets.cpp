@@ -1,0 +1,160 @@
+#include "access/s3/detail/text.h"
+#include "access/s3/detail/uploads.h"
+#include "access/s3/verbs/verbs.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+// False also if the bucket's directory is gone.
+Task<Result<bool>> may_see_bucket(const Call& call, std::string name) {
+  const Result<OpenBucket> bucket = co_await open_bucket(call.context, name, call.access_key).result();
+  if (!bucket && fault_of(bucket.error()).status < 500) co_return false;
+  if (!bucket) co_return fail(bucket.error());
+  const Inode root = co_await bucket->root();
+  const Result<void> allowed = co_await bucket->check_access(root, meta::kMayRead).result();
+  co_await ignoring(allowed, Errc::access_denied);
+  co_return allowed.has_value();
+}
+
+Reply refuse_existing_bucket(const Call& call) {
+  const Result<OpenBucket> bucket =
+      co_await open_bucket(call.context, call.bucket_name, call.access_key).result();
+  // Tools such as rclone create the bucket before they write, and go on only after this answer.
+  if (bucket && co_await bucket->check_access(co_await bucket->root(), meta::kMayExecute).result())
+    co_return refuse(409, "BucketAlreadyOwnedByYou", "the bucket exists, and you have access to it");
+  co_return refuse(409, "BucketAlreadyExists", "another bucket has this name");
+}
+
+// Accepts an empty directory of the caller's, which an interrupted request may have left.
+Task<Result<void>> make_bucket_directory(const Call& call) {
+  const Place& home = call.access_key.new_buckets;
+  const Caller& caller = call.access_key.caller;
+  client::FileSystem& files = *co_await call.context.volumes.open(home.volume, home.volume_id);
+  path::Tree tree(files, (co_await find_place(files, home)).id, {.follow_symlinks = false});
+  Result<Inode> directory = co_await tree.make_directory(call.bucket_name, caller, 0700).result();
+  if (failed_with(directory, Errc::access_denied))
+    co_return access_denied(
+        fmt::format("user {} cannot create directories in {}; use `claudefs s3 bucket add`, "
+                    "or a key with --new-buckets",
+                    call.access_key.user, home.to_string()));
+  if (failed_with(directory, Errc::exists))
+    directory = co_await tree.stat(call.bucket_name, caller, path::Follow::no).result();
+  if (!directory) co_return fail(directory.error());
+  if (directory->type != FileType::directory || directory->size != 0 || directory->uid != caller.uid)
+    co_return refuse(409, "BucketAlreadyExists", fmt::format("{} has a file of this name", home.to_string()));
+  co_return Result<void>();
+}
+
+std::unexpected<Error> bucket_not_empty() {
+  return refuse(409, "BucketNotEmpty", "the bucket still has objects, versions or directories");
+}
+
+Task<Result<void>> remove_private_directories(const OpenBucket& bucket) {
+  const std::optional<Inode> top = co_await bucket.lookup(bucket.tree.root(), kPrivateDirectory);
+  if ((co_await bucket.root()).size > (top ? 1u : 0u)) co_return fail(Errc::not_empty);
+  if (!top) co_return Result<void>();
+  client::FileSystem& files = bucket.files();
+  const std::vector<std::string> uploads = co_await upload_ids(bucket);
+  co_await ignoring(co_await files.remove_directory(top->id, "versions", Caller()).result(), Errc::not_found);
+  for (const std::string& id : uploads) co_await remove_upload(bucket, id);
+  co_await ignoring(co_await files.remove_directory(top->id, "uploads", Caller()).result(), Errc::not_found);
+  co_return co_await files.remove_directory(bucket.tree.root(), kPrivateDirectory, Caller()).result();
+}
+
+}  // namespace
+
+Task<Result<void>> check_bucket_readable(const Call& call) {
+  co_return co_await call.bucket->check_access(co_await call.bucket->root(), meta::kMayExecute).result();
+}
+
+Task<Result<void>> check_bucket_owner(const Call& call) {
+  const u32 uid = call.access_key.caller.uid;
+  if (uid == 0 || uid == (co_await call.bucket->root()).uid) co_return Result<void>();
+  co_return access_denied("only root and the owner of the bucket's directory may do this");
+}
+
+Task<Result<void>> configure_bucket(const Call& call, std::function<void(Bucket&)> change) {
+  co_await check_bucket_owner(call);
+  co_return co_await call.context.catalog.update_bucket(call.bucket_name, std::move(change)).result();
+}
+
+Reply list_buckets(Call& call) {
+  const u64 max_buckets = co_await call.number("max-buckets", UINT64_MAX);
+  const std::string prefix = call.parameter("prefix");
+  std::string last = call.parameter("continuation-token");
+  XmlWriter xml("ListAllMyBucketsResult");
+  add_owner(xml, "Owner", call.access_key.caller.uid);
+  xml.add_if_set("Prefix", prefix).open("Buckets");
+  u64 count = 0;
+  for (const Bucket& bucket : co_await call.context.catalog.list_buckets()) {
+    if (bucket.name <= last || !bucket.name.starts_with(prefix) ||
+        !co_await may_see_bucket(call, bucket.name))
+      continue;
+    if (count++ == max_buckets) co_return xml.close().add("ContinuationToken", last).finish();
+    xml.open("Bucket").add("Name", bucket.name).add("CreationDate", iso_date(bucket.created)).close();
+    last = bucket.name;
+  }
+  co_return xml.finish();
+}
+
+Reply create_bucket(Call& call) {
+  if (const Result<void> valid = check_bucket_name(call.bucket_name); !valid)
+    co_return refuse(400, "InvalidBucketName", valid.error().text);
+  co_await check_key_allows(call.access_key, call.bucket_name);
+  if (!call.document.empty()) co_await parse_xml(call.document, "CreateBucketConfiguration");
+  Catalog& catalog = call.context.catalog;
+  const Catalog::Lock lock = co_await catalog.lock("lifetime of " + call.bucket_name);
+  if (co_await catalog.find_bucket(call.bucket_name)) co_return co_await refuse_existing_bucket(call);
+  Bucket bucket{.name = call.bucket_name, .place = call.access_key.new_buckets, .owns_directory = true};
+  if (bucket.place.volume.empty()) co_return access_denied("this access key cannot create buckets");
+  co_await make_bucket_directory(call);
+  bucket.place.directory += (bucket.place.directory.empty() ? "" : "/") + bucket.name;
+  co_await catalog.add_bucket(std::move(bucket));
+  call.headers.emplace_back("Location", "/" + call.bucket_name);
+  co_return http::Response();
+}
+
+Reply head_bucket(Call& call) {
+  co_await check_bucket_readable(call);
+  co_return http::Response();
+}
+
+Reply delete_bucket(Call& call) {
+  co_await check_bucket_owner(call);
+  const OpenBucket& bucket = *call.bucket;
+  Catalog& catalog = call.context.catalog;
+  const Catalog::Lock lock = co_await catalog.lock("lifetime of " + call.bucket_name);
+  if (!co_await catalog.find_bucket(call.bucket_name)) co_return no_such_bucket();
+  Result<void> removed = co_await remove_private_directories(bucket).result();
+  if (removed && bucket.record.owns_directory) {
+    const InodeId parent = (co_await bucket.root()).parent;
+    removed = co_await bucket.files().remove_directory(parent, call.bucket_name, Caller()).result();
+  }
+  if (failed_with(removed, Errc::not_empty)) co_return bucket_not_empty();
+  co_await std::move(removed);
+  co_await catalog.remove_bucket(call.bucket_name);
+  co_return no_content();
+}
+
+Reply get_bucket_location(Call&) { co_return XmlWriter("LocationConstraint").finish(); }
+
+Reply get_bucket_versioning(Call& call) {
+  co_await check_bucket_readable(call);
+  const Versioning state = call.bucket->record.versioning;
+  XmlWriter xml("VersioningConfiguration");
+  if (state != Versioning::off) xml.add("Status", state == Versioning::enabled ? "Enabled" : "Suspended");
+  co_return xml.finish();
+}
+
+Reply put_bucket_versioning(Call& call) {
+  const XmlElement root = co_await parse_xml(call.document, "VersioningConfiguration");
+  const std::string status = root.text_of("Status");
+  if (root.text_of("MfaDelete") == "Enabled") co_return not_implemented("MFA delete");
+  if (status != "Enabled" && status != "Suspended")
+    co_return malformed_xml("Status must be Enabled or Suspended");
+  const Versioning state = status == "Enabled" ? Versioning::enabled : Versioning::suspended;
+  co_await configure_bucket(call, [state](Bucket& bucket) { bucket.versioning = state; });
+  co_return http::Response();
+}
+
+}  // namespace claudefs::access::s3

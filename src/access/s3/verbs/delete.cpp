@@ -1,0 +1,49 @@
+#include "access/s3/verbs/verbs.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr std::size_t kMaxDeletes = 1000;
+
+void add_delete_result(XmlWriter& xml, const XmlElement& asked, const Result<Deleted>& result) {
+  xml.open(result ? "Deleted" : "Error").add("Key", asked.text_of("Key"));
+  xml.add_if_set("VersionId", asked.text_of("VersionId"));
+  if (!result) {
+    const Fault fault = fault_of(result.error());
+    xml.add("Code", fault.code).add("Message", fault.message);
+  } else if (result->is_delete_marker) {
+    xml.add_flag("DeleteMarker", true).add("DeleteMarkerVersionId", result->version);
+  }
+  xml.close();
+}
+
+}  // namespace
+
+Reply delete_one_object(Call& call) {
+  const Deleted deleted = co_await delete_object(*call.bucket, call.key, call.parameter("versionId"),
+                                                 std::string(call.request.header("if-match")));
+  if (!deleted.version.empty()) call.headers.emplace_back("x-amz-version-id", deleted.version);
+  if (deleted.is_delete_marker) call.headers.emplace_back("x-amz-delete-marker", "true");
+  co_return no_content();
+}
+
+Reply delete_objects(Call& call) {
+  const XmlElement root = co_await parse_xml(call.document, "Delete");
+  const std::vector<const XmlElement*> asked = root.all("Object");
+  if (asked.empty() || asked.size() > kMaxDeletes) co_return malformed_xml("name 1 to 1000 objects");
+  std::vector<Task<Result<Deleted>>> deletes;
+  for (const XmlElement* object : asked) {
+    if (object->find("Size") != nullptr || object->find("LastModifiedTime") != nullptr)
+      co_return not_implemented("a delete that depends on size or time");
+    deletes.push_back(delete_object(*call.bucket, object->text_of("Key"), object->text_of("VersionId"),
+                                    object->text_of("ETag")));
+  }
+  const std::vector<Result<Deleted>> results = co_await run_batched(call.context.env, std::move(deletes));
+  const bool is_quiet = root.text_of("Quiet") == "true";
+  XmlWriter xml("DeleteResult");
+  for (std::size_t i = 0; i < asked.size(); ++i)
+    if (!results[i] || !is_quiet) add_delete_result(xml, *asked[i], results[i]);
+  co_return xml.finish();
+}
+
+}  // namespace claudefs::access::s3

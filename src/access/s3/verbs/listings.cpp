@@ -1,0 +1,265 @@
+#include <algorithm>
+
+#include "access/s3/detail/history.h"
+#include "access/s3/detail/key_walk.h"
+#include "access/s3/detail/text.h"
+#include "access/s3/detail/uploads.h"
+#include "access/s3/verbs/verbs.h"
+
+namespace claudefs::access::s3 {
+namespace {
+
+constexpr u64 kMaxPageKeys = 1000;
+constexpr runtime::Duration kListingRemembered = std::chrono::hours(24);
+
+struct ListRow {
+  std::string key;
+  std::optional<Object> object;  // empty: a common prefix
+  bool is_latest = true;
+};
+
+// What the three listings have in common.
+struct ListQuery {
+  KeyFilter filter;
+  u64 max_keys = 0;
+  bool is_url_encoded = false;
+  std::string marker;
+  bool with_history = false;
+  std::string version_marker;
+  Freshness freshness;
+
+  std::string encoded(std::string_view key) const {
+    return is_url_encoded ? uri_encode(key, true) : std::string(key);
+  }
+  // Tells a request that continues a listing from one that only begins at the same key.
+  std::string cursor(const Call& call, std::string_view last) const {
+    return fmt::format("{} {} {} {} {}", call.access_key.name, call.bucket_name, with_history,
+                       uri_encode(filter.prefix + '\0' + filter.delimiter, true), last);
+  }
+};
+
+struct ListPage {
+  std::vector<ListRow> rows;
+  bool is_truncated = false;
+};
+
+Result<ListQuery> parse_list_query(const Call& call, std::string_view max_parameter) {
+  ListQuery query{.filter = {call.parameter("prefix"), call.parameter("delimiter")}};
+  TRY_ASSIGN(query.max_keys, call.number(max_parameter, kMaxPageKeys));
+  query.max_keys = std::min(query.max_keys, kMaxPageKeys);
+  const std::string encoding = call.parameter("encoding-type");
+  if (!encoding.empty() && encoding != "url") return invalid_argument("encoding-type must be url");
+  query.is_url_encoded = !encoding.empty();
+  query.freshness = {call.context.env.now(), call.context.env.now()};
+  return query;
+}
+
+Task<Result<void>> add_history_rows(const OpenBucket& bucket, const ListQuery& query, const Location& at,
+                                    std::vector<ListRow>& rows) {
+  const std::optional<Object> current = rows.empty() ? std::nullopt : rows.front().object;
+  const History history = co_await History::load(bucket, at, current);
+  const std::vector<ArchivedVersion>& versions = history.versions();
+  auto next = versions.begin();
+  // If the marker's version has been deleted since, all that remain are listed.
+  if (at.key == query.marker) {
+    const auto marked = std::ranges::find(versions, query.version_marker, &ArchivedVersion::id);
+    if (marked != versions.end()) next = marked + 1;
+    if (marked != versions.end() || (current && current->version() == query.version_marker)) rows.clear();
+  }
+  for (; next != versions.end() && rows.size() <= query.max_keys; ++next) {
+    const bool is_latest = !current && next == versions.begin() && next->is_delete_marker;
+    rows.push_back({at.key, co_await history.load_version(*next), is_latest});
+  }
+  co_return Result<void>();
+}
+
+Task<Result<std::vector<ListRow>>> try_rows_of(const OpenBucket& bucket, const ListQuery& query,
+                                               std::string key) {
+  std::vector<ListRow> rows;
+  const Location at = co_await locate(bucket, key);
+  if (std::optional<Object> current = co_await current_object(bucket, at))
+    rows.push_back({key, std::move(current)});
+  if (query.with_history) co_await add_history_rows(bucket, query, at, rows);
+  for (ListRow& row : rows) {
+    const Result<void> readable = co_await bucket.check_access(row.object->inode, meta::kMayRead).result();
+    // An MD5 would tell about content that the caller cannot read.
+    if (!readable) row.object->record.content.etag = synthetic_etag(row.object->inode);
+  }
+  co_return rows;
+}
+
+Task<Result<std::vector<ListRow>>> rows_of(const OpenBucket& bucket, const ListQuery& query,
+                                           ListedKey listed) {
+  if (listed.is_prefix) co_return std::vector<ListRow>(1, ListRow{listed.key});
+  for (int attempt = 1;; ++attempt) {
+    Result<std::vector<ListRow>> rows = co_await try_rows_of(bucket, query, listed.key).result();
+    if (failed_with(rows, Errc::access_denied)) co_return std::vector<ListRow>();
+    if (!failed_with(rows, Errc::stale) || attempt == 8) co_return rows;
+  }
+}
+
+Task<Result<ListPage>> read_page(const Call& call, ListQuery query) {
+  Context& context = call.context;
+  if (const runtime::Instant* began = context.listings.find(query.cursor(call, query.marker));
+      began != nullptr && !call.request.query.contains("list-type") &&
+      context.env.now() - *began < kListingRemembered)
+    query.freshness.listing = *began;
+  const bool inside_key = !query.version_marker.empty() && !query.filter.common_prefix_of(query.marker);
+  std::string lowest = inside_key ? query.marker : query.filter.successor(query.marker);
+  ListPage page;
+  for (bool more = true; more && page.rows.size() <= query.max_keys;) {
+    // Any key may have a page of versions, so these come in small batches.
+    const std::size_t count =
+        std::clamp<u64>(query.max_keys + 1 - page.rows.size(), 4, query.with_history ? 32 : kMaxPageKeys + 1);
+    const std::vector<ListedKey> keys =
+        co_await walk_keys(*call.bucket, query.filter, query.freshness, lowest, count, query.with_history);
+    std::vector<Task<Result<std::vector<ListRow>>>> lookups;
+    for (const ListedKey& key : keys) lookups.push_back(rows_of(*call.bucket, query, key));
+    for (auto& found : co_await run_batched(context.env, std::move(lookups)))
+      for (ListRow& row : co_await std::move(found)) page.rows.push_back(std::move(row));
+    more = keys.size() == count;
+    if (more) lowest = query.filter.successor(keys.back().key);
+  }
+  page.is_truncated = query.max_keys != 0 && page.rows.size() > query.max_keys;
+  page.rows.resize(std::min<u64>(page.rows.size(), query.max_keys));
+  context.listings.erase(query.cursor(call, query.marker));
+  if (page.is_truncated && !call.request.query.contains("list-type")) {
+    const std::string cursor = query.cursor(call, page.rows.back().key);
+    context.listings.put(cursor, query.freshness.listing, cursor.size() + 128);
+  }
+  co_return page;
+}
+
+// A token is the last key, and the time when the listing began, which any gateway can use.
+std::string continuation_token(runtime::Env& env, const ListQuery& query, const std::string& last) {
+  return fmt::format("{}.{}", env.wall_now().ns - (env.now() - query.freshness.listing).count(),
+                     to_hex(last));
+}
+
+Result<void> apply_continuation_token(runtime::Env& env, std::string_view token, ListQuery& query) {
+  const std::vector<std::string_view> parts = split(token, '.');
+  const std::optional<u64> began = parse_number(parts.front());
+  const std::optional<std::string> last = from_hex(parts.back());
+  if (parts.size() != 2 || !began || *began > INT64_MAX || !last)
+    return invalid_argument("the continuation token is not one that a listing returned");
+  query.marker = *last;
+  const runtime::Duration age(env.wall_now().ns - static_cast<i64>(*began));
+  if (age > runtime::Duration(0)) query.freshness.listing = env.now() - age;
+  return {};
+}
+
+void add_rows(XmlWriter& xml, const ListQuery& query, const ListPage& page, bool with_owner) {
+  xml.add("MaxKeys", query.max_keys).add_if_set("Delimiter", query.encoded(query.filter.delimiter));
+  xml.add_flag("IsTruncated", page.is_truncated)
+      .add_if_set("EncodingType", query.is_url_encoded ? "url" : "");
+  for (const ListRow& row : page.rows) {
+    if (!row.object) continue;
+    const Object& object = *row.object;
+    xml.open(!query.with_history ? "Contents" : object.is_delete_marker ? "DeleteMarker" : "Version");
+    xml.add("Key", query.encoded(row.key));
+    if (query.with_history) xml.add("VersionId", object.version()).add_flag("IsLatest", row.is_latest);
+    xml.add("LastModified", iso_date(object.inode.modified.seconds));
+    if (!object.is_delete_marker)
+      xml.add("ETag", quoted(object.record.content.etag))
+          .add("Size", object.size())
+          .add("StorageClass", "STANDARD");
+    if (with_owner) add_owner(xml, "Owner", object.inode.uid);
+    xml.close();
+  }
+  for (const ListRow& row : page.rows)
+    if (!row.object) xml.open("CommonPrefixes").add("Prefix", query.encoded(row.key)).close();
+}
+
+Reply list_objects_v2(const Call& call, ListQuery query) {
+  const std::string token = call.parameter("continuation-token");
+  query.marker = call.parameter("start-after");
+  XmlWriter xml("ListBucketResult");
+  xml.add("Name", call.bucket_name).add("Prefix", query.encoded(query.filter.prefix));
+  xml.add_if_set("StartAfter", query.encoded(query.marker));
+  if (call.request.query.contains("continuation-token")) xml.add("ContinuationToken", token);
+  if (!token.empty()) co_await apply_continuation_token(call.context.env, token, query);
+  const ListPage page = co_await read_page(call, query);
+  if (page.is_truncated)
+    xml.add("NextContinuationToken", continuation_token(call.context.env, query, page.rows.back().key));
+  add_rows(xml.add("KeyCount", page.rows.size()), query, page, call.parameter("fetch-owner") == "true");
+  co_return xml.finish();
+}
+
+// Those that the caller may see, by key and then by age.
+Task<Result<std::vector<Upload>>> find_uploads(const OpenBucket& bucket, std::string prefix) {
+  std::vector<Task<Result<std::optional<Upload>>>> lookups;
+  for (const std::string& id : co_await upload_ids(bucket)) lookups.push_back(find_upload(bucket, id));
+  std::vector<Upload> uploads;
+  for (auto& found : co_await run_batched(bucket.context.env, std::move(lookups))) {
+    std::optional<Upload> upload = co_await std::move(found);
+    if (upload && upload->record.key.starts_with(prefix)) uploads.push_back(std::move(*upload));
+  }
+  std::ranges::sort(uploads, {}, [](const Upload& upload) { return std::tie(upload.record.key, upload.id); });
+  co_return uploads;
+}
+
+}  // namespace
+
+Reply list_objects(Call& call) {
+  ListQuery query = co_await parse_list_query(call, "max-keys");
+  if (call.parameter("list-type") == "2") co_return co_await list_objects_v2(call, std::move(query));
+  query.marker = call.parameter("marker");
+  const ListPage page = co_await read_page(call, query);
+  XmlWriter xml("ListBucketResult");
+  xml.add("Name", call.bucket_name).add("Prefix", query.filter.prefix);  // S3 does not encode it here
+  xml.add("Marker", query.encoded(query.marker));
+  if (page.is_truncated) xml.add("NextMarker", query.encoded(page.rows.back().key));
+  add_rows(xml, query, page, true);
+  co_return xml.finish();
+}
+
+Reply list_object_versions(Call& call) {
+  ListQuery query = co_await parse_list_query(call, "max-keys");
+  query.with_history = true;
+  query.marker = call.parameter("key-marker");
+  query.version_marker = call.parameter("version-id-marker");
+  const ListPage page = co_await read_page(call, query);
+  XmlWriter xml("ListVersionsResult");
+  xml.add("Name", call.bucket_name).add("Prefix", query.encoded(query.filter.prefix));
+  xml.add("KeyMarker", query.encoded(query.marker)).add("VersionIdMarker", query.version_marker);
+  if (page.is_truncated) {
+    const ListRow& last = page.rows.back();
+    xml.add("NextKeyMarker", query.encoded(last.key));
+    if (last.object) xml.add("NextVersionIdMarker", last.object->version());
+  }
+  add_rows(xml, query, page, true);
+  co_return xml.finish();
+}
+
+Reply list_multipart_uploads(Call& call) {
+  co_await check_bucket_readable(call);
+  const ListQuery query = co_await parse_list_query(call, "max-uploads");
+  std::string last_key = call.parameter("key-marker"), last_id = call.parameter("upload-id-marker");
+  XmlWriter xml("ListMultipartUploadsResult");
+  xml.add("Bucket", call.bucket_name)
+      .add("KeyMarker", query.encoded(last_key))
+      .add("UploadIdMarker", last_id);
+  xml.add("Prefix", query.encoded(query.filter.prefix)).add("MaxUploads", query.max_keys);
+  xml.add_if_set("Delimiter", query.encoded(query.filter.delimiter));
+  xml.add_if_set("EncodingType", query.is_url_encoded ? "url" : "");
+  u64 count = 0;
+  for (const Upload& upload : co_await find_uploads(*call.bucket, query.filter.prefix)) {
+    const std::optional<std::string> common = query.filter.common_prefix_of(upload.record.key);
+    const std::string key = common.value_or(upload.record.key);
+    if (key < last_key || (key == last_key && (common || last_id.empty() || upload.id <= last_id))) continue;
+    if (++count > query.max_keys) break;
+    last_key = key;
+    last_id = common ? "" : upload.id;
+    if (common) {
+      xml.open("CommonPrefixes").add("Prefix", query.encoded(key)).close();
+      continue;
+    }
+    xml.open("Upload").add("Key", query.encoded(key)).add("UploadId", upload.id);
+    for (const char* role : {"Initiator", "Owner"}) add_owner(xml, role, upload.directory.uid);
+    xml.add("StorageClass", "STANDARD").add("Initiated", iso_date(upload.directory.born.seconds)).close();
+  }
+  xml.add("NextKeyMarker", query.encoded(last_key)).add("NextUploadIdMarker", last_id);
+  co_return xml.add_flag("IsTruncated", query.max_keys != 0 && count > query.max_keys).finish();
+}
+
+}  // namespace claudefs::access::s3

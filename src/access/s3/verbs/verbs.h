@@ -1,0 +1,88 @@
+// The S3 operations. detail/routes.cpp maps requests to them.
+#pragma once
+
+#include "access/s3/detail/changes.h"
+#include "access/s3/detail/metadata.h"
+#include "access/s3/detail/payload.h"
+
+namespace claudefs::access::s3 {
+
+inline constexpr u64 kMaxPutBytes = 5_GiB;  // of an object or part in one request
+
+// An authenticated request.
+struct Call {
+  Context& context;
+  http::Request request;
+  std::string bucket_name, key;
+  AccessKey access_key;
+  ChunkSigner signer;
+  std::optional<OpenBucket> bucket;
+  std::string document;  // the body, unless the operation streams it
+  Headers headers;       // for the response, also if it is an error
+
+  std::string parameter(std::string_view name) const { return std::string(request.parameter(name)); }
+  // The parameter, or `otherwise` if it is missing or empty. Errors: InvalidArgument.
+  Result<u64> number(std::string_view name, u64 otherwise) const;
+  void add_version_header(const Object& object);
+};
+using Reply = Task<Result<http::Response>>;
+inline http::Response no_content() { return {.status = 204}; }
+
+// buckets.cpp
+Reply list_buckets(Call& call);
+Reply create_bucket(Call& call);
+Reply head_bucket(Call& call);
+Reply delete_bucket(Call& call);
+Reply get_bucket_location(Call& call);
+Reply get_bucket_versioning(Call& call);
+Reply put_bucket_versioning(Call& call);
+Task<Result<void>> check_bucket_readable(const Call& call);
+Task<Result<void>> check_bucket_owner(const Call& call);
+Task<Result<void>> configure_bucket(const Call& call, std::function<void(Bucket&)> change);
+
+// cors.cpp
+Reply get_bucket_cors(Call& call);
+Reply put_bucket_cors(Call& call);  // and DELETE
+// For any request, before it is authenticated. Fails for a preflight request that no rule allows.
+Task<Result<Headers>> cors_headers(const Call& call);
+
+// tagging.cpp; PUT and DELETE share a function
+Reply get_bucket_tagging(Call& call);
+Reply put_bucket_tagging(Call& call);
+Reply get_object_tagging(Call& call);
+Reply put_object_tagging(Call& call);
+
+// listings.cpp
+Reply list_objects(Call& call);
+Reply list_object_versions(Call& call);
+Reply list_multipart_uploads(Call& call);
+
+// get_object.cpp
+Reply get_object(Call& call);
+// An empty version is the latest. Checks the right to read. Errors: NoSuchKey, NoSuchVersion, and
+// MethodNotAllowed for a delete marker, about which `headers` then tell.
+Task<Result<Object>> find_readable(const OpenBucket& bucket, std::string key, std::string version,
+                                   Headers& headers);
+
+// put_object.cpp
+Reply put_object(Call& call);
+Reply upload_part(Call& call);
+Result<u64> part_number_of(const Call& call);
+
+// copy.cpp
+Reply copy_object(Call& call);
+Reply upload_part_copy(Call& call);
+// Within one volume. Moves no bytes.
+Task<Result<void>> clone_content(FilePtr from, ByteRange range, FilePtr to, u64 offset);
+
+// delete.cpp
+Reply delete_one_object(Call& call);
+Reply delete_objects(Call& call);
+
+// multipart.cpp
+Reply create_multipart_upload(Call& call);
+Reply list_parts(Call& call);
+Reply abort_multipart_upload(Call& call);
+Reply complete_multipart_upload(Call& call);
+
+}  // namespace claudefs::access::s3

@@ -1,0 +1,277 @@
+// `claudefs s3 bucket` and `claudefs s3 key`. docs/s3.md
+#include <pwd.h>
+
+#include <charconv>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "access/s3/catalog.h"
+#include "app/admin_access.h"
+#include "app/commands/s3.h"
+#include "app/text.h"
+#include "base/log.h"
+#include "runtime/kerberos.h"
+
+namespace claudefs::app {
+namespace {
+
+using access::s3::AccessKey;
+using access::s3::Bucket;
+using access::s3::Catalog;
+
+struct S3Flags {
+  std::string cluster = kClusterFile;
+  std::string name, place, user;
+  std::string new_buckets = meta::kDefaultVolumeName;
+  std::vector<std::string> buckets;
+  bool read_only = false;
+  bool json = false;
+};
+
+using CatalogWork = std::function<runtime::Task<Result<void>>(Catalog&)>;
+
+runtime::Task<Result<void>> with_catalog(runtime::Env& env, client::FileSystem& files, std::string secret,
+                                         CatalogWork work) {
+  Catalog catalog(env, files, std::move(secret));
+  Result<void> outcome = co_await catalog.start().result();
+  if (outcome) outcome = co_await work(catalog).result();
+  co_await catalog.stop();
+  co_return outcome;
+}
+
+Result<void> run_on_catalog(const S3Flags& flags, const CatalogWork& work) {
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.cluster));
+  return run_on_files(flags.cluster, {.volume = access::s3::kCatalogVolume, .names = client::NameSync::sync},
+                      [&](runtime::Env& env, client::FileSystem& files) {
+                        return with_catalog(env, files, spec.secret, work);
+                      });
+}
+
+runtime::Task<Result<void>> create_catalog_volume(runtime::Env&, client::FileSystem& files) {
+  for (const meta::Volume& volume : co_await files.list_volumes())
+    if (volume.name == access::s3::kCatalogVolume && volume.state == meta::VolumeState::active)
+      co_return Result<void>();
+  const meta::PolicyChange policy{.trash_hours = 0};  // a removed key must not be restorable
+  const Result<meta::Volume> made = co_await files.create_volume(access::s3::kCatalogVolume, policy).result();
+  if (!made && made.error().code != Errc::exists) co_return fail(made.error());
+  co_return Result<void>();
+}
+
+// NAME, UID or UID:GID
+Result<client::Caller> parse_s3_user(const std::string& text) {
+  const auto number = [](std::string_view digits) -> std::optional<u32> {
+    u32 value = 0;
+    const auto [end, error] = std::from_chars(digits.begin(), digits.end(), value);
+    return error == std::errc() && end == digits.end() ? std::optional(value) : std::nullopt;
+  };
+  const std::size_t colon = text.find(':');
+  const std::optional<u32> uid = number(text.substr(0, colon)), gid = number(text.substr(colon + 1));
+  const passwd* const entry = uid && colon == text.npos ? ::getpwuid(*uid) : nullptr;
+  if (uid && gid && entry == nullptr) return client::Caller{*uid, *gid, {}};
+  TRY_ASSIGN(const auto user,
+             runtime::system_kerberos("")->find_user(entry != nullptr ? entry->pw_name : text));
+  if (!user)
+    return fail(Errc::not_found, fmt::format("this machine has no user {}: give UID:GID instead", text));
+  return client::Caller{user->uid, user->gid, user->groups};
+}
+
+runtime::Task<Result<void>> prepare_s3_directory(client::FileSystem& files, access::s3::Place* place,
+                                                 std::optional<client::Caller> owner) {
+  place->volume_id = files.volume().id;
+  access::path::Tree tree(files, files.volume().root, {.follow_symlinks = false});
+  const bool is_new = !co_await tree.stat(place->directory, {}).result();
+  const Result<client::Inode> made = co_await tree.make_directories(place->directory, {}).result();
+  if (!made) co_return fail(made.error().code, fmt::format("{}: {}", place->to_string(), made.error().text));
+  if (is_new) fmt::print(stderr, "Created the directory {}.\n", place->to_string());
+  if (owner && !is_new && made->uid != owner->uid)
+    co_return fail(Errc::exists,
+                   fmt::format("{} exists and belongs to user {}: leave out --owner, or chown it",
+                               place->to_string(), made->uid));
+  if (owner && is_new) {
+    const client::AttributeChange change{.mode = 0700, .uid = owner->uid, .gid = owner->gid};
+    co_await files.set_attributes(made->id, change);
+  }
+  co_return Result<void>();
+}
+
+// VOLUME[/DIRECTORY]. Creates the directory if it is missing.
+Result<access::s3::Place> prepare_s3_place(const S3Flags& flags, const std::string& text,
+                                           const std::optional<client::Caller>& owner) {
+  access::s3::Place place;
+  for (const std::string& name : CLI::detail::split(text, '/')) {
+    if (name == "." || name == ".." || name.starts_with(".claudefs-"))
+      return fail(Errc::invalid_argument, fmt::format("{}: the path cannot contain {}", text, name));
+    std::string& part = place.volume.empty() ? place.volume : place.directory;
+    part += (part.empty() || name.empty() ? "" : "/") + name;
+  }
+  if (place.volume.empty() || place.volume == access::s3::kCatalogVolume)
+    return fail(Errc::invalid_argument, "give VOLUME or VOLUME/DIRECTORY, in a volume of your own");
+  TRY(run_on_files(
+      flags.cluster, {.volume = place.volume, .names = client::NameSync::sync},
+      [&](runtime::Env&, client::FileSystem& files) { return prepare_s3_directory(files, &place, owner); }));
+  return place;
+}
+
+void print_s3_json(const nlohmann::json& value) {
+  fmt::print("{}\n", value.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
+}
+
+nlohmann::json json_of_bucket(const Bucket& bucket) {
+  constexpr std::array kStates = {"off", "enabled", "suspended"};
+  return {{"name", bucket.name},
+          {"volume", bucket.place.volume},
+          {"directory", bucket.place.directory},
+          {"versioning", kStates.at(static_cast<std::size_t>(bucket.versioning))}};
+}
+
+nlohmann::json json_of_key(const AccessKey& key) {
+  return {{"access_key", key.name},      {"user", key.user},
+          {"uid", key.caller.uid},       {"gid", key.caller.gid},
+          {"groups", key.caller.groups}, {"read_only", key.read_only},
+          {"buckets", key.buckets},      {"new_buckets", key.new_buckets.to_string()},
+          {"created", key.created}};
+}
+
+runtime::Task<Result<void>> refuse_taken_bucket(Catalog& catalog, std::string name) {
+  const std::optional<Bucket> found = co_await catalog.find_bucket(name);
+  if (!found) co_return Result<void>();
+  co_return fail(Errc::exists,
+                 fmt::format("the bucket {} exists, at {}: remove it first, or choose another name", name,
+                             found->place.to_string()));
+}
+
+Result<void> add_s3_bucket(const S3Flags& flags) {
+  TRY(access::s3::check_bucket_name(flags.name));
+  std::optional<client::Caller> owner;
+  if (!flags.user.empty()) {
+    TRY_ASSIGN(owner, parse_s3_user(flags.user));
+  }
+  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return refuse_taken_bucket(catalog, flags.name); }));
+  Bucket bucket{.name = flags.name};
+  TRY_ASSIGN(bucket.place, prepare_s3_place(flags, flags.place, owner));
+  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return catalog.add_bucket(bucket); }));
+  if (flags.json)
+    print_s3_json(json_of_bucket(bucket));
+  else
+    fmt::print("s3://{} is {}\n", bucket.name, bucket.place.to_string());
+  return {};
+}
+
+runtime::Task<Result<void>> print_s3_buckets(Catalog& catalog, bool json) {
+  nlohmann::json all = nlohmann::json::array();
+  std::vector<std::vector<std::string>> rows = {{"BUCKET", "DIRECTORY", "VERSIONING"}};
+  for (const Bucket& bucket : co_await catalog.list_buckets()) {
+    all.push_back(json_of_bucket(bucket));
+    rows.push_back({bucket.name, bucket.place.to_string(), all.back()["versioning"].get<std::string>()});
+  }
+  if (json)
+    print_s3_json(all);
+  else
+    fmt::print("{}", all.empty() ? "There is no bucket. `claudefs s3 bucket add NAME VOLUME` adds one.\n"
+                                 : format_table(rows));
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> print_new_s3_key(Catalog& catalog, AccessKey wanted, bool json) {
+  const AccessKey key = co_await catalog.add_key(std::move(wanted));
+  nlohmann::json out = json_of_key(key);
+  out["secret_key"] = key.secret;
+  if (json)
+    print_s3_json(out);
+  else
+    fmt::print("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}\n", key.name, key.secret);
+  co_return Result<void>();
+}
+
+Result<void> create_s3_key(const S3Flags& flags) {
+  AccessKey key{.user = flags.user, .read_only = flags.read_only, .buckets = flags.buckets};
+  TRY_ASSIGN(key.caller, parse_s3_user(flags.user));
+  for (const std::string& bucket : key.buckets) TRY(access::s3::check_bucket_name(bucket));
+  if (flags.new_buckets != "off") {
+    TRY_ASSIGN(key.new_buckets, prepare_s3_place(flags, flags.new_buckets, std::nullopt));
+  }
+  return run_on_catalog(flags, [&](Catalog& catalog) { return print_new_s3_key(catalog, key, flags.json); });
+}
+
+runtime::Task<Result<void>> print_s3_keys(Catalog& catalog, bool json) {
+  nlohmann::json all = nlohmann::json::array();
+  std::vector<std::vector<std::string>> rows = {{"ACCESS KEY", "USER", "UID", "ACCESS", "BUCKETS"}};
+  for (const AccessKey& key : co_await catalog.list_keys()) {
+    all.push_back(json_of_key(key));
+    rows.push_back({key.name, key.user, std::to_string(key.caller.uid),
+                    key.read_only ? "read" : "read, write",
+                    key.buckets.empty() ? "all" : fmt::format("{}", fmt::join(key.buckets, ", "))});
+  }
+  if (json)
+    print_s3_json(all);
+  else
+    fmt::print("{}", all.empty()
+                         ? "There is no access key. `claudefs s3 key create --user USER` creates one.\n"
+                         : format_table(rows));
+  co_return Result<void>();
+}
+
+Result<void> remove_s3_record(const S3Flags& flags, std::string_view kind) {
+  const Result<void> removed = run_on_catalog(flags, [&](Catalog& catalog) {
+    return kind == "key" ? catalog.remove_key(flags.name) : catalog.remove_bucket(flags.name);
+  });
+  if (removed || removed.error().code != Errc::not_found) return removed;
+  return fail(Errc::not_found,
+              fmt::format("there is no {0} {1}: `claudefs s3 {0} list` shows them", kind, flags.name));
+}
+
+}  // namespace
+
+Result<void> prepare_s3_catalog(const std::string& cluster_file) {
+  TRY(load_admin_file(cluster_file));
+  return run_on_files(cluster_file, {.volume = ""}, create_catalog_volume);
+}
+
+void add_s3_catalog_commands(Cli& cli, CLI::App* group) {
+  const auto flags = std::make_shared<S3Flags>();
+  const auto add_verb = [&](CLI::App* noun, const char* name, const char* help,
+                            Result<void> (*run)(const S3Flags&)) {
+    CLI::App* verb = noun->add_subcommand(name, help);
+    verb->final_callback([&cli, flags, run] {
+      cli.run = [flags, run]() -> Result<void> {
+        TRY(prepare_s3_catalog(flags->cluster));
+        return run(*flags);
+      };
+    });
+    add_option(verb, "cluster", flags->cluster, "the cluster's file")->capture_default_str();
+    if (std::string_view(name) != "remove") verb->add_flag("--json", flags->json, "for scripts");
+    return verb;
+  };
+
+  CLI::App* bucket = group->add_subcommand("bucket", "which directories are buckets")->require_subcommand(1);
+  CLI::App* verb = add_verb(bucket, "add", "serve a volume or a directory as a bucket", add_s3_bucket);
+  verb->add_option("name", flags->name, "the bucket's name")->required();
+  verb->add_option("place", flags->place, "VOLUME or VOLUME/DIRECTORY; a missing directory is created")
+      ->required();
+  verb->add_option("--owner", flags->user, "make a new directory private to this user: NAME, UID or UID:GID");
+  add_verb(bucket, "list", "show the buckets", [](const S3Flags& given) {
+    return run_on_catalog(given, [&](Catalog& catalog) { return print_s3_buckets(catalog, given.json); });
+  });
+  verb = add_verb(bucket, "remove", "stop serving a bucket; its files stay",
+                  [](const S3Flags& given) { return remove_s3_record(given, "bucket"); });
+  verb->add_option("name", flags->name, "the bucket's name")->required();
+
+  CLI::App* key =
+      group->add_subcommand("key", "access keys, which act as POSIX users")->require_subcommand(1);
+  verb = add_verb(key, "create", "create an access key, and print its secret once", create_s3_key);
+  verb->add_option("--user", flags->user, "whom it acts as: NAME, UID or UID:GID")->required();
+  verb->add_option("--bucket", flags->buckets, "restrict it to this bucket; repeatable");
+  verb->add_flag("--read-only", flags->read_only, "forbid all changes");
+  verb->add_option("--new-buckets", flags->new_buckets,
+                   "VOLUME[/DIRECTORY] for buckets that it creates, if the user may write there; or off")
+      ->capture_default_str();
+  add_verb(key, "list", "show the access keys, without secrets", [](const S3Flags& given) {
+    return run_on_catalog(given, [&](Catalog& catalog) { return print_s3_keys(catalog, given.json); });
+  });
+  verb = add_verb(key, "remove", "revoke an access key, at once and on all gateways",
+                  [](const S3Flags& given) { return remove_s3_record(given, "key"); });
+  verb->add_option("access-key", flags->name, "the access key")->required();
+}
+
+}  // namespace claudefs::app
