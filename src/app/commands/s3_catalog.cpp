@@ -221,6 +221,30 @@ Result<void> remove_s3_record(const S3Flags& flags, std::string_view kind) {
               fmt::format("there is no {0} {1}: `claudefs s3 {0} list` shows them", kind, flags.name));
 }
 
+Result<void> remove_s3_bucket(const S3Flags& flags) { return remove_s3_record(flags, "bucket"); }
+Result<void> remove_s3_key(const S3Flags& flags) { return remove_s3_record(flags, "key"); }
+
+Result<void> list_s3_buckets(const S3Flags& flags) {
+  return run_on_catalog(flags, [&](Catalog& catalog) { return print_s3_buckets(catalog, flags.json); });
+}
+
+Result<void> list_s3_keys(const S3Flags& flags) {
+  return run_on_catalog(flags, [&](Catalog& catalog) { return print_s3_keys(catalog, flags.json); });
+}
+
+CLI::App* add_s3_verb(Cli& cli, CLI::App* noun, const std::shared_ptr<S3Flags>& flags, const char* name,
+                      const char* help, Result<void> (*run)(const S3Flags&)) {
+  CLI::App* verb = noun->add_subcommand(name, help);
+  verb->final_callback([&cli, flags, run] {
+    cli.run = [flags, run]() -> Result<void> {
+      TRY(prepare_s3_catalog(flags->cluster));
+      return run(*flags);
+    };
+  });
+  add_option(verb, "cluster", flags->cluster, "the cluster's file")->capture_default_str();
+  return verb;
+}
+
 }  // namespace
 
 Result<void> prepare_s3_catalog(const std::string& cluster_file) {
@@ -230,47 +254,35 @@ Result<void> prepare_s3_catalog(const std::string& cluster_file) {
 
 void add_s3_catalog_commands(Cli& cli, CLI::App* group) {
   const auto flags = std::make_shared<S3Flags>();
-  const auto add_verb = [&](CLI::App* noun, const char* name, const char* help,
-                            Result<void> (*run)(const S3Flags&)) {
-    CLI::App* verb = noun->add_subcommand(name, help);
-    verb->final_callback([&cli, flags, run] {
-      cli.run = [flags, run]() -> Result<void> {
-        TRY(prepare_s3_catalog(flags->cluster));
-        return run(*flags);
-      };
-    });
-    add_option(verb, "cluster", flags->cluster, "the cluster's file")->capture_default_str();
-    if (std::string_view(name) != "remove") verb->add_flag("--json", flags->json, "for scripts");
-    return verb;
-  };
-
-  CLI::App* bucket = group->add_subcommand("bucket", "which directories are buckets")->require_subcommand(1);
-  CLI::App* verb = add_verb(bucket, "add", "serve a volume or a directory as a bucket", add_s3_bucket);
+  CLI::App* bucket = group->add_subcommand("bucket", "which directories are buckets");
+  bucket->require_subcommand(1);
+  CLI::App* verb =
+      add_s3_verb(cli, bucket, flags, "add", "serve a volume or a directory as a bucket", add_s3_bucket);
   verb->add_option("name", flags->name, "the bucket's name")->required();
   verb->add_option("place", flags->place, "VOLUME or VOLUME/DIRECTORY; a missing directory is created")
       ->required();
   verb->add_option("--owner", flags->user, "make a new directory private to this user: NAME, UID or UID:GID");
-  add_verb(bucket, "list", "show the buckets", [](const S3Flags& given) {
-    return run_on_catalog(given, [&](Catalog& catalog) { return print_s3_buckets(catalog, given.json); });
-  });
-  verb = add_verb(bucket, "remove", "stop serving a bucket; its files stay",
-                  [](const S3Flags& given) { return remove_s3_record(given, "bucket"); });
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb = add_s3_verb(cli, bucket, flags, "list", "show the buckets", list_s3_buckets);
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb = add_s3_verb(cli, bucket, flags, "remove", "stop serving a bucket; its files stay", remove_s3_bucket);
   verb->add_option("name", flags->name, "the bucket's name")->required();
 
-  CLI::App* key =
-      group->add_subcommand("key", "access keys, which act as POSIX users")->require_subcommand(1);
-  verb = add_verb(key, "create", "create an access key, and print its secret once", create_s3_key);
+  CLI::App* key = group->add_subcommand("key", "access keys, which act as POSIX users");
+  key->require_subcommand(1);
+  verb = add_s3_verb(cli, key, flags, "create", "create an access key, and print its secret once",
+                     create_s3_key);
   verb->add_option("--user", flags->user, "whom it acts as: NAME, UID or UID:GID")->required();
   verb->add_option("--bucket", flags->buckets, "restrict it to this bucket; repeatable");
   verb->add_flag("--read-only", flags->read_only, "forbid all changes");
   verb->add_option("--new-buckets", flags->new_buckets,
                    "VOLUME[/DIRECTORY] for buckets that it creates, if the user may write there; or off")
       ->capture_default_str();
-  add_verb(key, "list", "show the access keys, without secrets", [](const S3Flags& given) {
-    return run_on_catalog(given, [&](Catalog& catalog) { return print_s3_keys(catalog, given.json); });
-  });
-  verb = add_verb(key, "remove", "revoke an access key, at once and on all gateways",
-                  [](const S3Flags& given) { return remove_s3_record(given, "key"); });
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb = add_s3_verb(cli, key, flags, "list", "show the access keys, without secrets", list_s3_keys);
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb = add_s3_verb(cli, key, flags, "remove", "revoke an access key, at once and on all gateways",
+                     remove_s3_key);
   verb->add_option("access-key", flags->name, "the access key")->required();
 }
 

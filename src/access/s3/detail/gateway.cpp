@@ -72,6 +72,21 @@ Task<Result<Buffer>> next_of_slow_response(ExchangePtr exchange, bool is_first) 
   co_return body.slice(std::min(body.size(), kXmlDeclaration.size()));
 }
 
+void log_request(const Exchange& exchange, const char* operation, unsigned status, const std::string& error) {
+  const bool is_server_error = status >= 500 && status != 501;
+  if (!is_server_error && !log::enabled(log::Level::debug)) return;
+  const Call& call = exchange.call;
+  const std::initializer_list<log::Field> fields = {
+      log::kv("id", exchange.id),         log::kv("operation", operation),
+      log::kv("status", status),          log::kv("bucket", call.bucket_name),
+      log::kv("key", call.key),           log::kv("user", call.access_key.user),
+      log::kv("peer", call.request.peer), log::kv("error", error)};
+  if (is_server_error)
+    log::warn("s3", "a request got a server error", fields);
+  else
+    log::debug("s3", "request", fields);
+}
+
 class GatewayImpl final : public Gateway {
  public:
   GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, std::vector<std::string> domains)
@@ -111,8 +126,9 @@ class GatewayImpl final : public Gateway {
       counter("claudefs_s3_requests_total", "S3 requests, by operation and HTTP status.", count,
               {{"operation", kind.first}, {"status", std::to_string(kind.second)}});
     for (const auto& [operation, latencies] : latencies_)
-      set.histogram("claudefs_s3_request_seconds", "Time until the response to an S3 request begins.",
-                    latencies, {{"operation", operation}});
+      set.histogram("claudefs_s3_request_duration_seconds",
+                    "Time until the response to an S3 request begins.", latencies,
+                    {{"operation", operation}});
     counter("claudefs_s3_received_bytes_total", "Bytes of objects uploaded.", context_.received_bytes);
     counter("claudefs_s3_sent_bytes_total", "Bytes of objects downloaded.", context_.sent_bytes);
     counter("claudefs_s3_sorted_names_total", "Directory entries read and sorted for listings.",
@@ -174,14 +190,7 @@ class GatewayImpl final : public Gateway {
     const unsigned status = outcome->status;
     ++requests_[{operation, status}];
     latencies_[operation].record(context_.env.now() - exchange.began);
-    const bool is_our_fault = status >= 500 && status != 501;
-    if (is_our_fault || log::enabled(log::Level::debug))
-      log::write(is_our_fault ? log::Level::warn : log::Level::debug, "s3",
-                 is_our_fault ? "request failed" : "request",
-                 {log::kv("id", exchange.id), log::kv("operation", operation), log::kv("status", status),
-                  log::kv("bucket", call.bucket_name), log::kv("key", call.key),
-                  log::kv("user", call.access_key.user), log::kv("peer", call.request.peer),
-                  log::kv("error", fault.message)});
+    log_request(exchange, operation, status, fault.message);
     exchange.response = std::move(*outcome);
     exchange.answered.set();
   }

@@ -1,0 +1,94 @@
+// A gateway over a cluster in memory, called without a network.
+#pragma once
+
+#include <gtest/gtest.h>
+
+#include "access/s3/detail/digest.h"
+#include "access/s3/detail/signature.h"
+#include "access/s3/detail/text.h"
+#include "access/s3/detail/xml.h"
+#include "access/s3/gateway.h"
+#include "client/tests/fake_cluster.h"
+#include "sim/run.h"
+
+namespace claudefs::access::s3 {
+
+struct Answer {
+  unsigned status = 0;
+  http::Fields headers;
+  std::string body;
+};
+
+class S3Gateway : public ::testing::Test, public Volumes {
+ public:
+  void SetUp() override {
+    files = cluster.mount(node, {.names = client::NameSync::sync});
+    ok(files->start());
+    tree.emplace(*files, files->volume().root);
+    catalog.emplace(node, *files, "secret");
+    ok(catalog->start());
+    ok(tree->make_directory("data", {}));
+    ok(catalog->add_bucket({.name = "data", .place = {"default", VolumeId{1}, "data"}}));
+    key = ok(catalog->add_key({}));
+    gateway = Gateway::create(node, *catalog, *this, {});
+  }
+  void TearDown() override {
+    EXPECT_TRUE(sim::run(world, node, gateway->stop()));
+    EXPECT_TRUE(sim::run(world, node, catalog->stop()));
+    EXPECT_EQ(files->open_files(), 0u);
+    ok(files->stop());
+  }
+  Task<Result<client::FileSystem*>> open(std::string, VolumeId) override { co_return files.get(); }
+
+  template <class T>
+  T ok(Task<Result<T>> task) {
+    return sim::run(world, node, std::move(task), std::chrono::hours(1)).value().value();
+  }
+  static Task<Result<Buffer>> piece(std::string bytes) { co_return Buffer::adopt(std::move(bytes)); }
+
+  http::Request signed_request(std::string method, std::string name, http::Fields query, std::string body) {
+    http::Request request{.method = method, .path = "/data/" + name, .query = query};
+    request.raw_path = uri_encode(request.path, true);
+    Claim claim{.signed_at = seconds_of(node.wall_now())};
+    claim.scope = amz_date(claim.signed_at).substr(0, 8) + "/r/s3/aws4_request";
+    std::string parameters;
+    for (const auto& [parameter, value] : query)
+      parameters += (parameters.empty() ? "" : "&") + parameter + "=" + uri_encode(value, false);
+    const std::string signature =
+        ChunkSigner(claim, key.secret)
+            .sign_request(fmt::format("{}\n{}\n{}\nhost:h\n\nhost\nUNSIGNED-PAYLOAD", method,
+                                      request.raw_path, parameters));
+    request.headers = {
+        {"host", "h"},
+        {"date", http_date(claim.signed_at)},
+        {"content-length", std::to_string(body.size())},
+        {"x-amz-content-sha256", "UNSIGNED-PAYLOAD"},
+        {"authorization", fmt::format("AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders=host, Signature={}",
+                                      key.name, claim.scope, signature)}};
+    request.body = [body]() mutable { return piece(std::exchange(body, "")); };
+    return request;
+  }
+  Answer call(std::string method, std::string name, http::Fields query = {}, std::string body = "") {
+    const http::Response response =
+        sim::run(world, node, gateway->handle(signed_request(method, name, query, body)),
+                 std::chrono::hours(1))
+            .value();
+    return {response.status,
+            {response.headers.begin(), response.headers.end()},
+            response.stream ? ok(http::read_all(response.stream)) : std::string(response.body.text())};
+  }
+  void set_versioning(Versioning state) {
+    ok(catalog->update_bucket("data", [state](Bucket& bucket) { bucket.versioning = state; }));
+  }
+
+  sim::World world{1};
+  sim::Node& node = world.add_node("gateway");
+  client::testing::FakeCluster cluster{node};
+  std::unique_ptr<client::FileSystem> files;
+  std::optional<path::Tree> tree;
+  std::optional<Catalog> catalog;
+  std::unique_ptr<Gateway> gateway;
+  AccessKey key;
+};
+
+}  // namespace claudefs::access::s3

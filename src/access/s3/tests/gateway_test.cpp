@@ -1,0 +1,204 @@
+// Goal: listings and version histories equal a model's, and an interrupted change loses nothing.
+// Method: signed requests to a gateway over a cluster in memory. Real clients: tests/cluster/test_s3.py.
+#include <fcntl.h>
+
+#include <algorithm>
+#include <random>
+#include <set>
+
+#include "access/s3/tests/gateway_fixture.h"
+
+namespace claudefs::access::s3 {
+namespace {
+using namespace std::chrono_literals;
+using Strings = std::vector<std::string>;
+
+std::string random_text(std::mt19937& random, std::string_view alphabet, std::size_t max_length) {
+  std::string out(random() % (max_length + 1), ' ');
+  for (char& c : out) c = alphabet[random() % alphabet.size()];
+  return out;
+}
+
+// All pages of keys, common prefixes and, for versions, "KEY ID".
+Strings list_all(S3Gateway& s3, http::Fields query) {
+  const bool versions = query.contains("versions");
+  Strings out;
+  for (;;) {
+    const XmlElement page =
+        parse_xml(s3.call("GET", "", query).body, versions ? "ListVersionsResult" : "ListBucketResult")
+            .value();
+    std::vector<std::pair<std::string, std::string>> rows;
+    for (const XmlElement& row : page.children) {
+      if (row.name == "CommonPrefixes") rows.emplace_back(row.text_of("Prefix"), "");
+      if (row.find("Key") != nullptr)
+        rows.emplace_back(row.text_of("Key"), versions ? " " + row.text_of("VersionId") : "");
+    }
+    std::ranges::stable_sort(rows, {}, [](const auto& row) { return row.first; });
+    for (const auto& [key, version] : rows) out.push_back(key + version);
+    if (page.text_of("IsTruncated") != "true") return out;
+    query[versions ? "key-marker" : "marker"] = page.text_of(versions ? "NextKeyMarker" : "NextMarker");
+    if (versions) query["version-id-marker"] = page.text_of("NextVersionIdMarker");
+  }
+}
+
+// `model`: the rows of each key.
+Strings expected_listing(const std::map<std::string, Strings>& model, http::Fields query) {
+  const std::string prefix = query["prefix"], delimiter = query["delimiter"];
+  Strings out;
+  for (const auto& [key, rows] : model) {
+    const std::size_t at = delimiter.empty() ? key.npos : key.find(delimiter, prefix.size());
+    const std::string shown = at == key.npos ? key : key.substr(0, at + delimiter.size());
+    if (rows.empty() || !key.starts_with(prefix) || shown <= query["marker"]) continue;
+    if (at == key.npos)
+      out.insert(out.end(), rows.begin(), rows.end());
+    else if (out.empty() || out.back() != shown)
+      out.push_back(shown);
+  }
+  return out;
+}
+
+http::Fields random_query(std::mt19937& random) {
+  return {{"prefix", random_text(random, "aa-/", 2)},
+          {"delimiter", random_text(random, "a-//", 2)},
+          {"max-keys", std::to_string(1 + random() % 6)}};
+}
+
+TEST_F(S3Gateway, ListsLikeASortedMap) {
+  std::mt19937 random(1);
+  std::map<std::string, Strings> model;
+  for (int round = 0; round < 400; ++round) {
+    const std::string name = "a" + random_text(random, "a-0//", 4);
+    if (random() % 3 == 0) {
+      ASSERT_EQ(call("DELETE", name).status, 204u);
+      model.erase(name);
+    } else if (call("PUT", name).status == 200) {
+      model[name] = {name};
+    }
+    http::Fields query = random_query(random);
+    query["marker"] = random_text(random, "aa-0/", 3);
+    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << testing::PrintToString(query);
+  }
+  EXPECT_GT(model.size(), 20u);
+}
+
+TEST_F(S3Gateway, KeepsVersionsLikeAStackForEachKey) {
+  std::mt19937 random(2);
+  const Strings names = {"a-", "a/a", "a/-/a", "a0"};
+  std::map<std::string, Strings> model;       // the newest first
+  std::map<std::string, std::string> bodies;  // empty: a delete marker
+  for (int round = 0; round < 400; ++round) {
+    if (round % 25 == 0) set_versioning(round % 75 == 50 ? Versioning::suspended : Versioning::enabled);
+    const std::string& name = names[random() % names.size()];
+    Strings& rows = model[name];
+    if (const auto action = random() % 5; action < 2 && !rows.empty()) {
+      const std::string row = rows[action == 0 ? 0 : random() % rows.size()];
+      ASSERT_EQ(call("DELETE", name, {{"versionId", row.substr(name.size() + 1)}}).status, 204u);
+      std::erase(rows, row);
+    } else {
+      const std::string body = action == 2 ? "" : std::to_string(round);
+      Answer done = call(body.empty() ? "DELETE" : "PUT", name, {}, body);
+      const std::string row = name + " " + done.headers.try_emplace("x-amz-version-id", "null").first->second;
+      std::erase(rows, row);
+      rows.insert(rows.begin(), row);
+      bodies[row] = body;
+    }
+    const Answer latest = call("GET", name);
+    ASSERT_EQ(latest.status == 404 ? "" : latest.body, rows.empty() ? "" : bodies[rows.front()]) << round;
+    http::Fields query = random_query(random);
+    query["versions"] = "";
+    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << testing::PrintToString(query);
+  }
+}
+
+TEST_F(S3Gateway, AnInterruptedChangeKeepsEveryVersionOnce) {
+  set_versioning(Versioning::enabled);
+  std::map<std::string, std::string> acknowledged;
+  for (const u16 kind : {meta::Link::kKind, meta::Rename::kKind, meta::Unlink::kKind, meta::Create::kKind,
+                         meta::SetXattr::kKind, meta::MakeDirectory::kKind}) {
+    for (const char* method : {"PUT", "DELETE"}) {
+      const std::string name = fmt::format("{}/{}", method, kind);
+      acknowledged[name + " " + call("PUT", name, {}, "first").headers["x-amz-version-id"]] = "first";
+      cluster.router.fail_kind[kind] = {};
+      call(method, name, {}, "interrupted");
+      cluster.router.fail_kind.clear();
+      acknowledged[name + " " + call("PUT", name, {}, "last").headers["x-amz-version-id"]] = "last";
+    }
+  }
+  const Strings listed = list_all(*this, {{"versions", ""}});
+  for (const auto& [row, body] : acknowledged) {
+    EXPECT_EQ(std::ranges::count_if(listed, [&](const std::string& each) { return each.starts_with(row); }),
+              1);
+    const auto parts = split(row, ' ');
+    EXPECT_EQ(call("GET", std::string(parts[0]), {{"versionId", std::string(parts[1])}}).body, body) << row;
+  }
+}
+
+TEST_F(S3Gateway, VersionsOfARemovedDirectoryStayPrivate) {
+  set_versioning(Versioning::enabled);
+  const std::string id = call("PUT", "private/key", {}, "secret").headers["x-amz-version-id"];
+  ok(tree->set_attributes("data/private", {.mode = 0700}));
+  ASSERT_EQ(call("DELETE", "private/key").status, 204u);
+  ASSERT_EQ(list_all(*this, {{"versions", ""}}).size(), 2u);
+  key = ok(catalog->add_key({.caller = {1000, 1000, {}}}));
+  EXPECT_EQ(call("GET", "private/key", {{"versionId", id}}).status, 403u);
+  EXPECT_EQ(call("DELETE", "private/key", {{"versionId", id}}).status, 403u);
+  EXPECT_EQ(list_all(*this, {{"versions", ""}}), Strings());
+}
+
+TEST_F(S3Gateway, ASlowOperationKeepsItsClientWaiting) {
+  call("PUT", "key");
+  cluster.router.delay = 3s;
+  const Answer answer =
+      call("POST", "", {{"delete", ""}}, "<Delete><Object><Key>key</Key></Object></Delete>");
+  cluster.router.delay = 1ms;
+  EXPECT_TRUE(answer.body.starts_with(kXmlDeclaration));
+  EXPECT_EQ(parse_xml(answer.body, "DeleteResult").value().all("Deleted").size(), 1u);
+}
+
+TEST_F(S3Gateway, ADownloadIsCutOffWhenAMountWritesTheFile) {
+  call("PUT", "key", {}, std::string(3_MiB, 'a'));
+  http::Response response =
+      sim::run(world, node, gateway->handle(signed_request("GET", "key", {}, ""))).value();
+  ok(response.stream());
+  const path::File file = ok(tree->open("data/key", {}, O_WRONLY));
+  ok(file.write(2_MiB, Buffer::copy_of("b")));
+  ok(file.close());
+  EXPECT_FALSE(sim::run(world, node, http::read_all(response.stream)).value());
+}
+
+TEST_F(S3Gateway, CompletingAnUploadMovesNoBytes) {
+  const std::string id =
+      parse_xml(call("POST", "key", {{"uploads", ""}}).body, "InitiateMultipartUploadResult")
+          ->text_of("UploadId");
+  std::mt19937 random(3);
+  std::string part(300_KiB, ' ');
+  for (char& c : part) c = static_cast<char>(random());
+  const std::string etag = call("PUT", "key", {{"uploadId", id}, {"partNumber", "7"}}, part).headers["ETag"];
+  world.run_for(5s);
+  const int stores = cluster.chunks->stores;
+  const std::string parts = "<Part><PartNumber>7</PartNumber><ETag>" + etag + "</ETag></Part>";
+  call("POST", "key", {{"uploadId", id}}, "<CompleteMultipartUpload>" + parts + "</CompleteMultipartUpload>");
+  EXPECT_EQ(cluster.chunks->stores, stores);
+  EXPECT_TRUE(call("GET", "key").body == part);
+}
+
+TEST_F(S3Gateway, AListingRemovesAbandonedTemporaryNames) {
+  const std::string name = fmt::format("data/{}1", path::kTemporaryPrefix);
+  ok(ok(tree->open(name, {}, O_CREAT | O_WRONLY)).close());
+  EXPECT_EQ(list_all(*this, {}), Strings());
+  ok(tree->stat(name, {}));
+  world.run_for(61min);
+  list_all(*this, {});
+  EXPECT_FALSE(sim::run(world, node, tree->stat(name, {})).value());
+}
+
+TEST_F(S3Gateway, AKeyIsUselessWithoutTheClustersSecret) {
+  const path::File file = ok(tree->open("keys/" + key.name, {}, O_RDONLY));
+  EXPECT_FALSE(Buffer::join(ok(file.read(0, 4096)).pieces).text().contains(key.secret));
+  ok(file.close());
+  Catalog stranger(node, *files, "another secret");
+  EXPECT_EQ(sim::run(world, node, stranger.find_key(key.name))->error().code, Errc::corrupt);
+}
+
+}  // namespace
+}  // namespace claudefs::access::s3

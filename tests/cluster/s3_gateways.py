@@ -1,0 +1,78 @@
+"""A playground with two S3 gateways, one for HTTP and one for HTTPS, and the environment for their clients."""
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from lib import HERE, ROOT, Playground, Skip, check, claudefs, clean_environment, must, wait_for
+
+PROGRAMS = Path(ROOT, "build/conda/bin")
+
+
+class S3Gateway:
+    def __init__(self, pg: Playground, name: str, *options: str) -> None:
+        self.log = Path(pg.directory, name + ".log")
+        self.command = [claudefs(), "s3", "serve", "--cluster", pg.cluster_file, "--metrics", "127.0.0.1:0",
+                        "--domain", "s3.test", *options]
+        self.environment = clean_environment(pg.work)
+        self.url = "//127.0.0.1:0"
+        self.start()
+
+    def start(self) -> None:
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen([*self.command, "--address", self.url.split("//")[1]], stderr=log,
+                                            stdin=subprocess.DEVNULL, env=self.environment)
+        found = wait_for(lambda: re.search(r"serving url=(\S+) metrics=(\S+)", self.log.read_text()), 60, "a gateway")
+        self.url, self.metrics = found[1], found[2]
+
+    def stop(self) -> None:
+        self.process.terminate()
+        check(self.process.wait(60) == 0, f"the gateway ended with {self.process.returncode}")
+
+
+class S3Cluster:
+    """The bucket `data` is the directory `data` of the playground's mount."""
+
+    def __init__(self, work: str) -> None:
+        if not (PROGRAMS / "aws").exists():
+            raise Skip("there are no S3 clients: install micromamba, then run tools/setup")
+        self.pg = Playground(work, size="2GiB").up()
+        self.directory = Path(self.pg.mount, "data")
+        self.admin("bucket", "add", "data", "default/data")
+        self.directory.chmod(0o777)
+        self.key = self.create_key("root")
+        self.plain, self.secure = S3Gateway(self.pg, "s3-http", "--http"), S3Gateway(self.pg, "s3-https")
+        self.certificate = os.path.join(self.pg.directory, "s3/certificate.pem")
+
+    def admin(self, *words: str) -> str:
+        return must([claudefs(), "s3", *words, "--cluster", self.pg.cluster_file],
+                    env=clean_environment(self.pg.work)).out
+
+    def create_key(self, user: str, *options: str) -> dict[str, str]:
+        return json.loads(self.admin("key", "create", "--json", "--user", user, *options))
+
+    def environment(self, **more: str) -> dict[str, str]:
+        """With a key, a region and no proxy, so that clients reach nothing but the gateways."""
+        inherited = {name: value for name, value in clean_environment(self.pg.work).items()
+                     if not re.match(r"AWS_|RCLONE_|PYTHON|\w*_proxy$|\w*_CA_BUNDLE$", name, re.I)}
+        return dict(inherited, AWS_ACCESS_KEY_ID=self.key["access_key"], AWS_SECRET_ACCESS_KEY=self.key["secret_key"],
+                    AWS_REGION="us-east-1", AWS_DEFAULT_REGION="us-east-1", AWS_EC2_METADATA_DISABLED="true",
+                    SSL_CERT_FILE=self.certificate, **more)
+
+    def run(self, program: str, *arguments: object, **variables: str) -> str:
+        return must([PROGRAMS / program, *arguments], 600, env=self.environment(**variables), cwd=self.pg.work).out
+
+    def boto3(self, step: str) -> str:
+        """Runs a function of s3_steps.py, in the Python that has boto3."""
+        setup = {"http": self.plain.url, "https": self.secure.url, "certificate": self.certificate,
+                 "metrics": self.plain.metrics, "pid": self.plain.process.pid, "mount": self.pg.mount,
+                 "cluster": self.pg.cluster_file}
+        return self.run("python", "-B", os.path.join(HERE, "s3_steps.py"), step, S3_SETUP=json.dumps(setup),
+                        CLAUDEFS_BIN=claudefs())
+
+    def finish(self) -> None:
+        self.plain.stop()
+        self.secure.stop()
+        self.pg.fsck()
+        self.pg.destroy()
