@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from lib import HERE, ROOT, Playground, Skip, check, claudefs, clean_environment, must, wait_for
+from lib import HERE, ROOT, Playground, Skip, check, claudefs, clean_environment, free_ports, must, wait_for
 
 PROGRAMS = Path(ROOT, "build/conda/bin")
 
@@ -13,18 +13,18 @@ PROGRAMS = Path(ROOT, "build/conda/bin")
 class S3Gateway:
     def __init__(self, pg: Playground, name: str, *options: str) -> None:
         self.log = Path(pg.directory, name + ".log")
-        self.command = [claudefs(), "s3", "serve", "--cluster", pg.cluster_file, "--metrics", "127.0.0.1:0",
-                        "--domain", "s3.test", *options]
+        address, self.metrics = (f"127.0.0.1:{port}" for port in free_ports(2))
+        self.url = ("http://" if "--http" in options else "https://") + address
+        self.command = [claudefs(), "s3", "serve", "--cluster", pg.cluster_file, "--address", address,
+                        "--metrics", self.metrics, "--domain", "s3.test", *options]
         self.environment = clean_environment(pg.work)
-        self.url = "//127.0.0.1:0"
         self.start()
 
     def start(self) -> None:
         with self.log.open("w") as log:
-            self.process = subprocess.Popen([*self.command, "--address", self.url.split("//")[1]], stderr=log,
-                                            stdin=subprocess.DEVNULL, env=self.environment)
-        found = wait_for(lambda: re.search(r"serving url=(\S+) metrics=(\S+)", self.log.read_text()), 60, "a gateway")
-        self.url, self.metrics = found[1], found[2]
+            self.process = subprocess.Popen(self.command, stderr=log, stdin=subprocess.DEVNULL, env=self.environment)
+        wait_for(lambda: self.process.poll() is not None or "serving" in self.log.read_text(), 60, "a gateway")
+        check(self.process.poll() is None, self.log.read_text())
 
     def stop(self) -> None:
         self.process.terminate()
