@@ -63,11 +63,11 @@ class S3Cluster:
     def run(self, program: str, *arguments: object, **variables: str) -> str:
         return must([PROGRAMS / program, *arguments], 600, env=self.environment(**variables), cwd=self.pg.work).out
 
-    def boto3(self, step: str) -> str:
+    def boto3(self, step: str, names: int = 0) -> str:
         """Runs a function of s3_steps.py, in the Python that has boto3."""
         setup = {"http": self.plain.url, "https": self.secure.url, "certificate": self.certificate,
                  "metrics": self.plain.metrics, "pid": self.plain.process.pid, "mount": self.pg.mount,
-                 "cluster": self.pg.cluster_file}
+                 "cluster": self.pg.cluster_file, "names": names}
         return self.run("python", "-B", os.path.join(HERE, "s3_steps.py"), step, S3_SETUP=json.dumps(setup),
                         CLAUDEFS_BIN=claudefs())
 

@@ -379,9 +379,12 @@ def permissions() -> None:
 
 def buckets() -> None:
     plain.create_bucket(Bucket="fresh")
-    for code, name in (("BucketAlreadyOwnedByYou", "fresh"), ("InvalidBucketName", "Capital")):
+    secure.create_bucket(Bucket="fresh")
+    stranger = client(key=new_key("2003:2003"))
+    for code, name in (("BucketAlreadyExists", "fresh"), ("BucketAlreadyOwnedByYou", "data"),
+                       ("InvalidBucketName", "Capital")):
         with refused(code):
-            secure.create_bucket(Bucket=name)
+            stranger.create_bucket(Bucket=name)
     tags = [{"Key": "a", "Value": "<b>"}]
     plain.put_bucket_tagging(Bucket="fresh", Tagging={"TagSet": tags})
     equal(secure.get_bucket_tagging(Bucket="fresh")["TagSet"], tags)
@@ -447,7 +450,7 @@ def versioning() -> None:
 
 
 def large_listing() -> str:
-    names = [f"large/{n:06}" for n in range(int(os.environ.get("S3_LISTED_NAMES", "6000")))]
+    names = [f"large/{n:06}" for n in range(SETUP["names"])]
     (DATA / "large").mkdir()
     for name in names:
         (DATA / name).touch()

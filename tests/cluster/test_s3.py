@@ -10,7 +10,7 @@ STEPS = ["objects", "signatures", "checksums", "key_order", "odd_keys", "directo
 def run(context) -> None:
     cluster = S3Cluster(context.work)
     for step in context.only or STEPS:
-        context.steps.run(step, cluster.boto3, step, limit=600)
+        context.steps.run(step, cluster.boto3, step, context.pick(5000, 6000, 60_000), limit=600)
     if "killed_in_mid_write" in (context.only or STEPS):
         cluster.plain.process.wait(10)
         cluster.plain.start()

@@ -9,6 +9,15 @@ constexpr std::size_t kMaxCachedInodes = 65'536;
 
 Task<void> close_held_file(path::File file) { (void)co_await file.close(); }
 
+// The gateway works in there as root, so nobody else may have a way in.
+Result<void> check_private(const Inode& directory) {
+  if (directory.type == FileType::directory && directory.uid == 0 && (directory.mode & 077) == 0) return {};
+  return refuse(
+      409, "InvalidBucketState",
+      fmt::format("{} in the bucket, and the directories in it, must belong to root and have mode 700",
+                  kPrivateDirectory));
+}
+
 }  // namespace
 
 FilePtr Context::hold(path::File file) {
@@ -49,16 +58,13 @@ Task<Result<std::optional<Inode>>> OpenBucket::private_directory(std::string nam
   std::optional<Inode> top = co_await lookup(tree.root(), kPrivateDirectory);
   if (!top && !create) co_return std::nullopt;
   if (!top) top = co_await ensure_directory(tree.root(), kPrivateDirectory, 0700);
-  // The gateway works in there as root, so nobody else may control it.
-  if (top->type != FileType::directory || top->uid != 0 || (top->mode & 022) != 0)
-    co_return refuse(409, "InvalidBucketState",
-                     fmt::format("{} in the bucket must be a directory that only root can write: run "
-                                 "`chown root` and `chmod 700` on it, or remove it",
-                                 kPrivateDirectory));
-  if (!create) co_return co_await lookup(top->id, std::move(name));
-  if ((top->flags & meta::kHasDefaultAcl) != 0)
+  co_await check_private(*top);
+  if (create && (top->flags & meta::kHasDefaultAcl) != 0)
     co_await files().remove_xattr(top->id, "system.posix_acl_default");
-  co_return co_await ensure_directory(top->id, std::move(name), 0700);
+  std::optional<Inode> directory = co_await lookup(top->id, name);
+  if (!directory && create) directory = co_await ensure_directory(top->id, name, 0700);
+  if (directory) co_await check_private(*directory);
+  co_return directory;
 }
 
 Task<Result<Catalog::Lock>> OpenBucket::lock(std::string_view name) const {

@@ -99,6 +99,9 @@ Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location&
   co_await history.remove_leftovers();
   if (!version.empty()) co_return co_await delete_version(bucket, at, history, current, version, conditions);
   if (current) co_await conditions.check(current);
+  // A delete marker has no ETag that could match.
+  if (!current && !history.versions().empty() && !conditions.if_match.empty() && conditions.if_match != "*")
+    co_return precondition_failed();
   co_return co_await add_delete_marker(bucket, at, history, current);
 }
 

@@ -145,6 +145,25 @@ TEST_F(S3Gateway, VersionsOfARemovedDirectoryStayPrivate) {
   EXPECT_EQ(list_all(*this, {{"versions", ""}}), Strings());
 }
 
+TEST_F(S3Gateway, RefusesAPrivateDirectoryThatAUserControls) {
+  ASSERT_EQ(call("POST", "key", {{"uploads", ""}}).status, 200u);
+  for (const char* directory : {"data/.claudefs-s3", "data/.claudefs-s3/uploads"}) {
+    ok(tree->set_attributes(directory, {.uid = 1000}));
+    EXPECT_EQ(call("POST", "key", {{"uploads", ""}}).status, 409u);
+    ok(tree->set_attributes(directory, {.uid = 0}));
+  }
+}
+
+TEST_F(S3Gateway, AConditionalDeleteDoesNotMatchADeleteMarker) {
+  set_versioning(Versioning::enabled);
+  const std::string etag = call("PUT", "key").headers["ETag"];
+  for (const unsigned status : {204u, 412u}) {
+    http::Request request = signed_request("DELETE", "key", {}, "");
+    request.headers["if-match"] = etag;
+    EXPECT_EQ(sim::run(world, node, gateway->handle(request))->status, status);
+  }
+}
+
 TEST_F(S3Gateway, ASlowOperationKeepsItsClientWaiting) {
   call("PUT", "key");
   cluster.router.delay = 3s;

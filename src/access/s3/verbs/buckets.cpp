@@ -16,9 +16,11 @@ Task<Result<bool>> may_see_bucket(const Call& call, std::string name) {
   co_return allowed.has_value();
 }
 
-Reply refuse_existing_bucket(const Call& call) {
+Reply answer_existing_bucket(const Call& call) {
   const Result<OpenBucket> bucket =
       co_await open_bucket(call.context, call.bucket_name, call.access_key).result();
+  if (bucket && (co_await bucket->root()).uid == bucket->caller.uid)
+    co_return http::Response();  // as S3 does in the region us-east-1
   // Tools such as rclone create the bucket before they write, and go on only after this answer.
   if (bucket && co_await bucket->check_access(co_await bucket->root(), meta::kMayExecute).result())
     co_return refuse(409, "BucketAlreadyOwnedByYou", "the bucket exists, and you have access to it");
@@ -104,7 +106,7 @@ Reply create_bucket(Call& call) {
   if (!call.document.empty()) co_await parse_xml(call.document, "CreateBucketConfiguration");
   Catalog& catalog = call.context.catalog;
   const Catalog::Lock lock = co_await catalog.lock("lifetime of " + call.bucket_name);
-  if (co_await catalog.find_bucket(call.bucket_name)) co_return co_await refuse_existing_bucket(call);
+  if (co_await catalog.find_bucket(call.bucket_name)) co_return co_await answer_existing_bucket(call);
   Bucket bucket{.name = call.bucket_name, .place = call.access_key.new_buckets, .owns_directory = true};
   if (bucket.place.volume.empty()) co_return access_denied("this access key cannot create buckets");
   co_await make_bucket_directory(call);
