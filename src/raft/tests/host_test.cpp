@@ -129,6 +129,9 @@ int snapshots_while_busy(u64 catch_up_log_bytes) {
   cluster.stop_workload();
   EXPECT_TRUE(cluster.reach(&HostCluster::converged, 60s));
   EXPECT_EQ(cluster.violation(), "");
+  for (int i = 0; i < 2; ++i)  // a flush, because the log keeps what is not durable
+    for (auto& [group, machine] : cluster.member(i).machines)
+      cluster.member(i).disks[group] = machine->picture();
   cluster.world().run_for(2s);
   for (int i = 0; i < 2; ++i)
     EXPECT_LT(cluster.member(i).host->log_bytes(), 256_KiB) << "the log shrinks again";
