@@ -18,10 +18,10 @@ if(CLAUDEFS_PORTABLE)
 endif()
 add_dependencies(claudefs claudefs_shared)  # tests and packages find it beside the executable
 
-# The build directory has the layout of an installation: bin/, include/, lib/.
+# The build directory has the layout of an installation: bin/, include/, lib/, share/.
 configure_file(${library_source}/claudefs.h ${CMAKE_BINARY_DIR}/include/claudefs.h COPYONLY)
-configure_file(${library_source}/claudefs.pc.in ${CMAKE_BINARY_DIR}/lib/pkgconfig/claudefs.pc @ONLY)
+configure_file(${library_source}/claudefs.pc.in ${CMAKE_BINARY_DIR}/share/pkgconfig/claudefs.pc @ONLY)
 install(TARGETS claudefs_shared LIBRARY DESTINATION lib)
 install(FILES ${library_source}/claudefs.h DESTINATION include)
-install(FILES ${CMAKE_BINARY_DIR}/lib/pkgconfig/claudefs.pc DESTINATION lib/pkgconfig)
+install(FILES ${CMAKE_BINARY_DIR}/share/pkgconfig/claudefs.pc DESTINATION share/pkgconfig)
 install(DIRECTORY examples DESTINATION share/doc/claudefs)

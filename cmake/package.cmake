@@ -52,7 +52,7 @@ set(CPACK_RPM_PACKAGE_DESCRIPTION "One program for nodes, clients and administra
 set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION  # directories of other packages
   /usr/lib/systemd /usr/lib/systemd/system /usr/lib/sysusers.d /usr/lib/tmpfiles.d /usr/lib64 /usr/sbin
   /usr/share/bash-completion /usr/share/bash-completion/completions /usr/share/man /usr/share/man/man1 /usr/share/zsh
-  /usr/share/zsh/site-functions /usr/lib/pkgconfig)
+  /usr/share/zsh/site-functions /usr/share/pkgconfig)
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${CMAKE_SOURCE_DIR}/deploy/debian/postinst)
 set(CPACK_RPM_PRE_UNINSTALL_SCRIPT_FILE ${CMAKE_SOURCE_DIR}/deploy/debian/prerm)
 # Nobody else may rely on the package's own library, and it needs nobody else's.

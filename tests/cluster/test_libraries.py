@@ -17,7 +17,7 @@ def library_directory():
 
 def environment(pg):
     return dict(clean_environment(pg.work), CLAUDEFS_CLUSTER=pg.cluster_file, TEST_MOUNT=pg.mount,
-                PKG_CONFIG_PATH=os.path.join(library_directory(), "pkgconfig"), PYTHONDONTWRITEBYTECODE="1",
+                PKG_CONFIG_PATH=library_directory() + "/../share/pkgconfig", PYTHONDONTWRITEBYTECODE="1",
                 CLAUDEFS_LIBRARY=os.path.join(library_directory(), "libclaudefs.so.1"))
 
 
