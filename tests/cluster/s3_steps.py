@@ -122,7 +122,7 @@ def objects() -> None:
         put("o/b j+é", ServerSideEncryption="AES256")
     equal((keys("o/"), get("o/b j+é", IfMatch=etag)), (["o/b j+é"], body))
     deleted = plain.delete_objects(Bucket="data", Delete={"Objects": [{"Key": "o/b j+é"}, {"Key": "o/none"}]})
-    equal((len(deleted["Deleted"]), keys("o")), (2, []))
+    equal((len(deleted["Deleted"]), keys("o/"), (DATA / "o").exists()), (2, [], False))
     with refused("NoSuchKey"):
         get("o/b j+é")
     check(metrics(SETUP["metrics"])['claudefs_s3_requests_total{operation="PutObject",status="200"}'] >= 2, "metrics")
