@@ -1,7 +1,6 @@
 #include "simulator/scale_run.h"
 
 #include <algorithm>
-#include <random>
 
 #include <fmt/format.h>
 
@@ -22,18 +21,18 @@ struct ScaleProgress {
   Result<void> outcome;
 };
 
-runtime::Task<Result<void>> save_scale_files(client::FileSystem* files, u32 client, u32 count) {
+runtime::Task<Result<void>> save_scale_files(Client* client, u32 count) {
+  client::FileSystem* files = &client->files();
   const client::NewNode home{
-      .parent = meta::kRootInode, .name = fmt::format("client{}", client), .mode = 0755};
+      .parent = meta::kRootInode, .name = fmt::format("client{}", client->number), .mode = 0755};
   const InodeId directory = (co_await files->make_directory(home)).id;
-  std::mt19937_64 random(client);
   for (u32 i = 0; i < count; ++i) {
     client::OpenFlags flags;
     flags.write = true;
     const client::NewNode node{.parent = directory, .name = std::to_string(i), .mode = 0644};
     const client::Opened opened = co_await files->create_file(node, flags);
     std::vector<u64> words(64_KiB / sizeof(u64));
-    std::ranges::generate(words, std::ref(random));
+    for (u64& word : words) word = client->machine->random().next();
     co_await files->write(opened.handle, 0, Buffer::copy_of(std::as_bytes(std::span(words))));
     co_await files->fsync(opened.handle);
     co_await files->release(opened.handle);
@@ -42,7 +41,7 @@ runtime::Task<Result<void>> save_scale_files(client::FileSystem* files, u32 clie
 }
 
 runtime::Task<void> run_scale_client(Client* client, u32 files, ScaleProgress* progress) {
-  Result<void> done = co_await save_scale_files(&client->files(), client->number, files).result();
+  Result<void> done = co_await save_scale_files(client, files).result();
   if (!done) progress->outcome = std::move(done);
   ++progress->ended;
 }

@@ -17,7 +17,7 @@ runtime::Task<Result<std::vector<std::string>>> inspect_journal(runtime::Env& en
 // A store that does not exist counts as empty. Errors: those of open_rocks().
 Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory);
 
-// Rows that this thread has looked up in RocksDB stores, or stepped over there.
+// Rows that this process has looked up in RocksDB stores, or stepped over there.
 u64 rocks_rows_read();
 
 }  // namespace claudefs::store

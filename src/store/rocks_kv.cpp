@@ -10,6 +10,7 @@
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
+#include <atomic>
 
 #include "base/log.h"
 #include "store/detail/empty_ranges.h"
@@ -30,7 +31,7 @@ constexpr std::size_t kRecentBytes = 256_KiB;
 constexpr u64 kFreeLeast = 16_MiB;  // free space that its disk must have beyond what it is about to write
 constexpr int kWriteBuffers = 2;
 
-thread_local u64 rows_read = 0;
+std::atomic<u64> rows_read = 0;  // only for a metric
 
 Error error_of(const rocksdb::Status& status, const std::string& directory) {
   const std::string text = directory + ": " + status.ToString();
@@ -162,7 +163,7 @@ class RocksIterator final : public KvIterator {
     const auto& skipped = rocksdb::get_perf_context()->internal_delete_skipped_count;
     const u64 before = skipped;
     move();
-    ++rows_read;
+    rows_read.fetch_add(1, std::memory_order_relaxed);
     passed_ += skipped - before;
   }
 
@@ -185,7 +186,7 @@ class RocksKv final : public Kv {
   Result<std::optional<std::string>> get(std::string_view key) const override {
     if (const std::optional<std::string>* known = rows_.find(key)) return *known;
     if (const std::optional<std::string>* recent = recent_.find(key)) return *recent;
-    ++rows_read;
+    rows_read.fetch_add(1, std::memory_order_relaxed);
     std::string value;
     const rocksdb::Status status = db_->Get({}, slice(key), &value);
     if (!status.ok() && !status.IsNotFound()) return fail(error_of(status, directory_));
@@ -342,7 +343,7 @@ class RocksKv final : public Kv {
 };
 }  // namespace
 
-u64 rocks_rows_read() { return rows_read; }
+u64 rocks_rows_read() { return rows_read.load(std::memory_order_relaxed); }
 
 Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory,
                                        RocksOptions options) {
