@@ -20,6 +20,7 @@ constexpr runtime::Duration kTrashSearchTime = 500ms;
 constexpr runtime::Duration kEvictAgainAfter = 200ms;
 // At least this part of the files found is evicted, so that not every small write takes a round.
 constexpr std::size_t kEvictedShare = 16;
+constexpr u64 kEvictableAheadMax = 10'000;  // milliseconds
 
 using SubjectSearch = NamespaceService::TrashSearch::OfSubject;
 
@@ -55,8 +56,11 @@ bool search_trash(const ReadContext& state, const QuotaSubject& subject, Subject
 std::vector<EvictableTrash::File> evictable_of(NamespaceService& leader, ShardId shard,
                                                const QuotaSubject& subject, SubjectSearch& search) {
   std::vector<EvictableTrash::File> out;
+  // After the clock was set back, a file cannot be purged until the clock has passed its removal again. The
+  // caller gets EDQUOT rather than wait for that.
+  const Hlc latest = hlc_after(hlc_of(leader.service().env().wall_now()), kEvictableAheadMax);
   std::erase_if(search.found, [&](TrashPlace place) {
-    if (out.size() == kEvictableMax) return false;
+    if (out.size() == kEvictableMax || place.removed > latest) return false;
     const std::optional<QuotaUse> use = charged_in_trash(leader.state(shard), place, subject);
     if (use && !leader.is_held(shard, place.inode)) out.push_back({place, *use});
     return !use;

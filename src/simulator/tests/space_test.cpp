@@ -204,6 +204,19 @@ TEST_F(Space, trash_is_evicted_for_inodes_too) {
   EXPECT_EQ(trash_of(kAlice), (Names{"/2", "/3"}));
 }
 
+TEST_F(Space, a_quota_refuses_at_once_if_the_clock_is_behind_the_trash) {
+  limit_alice({0, 1});
+  save_and_remove("old", kAlice);
+  for (const auto& server : cluster.servers()) server->machine->jump_clock(-10min);
+  cluster.world().run_for(5s);
+  const runtime::Instant began = cluster.world().now();
+  EXPECT_EQ(try_save("refused", kAlice), Errc::quota_exceeded);
+  EXPECT_LT(cluster.world().now() - began, 5s);
+  for (const auto& server : cluster.servers()) server->machine->jump_clock(10min);
+  cluster.world().run_for(5s);
+  EXPECT_EQ(try_save("new", kAlice), Errc::ok);
+}
+
 TEST_F(Space, trash_stays_if_it_is_open_or_too_small_to_help) {
   limit_alice({2 * kFileBytes + 10'000, 0});
   for (const char* name : {"open", "closed"}) ASSERT_EQ(try_save(name, kAlice), Errc::ok);
