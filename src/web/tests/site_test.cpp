@@ -38,9 +38,11 @@ struct WebSite : testing::Test {
                 http::Fields headers = {}) {
     headers.insert(
         {{"authorization", "Bearer " + token}, {"content-type", "application/json"}, {"host", "gateway"}});
-    http::Request request{method,     "/api/v1" + path,
-                          {},         std::move(headers),
-                          "client:1", [&body] { return piece_of(std::exchange(body, "")); }};
+    http::Request request{.method = method,
+                          .path = "/api/v1" + path,
+                          .headers = std::move(headers),
+                          .peer = "client:1",
+                          .body = [&body] { return piece_of(std::exchange(body, "")); }};
     const http::Response response = sim::run(world, node, site->handle(std::move(request))).value();
     reply = Json::parse(response.body.text());
     return response.status;
