@@ -1,9 +1,10 @@
-// What the static libraries of the compiler want of glibc 2.35 and 2.36. With these functions programs start
+// What the static libraries want of glibc 2.35 and 2.36. With these functions programs start
 // with glibc 2.34, too. They are hidden: shared libraries go on with those of their glibc.
 #include <dlfcn.h>
 #include <link.h>
 #include <sys/random.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -49,10 +50,18 @@ __attribute__((visibility("hidden"))) int _dl_find_object(void* code, dl_find_ob
   return search.frames ? 0 : -1;
 }
 
+// For the hash salt of Expat.
+__attribute__((visibility("hidden"))) void arc4random_buf(void* buffer, std::size_t size) noexcept {
+  constexpr std::size_t kEntropyMax = 256;  // for one call
+  for (std::size_t done = 0; done < size; done += kEntropyMax)
+    if (getentropy(static_cast<char*>(buffer) + done, std::min(size - done, kEntropyMax)) != 0)
+      std::abort();  // it fails only before Linux 3.17
+}
+
 // For std::random_device.
 __attribute__((visibility("hidden"))) std::uint32_t arc4random() noexcept {
   std::uint32_t value;
-  if (getentropy(&value, sizeof value) != 0) std::abort();  // it fails only before Linux 3.17
+  arc4random_buf(&value, sizeof value);
   return value;
 }
 }

@@ -57,4 +57,10 @@ TEST(Portable, RandomNumbersDiffer) {
   EXPECT_GE(drawn.size(), 99U);
 }
 
+TEST(Portable, RandomBytesFillALargeBuffer) {
+  std::vector<unsigned char> bytes(700);
+  arc4random_buf(bytes.data(), bytes.size());
+  EXPECT_LT(std::ranges::count(bytes, 0), 40);
+}
+
 }  // namespace
