@@ -468,6 +468,75 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Message"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/snapshots:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: listSnapshots
+      summary: Snapshots, newest first
+      x-role: viewer
+      parameters: [*q, *offset, *limit, {name: space, in: query, description: Measure, schema: {type: boolean}}]
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: createSnapshot
+      summary: Take a snapshot
+      x-role: operator
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewSnapshot"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Snapshot"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/snapshots/delete:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: deleteSnapshots
+      summary: Delete snapshots, or tell what that would free
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/DeleteSnapshots"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotsDeleted"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/snapshots/hold:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: holdSnapshot
+      summary: Protect a snapshot from deletion, or release it
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/HoldSnapshot"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Snapshot"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/snapshots/diff:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: diffSnapshot
+      summary: Changes up to another snapshot or the present
+      x-role: admin
+      parameters: *paging
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/DiffSnapshot"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ChangePage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/snapshots/restore:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: restoreSnapshot
+      summary: Restore a file, tree or volume
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/RestoreSnapshot"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotRestored"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/clones:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: cloneVolume
+      summary: Clone a snapshot or the present state
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewClone"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Clone"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /space:
     get:
       operationId: getSpace
@@ -815,6 +884,103 @@ components:
       properties:
         files: {type: integer}
         directories: {type: integer}
+    Snapshot:
+      type: object
+      required: [volume, name, id, path, created, state, held, temporary, clones]
+      properties:
+        volume: {type: string}
+        name: {type: string}
+        id: {type: integer}
+        path: {type: string}
+        path_hex: {type: string}
+        created: {type: integer}
+        state: {type: string}
+        held: {type: boolean}
+        temporary: {type: boolean}
+        clones: {type: integer}
+        schedule: {type: string}
+        unique_bytes: {type: integer}
+    SnapshotPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Snapshot"}}
+        total: {type: integer}
+    NewSnapshot:
+      type: object
+      properties:
+        name: {type: string}
+        path: {type: string}
+    DeleteSnapshots:
+      type: object
+      required: [names]
+      properties:
+        names: {type: array, items: {type: string}}
+        dry_run: {type: boolean}
+    SnapshotsDeleted:
+      type: object
+      required: [snapshots, dry_run]
+      properties:
+        snapshots: {type: array, items: {type: string}}
+        dry_run: {type: boolean}
+        freed_bytes: {type: integer}
+    HoldSnapshot:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        release: {type: boolean}
+    DiffSnapshot:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        to: {type: string}
+        path: {type: string}
+    SnapshotChange:
+      type: object
+      required: [change, type, path]
+      properties:
+        change: {type: string}
+        type: {type: string}
+        path: {type: string}
+        path_hex: {type: string}
+        old_path: {type: string}
+        old_path_hex: {type: string}
+    ChangePage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/SnapshotChange"}}
+        total: {type: integer}
+    RestoreSnapshot:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        path: {type: string}
+    SnapshotRestored:
+      type: object
+      required: [previous_state, restored, removed, unchanged, failed, failures]
+      properties:
+        previous_state: {type: string}
+        restored: {type: integer}
+        removed: {type: integer}
+        unchanged: {type: integer}
+        failed: {type: integer}
+        failures: {type: array, items: {type: string}}
+    NewClone:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        snapshot: {type: string}
+    Clone:
+      type: object
+      required: [name, id]
+      properties:
+        name: {type: string}
+        id: {type: integer}
     AuditRecord:
       type: object
       required: [id, time, user, from, action, arguments, outcome, error]

@@ -40,7 +40,7 @@ struct MountHandover {
                     self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times, self.names,
                     self.valid_ns, self.kernel_writeback, self.log_file, self.log_level, self.pid_file,
                     self.files, self.kernel, self.metrics, self.files.past_cache, self.files.keep_access_time,
-                    self.allows_idmap);
+                    self.allows_idmap, self.files.snapshot_ids);
   }
 };
 

@@ -72,6 +72,7 @@ int main(int argc, char** argv) {
   add_repair(cli);
   add_scrub(cli);
   add_volume(cli);
+  add_snapshot(cli);
   add_trash(cli);
   add_tier(cli);
   add_flash(cli);

@@ -12,17 +12,6 @@ namespace {
 
 constexpr std::size_t kSyncListMax = 10'000;  // entries of a list in the JSON report
 
-// Names may contain line breaks and terminal escapes.
-std::string printable_path(std::string_view path) {
-  std::string out;
-  for (const char each : path) {
-    const auto byte = static_cast<unsigned char>(each);
-    out +=
-        byte < 0x20 || byte == 0x7f || each == '\\' ? fmt::format("\\x{:02x}", byte) : std::string(1, each);
-  }
-  return out;
-}
-
 std::string sync_progress_line(const migrate::Counts& counts, double seconds) {
   const std::string rate = format_size(static_cast<u64>(static_cast<double>(counts.bytes) / seconds));
   if (!counts.expected_all)

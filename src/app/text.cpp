@@ -94,6 +94,16 @@ Result<MountSource> parse_mount_source(std::string_view text) {
   return source;
 }
 
+std::string printable_path(std::string_view path) {
+  std::string out;
+  for (const char each : path) {
+    const auto byte = static_cast<unsigned char>(each);
+    out +=
+        byte < 0x20 || byte == 0x7f || each == '\\' ? fmt::format("\\x{:02x}", byte) : std::string(1, each);
+  }
+  return out;
+}
+
 std::string absolute_path(const std::string& path) {
   std::error_code error;
   std::filesystem::path p = std::filesystem::absolute(path, error).lexically_normal();

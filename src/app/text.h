@@ -26,6 +26,8 @@ struct MountSource {
   std::string volume = "default";
 };
 Result<MountSource> parse_mount_source(std::string_view text);
+// Names may contain line breaks and terminal escapes.
+std::string printable_path(std::string_view path);
 std::string absolute_path(const std::string& path);
 
 }  // namespace claudefs::app

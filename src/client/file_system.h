@@ -149,6 +149,11 @@ class FileSystem {
   // When the volume is deleted, every verb fails with stale.
   const meta::Volume& volume() const;
 
+  // Snapshots are read by the other verbs, through the hidden directory `.snapshots`. These convert the ids
+  // of their files for protocols whose handles outlive this client.
+  InodeId id_in_snapshot(const SnapshotInode& inode);
+  std::optional<SnapshotInode> snapshot_inode(InodeId id);  // nothing: a live file
+
   // Attributes.
   Task<Result<Inode>> get_attributes(InodeId inode);
   Task<Result<Inode>> set_attributes(InodeId inode, AttributeChange change);
@@ -254,6 +259,8 @@ class FileSystem {
 
  private:
   Task<Result<void>> begin(std::optional<Handover> from);
+  Task<Result<Inode>> lookup_entry(InodeId parent, std::string name, Caller caller);
+  Task<Result<Inode>> lookup_snapshots(InodeId parent, Caller caller);
   Task<Result<void>> adopt_files(Handover from);
   explicit FileSystem(std::unique_ptr<State> state);
   std::unique_ptr<State> state_;

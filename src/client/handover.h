@@ -5,6 +5,7 @@
 
 #include <vector>
 
+#include "client/snapshot_inode.h"
 #include "client/types.h"
 #include "codec/secret_key.h"
 
@@ -43,7 +44,8 @@ struct Handover {
   // The handles that have these OpenFlags, ascending. MountHandover sends them at its end: releases that
   // know less read what is here as one piece.
   std::vector<HandleId> past_cache{};
-  std::vector<HandleId> keep_access_time{};  // also of directories
+  std::vector<HandleId> keep_access_time{};         // also of directories
+  std::map<InodeId, SnapshotInode> snapshot_ids{};  // sent at the end too
   static auto fields(auto& self) {
     return std::tie(self.session, self.last_request, self.key, self.last_handle, self.files, self.directories,
                     self.removed, self.kernel_knows);

@@ -58,12 +58,14 @@ struct AuditExtentsReply {
   };
   std::vector<Row> rows;
   bool end = false;
-  InodeId split{};       // the only inode of this page, if more of its extents follow; 0: none
-  u64 data_version = 0;  // of that inode; 0 if it is being purged
-  std::string next;      // where the next page begins
-  u64 seen = 0;          // records looked at
+  InodeId split{};          // the only inode of this page, if more of its extents follow; 0: none
+  u64 data_version = 0;     // of that inode; 0 if it is being purged
+  std::string next;         // where the next page begins
+  u64 seen = 0;             // records looked at
+  VolumeId snapshots_of{};  // if not 0, only snapshots of this volume have the extents of this page
   static auto fields(auto& self) {
-    return std::tie(self.rows, self.end, self.split, self.data_version, self.next, self.seen);
+    return std::tie(self.rows, self.end, self.split, self.data_version, self.next, self.seen,
+                    self.snapshots_of);
   }
 };
 struct AuditExtents {  // query

@@ -12,7 +12,8 @@
 namespace claudefs::meta {
 
 struct Census {
-  u64 digest = 0;  // of every key and value: equal on replicas that applied the same entries
+  u64 history = 0;  // rows that snapshots have saved, and that clones need until they are flattened
+  u64 digest = 0;   // of every key and value: equal on replicas that applied the same entries
   u64 locks = 0;
   u64 prepared = 0;  // transactions that wait for another shard's decision
   u64 outbox = 0;    // messages not delivered yet

@@ -36,6 +36,9 @@ void Jobs::begin(sim::RandomStream random) {
   if (random.coin())
     outage_jobs_.emplace_back(cluster_, name + "-outage", sim::RandomStream(random.next(), "outage"),
                               complain);
+  if (random.coin())
+    snapshot_jobs_.emplace_back(cluster_, name + "-snapshots", sim::RandomStream(random.next(), "snapshots"),
+                                complain);
 }
 
 void Jobs::leave() {
@@ -43,6 +46,7 @@ void Jobs::leave() {
     for (ExtraMachine& machine : job->machines) machine.crash();
   jobs_.clear();
   outage_jobs_.clear();
+  snapshot_jobs_.clear();
 }
 
 // With names=sync, so that all is durable and the servers spread the directories over the shards.

@@ -8,6 +8,7 @@
 #include "simulator/job_series.h"
 #include "simulator/job_tree.h"
 #include "simulator/outage_job.h"
+#include "simulator/snapshot_job.h"
 #include "simulator/workload.h"
 
 namespace claudefs::simulator {
@@ -44,6 +45,7 @@ class Jobs {
   Workload& workload_;
   std::vector<JobPtr> jobs_;
   std::deque<OutageJob> outage_jobs_;
+  std::deque<SnapshotJob> snapshot_jobs_;
   u64 begun_ = 0;
 };
 

@@ -11,6 +11,7 @@ import shutil
 import time
 
 from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, wait_for
+from snapshot_tools import admin, snapshot
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
@@ -185,6 +186,7 @@ def lose_an_object(pg, store, lost):
     check(done.code == 3, "fsck: exit %d\n%s%s" % (done.code, done.out, done.err))
     findings = json.loads(done.out)["findings"]
     check([one for one in findings if one["kind"] == "object" and "is lost" in one["text"]], "fsck does not find the lost object: %s" % findings)
+    check([one for one in findings if one["kind"] == "snapshot_content"], "fsck does not say that a snapshot is damaged")
     named = {one["text"].split(" has lost ")[0].replace("default/", "", 1) for one in findings if one["kind"] == "lost_content"}
     tried = sorted(named)[:5]  # each takes a while
     damaged, whole = [], 0
@@ -222,6 +224,8 @@ def run(context):
         copy = copies_of(pg)[0]
         of_first_tree = largest_object(store)  # later ones may hold only what no copy knows, or what is on flash
         writer = Writer(os.path.join(pg.mount, "going on"), context.work)
+        snapshot(pg, "create", "default@first")
+        admin(pg, "clone", "default@first", "clone")
         change(top)
         before = describe(top)
         changed = time.time()
@@ -253,6 +257,11 @@ def run(context):
         pg.up()
         wrong = differences(before, describe(top))
         check(not wrong, wrong)
+        with pg.fresh_mount(volume="clone") as clone:
+            for old in (top + "/.snapshots/first", clone + "/tree"):
+                wrong = differences(first, describe(old))
+                check(not wrong, "%s: %s" % (old, wrong))
+        admin(pg, "volume", "delete", "--purge", "clone")
         back, written = writer.compare(copied)
         write_tree(os.path.join(pg.mount, "another"), 2)
         pg.fsck()

@@ -77,6 +77,20 @@ def trash(web):
     web.api("GET", "/volumes/none/trash", 404)
 
 
+def snapshots(web):
+    route, file = "/volumes/default/snapshots", Path(web.pg.mount, "versioned")
+    file.write_text("old")
+    web.api("POST", route, name="s")
+    file.write_text("new")
+    check(web.api("POST", f"{route}/diff", name="s")["items"][0]["path"] == "/versioned", "the diff lacks the file")
+    previous = web.api("POST", f"{route}/restore", name="s", path="versioned")["previous_state"]
+    check(file.read_text() == "old", "the file is not restored")
+    web.api("POST", f"{route}/delete", names=[previous])
+    web.api("POST", f"{route}/hold", name="s")
+    check(web.api("GET", f"{route}?space=true")["items"][-1]["held"], "the snapshot is not held")
+    web.api("POST", "/volumes/default/clones", name="cloned", snapshot="s")
+
+
 def load(web):
     def shows_load(report):
         check([row["name"] for row in report["volumes"]] == ["default"], f"the load is {report}")
@@ -124,7 +138,7 @@ def run(context):
     web = Gateway(pg).sign_in()
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
-    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, faults):
+    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, snapshots, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}

@@ -11,6 +11,7 @@ import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
 import { Tier } from "./pages/tier";
 import { Trash } from "./pages/trash";
@@ -31,6 +32,7 @@ const sections: Record<string, Page[]> = {
     { hash: "#/volumes", title: "Volumes", View: Volumes },
     { hash: "#/space", title: "Space", View: Space },
     { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
+    { hash: "#/snapshots", title: "Snapshots", View: Snapshots },
     { hash: "#/trash", title: "Trash", View: Trash, needs: "admin" },
   ],
   Cluster: [

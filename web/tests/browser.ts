@@ -175,6 +175,21 @@ async function maintenanceAndStore() {
   await confirm({ currency: "EUR", stored: "0.02" });
 }
 
+async function snapshots() {
+  await visit("Snapshots");
+  await press("Take snapshot");
+  await confirm({ name: "monday" });
+  await row("monday").waitFor();
+  await shoot("snapshots");
+  await press("Compare", row("monday"));
+  await submit({ to: "monday" });
+  await see("0 of 0 changes");
+  await press("Close");
+  await press("Delete", row("monday"));
+  await see("only this snapshot has");
+  await confirm({ confirmation: "monday" });
+}
+
 async function trash() {
   await visit("Trash");
   await see("<img src=x onerror=alert(1)>");
@@ -283,6 +298,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
     volumesAndQuotas,
     space,
     trash,
+    snapshots,
     clientsAndExports,
     maintenanceAndStore,
     reports,

@@ -28,6 +28,7 @@ std::vector<web::Route> quota_routes(Context* context);        // quotas, space
 std::vector<web::Route> client_routes(Context* context);       // sessions, enrolled clients, join tokens
 std::vector<web::Route> export_routes(Context* context);       // NFS exports, floating addresses
 std::vector<web::Route> tier_routes(Context* context);         // the object store
+std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clones
 
 runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
 

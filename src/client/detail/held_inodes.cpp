@@ -61,6 +61,7 @@ HeldInodes::HeldInodes(Common common, ClusterSession& session, LeaseCache& lease
 
 bool HeldInodes::is_on(ShardId shard) const {
   if (session_.names() != NameSync::fast || unseen_ != 0 || !common_.scope.accepting()) return false;
+  if (!session_.may_buffer()) return false;
   const auto granted = granted_.find(shard);
   return granted == granted_.end() || common_.env.now() >= granted->second.not_before;
 }

@@ -18,7 +18,7 @@ Task<void> PurgeGuard::hold_open(ShardId shard, std::vector<InodeId> inodes) {
 
 Task<void> PurgeGuard::tell(InodeId inode) {
   const FilePtr file = files_.find(inode);
-  if (file == nullptr || file->handles == 0 || file->told_open) co_return;
+  if (file == nullptr || file->handles == 0 || file->told_open || is_in_snapshot(inode)) co_return;
   // A file without a name is purged without a recall, so a lease on it does not help.
   if (leases_.granted(inode) != LeaseMode::none && file->attributes.nlink != 0) co_return;
   if (!CFS_MUTANT(open_file_not_told, "client: a lease is given back without a word that the file is open"))

@@ -8,7 +8,7 @@ constexpr std::size_t kReadsAtOnce = 1000;
 }  // namespace
 
 bool ReadTimes::is_due(const Inode& given) const {
-  if (common_.options.access_times == AccessTimes::none) return false;
+  if (common_.options.access_times == AccessTimes::none || is_in_snapshot(given.id)) return false;
   if (common_.options.access_times == AccessTimes::strict) return true;
   const Inode inode = shown(given);
   return inode.accessed <= inode.modified || inode.accessed <= inode.changed ||

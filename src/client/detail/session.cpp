@@ -91,6 +91,8 @@ Task<Result<void>> ClusterSession::attach(ShardId shard) {
   const cluster::ShardReply reply = co_await call(shard, attach.kKind, id, wire::encode(attach));
   if (reply.code != Errc::ok) co_return fail(reply.code, reply.text);
   if (id_ != session) co_return fail(Errc::fenced, "the session expired meanwhile");
+  if (const auto told = wire::decode<meta::AttachReply>(reply.body))
+    for (const meta::SnapshotRef snapshot : told->write_through) write_through_.begin(snapshot);
   leaders_.of(shard).attached = true;
   leaders_.hurry();  // leases may be trusted only after a keep-alive was answered
   co_return Result<void>();

@@ -9,6 +9,7 @@
 #include "client/detail/outage.h"
 #include "client/detail/request_sequence.h"
 #include "client/detail/server_clock.h"
+#include "client/detail/snapshots/write_through.h"
 #include "client/handover.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
@@ -27,6 +28,15 @@ inline bool is_connection_refusal(Errc code) {
 inline bool is_verdict(Errc code) {
   return !is_retryable(code) && !is_connection_refusal(code) && code != Errc::fenced &&
          code != Errc::cancelled;
+}
+
+template <class Op>
+bool is_about_snapshot(const Op& op) {
+  const auto is_of_snapshot = []<class Field>(const Field& field) {
+    if constexpr (std::is_same_v<Field, InodeId>) return is_in_snapshot(field);
+    return false;
+  };
+  return std::apply([&](const auto&... fields) { return (is_of_snapshot(fields) || ...); }, Op::fields(op));
 }
 
 // Stores the chunks of a commit once more, since the promise that they stay runs out after some minutes.
@@ -81,6 +91,11 @@ class ClusterSession {
   Task<Result<typename Op::Reply>> command(ShardId shard, Op op, bool never_twice = false,
                                            StoreAgain store_again = {});
   void set_filter(RequestFilter* filter) { filter_ = filter; }
+  // It answers all requests about inodes in snapshots.
+  using SnapshotReader = std::function<Task<Result<Buffer>>(u16 kind, Buffer body)>;
+  void set_snapshot_reader(SnapshotReader reader) { snapshot_reader_ = std::move(reader); }
+  WriteThroughWindows& write_through() { return write_through_; }
+  bool may_buffer() const { return !write_through_.is_on(); }
   // For the filter.
   Task<Result<Buffer>> send_to_servers(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
   // Errors: conflict (some content must be stored again); any other means that the session is another.
@@ -165,6 +180,8 @@ class ClusterSession {
   ShardLeaders& leaders_;
   Endings on_end_;
   RequestFilter* filter_ = nullptr;
+  SnapshotReader snapshot_reader_;
+  WriteThroughWindows write_through_{common_.env};
   SessionId id_{};
   codec::DomainKey key_;
   meta::Volume volume_;
@@ -191,7 +208,8 @@ Task<Result<typename Op::Reply>> ClusterSession::ask(ShardId shard, Op op) {
     const SessionId used = id_;
     if constexpr (std::is_same_v<Op, meta::TestLock>) op.lock.session = used;
     const Buffer body = wire::encode(op);
-    Result<Buffer> reply = co_await pass(shard, Op::kKind, {}, body).result();
+    auto call = is_about_snapshot(op) ? snapshot_reader_(Op::kKind, body) : pass(shard, Op::kKind, {}, body);
+    Result<Buffer> reply = co_await std::move(call).result();
     if (reply) co_return answered<typename Op::Reply>(*reply);
     if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))
       co_return fail(std::move(reply.error()));
@@ -203,6 +221,8 @@ template <class Op>
 Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
                                                          [[maybe_unused]] bool never_twice,
                                                          StoreAgain store_again) {
+  if (is_about_snapshot(op))
+    co_return wire::decode<typename Op::Reply>(co_await snapshot_reader_(Op::kKind, wire::encode(op)));
   if constexpr (std::is_same_v<Op, meta::TimedWrite>)
     if (!server_clock_.is_taken_by_all()) op.changed.reset();
   constexpr bool kIsLock = std::is_same_v<Op, meta::SetLock>;

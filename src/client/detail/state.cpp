@@ -42,7 +42,10 @@ State::State(FileSystem::Parts parts, Options given)
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
            }}),
-      scope(env.executor()) {}
+      scope(env.executor()) {
+  if (parts.pushes != nullptr)
+    parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));
+}
 
 void State::start_replay(SessionId expired) {
   Replayer::Expired left{expired, leaders.attached(), held.take_all()};

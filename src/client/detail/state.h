@@ -16,6 +16,7 @@
 #include "client/detail/reader.h"
 #include "client/detail/recalls.h"
 #include "client/detail/replay/replayer.h"
+#include "client/detail/snapshots/views.h"
 
 namespace claudefs::client {
 
@@ -25,6 +26,8 @@ class State {
   void note_name(OpenFile& file) const {
     if (auto name = names.last_link_of(file.id())) file.name = std::move(name);
   }
+
+  Task<Result<void>> flush_files();  // returns the first error
 
   runtime::Env& env;
   Options options;
@@ -43,6 +46,8 @@ class State {
   ReadTimes read_times;
   OpenFiles files;
   OpenDirectories directories;
+  SnapshotInodeIds snapshot_ids{[this] { return open_inodes(); }};
+  SnapshotViews snapshots{session, snapshot_ids};
   PurgeGuard purge_guard;
   Promises promises;
   WriteLeases write_leases;
@@ -60,6 +65,8 @@ class State {
   runtime::Scope scope;                                   // last, because the tasks on it use the rest
 
  private:
+  Task<Result<net::Reply>> on_write_through(net::Request request);
+  std::vector<InodeId> open_inodes() const;
   void session_ended(SessionId expired);
   void start_replay(SessionId expired);
   void report_conflict(InodeId inode, const Error& error);

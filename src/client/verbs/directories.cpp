@@ -129,6 +129,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   }
   // Time has passed, so only what a lease covers is sure to be right.
   if (completes) refresh(state, place, directory.page);
+  if (is_in_snapshot(inode)) co_return Result<void>();  // prefetching needs leases
   state.ahead.listed(handle, directory.page);
   state.directories_ahead.listed(handle, read, directory.page);
   co_return Result<void>();

@@ -36,18 +36,23 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
   co_return flushed;
 }
 
-Task<Result<void>> FileSystem::sync_all() {
+Task<Result<void>> State::flush_files() {
   std::vector<FilePtr> dirty;
-  for (const auto& [inode, file] : state_->files.all())
+  for (const auto& [inode, file] : files.all())
     if (file->is_dirty()) dirty.push_back(file);
   std::vector<Task<Result<void>>> flushes;
-  for (const FilePtr& file : dirty) flushes.push_back(state_->write_back.flush(file));
-  std::vector<Result<void>> results = co_await runtime::join_all(state_->env.executor(), std::move(flushes));
-  for (const FilePtr& file : dirty) state_->files.drop_if_idle(file);
-  results.push_back(co_await state_->held.sync().result());
+  for (const FilePtr& file : dirty) flushes.push_back(write_back.flush(file));
+  std::vector<Result<void>> results = co_await runtime::join_all(env.executor(), std::move(flushes));
+  for (const FilePtr& file : dirty) files.drop_if_idle(file);
   for (Result<void>& result : results)
     if (!result) co_return fail(std::move(result.error()));
   co_return Result<void>();
+}
+
+Task<Result<void>> FileSystem::sync_all() {
+  const Result<void> flushed = co_await state_->flush_files().result();
+  const Result<void> synced = co_await state_->held.sync().result();
+  co_return flushed ? synced : flushed;
 }
 
 }  // namespace claudefs::client

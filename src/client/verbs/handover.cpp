@@ -57,6 +57,7 @@ Task<Result<Handover>> FileSystem::hand_over() {
   }
   std::ranges::sort(out.keep_access_time);
   for (const auto& [inode, attributes] : state.directories.removed) out.removed.push_back(attributes);
+  out.snapshot_ids = state.snapshot_ids.in_use();
   out.kernel_knows = state.kernel.known();
   state.kernel.inherit(out.kernel_knows);  // in case this process goes on
   co_return out;
@@ -66,6 +67,7 @@ void FileSystem::take_back() { state_->session.go_on(); }
 
 Task<Result<void>> FileSystem::adopt_files(Handover from) {
   State& state = *state_;
+  state.snapshot_ids.adopt(std::move(from.snapshot_ids));
   std::map<InodeId, Inode> known;
   std::vector<InodeId> wanted;
   for (const Handover::File& file : from.files)

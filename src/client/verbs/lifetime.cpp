@@ -44,6 +44,7 @@ u64 FileSystem::dirty_bytes() const { return state_->files.dirty_bytes() + state
 std::size_t FileSystem::open_files() const { return state_->files.handles().size(); }
 
 void FileSystem::forget(InodeId inode) {
+  if (is_in_snapshot(inode)) state_->snapshot_ids.unpin(inode);
   state_->files.pages().forget(inode);
   state_->directories.removed.erase(inode);
   state_->leases.forget(inode);
@@ -51,6 +52,10 @@ void FileSystem::forget(InodeId inode) {
 
 void FileSystem::set_kernel(KernelCaches* kernel) { state_->kernel.set_kernel(kernel); }
 runtime::Duration FileSystem::give_attributes(InodeId inode) {
+  if (is_in_snapshot(inode)) {
+    state_->snapshot_ids.pin(inode);
+    return kSnapshotCacheTime;
+  }
   return state_->kernel.give_attributes(state_->leases, inode);
 }
 std::shared_ptr<void> FileSystem::kernel_waits_for(InodeId inode) {
@@ -67,6 +72,11 @@ std::optional<u32> FileSystem::flags_under_lease(InodeId inode) const {
   return known == nullptr ? std::nullopt : std::optional<u32>(known->flags);
 }
 runtime::Duration FileSystem::give_name(InodeId parent, const std::string& name, InodeId inode) {
+  // No lease tells when snapshots come and go, so their names are always looked up.
+  if (name == meta::kSnapshotsDirectory)
+    return is_in_snapshot(inode) ? kSnapshotCacheTime : runtime::Duration();
+  if (const std::optional<SnapshotInode> in = snapshot_inode(parent))
+    return in->snapshot == meta::SnapshotId{} ? runtime::Duration() : kSnapshotCacheTime;
   return state_->kernel.give_name(state_->leases, parent, name, inode);
 }
 void FileSystem::set_promises(TakeBack take_back) { state_->promises.set(std::move(take_back)); }

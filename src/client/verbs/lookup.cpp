@@ -5,6 +5,19 @@ namespace claudefs::client {
 constexpr int kLookupAttempts = 16;  // gives up when others make and remove the name all the time
 
 Task<Result<Inode>> FileSystem::lookup(InodeId parent, std::string name, Caller caller) {
+  if (name == meta::kSnapshotsDirectory && !is_in_snapshot(parent))
+    return lookup_snapshots(parent, std::move(caller));
+  return lookup_entry(parent, std::move(name), std::move(caller));
+}
+
+// A real entry of that name comes first: it may be older than the snapshots.
+Task<Result<Inode>> FileSystem::lookup_snapshots(InodeId parent, Caller caller) {
+  Result<Inode> real = co_await lookup_entry(parent, meta::kSnapshotsDirectory, std::move(caller)).result();
+  if (real || real.error().code != Errc::not_found) co_return real;
+  co_return co_await state_->snapshots.entrance(parent);
+}
+
+Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, Caller caller) {
   if (name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   State& state = *state_;
   for (int attempt = 1;; ++attempt) {

@@ -78,6 +78,10 @@ Task<Result<Inode>> FileSystem::resolve(std::string path, Caller caller) {
   State& state = *state_;
   std::vector<std::string> names = co_await components_of(path);
   InodeId at = state.session.volume().root;
+  if (std::ranges::count(names, meta::kSnapshotsDirectory) != 0) {  // no ids can be guessed there
+    for (const std::string& name : names) at = (co_await lookup(at, name, caller)).id;
+    names.clear();
+  }
   while (!names.empty()) {
     Guesses guesses;
     guesses.places = {at};

@@ -90,6 +90,7 @@ bool may_ride(const State& state, const OpenFile& file) {
 // This needs the write lease, whose recall commits the change first. It is not allowed if the shard must
 // check more than this client's kernel did, or if the change has side effects.
 bool may_wait(const State& state, const OpenFile& file, const AttributeChange& change) {
+  if (!state.session.may_buffer()) return false;
   if (state.leases.held(file.id()) != LeaseMode::write &&
       !CFS_MUTANT(client_keeps_attributes_without_lease,
                   "client: a change of attributes waits for a commit though others may look"))

@@ -73,7 +73,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (offset > meta::kFileSizeMax || data.size() > meta::kFileSizeMax - offset)
     co_return fail(Errc::file_too_big, "write: beyond the largest file");
   if (data.empty()) co_return Result<void>();
-  if (turn.may_buffer)
+  if (turn.may_buffer && state.session.may_buffer())
     state.write_back.buffer(file, offset, std::move(data), append);
   else
     co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped);

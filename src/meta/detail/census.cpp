@@ -8,6 +8,7 @@
 #include "meta/detail/quota.h"
 #include "meta/detail/records.h"
 #include "meta/detail/volumes.h"
+#include "meta/history/versions.h"
 
 namespace claudefs::meta {
 namespace {
@@ -83,6 +84,17 @@ void count(const ReadContext& shard, Census& census, std::string_view key, std::
     }
     case Table::dentry:
       ++census.entries;
+      break;
+    case Table::version: {
+      const history::VersionKey version = history::VersionKey::decode(key);
+      if (const auto chunk =
+              history::chunk_of(version.row, history::decode_row<history::Version>(value).value))
+        ++census.references[chunk->hash];
+      [[fallthrough]];
+    }
+    case Table::version_index:
+    case Table::clone:
+      ++census.history;
       break;
     case Table::extent: {
       const Result<Extent> extent = wire::decode<Extent>(as_bytes(value));

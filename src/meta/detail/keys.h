@@ -47,6 +47,11 @@ enum class Table : u8 {
   pinned = 0x22,
   suspension = 0x23,
   recovery_directory = 0x24,
+  snapshot = 0x30,
+  version = 0x31,
+  version_index = 0x32,
+  clone = 0x33,
+  link = 0x36,
 };
 
 class Key {

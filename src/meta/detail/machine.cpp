@@ -9,6 +9,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/restoring.h"
 #include "meta/detail/shard_cut.h"
+#include "meta/history/recorder.h"
 #include "meta/hlc.h"
 
 namespace claudefs::meta {
@@ -19,7 +20,11 @@ Time ApplyContext::now() const { return time_of(hlc()); }
 class Machine::Context final : public ApplyContext {
  public:
   Context(Machine& machine, Batch& batch, const cluster::RequestId& request, bool may_refuse)
-      : machine_(machine), batch_(batch), request_(request), may_refuse_(may_refuse) {}
+      : machine_(machine),
+        batch_(batch),
+        request_(request),
+        may_refuse_(may_refuse),
+        recorded_(batch.overlay.mark()) {}
   std::optional<std::string> get(std::string_view key) const override {
     return is_in_new_directory(key) ? batch_.overlay.get_written(key) : batch_.overlay.get(key);
   }
@@ -30,6 +35,7 @@ class Machine::Context final : public ApplyContext {
   ShardId shard() const override { return machine_.stored_.shard(); }
   u16 shard_count() const override { return machine_.stored_.shard_count(); }
   void put(std::string key, std::string value) override {
+    machine_.may_have_snapshots_ |= history::table_of(key) == Table::snapshot;
     batch_.overlay.put(std::move(key), std::move(value));
   }
   void remove(std::string key) override { batch_.overlay.remove(std::move(key)); }
@@ -37,6 +43,8 @@ class Machine::Context final : public ApplyContext {
   Hlc tick() override { return ++machine_.hlc_; }
   const cluster::RequestId& request() const override { return request_; }
   void emit(ShardId to, u16 kind, Buffer body) override {
+    // A snapshot takes its references first, so that no count falls to zero in between.
+    if (kind == ChunkDeltas::kKind) record_changes();
     CommandEntry message{kind, hlc(), {}, std::move(body)};
     if (to == shard()) {
       batch_.to_self.push_back(std::move(message));
@@ -62,7 +70,16 @@ class Machine::Context final : public ApplyContext {
     return record.value;
   }
   void note_new_directory(InodeId directory) override { batch_.new_directories.push_back(directory); }
+  void record_changes() {
+    if (!machine_.may_have_snapshots_ || machine_.restoring_ || recording_) return;
+    recording_ = true;
+    changes_frozen_volume |= history::record_changes(*this, batch_.overlay, recorded_);
+    recorded_ = batch_.overlay.mark();
+    recording_ = false;
+  }
+
   QuotaNeeds needs;
+  bool changes_frozen_volume = false;
 
  private:
   // True for an entry of one of the last directories that this batch has made. Programs fill those next.
@@ -77,6 +94,8 @@ class Machine::Context final : public ApplyContext {
   Batch& batch_;
   const cluster::RequestId& request_;
   bool may_refuse_;
+  std::size_t recorded_;
+  bool recording_ = false;
 };
 
 std::vector<Buffer> Machine::apply(const std::vector<raft::Committed>& entries) {
@@ -167,6 +186,16 @@ Outcome Machine::execute(Batch& batch, const CommandEntry& entry, bool may_refus
   Context context(*this, batch, entry.id, may_refuse);
   Result<Buffer> result = (*command)(context, entry.body);
   if (may_run_while_restoring(entry.kind)) restoring_ = batch.overlay.get(restoring_key()).has_value();
+  if (result && may_have_snapshots_) {
+    context.record_changes();
+    // A decision changes other shards. A Prepare that waited here would hold up their cuts.
+    const bool frozen = entry.kind == Decide::kKind
+                            ? history::is_frozen_for(context, entry.id.session)
+                            : context.changes_frozen_volume && entry.kind != Prepare::kKind;
+    if (frozen && may_refuse &&
+        !CFS_MUTANT(snapshot_without_freeze, "meta: shards are cut at different moments"))
+      result = fail(Errc::busy, "a snapshot is being taken");
+  }
   const bool lacks = result && !context.needs.needs.empty();
   if (result && !lacks) return {Errc::ok, {}, std::move(*result)};
   batch.overlay.undo_to(mark);

@@ -78,7 +78,8 @@ class Machine final : public ShardMachine {
   AppliedRecord applied_;
   LogIndex durable_{};
   Hlc hlc_{};
-  bool restoring_ = false;  // see meta/restore.h
+  bool restoring_ = false;           // see meta/restore.h
+  bool may_have_snapshots_ = false;  // if not, commands skip the copy-on-write
   std::optional<std::pair<CutOrder, Cut>> cut_;
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;

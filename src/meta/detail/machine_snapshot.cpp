@@ -5,6 +5,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/machine.h"
 #include "meta/detail/restoring.h"
+#include "meta/history/rows.h"
 
 namespace claudefs::meta {
 namespace {
@@ -96,6 +97,7 @@ Result<void> Machine::load() {
   TRY_ASSIGN(applied_, wire::decode<AppliedRecord>(as_bytes(*applied)));
   TRY_ASSIGN(const auto restoring, kv_.get(stored_.prefix() + restoring_key()));
   restoring_ = restoring.has_value();
+  may_have_snapshots_ = history::is_used(stored_, Table::snapshot);
   TRY_ASSIGN(const auto hlc, kv_.get(stored_.prefix() + hlc_key()));
   if (hlc) {
     TRY_ASSIGN(const HlcRecord record, wire::decode<HlcRecord>(as_bytes(*hlc)));

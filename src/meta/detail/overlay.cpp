@@ -51,6 +51,17 @@ void Overlay::change(std::string key, Value value) {
   at->second = std::move(value);
 }
 
+Overlay::Changes Overlay::changes_since(std::size_t mark) const {
+  Changes changes;
+  for (; mark < undo_.size(); ++mark) changes.try_emplace(undo_[mark].at->first.text, mark);
+  return changes;
+}
+
+std::optional<std::string> Overlay::value_before(std::size_t position) const {
+  const Undo& undo = undo_[position];
+  return undo.before ? *undo.before : stored_.get(undo.at->first.text);
+}
+
 void Overlay::undo_to(std::size_t mark) {
   while (undo_.size() > mark) {
     Undo& undo = undo_.back();

@@ -26,6 +26,10 @@ class Overlay {
 
   std::size_t mark() const { return undo_.size(); }
   void undo_to(std::size_t mark);
+  // The keys that were written since a mark, each with the position of its first write.
+  using Changes = std::map<std::string_view, std::size_t>;
+  Changes changes_since(std::size_t mark) const;
+  std::optional<std::string> value_before(std::size_t position) const;
   // Returns the batch to write. Do not read from the overlay afterwards.
   store::KvBatch finish();
 

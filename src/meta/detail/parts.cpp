@@ -13,6 +13,7 @@
 #include "meta/detail/records.h"
 #include "meta/detail/trash.h"
 #include "meta/detail/volumes.h"
+#include "meta/history/catalog.h"
 #include "meta/names.h"
 
 namespace claudefs::meta {
@@ -196,6 +197,7 @@ void SetNames::perform(ApplyContext& context) const {
 Checked DropVolume::check(const ReadContext& context) const {
   const std::optional<Volume> record = load_volume(context, volume);
   if (!record || record->state != VolumeState::active) return moved_on();
+  TRY(history::check_volume_deletable(context, *record, true));
   return std::nullopt;
 }
 

@@ -79,7 +79,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   Target target(Target::small_tree());
   wire::Reader in(ByteSpan(reinterpret_cast<const std::byte*>(data), size));
   while (in.left() != 0) {
-    const u16 kind = static_cast<u16>(0x0100 + in.byte());
+    const u16 kind = static_cast<u16>(in.varint() % kFirstDataKind);
     const std::size_t length = std::min<std::size_t>(in.byte(), in.left());
     // Adds a valid envelope, because the fuzzer would have to guess the length.
     wire::Writer body;

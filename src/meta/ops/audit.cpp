@@ -8,6 +8,8 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
+#include "meta/history/clones.h"
+#include "meta/history/queries.h"
 #include "meta/names.h"
 #include "meta/ops/ops.h"
 
@@ -54,7 +56,7 @@ Result<AuditDentriesReply> read_dentries(const ReadContext& context, const Audit
   return reply;
 }
 
-Result<AuditExtentsReply> read_extents(const ReadContext& context, const AuditExtents& op) {
+Result<AuditExtentsReply> read_live_extents(const ReadContext& context, const AuditExtents& op) {
   AuditExtentsReply reply;
   const std::string prefix = key_of_table(Table::extent);
   const u32 rows_max = std::clamp<u32>(op.rows_max, 1, kAuditRowsMost);
@@ -93,6 +95,18 @@ Result<AuditExtentsReply> read_extents(const ReadContext& context, const AuditEx
   return reply;
 }
 
+Result<AuditExtentsReply> read_extents(const ReadContext& context, const AuditExtents& op) {
+  const std::string versions = key_of_table(Table::version);
+  if (op.from >= versions)
+    return history::audit_versions(context, op.from, std::clamp<u32>(op.rows_max, 1, kAuditRowsMost));
+  TRY_ASSIGN(AuditExtentsReply reply, read_live_extents(context, op));
+  if (reply.end && history::is_used(context, Table::version)) {
+    reply.end = false;
+    reply.next = versions;
+  }
+  return reply;
+}
+
 Result<AuditPendingReply> read_pending(const ReadContext& context, const AuditPending&) {
   AuditPendingReply reply;
   const auto count = [&](Table table, auto&& look) {
@@ -122,6 +136,7 @@ Result<AuditPendingReply> read_pending(const ReadContext& context, const AuditPe
 
 Result<Nothing> apply_repair_inode(ApplyContext& context, const RepairInode& op) {
   TRY_ASSIGN(Inode inode, load_inode(context, op.inode));
+  TRY(history::check_flattened(context, inode.volume));
   if (inode.changed != op.if_changed) return fail(Errc::conflict, "the inode changed meanwhile");
   inode.nlink = op.nlink;
   if (op.size && inode.type == FileType::directory) inode.size = *op.size;
@@ -133,6 +148,7 @@ Result<Nothing> apply_repair_inode(ApplyContext& context, const RepairInode& op)
 Result<Nothing> apply_repair_dentry(ApplyContext& context, const RepairDentry& op) {
   TRY(check_name(op.name));
   TRY_ASSIGN(Inode directory, load_directory(context, op.directory));
+  TRY(history::check_flattened(context, directory.volume));
   TRY(check_holds(context, directory, op.name));
   const auto [slot, free] = find_place(context, op.directory, op.name, cookie_of(op.name));
   if (op.add) {

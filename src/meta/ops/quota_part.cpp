@@ -4,6 +4,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/quota.h"
+#include "meta/history/clones.h"
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
 
@@ -55,6 +56,7 @@ Result<Nothing> apply_make_quota_directory(ApplyContext& context, const MakeQuot
   TRY(check_free(context, inode_lock(op.directory), true));
   TRY_ASSIGN(const Inode inode, load_directory(context, op.directory));
   if (inode.quota_directory == op.directory) return Nothing{};
+  TRY(history::check_flattened(context, inode.volume));
   const QuotaSubject subject{QuotaKind::directory, inode.volume, op.directory.value};
   if (inode.quota_directory != load_quota(context, subject).within || waits_for_charge(context, op.directory))
     return fail(Errc::conflict, "it has just come into another directory with a quota");

@@ -2,6 +2,8 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
+#include "meta/history/clones.h"
+#include "meta/history/versions.h"
 #include "meta/ops/ops.h"
 
 namespace claudefs::meta {
@@ -17,6 +19,13 @@ Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtent
   GetExtentsReply reply;
   TRY_ASSIGN(reply.inode, load_inode(context, op.inode));
   if (op.offset > kFileSizeMax || op.length == 0) return reply;
+  if (const std::optional<history::Stub> stub = history::find_stub(context, op.inode)) {
+    TRY_ASSIGN(const history::View source, history::View::open(context, stub->source));
+    TRY_ASSIGN(GetExtentsReply original,
+               read_extents(source, {stub->original, op.offset, op.length, op.extents_max}));
+    original.inode = std::move(reply.inode);
+    return original;
+  }
   const u64 end = op.offset + std::min(op.length, kFileSizeMax - op.offset);
   const u32 most = std::clamp<u32>(op.extents_max, 1, kExtentsMax);
   std::size_t bytes = 0;

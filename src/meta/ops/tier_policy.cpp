@@ -9,6 +9,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/told.h"
 #include "meta/detail/volumes.h"
+#include "meta/history/catalog.h"
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/propose_if_known.h"
@@ -41,6 +42,11 @@ Result<Nothing> apply_set_tier_policy(ApplyContext& context, const SetTierPolicy
   const std::optional<Volume> volume = find_volume(context, op.volume);
   if (!volume || volume->state != VolumeState::active) return no_such_volume(context, op.volume);
   TRY(check_policy(op.policy, *volume));
+  const bool was_off = tier_policy_of(context, volume->id).use == TierUse::off;
+  if (was_off != (op.policy.use == TierUse::off) && history::load_catalog(context, volume->id).shares_content)
+    return fail(Errc::not_permitted,
+                "a clone shares its content with its source, so neither can change to or from tier=off; copy "
+                "the files to a new volume");
   context.store(policy_key(volume->id), op.policy);
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellTierPolicy{volume->id, op.policy});

@@ -10,6 +10,7 @@
 #include "meta/detail/redundancy.h"
 #include "meta/detail/trash.h"
 #include "meta/detail/volumes.h"
+#include "meta/history/catalog.h"
 #include "meta/level.h"
 #include "meta/names.h"
 #include "meta/ops/ops.h"
@@ -118,6 +119,7 @@ Result<Plan<Volume>> plan_delete_volume(const ReadContext& context, const Delete
     return fail(Errc::not_permitted, "the volume 'default' cannot be deleted; `rm -r` empties it");
   Plan<Volume> plan;
   if (volume->state == VolumeState::active) {
+    TRY(history::check_volume_deletable(context, *volume, op.purge));
     if (!op.purge) plan.parts.push_back(RemoveDirInode{volume->root, std::nullopt});
     plan.parts.push_back(DropVolume{volume->id});
     volume->state = VolumeState::deleting;

@@ -10,6 +10,7 @@
 #include "meta/quota.h"
 #include "meta/rights.h"
 #include "meta/session_volume.h"
+#include "meta/snapshots.h"
 #include "meta/steps.h"
 #include "meta/tier.h"
 #include "meta/timed_write.h"
@@ -58,6 +59,14 @@ Result<void> check_callers(const Rights& rights, const OperationTable& table,
   return {};
 }
 
+template <class Op>
+Result<void> check_snapshot_volume(const Rights& rights, const cluster::ShardRequest& request) {
+  if (request.kind != Op::kKind) return {};
+  TRY_ASSIGN(const Op op, wire::decode<Op>(request.body));
+  if (rights.may_mount(op.ref.volume)) return {};
+  return fail(Errc::access_denied, fmt::format("client {} may not use this volume", rights.name));
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -99,6 +108,9 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   TRY(check_named<FenceSession>(request));
   TRY(check_named<ReclaimLeases>(request));
   TRY(check_named<HoldOpen>(request));
+  TRY(check_snapshot_volume<FindSnapshot>(rights, request));
+  TRY(check_snapshot_volume<ListSnapshots>(rights, request));
+  TRY(check_snapshot_volume<ReadSnapshot>(rights, request));
   TRY(confine_trash<ListTrash>(rights, request));
   TRY(confine_trash<EmptyTrash>(rights, request));
   return rights.uids.empty() ? Result<void>() : check_callers(rights, table, request);

@@ -5,6 +5,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/records.h"
+#include "meta/history/commands.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
 
@@ -256,7 +257,8 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
 bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
-         kind == WaitForLock::kKind || kind == ResumeSession::kKind;
+         kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == FlushClients::kKind ||
+         kind == ResumeClients::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -274,6 +276,10 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return acquire_free(std::move(request), grants);
     case ReclaimLeases::kKind:
       return reclaim(std::move(request));
+    case FlushClients::kKind:
+      return flush_clients(std::move(request));
+    case ResumeClients::kKind:
+      return resume_clients(std::move(request));
     case SetLock::kKind:
       return set_lock(std::move(request));
     default:

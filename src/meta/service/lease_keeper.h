@@ -11,10 +11,20 @@
 #include "meta/service/lease_table.h"
 #include "meta/service/lock_waits.h"
 #include "meta/shard_service.h"
+#include "meta/snapshots.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
 
 namespace claudefs::meta {
+
+// The time in which a volume's clients write through, for one snapshot.
+struct SnapshotWindow {
+  SnapshotId id{};
+  runtime::Instant until{};
+  bool broken = false;
+  std::set<SessionId> unflushed;
+  std::map<SessionId, std::vector<InodeId>> recalled;  // from clients of older releases
+};
 
 // A shard that this node leads.
 struct LedShard {
@@ -31,6 +41,7 @@ struct LedShard {
   // Number of recalls that it answers too late; meanwhile its leases are not prolonged.
   std::map<SessionId, u32> overdue;
   LeaseTable table;
+  std::map<VolumeId, SnapshotWindow> snapshots;
   u64 sequence = 0;
   std::map<InodeId, std::set<SessionId>> lock_waiters;
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
@@ -113,6 +124,14 @@ class LeaseKeeper {
   runtime::Task<void> watch_sessions();
   runtime::Task<void> push(SessionId session, u16 method, Buffer body);
 
+  struct FlushRound;
+  runtime::Task<Result<Buffer>> flush_clients(cluster::ShardRequest request);
+  runtime::Task<Result<Buffer>> resume_clients(cluster::ShardRequest request);
+  std::shared_ptr<FlushRound> flush_round(SnapshotRef ref);
+  runtime::Task<void> ask_to_flush(std::shared_ptr<FlushRound> round, SessionId session);
+  bool recall_write_leases(const LedPtr& led, SnapshotWindow& window, SessionId session);
+  AttachReply snapshots_under_way(const LedShard& led, SessionId session) const;
+
   ShardService& service_;
   raft::Host& raft_;
   runtime::Env& env_;
@@ -126,6 +145,7 @@ class LeaseKeeper {
   };
   std::map<SessionId, Heard> heard_;
   LockWaits waits_;
+  std::map<VolumeId, std::shared_ptr<FlushRound>> flush_rounds_;
   runtime::Instant awake_since_{};  // when this process last went on after standing still
   runtime::Scope scope_;
 };

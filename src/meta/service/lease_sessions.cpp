@@ -174,8 +174,10 @@ runtime::Task<Result<Buffer>> LeaseKeeper::attach(cluster::ShardRequest request)
   const AttachSession op = co_await wire::decode<AttachSession>(request.body);
   if (const auto heard = heard_.find(op.session); heard == heard_.end()) heard_[op.session].at = env_.now();
   Buffer reply = co_await service_.propose(request.shard, request.kind, {}, request.body);
-  if (const LedPtr led = this->led(request.shard)) led->attached.insert(op.session);
-  co_return reply;
+  const LedPtr led = this->led(request.shard);
+  if (led == nullptr) co_return reply;
+  led->attached.insert(op.session);
+  co_return wire::encode(snapshots_under_way(*led, op.session));
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::detach(cluster::ShardRequest request) {

@@ -27,6 +27,13 @@ bool LeaseTable::has_writer(InodeId inode) const {
          });
 }
 
+std::vector<InodeId> LeaseTable::written_by(SessionId session) const {
+  std::vector<InodeId> out;
+  for (const auto& [inode, entry] : entries_)
+    if (mode_of(inode, session) == LeaseMode::write) out.push_back(inode);
+  return out;
+}
+
 void LeaseTable::begin_change(InodeId inode, SessionId session) { ++entries_[inode].changes[session]; }
 
 void LeaseTable::end_change(InodeId inode, SessionId session) {

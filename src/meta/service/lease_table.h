@@ -19,6 +19,7 @@ class LeaseTable {
   std::vector<SessionId> in_the_way(InodeId inode, SessionId session, bool changes) const;
   LeaseMode mode_of(InodeId inode, SessionId session) const;
   bool has_writer(InodeId inode) const;
+  std::vector<InodeId> written_by(SessionId session) const;  // takes time for every lease in the table
 
   // While a session changes an inode, no other session is granted a lease on it.
   void begin_change(InodeId inode, SessionId session);

@@ -3,6 +3,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/volumes.h"
 #include "meta/exports.h"
+#include "meta/history/tasks.h"
 #include "meta/service/directory_keeper.h"
 
 namespace claudefs::meta {
@@ -69,6 +70,14 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   const std::shared_ptr<QuotaService> quota(own, &own->quota());
   background(service, quota, &QuotaService::watch_soft_limits);
   background(service, quota, &QuotaService::go_on_charging);
+
+  service.add_leader_task([own](ShardId shard, Term term) { return own->stubs().flatten(shard, term); });
+  service.add_leader_task(
+      [own](ShardId shard, Term) { return history::maintain_shard(&own->service(), shard); });
+  service.add_leader_task([own](ShardId shard, Term) {
+    return history::run_catalog(&own->service(), shard, &own->snapshot_queued());
+  });
+  service.add_alert_source(std::bind_front(history::add_snapshot_alerts, &service));
 }
 
 }  // namespace claudefs::meta

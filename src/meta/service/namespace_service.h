@@ -6,6 +6,7 @@
 
 #include "meta/addresses.h"
 #include "meta/gateways.h"
+#include "meta/history/clones.h"
 #include "meta/hlc.h"
 #include "meta/service/coordinator.h"
 #include "meta/service/quota_service.h"
@@ -17,12 +18,19 @@ namespace claudefs::meta {
 class NamespaceService {
  public:
   NamespaceService(ShardService& service, TrashPolicy trash)
-      : service_(service), trash_(std::move(trash)), coordinator_(service), quota_(service) {}
+      : service_(service),
+        trash_(std::move(trash)),
+        coordinator_(service),
+        quota_(service),
+        stubs_(service),
+        snapshot_queued_(service.env().executor()) {}
 
   ShardService& service() { return service_; }
   const ReadContext& state(ShardId shard) const { return service_.machine(shard)->reader(); }
   Coordinator& coordinator() { return coordinator_; }
   QuotaService& quota() { return quota_; }
+  history::StubFiller& stubs() { return stubs_; }
+  runtime::Condition& snapshot_queued() { return snapshot_queued_; }
   KnownGateways& gateways() { return gateways_; }
   FloatingAddresses& addresses() { return addresses_; }
   Time now() { return time_of(hlc_of(service_.env().wall_now())); }
@@ -96,6 +104,8 @@ class NamespaceService {
   std::map<ShardId, TrashSearch> trash_searches_;
   Coordinator coordinator_;
   QuotaService quota_;
+  history::StubFiller stubs_;
+  runtime::Condition snapshot_queued_;
   KnownGateways gateways_;
   FloatingAddresses addresses_;
   std::map<ShardId, InodesAhead> inodes_ahead_;

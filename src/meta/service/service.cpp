@@ -11,6 +11,7 @@
 #include "meta/hlc.h"
 #include "meta/operations.h"
 #include "meta/service/client_guard.h"
+#include "meta/service/namespace_service.h"
 #include "meta/service/quota_service.h"
 #include "meta/service/refused_mount.h"
 #include "meta/steps.h"
@@ -228,6 +229,10 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
 
 runtime::Task<Result<Buffer>> Service::attempt(cluster::ShardRequest request, DecodedPtr decoded,
                                                cluster::LeaseGrants* grants) {
+  std::vector<InodeId> stubs =
+      history::StubFiller::needed_by(shards_.at(request.shard)->machine->reader(), request, decoded.get());
+  if (!stubs.empty())
+    return fill_and_attempt(std::move(stubs), std::move(request), std::move(decoded), grants);
   if (LeaseKeeper::serves(request.kind)) return leases_.serve(std::move(request), grants);
   if (parts_.table.find_query(request.kind) != nullptr)
     return query(std::move(request), std::move(decoded), grants);
@@ -235,6 +240,13 @@ runtime::Task<Result<Buffer>> Service::attempt(cluster::ShardRequest request, De
   Claims claims = decoded->claims(shards_.at(request.shard)->machine->reader());
   if (!claims.covered) return run(request, decoded);
   return run_under_leases(std::move(request), std::move(decoded), std::move(claims), grants);
+}
+
+runtime::Task<Result<Buffer>> Service::fill_and_attempt(std::vector<InodeId> stubs,
+                                                        cluster::ShardRequest request, DecodedPtr decoded,
+                                                        cluster::LeaseGrants* grants) {
+  co_await namespace_->stubs().fill(std::move(stubs));
+  co_return co_await attempt(std::move(request), std::move(decoded), grants).result();
 }
 
 // Waits until holders of write leases have flushed what the query shows, and grants leases with the answer.

@@ -63,6 +63,8 @@ class Service final : public ShardService {
   runtime::Task<cluster::ShardReply> retry_while_busy(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> attempt(cluster::ShardRequest request, DecodedPtr decoded,
                                         cluster::LeaseGrants* grants);
+  runtime::Task<Result<Buffer>> fill_and_attempt(std::vector<InodeId> stubs, cluster::ShardRequest request,
+                                                 DecodedPtr decoded, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> query(cluster::ShardRequest request, DecodedPtr decoded,
                                       cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,

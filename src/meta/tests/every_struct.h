@@ -15,6 +15,8 @@
 #include "meta/exports.h"
 #include "meta/gateways.h"
 #include "meta/get_files.h"
+#include "meta/history/commands.h"
+#include "meta/history/rows.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
 #include "meta/move_directory.h"
@@ -38,6 +40,7 @@
 
 // clang-format off
 #define CFS_META_ROWS(X) \
+  X(Snapshot) X(AttachReply) X(history::Head) X(history::Cut) X(history::Version) X(history::Catalog) X(history::CloneState) X(history::Stub) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
@@ -45,6 +48,10 @@
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
+  X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
+  X(ListClones) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
+  X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \
+  X(PurgeSnapshots) X(SnapshotPurged) X(IndexLinks) X(StartClone) X(ImportInodes) X(FillStub) X(FinishClone) X(EndClone) \
   X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \
   X(ShardUsage) X(ListInline) X(Create) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
   X(Rename) X(Link) X(SetAttributes) X(SetXattr) X(RemoveXattr) X(NoteAccessed) X(CommitWrite) X(TimedWrite) X(HoldOpen) \

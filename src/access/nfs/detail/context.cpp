@@ -15,9 +15,10 @@ Task<Result<Target>> Context::find(Buffer handle, const Call& call) const {
       !CFS_MUTANT(nfs_weak_call_gets_in, "nfs: an export for Kerberos takes calls without it"))
     co_return fail(Errc::access_denied, "the export needs other security");
   co_await check_port(*out.share, call);
-  out.inode = co_await out.files().get_attributes(read->inode);
+  const InodeId inode = read->in_snapshot ? out.files().id_in_snapshot(*read->in_snapshot) : read->inode;
+  out.inode = co_await out.files().get_attributes(inode);
   // A file that was removed can be used while it is open.
-  const bool is_removed = out.inode.nlink == 0 && !open.has(out.files(), read->inode);
+  const bool is_removed = out.inode.nlink == 0 && !open.has(out.files(), inode);
   if (generation_of(out.inode) != read->generation || is_removed)
     co_return fail(Errc::stale, "the file is gone");
   out.caller = out.share->caller_of(call.who.known, {call.who.uid, call.who.gid, call.who.groups});
@@ -91,6 +92,7 @@ Task<Result<void>> Context::check_content(const Target& target, meta::Access wan
 
 Result<void> Context::check_writable(const Target& target) const {
   if (target.share->rule.read_only) return fail(Errc::read_only, "the export is read-only");
+  if (client::is_in_snapshot(target.inode.id)) return fail(Errc::read_only, "a snapshot cannot be changed");
   return {};
 }
 

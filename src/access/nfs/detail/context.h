@@ -68,7 +68,8 @@ struct Context {
   // Whether access is denied only because the client must say better who calls.
   bool is_too_weak(const Buffer& handle, const Call& call) const;
   Buffer handle_of(const Share& share, const client::Inode& inode) const {
-    return handles.make({share.volume, share.root.id, inode.id, generation_of(inode)});
+    return handles.make(
+        {share.volume, share.root.id, inode.id, generation_of(inode), share.files->snapshot_inode(inode.id)});
   }
   // The client library answers many questions without asking a shard, which would judge the caller.
   Task<Result<void>> check(const Target& target, meta::Access want) const;

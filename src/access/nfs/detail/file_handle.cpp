@@ -5,7 +5,7 @@
 namespace claudefs::access::nfs::detail {
 namespace {
 
-constexpr u32 kVersion = 1;
+constexpr u32 kVersion = 1, kSnapshotVersion = 2;
 
 struct Stored {
   u32 version = kVersion;
@@ -17,13 +17,20 @@ struct Stored {
     return std::tie(self.version, self.volume, self.root, self.inode, self.generation);
   }
 };
-constexpr std::size_t kStoredBytes = 28;
+struct StoredSnapshot {  // follows in version 2
+  meta::SnapshotId snapshot{};
+  InodeId anchor{};
+  static auto fields(auto& self) { return std::tie(self.snapshot, self.anchor); }
+};
 
 }  // namespace
 
 Buffer HandleMaker::make(const FileHandle& handle) const {
   XdrWriter out;
-  out.put(Stored{kVersion, handle.volume, handle.root, handle.inode, handle.generation});
+  const std::optional<client::SnapshotInode>& old = handle.in_snapshot;
+  out.put(Stored{old ? kSnapshotVersion : kVersion, handle.volume, handle.root,
+                 old ? old->inode : handle.inode, handle.generation});
+  if (old) out.put(StoredSnapshot{old->snapshot, old->anchor});
   const Buffer ids = std::move(out).finish().front();
   const codec::Marker::Mark mark = marker_.mark(ids);
   Buffer whole = Buffer::allocate(ids.size() + mark.size());
@@ -34,14 +41,22 @@ Buffer HandleMaker::make(const FileHandle& handle) const {
 
 std::optional<FileHandle> HandleMaker::read(const Buffer& bytes) const {
   codec::Marker::Mark mark;
-  if (bytes.size() != kStoredBytes + mark.size()) return std::nullopt;
-  const Buffer ids = bytes.slice(0, kStoredBytes);
-  std::memcpy(mark.data(), bytes.data() + kStoredBytes, mark.size());
+  if (bytes.size() <= mark.size()) return std::nullopt;
+  const Buffer ids = bytes.slice(0, bytes.size() - mark.size());
+  std::memcpy(mark.data(), bytes.data() + ids.size(), mark.size());
   if (!marker_.is_right(ids, mark)) return std::nullopt;
   XdrReader in(ids);
   const std::optional<Stored> stored = read_xdr<Stored>(in);
-  if (!stored || stored->version != kVersion) return std::nullopt;
-  return FileHandle{stored->volume, stored->root, stored->inode, stored->generation};
+  if (!stored) return std::nullopt;
+  if (stored->version == kVersion)
+    return FileHandle{stored->volume, stored->root, stored->inode, stored->generation};
+  const std::optional<StoredSnapshot> old = read_xdr<StoredSnapshot>(in);
+  if (!old || stored->version != kSnapshotVersion) return std::nullopt;
+  return FileHandle{stored->volume,
+                    stored->root,
+                    {},
+                    stored->generation,
+                    client::SnapshotInode{old->snapshot, old->anchor, stored->inode}};
 }
 
 }  // namespace claudefs::access::nfs::detail

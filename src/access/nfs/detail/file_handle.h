@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "base/ids.h"
+#include "client/snapshot_inode.h"
 #include "client/types.h"
 #include "codec/sealed.h"
 
@@ -18,6 +19,7 @@ struct FileHandle {
   InodeId root{};  // of the export through which the client came
   InodeId inode{};
   u32 generation = 0;  // tells two inodes that have the same id one after the other
+  std::optional<client::SnapshotInode> in_snapshot = {};  // then this names the file, and not `inode`
   bool operator==(const FileHandle&) const = default;
 };
 

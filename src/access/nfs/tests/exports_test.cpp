@@ -62,6 +62,14 @@ TEST(FileHandle, is_the_same_on_every_node_and_for_ever) {
   EXPECT_FALSE(detail::HandleMaker("other secret").read(made));
 }
 
+TEST(FileHandle, names_a_file_of_a_snapshot_within_the_64_bytes_of_version_3) {
+  const client::SnapshotInode old{meta::SnapshotId{7}, InodeId{8}, InodeId{9}};
+  const detail::FileHandle file{VolumeId{3}, InodeId{4}, {}, 99, old};
+  const Buffer made = detail::HandleMaker("secret").make(file);
+  EXPECT_EQ(made.size(), 60u);
+  EXPECT_EQ(detail::HandleMaker("secret").read(made), file);
+}
+
 TEST(FileHandle, nobody_can_make_one_up) {
   const detail::HandleMaker maker("secret");
   const Buffer made = maker.make({VolumeId{3}, InodeId{4}, InodeId{5}, 6});

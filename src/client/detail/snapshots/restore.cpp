@@ -1,0 +1,260 @@
+// Restores a tree by ordinary operations, so leases, quotas and the trash apply. Files share their chunks
+// with the snapshot, and each appears under its name only when it is complete.
+#include "client/detail/snapshots/admin.h"
+#include "meta/acl.h"
+#include "runtime/scope.h"
+
+namespace claudefs::client {
+namespace {
+
+using runtime::Task;
+
+class Restorer {
+ public:
+  // One path in the three trees. An inode that is not there has the type `none`.
+  struct Place {
+    std::string path;
+    Inode wanted;  // in the snapshot to restore
+    Inode saved;   // in the snapshot of the state before
+    Inode live;
+  };
+
+  Restorer(const SnapshotAdmin& admin, SnapshotRestored& report)
+      : admin_(admin), files_(admin.files), report_(report), linking_(admin.env.executor()) {}
+
+  // The directories above `path` are made if they are missing, and otherwise stay as they are.
+  Task<Result<void>> run(Place at, std::string path) {
+    if (path.empty()) co_return co_await restore_directory(std::move(at)).result();
+    for (std::size_t slash = 0; (slash = path.find('/')) != path.npos; path.erase(0, slash + 1)) {
+      const std::string name = path.substr(0, slash);
+      Place next = co_await descend(at, name);
+      if (!exists(next.live)) {
+        next.live = co_await files_.make_directory(node_like(next.wanted, at.live.id, name));
+        co_await copy_attributes(next.wanted, next.live.id);
+      }
+      if (!is_directory(next.live))
+        co_return fail(Errc::not_directory,
+                       fmt::format("/{} is no longer a directory; restore that path", next.path));
+      at = std::move(next);
+    }
+    co_await visit(&at, std::move(path));
+    co_return Result<void>();
+  }
+
+ private:
+  static constexpr std::size_t kConcurrentFiles = 32, kMaxFailuresListed = 100;
+  static bool exists(const Inode& inode) { return inode.type != FileType::none; }
+  static bool is_directory(const Inode& inode) { return inode.type == FileType::directory; }
+  static NewNode node_like(const Inode& inode, InodeId parent, std::string name) {
+    const u16 mode = inode.type == FileType::symlink ? 0777 : 0700;  // private until it is complete
+    return {parent, std::move(name), inode.type, mode, 0, inode.rdev, inode.target, {}};
+  }
+  InodeId original(const Inode& inode) {
+    return files_.snapshot_inode(inode.id).value_or(SnapshotInode{}).inode;
+  }
+  bool has_same_content(const Inode& in_snapshot, const Inode& live) {
+    return original(in_snapshot) == live.id && in_snapshot.data_version == live.data_version &&
+           in_snapshot.size == live.size;
+  }
+
+  Task<Result<Inode>> child(Inode directory, std::string name) {
+    if (!is_directory(directory)) co_return Inode();
+    Result<Inode> found = co_await files_.lookup(directory.id, std::move(name)).result();
+    const bool is_hidden = found && is_in_snapshot(found->id) && !is_in_snapshot(directory.id);
+    co_return is_hidden || (!found && found.error().code == Errc::not_found) ? Inode() : found;
+  }
+
+  Task<Result<Place>> descend(const Place& parent, std::string name) {
+    Place place{.path = join_volume_path(parent.path, name)};
+    place.wanted = co_await child(parent.wanted, name);
+    place.live = co_await child(parent.live, name);
+    if (is_directory(place.live) || (exists(place.live) && !is_unchanged(place)))
+      place.saved = co_await child(parent.saved, name);
+    co_return place;
+  }
+  bool is_unchanged(const Place& place) {
+    return exists(place.wanted) && has_same_content(place.wanted, place.live) &&
+           place.wanted.changed == place.live.changed;
+  }
+
+  Task<void> visit(const Place* parent, std::string name) {
+    if (stopped_) co_return;
+    const Result<void> done = co_await restore_entry(parent, name);
+    admin_.progress("restoring, files", report_.restored + report_.removed + report_.unchanged, 0);
+    if (done) co_return;
+    stopped_ = done.error().code == Errc::timed_out;  // each further file would wait as long
+    if (report_.failed++ < kMaxFailuresListed)
+      report_.failures.push_back(
+          fmt::format("/{}: {}", join_volume_path(parent->path, name), done.error().to_string()));
+  }
+
+  // Nothing may be replaced that the snapshot of the state before does not have.
+  Task<Result<void>> check_saved(const Place& parent, const Place& place, std::string name) {
+    const Inode now = co_await child(parent.live, std::move(name));
+    if (!exists(now) || (is_directory(now) ? is_directory(place.saved) : has_same_content(place.saved, now)))
+      co_return Result<void>();
+    co_return fail(Errc::conflict, "it was written during the restore, and is left as it is");
+  }
+
+  Task<Result<void>> restore_entry(const Place* parent, std::string name) {
+    Place place = co_await descend(*parent, name);
+    const InodeId directory = parent->live.id;
+    if (exists(place.live) &&
+        (!exists(place.wanted) || is_directory(place.wanted) != is_directory(place.live))) {
+      co_await check_saved(*parent, place, name);
+      if (is_directory(place.live)) co_await restore_directory(place);
+      co_await (is_directory(place.live) ? files_.remove_directory(directory, name, Caller())
+                                         : files_.unlink(directory, name, Caller()));
+      ++report_.removed;
+      place.live = {};
+    }
+    if (is_directory(place.wanted)) {
+      ++(exists(place.live) ? report_.unchanged : report_.restored);
+      if (!exists(place.live))
+        place.live = co_await files_.make_directory(node_like(place.wanted, directory, name));
+      co_await restore_directory(std::move(place));
+    } else if (exists(place.wanted)) {
+      co_await restore_file(*parent, place, name);
+    }
+    co_return Result<void>();
+  }
+
+  Task<Result<void>> restore_directory(Place place) {
+    std::vector<HandleId> handles;  // also keep the ids of the snapshots' directories valid
+    for (const Inode* tree : {&place.live, &place.wanted, &place.saved})
+      if (is_directory(*tree)) handles.push_back(co_await files_.open_directory(tree->id, Caller(), true));
+    const Result<void> done = co_await restore_entries(place, handles).result();
+    for (const HandleId handle : handles) files_.release_directory(handle);
+    co_return done;
+  }
+
+  Task<Result<void>> restore_entries(const Place& place, std::vector<HandleId> listings) {
+    std::map<std::string, bool> names;  // true: a directory in some tree
+    for (const HandleId handle : listings)
+      for (u64 cookie = 0;;) {
+        const DirectoryPage page = co_await files_.read_directory(handle, cookie, false);
+        if (page.entries.empty()) break;
+        for (const DirectoryEntry& entry : page.entries)
+          names[entry.name] |= entry.type == FileType::directory;
+        cookie = page.entries.back().cookie;
+      }
+    std::vector<Task<void>> batch;
+    for (const auto& [name, is_tree] : names) {
+      batch.push_back(visit(&place, name));
+      if (is_tree || batch.size() == kConcurrentFiles || name == names.rbegin()->first)
+        co_await runtime::join_all(admin_.env.executor(), std::exchange(batch, std::vector<Task<void>>()));
+    }
+    if (is_directory(place.wanted) && !stopped_) co_await copy_attributes(place.wanted, place.live.id);
+    co_return Result<void>();
+  }
+
+  Task<Result<void>> restore_file(const Place& parent, const Place& place, std::string name) {
+    const bool has_links = place.wanted.nlink > 1;
+    runtime::Mutex::Guard alone;
+    if (has_links) alone = co_await linking_.lock();
+    InodeId unshared;
+    InodeId& copy = has_links ? copies_[original(place.wanted)] : unshared;
+    if (copy == InodeId{} && is_unchanged(place)) copy = place.live.id;
+    if (exists(place.live) && copy == place.live.id) {
+      ++report_.unchanged;
+      co_return Result<void>();
+    }
+    const InodeId directory = parent.live.id;
+    const std::string temporary = fmt::format(".claudefs-restore-{:016x}", admin_.env.random().next());
+    const Result<Inode> made = co_await (copy != InodeId{} ? files_.link(copy, directory, temporary, Caller())
+                                                           : make_copy(place.wanted, directory, temporary))
+                                   .result();
+    Result<void> done = made ? Result<void>() : fail(made.error());
+    if (done && !is_unchanged(place)) done = co_await check_saved(parent, place, name).result();
+    const RenameRequest publish{directory, temporary, directory, name};
+    if (done) done = co_await files_.rename(publish).result();
+    if (!done) {
+      (void)co_await files_.unlink(directory, temporary, Caller()).result();
+      co_return done;
+    }
+    copy = made->id;
+    ++report_.restored;
+    co_return done;
+  }
+
+  Task<Result<Inode>> make_copy(Inode wanted, InodeId directory, std::string name) {
+    const Inode made = co_await files_.make_node(node_like(wanted, directory, std::move(name)));
+    if (wanted.type == FileType::regular && wanted.size != 0) {
+      const HandleId source = (co_await files_.open(wanted.id, OpenFlags())).handle;
+      const Result<void> copied = co_await copy_content(source, made.id, wanted.size).result();
+      co_await files_.release(source);
+      if (!copied) co_return fail(copied.error());
+    }
+    co_await copy_attributes(wanted, made.id);
+    co_return made;
+  }
+
+  Task<Result<void>> copy_content(HandleId source, InodeId file, u64 size) {
+    const HandleId target = (co_await files_.open(file, OpenFlags(true, true))).handle;
+    const Result<u64> copied = co_await files_.copy_range(CopyRequest(source, 0, target, 0, size)).result();
+    co_await files_.release(target);
+    if (!copied) co_return fail(copied.error());
+    co_return *copied == size ? Result<void>() : fail(Errc::io_error, "the copy is incomplete");
+  }
+
+  // The owner comes first, because changing it clears set-id bits and capabilities.
+  Task<Result<void>> copy_attributes(Inode wanted, InodeId id) {
+    const Inode now = co_await files_.get_attributes(id);
+    if (original(wanted) == id && wanted.changed == now.changed) co_return Result<void>();
+    const AttributeChange owner{.uid = wanted.uid, .gid = wanted.gid};
+    if (now.uid != wanted.uid || now.gid != wanted.gid) co_await files_.set_attributes(id, owner);
+    const std::vector<std::string> names = co_await files_.list_xattrs(wanted.id);
+    for (const std::string& name : co_await files_.list_xattrs(id))
+      if (std::ranges::count(names, name) == 0) co_await files_.remove_xattr(id, name);
+    for (const std::string& name : names)
+      co_await files_.set_xattr(id, name, co_await files_.get_xattr(wanted.id, name), meta::XattrMode::set);
+    AttributeChange rest{.accessed = wanted.accessed, .modified = wanted.modified};
+    if (wanted.type != FileType::symlink) rest.mode = wanted.mode;
+    co_await files_.set_attributes(id, rest);
+    co_return Result<void>();
+  }
+
+  const SnapshotAdmin& admin_;
+  FileSystem& files_;
+  SnapshotRestored& report_;
+  runtime::Mutex linking_;
+  std::map<InodeId, InodeId> copies_;  // of files with several names
+  bool stopped_ = false;
+};
+
+Task<Result<Inode>> find_in_snapshot(FileSystem* files, meta::Snapshot snapshot, std::string path) {
+  const InodeId root = files->volume().root;
+  Result<Inode> at =
+      co_await files->get_attributes(files->id_in_snapshot(SnapshotInode(snapshot.ref.id, root, root)))
+          .result();
+  for (std::size_t begin = 0; at && begin < path.size();) {
+    const std::string name = path.substr(begin, path.find('/', begin) - begin);
+    at = co_await files->lookup(at->id, name).result();
+    begin += name.size() + 1;
+  }
+  if (at || (at.error().code != Errc::not_found && at.error().code != Errc::not_directory)) co_return at;
+  co_return fail(Errc::not_found, fmt::format("the snapshot '{}' has no /{}", snapshot.name, path));
+}
+
+}  // namespace
+
+auto SnapshotAdmin::restore(std::string name, std::string path) const -> Task<SnapshotRestored> {
+  const meta::Snapshot snapshot = co_await find(std::move(name));
+  path = co_await path_in_snapshot(snapshot, path);
+  co_await find_in_snapshot(&files, snapshot, path);
+  SnapshotRestored report;
+  report.replaced = co_await create("before-restore-" + generate_snapshot_name(env));
+  Restorer::Place root;
+  root.wanted = co_await find_in_snapshot(&files, snapshot, "");
+  root.saved = co_await find_in_snapshot(&files, report.replaced, "");
+  root.live = co_await files.get_attributes(files.volume().root);
+  Restorer restorer(*this, report);
+  Result<void> done = co_await restorer.run(std::move(root), std::move(path)).result();
+  if (done) done = co_await files.sync_all().result();
+  if (done) co_return report;
+  co_return fail(done.error().code,
+                 fmt::format("the restore is incomplete: {}. The state before it is in the snapshot '{}'",
+                             done.error().to_string(), report.replaced.name));
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,13 @@
+// The list of snapshots and clones, in shard 0.
+#pragma once
+
+#include "meta/history/rows.h"
+
+namespace claudefs::meta::history {
+
+Catalog load_catalog(const ReadContext& state, VolumeId volume);
+std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume);
+// A volume's snapshots go with it, but only with `purge`, and only if none is held or in use.
+Result<void> check_volume_deletable(const ReadContext& state, const Volume& volume, bool purge);
+
+}  // namespace claudefs::meta::history

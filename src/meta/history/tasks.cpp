@@ -1,0 +1,182 @@
+#include "meta/history/tasks.h"
+
+#include <set>
+
+#include <fmt/chrono.h>
+
+#include "meta/detail/volumes.h"
+#include "meta/history/catalog.h"
+#include "meta/history/commands.h"
+#include "meta/hlc.h"
+#include "runtime/rounds.h"
+#include "runtime/scope.h"
+
+namespace claudefs::meta::history {
+using namespace std::chrono_literals;
+using runtime::Task;
+namespace {
+
+constexpr runtime::Duration kFreezeTimeout = 5s;
+constexpr runtime::Duration kScheduleInterval = 5s;
+constexpr runtime::Duration kScheduleRetry = 1min;
+constexpr runtime::Duration kExpiryInterval = 10min;
+constexpr i64 kTemporarySeconds = 86'400;
+constexpr ShardId kCatalogShard{0};
+
+// Expiry goes by count and not by age, so neither an outage nor a wrong clock deletes the last snapshots.
+std::vector<SnapshotId> expired_snapshots(const ReadContext& state, VolumeId volume, i64 now) {
+  std::map<u32, i64> to_keep;
+  for (const ScheduleRule& rule : load_catalog(state, volume).schedule)
+    to_keep[rule.interval_seconds] = rule.keep;
+  const bool orphaned = is_deleted(state, volume);
+  std::vector<Snapshot> all = all_snapshots(state, volume);
+  std::ranges::reverse(all);
+  std::vector<SnapshotId> expired;
+  for (const Snapshot& snapshot : all) {
+    if (snapshot.state != SnapshotState::ready || !check_deletable(snapshot)) continue;
+    const auto rule = to_keep.find(snapshot.interval_seconds);
+    if (orphaned || (rule != to_keep.end() && --rule->second < 0) ||
+        (snapshot.temporary && now - snapshot.created.seconds > kTemporarySeconds))
+      expired.push_back(snapshot.ref.id);
+  }
+  return expired;
+}
+
+// Works on each volume with one task at a time.
+class CatalogWorker {
+ public:
+  explicit CatalogWorker(ShardService& service)
+      : service_(service),
+        state_(service.machine(kCatalogShard)->reader()),
+        scope_(service.env().executor()) {}
+
+  void poll() {
+    if (!is_used(state_, Table::snapshot)) return;
+    start_for(Section::queued);
+    start_for(Section::flattening);
+    if (now() < next_schedule_) return;
+    next_schedule_ = now() + kScheduleInterval;
+    start_for(Section::catalog);
+  }
+
+ private:
+  struct Timers {
+    runtime::Instant schedule{}, expiry{};
+  };
+  runtime::Instant now() const { return service_.env().now(); }
+  // As commands see the time.
+  i64 seconds() const {
+    return time_of(std::max(hlc_of(service_.env().wall_now()), service_.machine(kCatalogShard)->last_hlc()))
+        .seconds;
+  }
+
+  void start_for(Section section) {
+    for (const KeyValue& row : read_rows(state_, row_key(section), kAllRows))
+      if (running_.insert(volume_in(row.key)).second) scope_.spawn(run(volume_in(row.key)));
+  }
+
+  Task<void> run(VolumeId volume) {
+    const bool is_flattening = state_.get(row_key(Section::flattening, volume)).has_value();
+    (void)co_await (is_flattening ? try_finish_clone(&service_, volume) : work(volume));
+    running_.erase(volume);
+  }
+
+  Task<Result<void>> work(VolumeId volume) {
+    Timers& timers = timers_[volume];
+    const bool deleted = is_deleted(state_, volume);
+    if (!deleted && now() >= timers.schedule && co_await queue_due(volume)) timers.expiry = {};
+    while (const auto next = first_row(state_, row_key(Section::queued, volume))) {
+      const Result<void> taken = co_await take_snapshot(&service_, ref_in(next->key)).result();
+      if (taken) continue;
+      timers.schedule = now() + kScheduleRetry;
+      co_return taken;
+    }
+    if (!deleted && now() < timers.expiry) co_return Result<void>();
+    DeleteSnapshots expire{volume, expired_snapshots(state_, volume, seconds())};
+    const bool is_all = expire.ids.size() <= kMaxSnapshotBatch;
+    if (!is_all) expire.ids.resize(kMaxSnapshotBatch);
+    if (!expire.ids.empty()) co_await service_.propose_op(kCatalogShard, std::move(expire));
+    if (is_all) timers.expiry = now() + kExpiryInterval;
+    co_return Result<void>();
+  }
+
+  // A rule is due once in each of its intervals since 1970. Returns true if one was.
+  Task<bool> queue_due(VolumeId volume) {
+    if (first_row(state_, row_key(Section::queued, volume))) co_return false;
+    Catalog catalog = load_catalog(state_, volume);
+    const i64 at = seconds();
+    bool any = false;
+    for (const ScheduleRule& rule : catalog.schedule) {
+      const u32 interval = rule.interval_seconds;
+      if (at / interval <= catalog.last_run[interval] / interval) continue;
+      CreateSnapshot create{
+          .volume = volume, .interval_seconds = interval, .token = service_.env().random().next()};
+      create.name = fmt::format("auto-{}-{:%Y%m%d-%H%M%S}", format_interval(interval),
+                                fmt::gmtime(static_cast<std::time_t>(at)));
+      any = true;
+      if (!co_await service_.propose_op(kCatalogShard, std::move(create)))
+        timers_[volume].schedule = now() + kScheduleRetry;
+    }
+    co_return any;
+  }
+
+  ShardService& service_;
+  const ReadContext& state_;
+  std::set<VolumeId> running_;
+  std::map<VolumeId, Timers> timers_;
+  runtime::Instant next_schedule_{};
+  runtime::Scope scope_;
+};
+
+}  // namespace
+
+Task<void> run_catalog(ShardService* service, ShardId shard, runtime::Condition* queued) {
+  if (shard != kCatalogShard) co_return;
+  CatalogWorker worker(*service);
+  for (;;) {
+    co_await queued->wait_until(runtime::next_round(service->env().now(), 1s));
+    worker.poll();
+  }
+}
+
+void add_snapshot_alerts(ShardService* service, std::vector<cluster::Alert>& alerts) {
+  if (!service->leads(kCatalogShard)) return;
+  const ReadContext& state = service->machine(kCatalogShard)->reader();
+  for (const KeyValue& row : read_rows(state, row_key(Section::catalog), kAllRows)) {
+    const auto catalog = decode_row<Catalog>(row.value);
+    const bool is_full = catalog.count >= kMaxSnapshots;
+    if (catalog.schedule.empty() || !(catalog.schedule_fails || is_full)) continue;
+    const std::optional<Volume> volume = load_volume(state, volume_in(row.key));
+    if (!volume || volume->state != VolumeState::active) continue;
+    alerts.push_back(
+        {"snapshot_schedule", fmt::format("scheduled snapshots of the volume '{}' fail: {}", volume->name,
+                                          is_full ? "it has too many; delete some" : catalog.error)});
+  }
+}
+
+Task<void> maintain_shard(ShardService* service, ShardId shard) {
+  runtime::Env& env = service->env();
+  const ReadContext& state = service->machine(shard)->reader();
+  std::map<SnapshotRef, runtime::Instant> frozen_since;
+  for (runtime::Instant next = env.now();;) {
+    co_await env.executor().sleep_until(next);
+    const runtime::Instant began = env.now();
+    next = runtime::next_round(began, 1s);
+    if (!is_used(state, Table::snapshot)) continue;
+    auto before = std::exchange(frozen_since, {});
+    for (const KeyValue& row : read_rows(state, row_key(Section::frozen), kAllRows)) {
+      const SnapshotRef ref{volume_in(row.key), SnapshotId{decode_row<NumberRecord>(row.value).value}};
+      frozen_since[ref] = before.try_emplace(ref, began).first->second;
+      if (began - frozen_since[ref] >= kFreezeTimeout)
+        (void)co_await service->propose_op(shard, ThawVolume(ref, true));
+    }
+    bool worked = false;
+    if (first_row(state, row_key(Section::dropped)))
+      worked |= (co_await service->propose_op(shard, PurgeSnapshots())).has_value();
+    if (first_row(state, row_key(Section::indexing)))
+      worked |= (co_await service->propose_op(shard, IndexLinks())).has_value();
+    if (worked) next = std::min(next, env.now() + 2 * (env.now() - began) + 1ms);  // clients come first
+  }
+}
+
+}  // namespace claudefs::meta::history

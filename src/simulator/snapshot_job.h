@@ -1,0 +1,58 @@
+// Takes, reads, compares, clones, restores and deletes snapshots of a volume of its own. The promise:
+//  - A snapshot has all that living clients had written, and is one moment even while they write.
+//  - It never changes, whatever happens to the volume, to other snapshots or to clones.
+//  - A clone begins as its snapshot and does not affect its source. A restore keeps what it replaces.
+//  - A diff names every path that differs.
+#pragma once
+
+#include "client/snapshots.h"
+#include "simulator/extra_mount.h"
+#include "simulator/file_tree.h"
+#include "simulator/invariants.h"
+
+namespace claudefs::simulator {
+
+class SnapshotJob {
+ public:
+  SnapshotJob(Cluster& cluster, std::string name, sim::RandomStream random, Complain complain);
+  ~SnapshotJob();
+  SnapshotJob(const SnapshotJob&) = delete;
+  SnapshotJob& operator=(const SnapshotJob&) = delete;
+  // Faults can make an operation fail, which ends the job. Otherwise it leaves no snapshot behind.
+  const std::optional<Result<void>>& outcome() const { return outcome_; }
+
+ private:
+  template <class T>
+  using Task = runtime::Task<Result<T>>;
+  runtime::Task<void> run();
+  Task<void> work();
+  Task<client::ClusterMount*> mount(std::string volume, bool is_admin);
+  Task<void> take();
+  Task<void> take_under_load();
+  Task<void> count_up(std::string directory, u64* done, const bool* stop);
+  Task<void> take_while_counting(std::string name, const u64* done, u64* before, bool* stop);
+  Task<void> clone(std::string snapshot);
+  Task<void> restore(std::string snapshot);
+  Task<void> diff(std::string from, std::string to);
+  Task<void> remove(std::string snapshot);
+  Task<void> verify(std::string snapshot);
+  Task<FileTree> read_snapshot(std::string snapshot);
+  Task<u64> sessions_lost();
+  void expect_equal(const FileTree& expected, const FileTree& found, const std::string& what);
+  std::string any_snapshot();
+  client::FileSystem& any_writer() { return *writers_[random_.between(0, 1)]; }
+
+  Cluster& cluster_;
+  std::string name_;
+  sim::RandomStream random_;
+  Complain complain_;
+  ExtraMachine machine_;
+  std::vector<std::unique_ptr<client::ClusterMount>> mounts_;
+  std::array<client::FileSystem*, 2> writers_{};
+  std::optional<client::SnapshotAdmin> admin_;
+  std::map<std::string, FileTree> snapshots_;
+  u64 serial_ = 0;
+  std::optional<Result<void>> outcome_;
+};
+
+}  // namespace claudefs::simulator
