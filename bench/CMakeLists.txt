@@ -30,3 +30,7 @@ target_link_libraries(bench_floor PRIVATE PkgConfig::uring fmt::fmt)
 # Fills metadata stores for bench/scale.
 add_executable(scale_fill scale_fill.cpp)
 target_link_libraries(scale_fill PRIVATE cfs_data)
+
+# Hit rates of the eviction policy on synthetic traces.
+add_executable(tier_replay tier_replay.cpp)
+target_link_libraries(tier_replay PRIVATE cfs_data)

@@ -39,6 +39,7 @@ def expected_skips() -> list[str]:
         r"\broot\b|may not mount": os.geteuid() != 0,
         "install micromamba": not shutil.which("micromamba"),
         "install npm": not shutil.which("npm"),
+        "CLAUDEFS_NIXL_BUILD": not os.environ.get("CLAUDEFS_NIXL_BUILD"),
         "|".join(RELEASES): not os.environ.get("CLAUDEFS_RELEASES"),
     }
     return [pattern for pattern, applies in conditions.items() if applies]

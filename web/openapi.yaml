@@ -734,12 +734,14 @@ components:
       properties:
         compression: {type: string}
         encryption: {type: string, enum: ["on", "off"]}
-        dedupe: {type: string, enum: [cluster, volume]}
+        dedupe: {type: string, enum: [cluster, volume, "off"]}
         names: {type: string, enum: [sync, fast]}
         trash: {type: string}
         ec: {type: string}
         tier: {type: string}
         tier-after: {type: string}
+        cache: {type: string}
+        ttl: {type: string}
     NewVolume:
       allOf:
         - {$ref: "#/components/schemas/Policy"}

@@ -7,6 +7,7 @@ The fsspec back end for `claudefs://VOLUME/PATH` is in `claudefs.fsspec`.
 """
 from claudefs._client import Client
 from claudefs._file import File, RawFile
+from claudefs._kv import KVCache
 from claudefs._native import Stat, Usage
 
-__all__ = ["Client", "File", "RawFile", "Stat", "Usage"]
+__all__ = ["Client", "File", "KVCache", "RawFile", "Stat", "Usage"]

@@ -64,6 +64,11 @@ class Completion(ctypes.Structure):
     _fields_ = [("user_data", c_uint64), ("result", c_int64)]
 
 
+class KvEntry(ctypes.Structure):
+    _fields_ = [("key", c_char_p), ("key_length", c_uint64), ("buffer", c_void_p), ("length", c_uint64),
+                ("offset", c_uint64), ("result", c_int64)]
+
+
 # The result, then the parameters after the first, which is always a pointer.
 SIGNATURES: dict[str, tuple[Any, ...]] = {
     "connect": (c_int, c_void_p),
@@ -101,6 +106,11 @@ SIGNATURES: dict[str, tuple[Any, ...]] = {
     "flock": (c_int, c_int64, c_int),
     "copy_range": (c_int64, c_int64, c_uint64, c_int64, c_uint64, c_uint64),
     "publish": (c_int, c_int64, c_char_p, c_uint32),
+    "kv_open": (c_int, c_char_p, c_void_p),
+    "kv_close": (None,),
+    "kv_put": (c_int64, c_void_p, c_size_t, c_int),
+    "kv_get": (c_int64, c_void_p, c_size_t, c_int),
+    "kv_longest_prefix": (c_int64, c_void_p, c_size_t, c_int),
     "queue_create": (c_int, c_uint32, c_void_p),
     "queue_destroy": (None,),
     "submit": (c_int, c_void_p, c_size_t),

@@ -55,6 +55,7 @@ void add_trash(Cli& cli);
 void add_tier(Cli& cli);
 void add_tier_settings(Cli& cli, CLI::App* group);  // subcommands of `claudefs tier`
 void add_flash(Cli& cli);                           // where, pin, unpin, warm
+void add_tier_advise(Cli& cli, CLI::App* group);
 void add_tier_prices(Cli& cli, CLI::App* group);
 void add_tier_copies(Cli& cli, CLI::App* group);
 void add_tier_open(Cli& cli, CLI::App* group);

@@ -27,6 +27,7 @@ runtime::Task<Result<void>> wait_until_told(runtime::Env& env, cluster::Router& 
 struct Told {
   meta::Redundancy redundancy;
   meta::TierPolicy tier;
+  meta::CachePolicy cache;
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
 
@@ -39,12 +40,21 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
   if (!tiers && tiers.error().code != Errc::unsupported) co_return fail(tiers.error());
   if (tiers)
     for (const auto& row : tiers->rows) out[row.volume].tier = row.policy;
+  const auto caches = co_await router.call(ShardId{0}, meta::ReadCachePolicies()).result();
+  if (!caches && caches.error().code != Errc::unsupported) co_return fail(caches.error());
+  if (caches)
+    for (const auto& [volume, policy] : caches->rows) {
+      out[volume].cache = policy;
+      out[volume].tier.use = meta::TierUse::off;
+    }
   co_return out;
 }
 
 // Sets what every shard has to know.
 runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std::string name,
                                  VolumeId volume, PolicyWords policy) {
+  if (policy.cache_bytes || policy.ttl_seconds)
+    co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);
@@ -64,7 +74,7 @@ Result<void> check_names_taken(const meta::PolicyChange& asked, const meta::Volu
 
 runtime::Task<Result<VolumeInfo>> describe_volume(cluster::Router& router, meta::Volume volume) {
   ToldOfVolumes told = co_await read_told(router);
-  co_return VolumeInfo{volume, told[volume.id].redundancy, told[volume.id].tier};
+  co_return VolumeInfo{volume, told[volume.id].redundancy, told[volume.id].tier, told[volume.id].cache};
 }
 
 }  // namespace
@@ -87,7 +97,7 @@ runtime::Task<Result<std::vector<VolumeInfo>>> describe_volumes(cluster::Router&
   const meta::ListVolumesReply listed = co_await router.call(ShardId{0}, meta::ListVolumes());
   std::vector<VolumeInfo> all;
   for (const meta::Volume& volume : listed.whole())
-    all.push_back({volume, told[volume.id].redundancy, told[volume.id].tier});
+    all.push_back({volume, told[volume.id].redundancy, told[volume.id].tier, told[volume.id].cache});
   co_return all;
 }
 
@@ -118,6 +128,10 @@ Result<void> check_soft_limits(const meta::QuotaLimits& limits) {
 
 runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string name, PolicyWords policy) {
   co_await policy.tier_policy({});
+  policy.change.cache = policy.cache_bytes.has_value();
+  if (policy.ttl_seconds && !policy.change.cache)
+    co_return fail(Errc::invalid_argument, "only a cache volume has a ttl: add cache=SIZE");
+  if (policy.change.cache && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::off;
   // What it shares with others would go to the store with theirs.
   if (policy.tier == meta::TierUse::off && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::volume;
   const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);

@@ -16,7 +16,8 @@ struct VolumeInfo {
   meta::Volume volume;
   meta::Redundancy redundancy;
   meta::TierPolicy tier;
-  auto policy() const { return policy_text(volume.policy, redundancy, tier); }
+  meta::CachePolicy cache;
+  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache); }
 };
 nlohmann::json volume_json(const VolumeInfo& info);
 

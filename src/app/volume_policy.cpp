@@ -4,6 +4,8 @@
 
 #include <fmt/format.h>
 
+#include "app/text.h"
+
 namespace claudefs::app {
 namespace {
 
@@ -62,10 +64,10 @@ std::optional<bool> switch_of(std::string_view text) {
   return text == "on";
 }
 
-const char* text_of(meta::Dedupe dedupe) { return dedupe == meta::Dedupe::volume ? "volume" : "cluster"; }
 std::optional<meta::Dedupe> dedupe_of(std::string_view text) {
   if (text == "cluster") return meta::Dedupe::cluster;
   if (text == "volume") return meta::Dedupe::volume;
+  if (text == "off") return meta::Dedupe::off;
   return std::nullopt;
 }
 
@@ -88,6 +90,34 @@ std::optional<u64> tier_after_of(std::string_view days) {
   return u64{count} * 86400;
 }
 
+using PolicyUnit = std::pair<std::string_view, u64>;
+constexpr PolicyUnit kTtlUnits[] = {{"d", 86400}, {"h", 3600}, {"m", 60}, {"s", 1}};
+constexpr PolicyUnit kCacheUnits[] = {{"TiB", 1024_GiB}, {"GiB", 1_GiB}, {"MiB", 1_MiB}};
+
+// Exact, so that it can be passed to `volume set` again.
+std::string in_largest_unit(u64 value, std::span<const PolicyUnit> units) {
+  for (const auto& [name, size] : units)
+    if (value % size == 0) return fmt::format("{}{}", value / size, name);
+  return std::to_string(value);
+}
+
+std::optional<u64> cache_bytes_of(std::string_view text) {
+  const u64 bytes = parse_size(text).value_or(0);
+  return bytes < meta::kCacheBytesMin ? std::nullopt : std::optional(bytes);
+}
+
+// Returns seconds.
+std::optional<u64> ttl_of(std::string_view text) {
+  if (text == "off") return 0;
+  u64 count = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
+  if (error != std::errc() || count == 0) return std::nullopt;
+  for (const auto& [name, seconds] : kTtlUnits)
+    if (std::string_view(end, text.data() + text.size()) == name && count <= meta::kCacheTtlMax / seconds)
+      return count * seconds;
+  return std::nullopt;
+}
+
 const char* text_of(meta::NameSync names) { return names == meta::NameSync::fast ? "fast" : "sync"; }
 // Returns false if the key or the value is unknown.
 bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
@@ -102,6 +132,8 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   if (key == "trash") return take(out.change.trash_hours, trash_of(value));
   if (key == "tier") return take(out.tier, tier_use_of(value));
   if (key == "tier-after") return take(out.tier_after_seconds, tier_after_of(value));
+  if (key == "cache") return take(out.cache_bytes, cache_bytes_of(value));
+  if (key == "ttl") return take(out.ttl_seconds, ttl_of(value));
   if (key == "ec") return take(out.redundancy, redundancy_of(value));
   return false;
 }
@@ -123,8 +155,9 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
     return fail(
         Errc::invalid_argument,
         fmt::format("'{}' is no policy; there are compression=off|lz4|zstd[:1-{}], "
-                    "encryption=on|off, dedupe=cluster|volume, names=sync|fast, "
+                    "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
+                    "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
                     "tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -155,25 +188,30 @@ std::string policy_help(bool of_a_new_volume) {
       "names=sync|fast: whether programs wait until a change of names is durable\n"
       "trash=on|off|HOURSh|DAYSd: how long what is removed is kept\n"
       "ec=auto|K+M: of K+M shards any M may be lost\n"
+      "cache=SIZE: a cache volume, which DELETES its least recently used files beyond that size\n"
+      "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"
       "tier=cache|tiered|off: what goes to the object store: all, what is unused, nothing\n"
       "tier-after=DAYS: for how long it is unused then, with tier=tiered (30)";
-  if (of_a_new_volume) out += "\ndedupe=cluster|volume: who shares stored content with it, for good";
+  if (of_a_new_volume) out += "\ndedupe=cluster|volume|off: who shares stored content with it, for good";
   return out;
 }
 
 std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
                                                              meta::Redundancy redundancy,
-                                                             const meta::TierPolicy& tier) {
+                                                             const meta::TierPolicy& tier,
+                                                             const meta::CachePolicy& cache) {
   const bool waits = tier.use == meta::TierUse::tiered;
   return {
       {"compression", text_of(policy.compression)},
       {"encryption", on_or_off(policy.data.encrypt)},
-      {"dedupe", text_of(policy.data.dedupe)},
+      {"dedupe", meta::dedupe_name(policy.data.dedupe)},
       {"names", text_of(policy.names)},
       {"trash", trash_text(policy.trash_hours)},
       {"ec", to_string(redundancy)},
       {"tier", text_of(tier.use)},
       {"tier-after", waits ? std::to_string(tier.after_seconds / 86400) : ""},
+      {"cache", cache.bytes == 0 ? "" : in_largest_unit(cache.bytes, kCacheUnits)},
+      {"ttl", cache.ttl_seconds == 0 ? "" : in_largest_unit(cache.ttl_seconds, kTtlUnits)},
   };
 }
 

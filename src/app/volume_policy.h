@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "meta/cache.h"
 #include "meta/redundancy.h"
 #include "meta/tier_policy.h"
 #include "meta/volumes.h"
@@ -17,6 +18,7 @@ struct PolicyWords {  // only the given keys are set
   std::optional<meta::Redundancy> redundancy;
   std::optional<meta::TierUse> tier;
   std::optional<u64> tier_after_seconds;
+  std::optional<u64> cache_bytes, ttl_seconds;
   // What the volume is to have, if anything of it is to change. Errors: invalid_argument.
   Result<std::optional<meta::TierPolicy>> tier_policy(const meta::TierPolicy& now) const;
 };
@@ -32,6 +34,7 @@ std::string policy_help(bool of_a_new_volume);
 // All keys with their values, in display order. An empty value: it does not apply.
 std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
                                                              meta::Redundancy redundancy,
-                                                             const meta::TierPolicy& tier);
+                                                             const meta::TierPolicy& tier,
+                                                             const meta::CachePolicy& cache = {});
 
 }  // namespace claudefs::app

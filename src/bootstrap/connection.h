@@ -35,6 +35,7 @@ class Connection {
 
   // After start():
   client::FileSystem& files() { return mount_->files(); }
+  client::ClusterMount& mount() { return *mount_; }
   // This process as the servers see it: nobody, if the certificate does not cover its user.
   const client::Caller& caller() const { return caller_; }
   bool is_read_only() const { return read_only_; }

@@ -31,6 +31,9 @@ struct ChunkIoStats {  // totals since creation
   u64 store_bytes = 0;  // that came from the object store without a node between
 };
 
+// A copy with a random suffix, so that no other chunk has its hash. Extents do not cover the suffix.
+Buffer unique_chunk(ByteSpan content, runtime::Random& random);
+
 class ChunkIo {
  public:
   struct Parts {  // all outlive it
@@ -56,6 +59,10 @@ class ChunkIo {
   // the time limit it found no nodes on which the data would survive one failure; in a cluster of one node,
   // one copy is enough).
   virtual runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) = 0;
+  // The same without the look-up, for results of unique_chunk().
+  virtual runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain) {
+    return store(std::move(plain));
+  }
 
   // Space on the nodes that later store() calls can rely on. nullptr: its storage needs no reservation.
   virtual SpaceReservation* reservation() { return nullptr; }
@@ -71,6 +78,8 @@ class ChunkIo {
   // These will be read soon, so their places are looked up. What of it lies in the object store alone begins
   // to come: that takes longer than from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
+  // True if a recent read had to go to the object store.
+  virtual bool reads_cold_data() const { return false; }
 
   // This chunk was stored, and may be read soon. A copy stays in memory, as if it had been read.
   virtual void keep(const codec::ChunkHash& /*hash*/, ByteSpan /*plain*/) {}

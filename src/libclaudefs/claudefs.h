@@ -175,6 +175,50 @@ int64_t claudefs_reap(claudefs_queue* queue, struct claudefs_completion* complet
 /* A descriptor for poll() that is readable while there are completions. Do not read or close it. */
 int claudefs_queue_fd(claudefs_queue* queue);
 
+/* --- KV cache: values by key in a cache volume. The manual is docs/kv-cache.md. --- */
+
+typedef struct claudefs_kv claudefs_kv;
+typedef struct claudefs_kv_batch claudefs_kv_batch;
+
+#define CLAUDEFS_KV_PUT 1u
+#define CLAUDEFS_KV_GET 2u
+#define CLAUDEFS_KV_GET_RANGE 3u /* exactly `length` bytes from `offset` */
+#define CLAUDEFS_KV_LOOKUP 4u    /* only the size */
+#define CLAUDEFS_KV_BATCH_MAX 65536u
+
+struct claudefs_kv_entry {
+  const void* key; /* any 1 to 85 bytes, or up to 255 letters and digits */
+  uint64_t key_length;
+  void* buffer;
+  uint64_t length; /* put: of the value, up to 256 MiB; get: of the buffer */
+  uint64_t offset; /* 0, except for CLAUDEFS_KV_GET_RANGE */
+  /* The value's size, or a negative errno. ENOENT and ETIMEDOUT are misses; ERANGE: the buffer does not fit.
+   */
+  int64_t result;
+};
+
+/* `path` is the directory of the values, and is created if it is missing. */
+int claudefs_kv_open(claudefs_client* client, const char* path, claudefs_kv** kv);
+void claudefs_kv_close(claudefs_kv* kv); /* it may outlive its client, and its batches may outlive it */
+/* These set every entry's result within `timeout_ms` (negative: no deadline), and return the number of
+ * successes. A put replaces a value whole, and may take effect after ETIMEDOUT. A get writes only the buffers
+ * of hits. */
+int64_t claudefs_kv_put(claudefs_kv* kv, struct claudefs_kv_entry* entries, size_t count, int timeout_ms);
+int64_t claudefs_kv_get(claudefs_kv* kv, struct claudefs_kv_entry* entries, size_t count, int timeout_ms);
+/* Looks up all keys, and returns the number before the first miss. A later get may still miss them. */
+int64_t claudefs_kv_longest_prefix(claudefs_kv* kv, struct claudefs_kv_entry* entries, size_t count,
+                                   int timeout_ms);
+
+/* The same without waiting. The entries and their buffers must stay valid until claudefs_kv_release(). */
+int claudefs_kv_start(claudefs_kv* kv, unsigned operation, struct claudefs_kv_entry* entries, size_t count,
+                      int timeout_ms, claudefs_kv_batch** batch);
+/* Sets the results and returns the number of successes, or EINPROGRESS after `timeout_ms` (negative: never).
+ */
+int64_t claudefs_kv_wait(claudefs_kv_batch* batch, int timeout_ms);
+/* Frees a batch, also a running one, without waiting for the cluster. Its buffers are not accessed
+ * afterwards. */
+void claudefs_kv_release(claudefs_kv_batch* batch);
+
 #ifdef __cplusplus
 }
 #endif

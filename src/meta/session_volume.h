@@ -6,8 +6,13 @@
 
 namespace claudefs::meta {
 
+// Marks the id of a cache volume. So every inode, session and segment tells whether it belongs to one, and no
+// volume can become one later.
+inline constexpr u32 kCacheVolumeBit = u32{1} << 22;
+constexpr bool is_cache_volume(VolumeId volume) { return (volume.value & kCacheVolumeBit) != 0; }
+
 // The most volumes that a cluster can ever make: their ids are not used twice.
-inline constexpr u32 kVolumesMost = (u32{1} << 23) - 1;
+inline constexpr u32 kVolumesMost = kCacheVolumeBit - 1;
 
 // Bits 40 to 47 and 49 to 63; squash.h has bit 48. The counter of sessions uses the bits below.
 constexpr u64 session_bits_of(VolumeId volume) {

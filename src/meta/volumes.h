@@ -21,7 +21,11 @@ enum class VolumeState : u8 { active = 0, deleting = 1 };
 enum class Dedupe : u8 {
   cluster = 0,  // with all other volumes of this kind
   volume = 1,   // with no other volume: it has a key of its own
+  off = 2,      // a key of its own, and clients store unique chunks; level 3
 };
+inline const char* dedupe_name(Dedupe dedupe) {
+  return dedupe == Dedupe::cluster ? "cluster" : dedupe == Dedupe::volume ? "volume" : "off";
+}
 // When a change of names or attributes is durable. docs/limits.md. Stored: never renumber.
 enum class NameSync : u8 {
   sync = 0,  // when its call returns
@@ -56,6 +60,7 @@ struct PolicyChange {  // changes the fields that are set
   std::optional<Dedupe> dedupe;
   std::optional<bool> encrypt;
   std::optional<NameSync> names;
+  bool cache = false;  // only for a new volume: meta/cache.h
   static auto fields(auto& self) { return std::tie(self.compression, self.trash_hours); }
 };
 struct Volume {
@@ -123,7 +128,8 @@ struct CreateVolume {
   std::string name;  // 1 to 63 of a-z 0-9 . _ -, the first a letter or digit
   PolicyChange policy;
   static auto fields(auto& self) {
-    return std::tie(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names);
+    return std::tie(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names,
+                    self.policy.cache);
   }
 };
 // not_found, invalid_argument, not_permitted (another dedupe domain), unsupported (as above)

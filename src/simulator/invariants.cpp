@@ -7,6 +7,7 @@
 
 #include "data/census.h"
 #include "data/redundancy.h"
+#include "meta/cache.h"
 #include "meta/census.h"
 #include "meta/hlc.h"
 #include "node/store_claim.h"
@@ -103,6 +104,7 @@ std::optional<std::string> miscount(Cluster& cluster) {
     if (state == nullptr) return fmt::format("shard {} has no leader", number);
     for (const auto& [hash, count] : meta::take_census(*state).references) counted[hash] += count;
     if (auto wrong = data::segment_index_error(*state)) return wrong;
+    if (auto wrong = meta::cache_index_error(*state)) return wrong;
     const data::IndexCensus index = data::take_index_census(*state);
     recorded.insert(index.references.begin(), index.references.end());
     bases.insert(index.bases.begin(), index.bases.end());

@@ -17,6 +17,7 @@ def run(context):
         check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
         kept_back = policies(context, pg)
         figures = pins(context, pg)
+        advice(pg)
         pg.destroy()
         return "%d files kept out of the store; %s" % (kept_back, figures)
     finally:
@@ -55,6 +56,18 @@ def policies(context, pg):
         volume(pg, "set", "scans", "tier=cache")
         wait_for(lambda: status_of(pg)["stored"] >= 3 * SIZE, 150, "content of a volume that may go now", 2)
     return 2
+
+
+def advice(pg: Playground) -> None:
+    tier, env = [claudefs(), "tier"], dict(clean_environment(pg.work), CLAUDEFS_CLUSTER=pg.cluster_file)
+    must([*tier, "prices", "--currency", "EUR", "--read", "0.01", "--stored", "0.02"], env=env)
+    with pg.fresh_mount() as fresh:
+        compare(fresh, ["default"])
+        note(wait_for(lambda: must([*tier, "advise"], env=env).out, 60, "reported reads", 2))
+    told = json.loads(must([*tier, "advise", "--json", "--flash", "1MiB,1TiB", "--flash-price", "1"], env=env).out)
+    small, _, large = told["sizes"]
+    check(small["hit_rate"] < large["hit_rate"] == 1 and small["store_cost"] > large["store_cost"] > 0, f"{told}")
+    check(round(large["flash_cost"]) == 1100, f"{told}")
 
 
 def flash(verb, path, code=0):

@@ -72,6 +72,7 @@ void add_tier(Cli& cli) {
   verb->add_flag("--json", options->json, "for scripts");
   add_tier_settings(cli, group);
   add_tier_prices(cli, group);
+  add_tier_advise(cli, group);
   add_tier_copies(cli, group);
   add_tier_open(cli, group);
 }

@@ -35,7 +35,7 @@ TEST(VolumePolicy, what_is_shown_can_be_given_again) {
   EXPECT_EQ(shown("tier-after"), "");
   tier = {meta::TierUse::tiered, 7 * 86400};
   EXPECT_EQ(shown("tier-after"), "7");
-  for (const auto& [key, value] : policy_text(policy, {}, tier))
+  for (const auto& [key, value] : policy_text(policy, {}, tier, {1_GiB + 1, 90}))
     EXPECT_TRUE(parse_policy({key + "=" + value}).has_value()) << key << "=" << value;
 }
 
@@ -54,6 +54,15 @@ TEST(VolumePolicy, the_object_store_is_used_at_once_later_or_never) {
   EXPECT_NE(given({"tier-after=7"}).error().text.find("tier=cache"), std::string::npos);
   for (const std::string wrong :
        {"tier=on", "tier-after=0", "tier-after=7d", "tier-after=-1", "tier-after=3651"})
+    EXPECT_FALSE(parse_policy({wrong}).has_value()) << wrong;
+}
+
+TEST(VolumePolicy, a_cache_has_a_size_and_a_ttl) {
+  EXPECT_EQ(parse_policy({"cache=1.5G"}).value().cache_bytes, 1536_MiB);
+  EXPECT_EQ(parse_policy({"ttl=30m"}).value().ttl_seconds, 1800u);
+  EXPECT_EQ(parse_policy({"ttl=off"}).value().ttl_seconds, 0u);
+  for (const std::string wrong :
+       {"cache=", "cache=100", "cache=off", "ttl=5", "ttl=0s", "ttl=-1h", "ttl=367d"})
     EXPECT_FALSE(parse_policy({wrong}).has_value()) << wrong;
 }
 

@@ -89,10 +89,14 @@ Task<bool> SpaceWait::next_attempt() {
 Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks) {
   u64 bytes = 0;
   for (const Buffer& chunk : chunks) bytes += chunk.size();
+  const bool unique = session->volume().policy.data.dedupe == meta::Dedupe::off;
+  if (unique)
+    for (Buffer& chunk : chunks) chunk = data::unique_chunk(chunk, session->common().env.random());
   SpaceWait wait(*session, bytes);
   for (;;) {
     const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
-    Result<data::StoredChunks> stored = co_await io->store(chunks).result();
+    Result<data::StoredChunks> stored =
+        co_await (unique ? io->store_unique(chunks) : io->store(chunks)).result();
     if (stored || stored.error().code != Errc::no_space) co_return stored;
     if (!co_await wait.next_attempt()) co_return stored;
   }

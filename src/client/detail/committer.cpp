@@ -66,7 +66,9 @@ void cache_if_small(data::ChunkIo& io, u64 file_size, const CommitPart& part,
   std::vector<Buffer> chunks = chunks_of(part);
   if (CFS_MUTANT(client_caches_wrong_chunk, "client: a written chunk is cached under another one's hash"))
     std::ranges::reverse(chunks);
-  for (std::size_t i = 0; i < chunks.size(); ++i) io.keep(stored.chunks[i].ref.hash, chunks[i]);
+  for (std::size_t i = 0; i < chunks.size(); ++i)
+    if (stored.chunks[i].ref.chunk_length == chunks[i].size())  // with dedupe=off it has a suffix
+      io.keep(stored.chunks[i].ref.hash, chunks[i]);
 }
 
 struct KeptCommit {

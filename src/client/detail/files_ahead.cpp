@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/get_files.h"
 
@@ -81,7 +82,33 @@ void FilesAhead::begins_to_read(const OpenFile& file) {
       wanted.push_back(next);
     }
   }
+  cold_prefetched_.erase(file.id());
+  if (page != nullptr) prefetch_cold(*page, file.attributes.size);
   ask(wanted, kSmallFile);
+}
+
+// The object store takes long for the first byte, so files that are too large for the usual prefetch are
+// requested early too. The read-ahead of a very large file would push them out of memory again.
+void FilesAhead::prefetch_cold(const ListedPage& page, u64 file_size) {
+  constexpr u64 kColdBytes = 32_MiB, kColdFilesMax = 16;
+  if (file_size <= kSmallFile || !common_.scope.accepting() || !session_.chunk_io()->reads_cold_data() ||
+      CFS_MUTANT(client_no_cold_prefetch, "client: each file of a cold directory waits for the object store"))
+    return;
+  const u64 count = std::min(kColdBytes / file_size, kColdFilesMax);
+  for (const InodeId next : page.upcoming(count, pages_.count_of(page.listing()))) {
+    if (held_.needs(next) || cold_prefetched_.find(next) != nullptr) continue;
+    cold_prefetched_.put(next, true, 1);
+    common_.scope.spawn(prefetch_from_store(next, kColdBytes / count));
+  }
+}
+
+Task<void> FilesAhead::prefetch_from_store(InodeId file, u64 bytes) {
+  const auto reply = co_await session_.ask(file.shard(), meta::GetExtents(file, 0, bytes)).result();
+  if (!reply) co_return;
+  std::vector<meta::ChunkRef> chunks;
+  for (const meta::Extent& extent : reply->extents)
+    if (const auto* chunk = std::get_if<meta::ChunkRef>(&extent.content)) chunks.push_back(*chunk);
+  session_.chunk_io()->expect(std::move(chunks));
 }
 
 // False if the shard has to be asked what the file consists of.

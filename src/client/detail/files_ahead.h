@@ -5,6 +5,7 @@
 
 #include <vector>
 
+#include "base/lru.h"
 #include "client/detail/file_runs.h"
 #include "client/detail/held_inodes.h"
 #include "client/detail/listed_page.h"
@@ -35,6 +36,8 @@ class FilesAhead {
  private:
   std::vector<InodeId> next_in(ListedPage* page, InodeId file);
   bool fetch_known(InodeId file);
+  void prefetch_cold(const ListedPage& page, u64 file_size);
+  Task<void> prefetch_from_store(InodeId file, u64 bytes);
   struct Asking {
     explicit Asking(runtime::Executor& executor) : done(executor) {}
     std::size_t left = 0;  // questions that are not answered
@@ -55,6 +58,7 @@ class FilesAhead {
   ListedPages pages_;
   FileRuns runs_;  // for files that are in no page
   InodeId last_read_{};
+  Lru<InodeId, bool> cold_prefetched_{256};  // and not read yet
   bool last_was_ahead_ = false;
   std::size_t window_ = 0;  // so many files of a page may be fetched and not read yet
   // For so many files listed_ahead() may fetch the content, and the extended attributes. Programs earn this

@@ -105,6 +105,18 @@ std::vector<InodeId> ListedPage::take_next(InodeId file, Order order, std::size_
   return out;
 }
 
+std::vector<InodeId> ListedPage::upcoming(std::size_t count, std::size_t pages) const {
+  std::vector<InodeId> out;
+  if (streak() == 0) return out;
+  const auto order = static_cast<Order>(std::ranges::max_element(streaks_) - streaks_.begin());
+  if (order != Order::listed) count /= pages;
+  for (std::size_t step = 1; step <= count && step < listed_.size(); ++step)
+    if (const Listed& next = listed_[place_after(by_id_[rank_of(last_)], order, step)];
+        next.content < Content::read)
+      out.push_back(next.inode);
+  return out;
+}
+
 std::vector<InodeId> ListedPage::take_all() {
   std::vector<InodeId> out;
   for (Listed& each : listed_) {

@@ -35,6 +35,9 @@ class ListedPage {
   // The files that follow `file`. Each is taken only once.
   std::vector<InodeId> take_next(InodeId file, Order order, std::size_t most);
   std::vector<InodeId> take_all();
+  // The unread ones among the next `count` files of a streak, whether taken or not. A program that sorts goes
+  // through all `pages` of the listing at once, so then they share the count.
+  std::vector<InodeId> upcoming(std::size_t count, std::size_t pages) const;
 
   // A program wants the attributes of this file, which the listing lacked. Returns the next such files, as
   // many as it is likely to want. Each is taken only once.

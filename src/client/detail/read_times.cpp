@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/open_files.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::client {
 namespace {
@@ -10,6 +11,7 @@ constexpr std::size_t kReadsAtOnce = 1000;
 bool ReadTimes::is_due(const Inode& given) const {
   if (common_.options.access_times == AccessTimes::none) return false;
   if (common_.options.access_times == AccessTimes::strict) return true;
+  if (meta::is_cache_volume(given.volume)) return true;  // it evicts by the last read
   const Inode inode = shown(given);
   return inode.accessed <= inode.modified || inode.accessed <= inode.changed ||
          session_.server_clock().now().seconds - inode.accessed.seconds >= kDay;

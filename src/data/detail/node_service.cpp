@@ -26,6 +26,7 @@
 #include "data/detail/tier/uploader.h"
 #include "data/detail/tier/warmer.h"
 #include "data/ops/ops.h"
+#include "meta/level.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -79,7 +80,7 @@ struct Core {
         blob_keeper(background, cold),
         blob_checker(background, cold),
         blob_rewriter(background, cold, uploader),
-        warmer(background, cold, rebuilder),
+        warmer(background, cold, rebuilder, evictor),
         flash_keeper(background, cold) {}
   Nodes nodes;
   SegmentReader reader;
@@ -143,6 +144,21 @@ Task<Result<Buffer>> warm(CorePtr core, meta::ShardService* service, ShardId sha
   const WarmSegments op = co_await wire::decode<WarmSegments>(body);
   co_await service->barrier(shard);
   co_return wire::encode(WarmSegmentsReply{core->warmer.ask(shard, op)});
+}
+// Only hints, so no read barrier wakes a quiescent group for them.
+Task<Result<Buffer>> count_reads(CorePtr core, meta::ShardService*, ShardId shard, Buffer body) {
+  const ReportReads op = co_await wire::decode<ReportReads>(body);
+  if (core->cold.of(core->background, shard) == nullptr) co_return wire::encode(ReportReads::Reply{false});
+  WarmSegments repeated;
+  repeated.segments =
+      core->evictor.reads(shard).add(*core->background.state(shard), op, core->background.env.now());
+  core->warmer.ask(shard, repeated);
+  co_return wire::encode(ReportReads::Reply{true});
+}
+Task<Result<Buffer>> get_read_trace(CorePtr core, meta::ShardService* service, ShardId shard, Buffer) {
+  const meta::ReadContext& state = service->machine(shard)->reader();
+  if (meta::level_of(state) < 3) co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  co_return wire::encode(core->evictor.reads(shard).trace(state, core->background.env.now()));
 }
 Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId, Buffer body) {
   const FindSafePoint op = co_await wire::decode<FindSafePoint>(body);
@@ -220,6 +236,8 @@ class NodeServiceImpl final : public NodeService {
     add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);
     add_procedure(parts.service, core_, FindSafePoint::kKind, find_safe_point);
     add_procedure(parts.service, core_, WarmSegments::kKind, warm);
+    add_procedure(parts.service, core_, ReportReads::kKind, count_reads);
+    add_procedure(parts.service, core_, GetReadTrace::kKind, get_read_trace);
     parts.service.add_procedure(
         PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
           return pin_chunks(service, shard, id, std::move(body));

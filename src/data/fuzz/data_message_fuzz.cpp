@@ -5,6 +5,7 @@
 #include "data/detail/index/records.h"
 #include "data/messages.h"
 #include "data/operations.h"
+#include "data/read_trace.h"
 #include "wire/fuzz/round_trip.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
@@ -16,5 +17,6 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
                             SegmentRecord, ChunkPlaces, ChunkRecord, SketchRecord, MatchSketches,
                             PinBasesReply, ReduceChunks, cluster::ShardRequest, cluster::ShardReply,
                             cluster::Heartbeat, cluster::ClusterMap>(std::as_bytes(std::span(data, size)));
+  wire::require_round_trips<ReportReads, ReadTrace>(std::as_bytes(std::span(data, size)));
   return 0;
 }

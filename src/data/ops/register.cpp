@@ -4,6 +4,7 @@
 #include "data/detail/tier/records.h"
 #include "data/node_service.h"
 #include "data/ops/ops.h"
+#include "data/read_trace.h"
 
 namespace claudefs::data {
 
@@ -43,6 +44,7 @@ void register_data(meta::OperationTable& table) {
   table.open_to_clients(meta::ClientUse::open,
                         {FindChunks::kKind, FindSegments::kKind, StorageSummary::kKind, WantSegments::kKind,
                          ReportBadCopy::kKind, WarmSegments::kKind});
+  table.open_to_clients(meta::ClientUse::open, {ReportReads::kKind});
   table.open_to_clients(meta::ClientUse::change,
                         {PinChunks::kKind, GrantSegments::kKind, SealSegments::kKind});
 }

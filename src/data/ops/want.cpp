@@ -110,6 +110,8 @@ void forget_want(meta::ApplyContext& context, SegmentId segment) {
 Layout layout_for(Redundancy wanted, std::size_t nodes) {
   const Layout least = policy_layout(nodes);
   if (!wanted.is_set() || nodes <= 1) return least;
+  if (wanted.parity_shards == 0)  // a cache volume, which shares no chunks
+    return {static_cast<u8>(std::min<std::size_t>(wanted.data_shards, nodes)), 0};
   const std::size_t parity =
       std::min<std::size_t>(std::max(wanted.parity_shards, least.parity_shards), nodes - 1);
   const std::size_t data = std::min<std::size_t>(wanted.data_shards, nodes - parity);

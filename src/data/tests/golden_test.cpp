@@ -10,6 +10,7 @@
 #include "data/detail/tier/records.h"
 #include "data/messages.h"
 #include "data/operations.h"
+#include "data/read_trace.h"
 #include "data/scrub.h"
 
 namespace claudefs::data {
@@ -55,6 +56,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(MarkBlobLost);
   OPERATION(FindStored);
   OPERATION(WarmSegments);
+  OPERATION(ReportReads);
+  OPERATION(GetReadTrace);
   OPERATION(KeepSegments);
   OPERATION(ShareSegments);
   OPERATION(AdoptBlob);

@@ -63,6 +63,8 @@ Task<Result<void>> Session::stop() {
   for (const auto& [number, open] : open_) closes.push_back(close(number));
   const std::vector<Outcome> closed = co_await runtime::join_all(env.executor(), std::move(closes));
   tree.reset();
+  if (cache) co_await cache->flush();
+  cache.reset();
   const Result<void> stopped = co_await connection.stop().result();
   for (const Outcome& outcome : closed)
     if (!outcome) co_return fail(outcome.error());

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 
+#include "kv/cache.h"
 #include "libclaudefs/claudefs.h"
 #include "libclaudefs/detail/options.h"
 
@@ -39,6 +40,7 @@ class Session {
   // Call it also after start() has failed.
   Task<Result<void>> stop();
 
+  const Options& options() const { return options_; }
   const client::Caller& caller() const { return connection.caller(); }
   Task<Outcome> open(std::string name, int flags, u16 mode);
   Task<Outcome> open_directory(std::string name);
@@ -52,6 +54,7 @@ class Session {
   runtime::Env& env;
   bootstrap::Connection connection;
   std::optional<path::Tree> tree;
+  std::unique_ptr<kv::Cache> cache;  // from the first claudefs_kv_open() on
   runtime::Scope calls;
 
  private:

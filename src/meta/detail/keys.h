@@ -47,6 +47,8 @@ enum class Table : u8 {
   pinned = 0x22,
   suspension = 0x23,
   recovery_directory = 0x24,
+  cache_policy = 0x26,
+  cache_index = 0x27,
 };
 
 class Key {

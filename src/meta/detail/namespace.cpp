@@ -1,6 +1,7 @@
 #include "meta/detail/namespace.h"
 
 #include "base/mutant.h"
+#include "meta/detail/cache_index.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
@@ -23,12 +24,14 @@ Result<Inode> load_directory(const ReadContext& context, InodeId id) {
 
 void store_new_inode(ApplyContext& context, const Inode& inode) {
   charge(context, inode.id, Charge(), charge_of(inode));
+  index_cached_file(context, inode, inode);
   context.store(inode_key(inode.id), inode);
   note_pin(context, inode);
 }
 
 void store_inode(ApplyContext& context, const Inode& before, const Inode& inode) {
   charge(context, inode.id, charge_of(before), charge_of(inode));
+  index_cached_file(context, before, inode);
   context.store(inode_key(inode.id), inode);
   if (is_pinned(before) && !is_pinned(inode)) forget_pin(context, before);
   note_pin(context, inode);
@@ -43,6 +46,7 @@ void remove_inode(ApplyContext& context, const Inode& inode) {
   charge(context, inode.id, charge_of(inode), Charge());
   context.remove(inode_key(inode.id));
   forget_pin(context, inode);
+  forget_cached_file(context, inode);
 }
 
 bool is_local(const ReadContext& context, InodeId id) { return id.shard() == context.shard(); }

@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "meta/detail/cache_index.h"
 #include "meta/detail/charging.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
@@ -58,6 +59,9 @@ void ChangeDentry::perform(ApplyContext& context) const {
     context.store(dentry_key(parent, slot ? slot->cookie : free.value()), Dentry{name, inode, type});
     if (!slot) ++directory.size;
   }
+  if (slot) count_cached_name(context, directory, slot->dentry, -1);
+  if (inode != InodeId{} && is_cache_volume(directory.volume))
+    count_cached_name(context, directory, {name, inode, type}, 1);
   directory.modified = directory.changed = std::max(directory.changed, context.now());
   store_inode(context, before, directory);
 }
@@ -170,7 +174,7 @@ void TakeFromTrash::perform(ApplyContext& context) const {
 Checked MakeVolume::check(const ReadContext& context) const {
   const std::optional<Volume> there = find_volume(context, volume.name);
   if (there && there->state == VolumeState::active) return fail(Errc::exists);
-  if (volume.id != next_volume(context)) return moved_on();
+  if ((volume.id.value & ~kCacheVolumeBit) != next_volume(context).value) return moved_on();
   return std::nullopt;
 }
 

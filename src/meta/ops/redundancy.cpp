@@ -10,6 +10,7 @@
 #include "meta/detail/told.h"
 #include "meta/detail/volumes.h"
 #include "meta/nodes.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::meta {
 namespace {
@@ -18,12 +19,15 @@ const std::string kRows = Key(Table::machine).text("r").take();
 
 std::string key_of(VolumeId volume) { return Key(Table::machine).text("r").be64(volume.value).take(); }
 
-Result<void> check_possible(const ReadContext& context, Redundancy wanted) {
+Result<void> check_possible(const ReadContext& context, VolumeId volume, Redundancy wanted) {
   if (wanted == Redundancy{}) return {};
-  if (wanted.data_shards < 1 || wanted.data_shards > codec::kMaxDataShards || wanted.parity_shards < 1 ||
-      wanted.parity_shards > codec::kMaxParityShards)
+  // In a segment grant, 1+0 means that the volume asks for nothing.
+  const int parity_min = is_cache_volume(volume) && wanted.data_shards > 1 ? 0 : 1;
+  if (wanted.data_shards < 1 || wanted.data_shards > codec::kMaxDataShards ||
+      wanted.parity_shards < parity_min || wanted.parity_shards > codec::kMaxParityShards)
     return fail(Errc::invalid_argument,
-                fmt::format("ec is auto, or K+M with 1 to {} data shards and 1 to {} that may be lost",
+                fmt::format("ec is auto, or K+M with 1 to {} data shards and 1 to {} that may be lost; a "
+                            "cache volume may have K+0 from 2+0 on",
                             codec::kMaxDataShards, codec::kMaxParityShards));
   const std::optional<cluster::NodeMap> map = load_nodes(context);
   if (!map) return fail(Errc::busy, "the cluster has only just begun; try again in a few seconds");
@@ -55,7 +59,7 @@ Result<Nothing> apply_set_redundancy(ApplyContext& context, const SetRedundancy&
     return fail(Errc::invalid_argument, "the records of volumes are in shard 0");
   const std::optional<Volume> volume = find_volume(context, op.volume);
   if (!volume || volume->state != VolumeState::active) return no_such_volume(context, op.volume);
-  TRY(check_possible(context, op.redundancy));
+  TRY(check_possible(context, volume->id, op.redundancy));
   context.store(key_of(volume->id), op.redundancy);
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellRedundancy{volume->id, op.redundancy});

@@ -22,7 +22,7 @@ Result<OpenSessionReply> apply_admit_session(ApplyContext& context, const AdmitS
   if (op.volume != VolumeId{}) {
     const std::optional<Volume> volume = load_volume(context, op.volume);
     if (!volume || volume->state != VolumeState::active) return fail(Errc::stale, "the volume was deleted");
-    if (volume->policy.data.dedupe == Dedupe::volume &&
+    if (volume->policy.data.dedupe != Dedupe::cluster &&
         !CFS_MUTANT(meta_domain_shared,
                     "meta: a volume that shares chunks with none gets the key of all others"))
       own = op.volume;

@@ -12,6 +12,7 @@
 #include "meta/hlc.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/propose_if_known.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::meta {
 namespace {
@@ -22,11 +23,13 @@ std::string policy_key(VolumeId volume) { return Key(Table::machine).text("p").b
 
 Result<void> check_policy(const TierPolicy& policy, const Volume& volume) {
   if (policy.use > TierUse::off) return fail(Errc::invalid_argument, "tier is cache, tiered or off");
+  if (is_cache_volume(volume.id) && policy.use != TierUse::off)
+    return fail(Errc::invalid_argument, "a cache volume always has tier=off");
   const bool waits = policy.use == TierUse::tiered;
   if (waits != (policy.after_seconds != 0) || policy.after_seconds > kTierAfterMost)
     return fail(Errc::invalid_argument,
                 fmt::format("tier-after is 1 to {} days, and only with tier=tiered", kTierAfterMost / 86400));
-  if (policy.use != TierUse::off || volume.policy.data.dedupe == Dedupe::volume) return {};
+  if (policy.use != TierUse::off || volume.policy.data.dedupe != Dedupe::cluster) return {};
   return fail(
       Errc::not_permitted,
       fmt::format("the volume '{}' shares stored content with others, whose content goes to the store: "
@@ -67,6 +70,7 @@ Result<Nothing> apply_tell_tier_policy(ApplyContext& context, const TellTierPoli
 }  // namespace
 
 TierPolicy tier_policy_of(const ReadContext& context, VolumeId volume) {
+  if (is_cache_volume(volume)) return {TierUse::off, 0};
   return context.load<TierPolicy>(policy_key(volume)).value_or(TierPolicy{});
 }
 

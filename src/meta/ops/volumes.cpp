@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "meta/detail/cache_index.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
@@ -75,6 +76,13 @@ Result<Volume> read_volume(const ReadContext& context, const FindVolume& op) {
   return std::move(*volume);
 }
 
+Result<void> check_cache_volume(const Volume& volume) {
+  if (!is_cache_volume(volume.id) ||
+      (volume.policy.trash_hours == 0 && volume.policy.data.dedupe == Dedupe::off))
+    return {};
+  return fail(Errc::invalid_argument, "a cache volume always has trash=off and dedupe=off");
+}
+
 Result<Plan<Volume>> plan_create_volume(const ReadContext& context, const CreateVolume& op, u32 attempt,
                                         Time now) {
   TRY(check_shard(context));
@@ -88,10 +96,16 @@ Result<Plan<Volume>> plan_create_volume(const ReadContext& context, const Create
     return fail(Errc::overloaded, fmt::format("this cluster has made all of its {} volumes", kVolumesMost));
   volume.name = op.name;
   volume.created = now;
+  const bool has_level_3 = level_of(context) >= 3;
+  if (op.policy.cache && has_level_3) {
+    volume.id.value |= kCacheVolumeBit;
+    volume.policy = {.compression = {codec::Compressor::none}, .trash_hours = 0, .data = {Dedupe::off}};
+  }
   TRY(change_policy(context, volume.policy, op.policy));
-  volume.policy.data.dedupe = op.policy.dedupe.value_or(Dedupe::cluster);
-  if (volume.policy.data.dedupe > Dedupe::volume)
+  volume.policy.data.dedupe = op.policy.dedupe.value_or(volume.policy.data.dedupe);
+  if (volume.policy.data.dedupe > (has_level_3 ? Dedupe::off : Dedupe::volume))
     return fail(Errc::invalid_argument, "a volume shares chunks with the cluster or only within itself");
+  TRY(check_cache_volume(volume));
   volume.root = volume_root_id(volume.id, attempt, context.shard_count());
   Plan<Volume> plan{{MakeInode{Newborn{make_root(volume), {}, {}}}, MakeVolume{VolumeInside(volume)},
                      SetDataPolicy{volume.id, volume.policy.data}},
@@ -141,8 +155,9 @@ Result<Volume> apply_set_volume(ApplyContext& context, const SetVolume& op) {
         Errc::not_permitted,
         fmt::format("with whom a volume shares stored content is chosen when it is made: make another "
                     "(`claudefs volume create NAME dedupe={}`) and copy what is in '{}' there",
-                    *op.policy.dedupe == Dedupe::volume ? "volume" : "cluster", op.name));
+                    dedupe_name(*op.policy.dedupe), op.name));
   TRY(change_policy(context, volume->policy, op.policy));
+  TRY(check_cache_volume(*volume));
   ++volume->version;
   context.store(volume_key(volume->id), *volume);
   tell_shards(context, *volume);
@@ -152,6 +167,7 @@ Result<Volume> apply_set_volume(ApplyContext& context, const SetVolume& op) {
 Result<Nothing> apply_tell_volume(ApplyContext& context, const TellVolume& op) {
   context.store(volume_here_key(op.volume), VolumeHere{op.deleted, op.trash_hours});
   if (op.deleted) context.put(volume_purge_key(op.volume), "");
+  if (op.deleted && is_cache_volume(op.volume)) context.remove(cache_policy_key(op.volume));
   return Nothing{};
 }
 
@@ -198,6 +214,10 @@ runtime::Task<Result<bool>> knows_names(NamespaceService& leader, ShardId shard)
 // Only the leader refuses. A command that is proposed must have the same result on replicas of an older
 // release, and those do not see the field.
 runtime::Task<Result<void>> check_level(NamespaceService& leader, ShardId shard, PolicyChange change) {
+  if (change.cache || change.dedupe == Dedupe::off) {
+    co_await leader.service().barrier(shard);
+    if (level_of(leader.state(shard)) < 3) co_return fail(Errc::unsupported, kNeedsLevel);
+  }
   if (change.names.value_or(NameSync::sync) == NameSync::sync) co_return Result<void>();
   if (!co_await knows_names(leader, shard)) co_return fail(Errc::unsupported, kNamesNeedUpgrade);
   co_return Result<void>();

@@ -3,6 +3,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/volumes.h"
 #include "meta/exports.h"
+#include "meta/service/cache_evictor.h"
 #include "meta/service/directory_keeper.h"
 
 namespace claudefs::meta {
@@ -59,6 +60,7 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   background(service, own, &NamespaceService::clean_up);
   background(service, own, &NamespaceService::resolve_prepared);
   background(service, own, &NamespaceService::empty_volumes);
+  register_cache_evictor(service);
 
   const auto keeper = std::make_shared<DirectoryKeeper>(service, own->coordinator(), std::move(split));
   service.set_change_listener([own, keeper](ShardId shard, const std::vector<InodeId>& inodes) {

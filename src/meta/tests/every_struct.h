@@ -6,6 +6,7 @@
 #include "meta/addresses.h"
 #include "meta/allowance.h"
 #include "meta/audit.h"
+#include "meta/cache.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
 #include "meta/detail/lock_table.h"
@@ -38,6 +39,7 @@
 
 // clang-format off
 #define CFS_META_ROWS(X) \
+  X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
@@ -60,6 +62,8 @@
   X(SetMetadataReplicas) \
   X(MakeToken) X(UseToken) X(ListClients) X(RevokeClient) X(RequireTls) X(AskSessions) X(SetTier) X(SwitchTier) X(SetTierPrices) X(FindTier) X(OpenTier) X(SetExport) X(RemoveExport) X(ListExports) X(MeetGateways) X(AskForAddresses) X(ListAddresses) X(NoteAddressUsers) X(ListAddressUsers) \
   X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
+  X(SetCachePolicy) X(ReadCachePolicies) X(PutFiles) X(FindFiles) X(TellCachePolicy) X(CountCachedName) \
+  X(ReadCacheUsage) X(CacheUsageChanged) X(TrimCache) X(EvictFiles) X(EvictName) \
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \

@@ -259,7 +259,7 @@ TEST(Volumes, one_that_shares_chunks_with_none_has_a_key_of_its_own) {
     listed.push_back(volume.policy.data);
   EXPECT_EQ(listed, (std::vector<DataPolicy>{{}, {Dedupe::volume, true}, {Dedupe::volume, false}, {}}));
   create.name = "wrong";
-  create.policy.dedupe = static_cast<Dedupe>(2);
+  create.policy.dedupe = static_cast<Dedupe>(3);
   EXPECT_EQ(code_of(cluster.call(kRecords, create)), Errc::invalid_argument);
 
   // The key is deleted together with its volume.

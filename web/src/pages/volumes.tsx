@@ -16,6 +16,8 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
         <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
         <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
         <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
+        <Input label="Cache size (deletes files beyond it)" name="cache" placeholder={current.cache} />
+        <Input label="Cache TTL (off, or such as 12h)" name="ttl" placeholder={current.ttl} />
       </More>
     </>
   );
@@ -63,7 +65,7 @@ export function Volumes() {
       <Input label="Name" name="name" required />
       <p className="muted">Empty fields take the default.</p>
       <PolicyFields />
-      <Select label="Deduplicate within" name="dedupe" options={["", "cluster", "volume"]} />
+      <Select label="Deduplicate within" name="dedupe" options={["", "cluster", "volume", "off"]} />
     </Action>
   );
   return (

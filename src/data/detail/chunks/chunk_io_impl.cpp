@@ -23,6 +23,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       nodes_(parts.env, parts.client, parts.router, parts.session),
       reservation_(parts.env, nodes_, scope_),
       direct_reader_({parts.env, nodes_, scope_, parts.session, options.signed_gets}),
+      read_reporter_(parts.router, scope_, parts.session),
       joined_reads_(nodes_, scope_),
       reader_(parts.env, nodes_),
       pool_(parts.env, parts.router, parts.session),

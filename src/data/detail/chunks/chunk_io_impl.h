@@ -6,6 +6,7 @@
 #include "data/chunk_io.h"
 #include "data/detail/segments/journal_writer.h"
 #include "data/detail/segments/segment_reader.h"
+#include "data/detail/tier/read_reporter.h"
 #include "data/disk_cache.h"
 #include "data/space_reservation.h"
 #include "store/shard_store.h"
@@ -18,10 +19,16 @@ inline constexpr u64 kMemoryUnits = 2048;  // 128 MiB of plain bytes in store() 
 class ChunkIoImpl final : public ChunkIo {
  public:
   ChunkIoImpl(Parts parts, Options options);
-  runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) override;
+  runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) override {
+    return store_batch(std::move(plain), true);
+  }
+  runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain) override {
+    return store_batch(std::move(plain), false);
+  }
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
+  bool reads_cold_data() const override { return direct_reader_.is_in_use(); }
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
   SpaceReservation* reservation() override { return &reservation_; }
   u64 cache_bytes() const override { return cache_bytes_; }
@@ -38,6 +45,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<void>> begin_call();
   static runtime::Task<void> watch_map(ChunkIoImpl* self);
   // chunk_store.cpp
+  runtime::Task<Result<StoredChunks>> store_batch(std::vector<Buffer> plain, bool deduplicate);
   runtime::Task<void> hash_all(BatchPtr batch);
   runtime::Task<Result<void>> find_and_pin(BatchPtr batch);
   runtime::Task<Result<void>> seal_new(BatchPtr batch);
@@ -98,6 +106,7 @@ class ChunkIoImpl final : public ChunkIo {
   Nodes nodes_;
   SpaceReservation reservation_;
   DirectReader direct_reader_;
+  ReadReporter read_reporter_;
   JoinedReads joined_reads_;
   SegmentReader reader_;
   SegmentPool pool_;

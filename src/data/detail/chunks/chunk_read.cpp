@@ -99,6 +99,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   // Ids are granted before use and never again, so a segment that is gone stays gone.
   if (record->state == SegmentState::dead)
     co_return fail(Errc::stale, fmt::format("segment {} is gone", record->id));
+  read_reporter_.note(record->id);
   Result<Buffer> stored = co_await reader_.read(record, range).result();
   if (!stored && !fresh) {
     // Perhaps the segment was sealed, moved or removed since we last asked.

@@ -55,7 +55,14 @@ struct ChunkIoImpl::Batch {
   }
 };
 
-Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
+Buffer unique_chunk(ByteSpan content, runtime::Random& random) {
+  constexpr std::size_t kSuffixBytes = 16;
+  Buffer chunk = Buffer::allocate(content.size() + kSuffixBytes);
+  random.fill_secret({copy_bytes(content, chunk.data()), kSuffixBytes});
+  return chunk;
+}
+
+Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, bool deduplicate) {
   auto batch = std::make_shared<Batch>();
   batch->options = codec_;
   batch->key = codec_.encrypt ? domain_key_ : unencrypted_key_;
@@ -73,7 +80,10 @@ Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
   const auto memory =
       co_await memory_.acquire(std::clamp<u64>(batch->plain_bytes / kMemoryUnit, 1, kMemoryUnits));
   co_await hash_all(batch);
-  co_await find_and_pin(batch);
+  if (deduplicate)
+    co_await find_and_pin(batch);
+  else
+    for (std::size_t i = 0; i < batch->chunks.size(); ++i) batch->fresh.push_back(i);
   co_await seal_new(batch);
   co_await write_new(batch);
   if (!batch->lost.empty())

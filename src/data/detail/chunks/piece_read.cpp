@@ -70,6 +70,7 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
     if (plain) co_return plain;
   }
   const SegmentPtr record = co_await directory_.find(pieces->at.segment);
+  read_reporter_.note(record->id);
   const Buffer stored = co_await reader_.read(record, {pieces->at.offset + range.offset, range.length});
   // A piece is opened sooner than another thread wakes up.
   Result<Buffer> plain = pieces->table.open(key, hash, part, stored);
@@ -102,6 +103,7 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
 
   const codec::PieceTable::Range range = codec::PieceTable::raw_range(*header, part);
   std::vector<Task<Result<Buffer>>> reads;
+  read_reporter_.note(record->id);
   reads.push_back(reader_.read(record, behind));
   reads.push_back(reader_.read(record, {at.offset + range.offset, range.length}));
   std::vector<Result<Buffer>> got = co_await runtime::join_all(env_.executor(), std::move(reads));

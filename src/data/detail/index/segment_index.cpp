@@ -72,7 +72,7 @@ void index_live(const SegmentRecord& record, const std::optional<StoredPlace>& p
   if (garbage != kGarbageClasses.end())
     out.entries.push_back(queue_prefix(on_flash ? SegmentQueue::compact_flash : SegmentQueue::compact_evicted,
                                        static_cast<u64>(garbage - kGarbageClasses.begin())));
-  if (on_flash && !record.reduced) {
+  if (on_flash && !record.reduced && !meta::is_cache_volume(out.volume)) {
     totals.unreduced_bytes = live;
     out.entries.push_back(queue_prefix(SegmentQueue::recompress) + changed);
   }

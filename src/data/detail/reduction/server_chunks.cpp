@@ -15,7 +15,7 @@ Task<Result<void>> ServerChunks::ask_for_volumes() {
   volumes_.clear();
   for (const meta::Volume& volume : reply.whole()) {
     const meta::DataPolicy& data = volume.policy.data;
-    const VolumeId domain = data.dedupe == meta::Dedupe::volume ? volume.id : VolumeId{};
+    const VolumeId domain = data.dedupe != meta::Dedupe::cluster ? volume.id : VolumeId{};
     volumes_[volume.id] = {domain, {volume.policy.compression, data.encrypt}};
   }
   asked_ = now;

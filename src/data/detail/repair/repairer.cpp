@@ -82,6 +82,10 @@ class Repairer::Policy {
                    ShardMask lost) const {
     const std::optional<Layout> best = widest(wanted);
     const auto drains = [this](NodeId node) { return background_.watch.drains(node); };
+    // What a cache volume without parity has lost cannot be rebuilt, and must not delay other repairs.
+    const auto is_gone = [this](NodeId node) { return background_.watch.gone(node, background_.env.now()); };
+    if (wanted.is_set() && wanted.parity_shards == 0 && (lost != 0 || std::ranges::any_of(holders, is_gone)))
+      return false;
     return best &&
            (lost != 0 || best->parity_shards > spare(layout, holders, lost) || is_weaker(layout, *best) ||
             is_badly_spread(holders) || std::ranges::any_of(holders, drains));

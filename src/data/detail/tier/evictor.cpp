@@ -21,10 +21,23 @@ constexpr runtime::Duration kUnusedRound = 1min;  // while there is room
 constexpr runtime::Duration kFiguresFollow = 5s;
 // Pinned segments stay at the head of the queue. These pauses limit the rate at which they are read again.
 constexpr runtime::Duration kPausePerSkipped = 100ms, kPausePerSkippedWhenFull = 1ms;
-constexpr std::size_t kEvictionsPerRound = 4096;  // of a volume
-constexpr runtime::Duration kSeenFor = 1h;        // then the object is looked at again
+constexpr std::size_t kEvictionsPerRound = 4096;      // of a volume
+constexpr runtime::Duration kSeenFor = 1h;            // then the object is looked at again
+constexpr runtime::Duration kOrderValidPerRow = 1ms;  // limits the rate at which sweeps read rows again
+constexpr u64 kSweepForPromotions = 256_MiB;
+
+static_assert(FlashModel::kEvictAbove == TierPace().evict_above &&
+              FlashModel::kEvictTo == TierPace().evict_to);
+
+static std::optional<StoredPlace> place_if_evictable(const meta::ReadContext& state, FlashRules& rules,
+                                                     const SegmentRecord& record) {
+  if (record.state != SegmentState::sealed || record.live_bytes <= 0 || !rules.may_leave_flash(record))
+    return std::nullopt;
+  return state.load<StoredPlace>(stored_key(record.id));
+}
 
 Task<void> Evictor::run(ShardId shard) {
+  reads(shard).restart_trace(background_.env.now());
   bool evicting = false;
   runtime::Instant next_look = background_.env.now();
   while (!background_.stopping) {
@@ -36,13 +49,25 @@ Task<void> Evictor::run(ShardId shard) {
     const bool looks =
         background_.env.now() >= next_look && meta::any_volume_tiers(*background_.state(shard));
     if (!evicting && !looks) continue;
-    Choice choice = co_await choose(shard, evicting ? part : 0);
-    const auto skipped = static_cast<i64>(choice.skipped);
+    const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+    if (!queues || queues->rows() == nullptr) continue;
+    Victims unused;
+    std::size_t in_use = 0;
+    co_await choose_unused(&*queues, &unused, &in_use);
+    auto skipped = static_cast<i64>(in_use);
     next_look = background_.env.now();
-    if (choice.unused.size() < kEvictionsPerRound)
+    if (unused.size() < kEvictionsPerRound)
       next_look = next_look + std::max(kUnusedRound, skipped * kPausePerSkipped);
-    std::ranges::move(choice.oldest, std::back_inserter(choice.unused));
-    const Result<void> done = co_await evict(shard, std::move(choice.unused)).result();
+    u64 goal =
+        evicting ? static_cast<u64>(std::ceil(part * static_cast<double>(queues->head().totals.flash_bytes)))
+                 : 0;
+    for (const StoredSegment& one : unused) goal -= std::min<u64>(goal, one.record.length);
+    Result<void> done = co_await evict(shard, std::move(unused)).result();
+    if (done && goal != 0) {
+      co_await update_order(shard, goal);
+      skipped += static_cast<i64>(std::exchange(shards_[shard].pinned, 0));
+      done = co_await evict(shard, take_coldest(shard, goal)).result();
+    }
     if (!done) next_look = std::max(next_look, background_.env.now() + kUnusedRound);
     if (!done)
       log::warn("tier", "segments cannot leave flash now; it will be tried again",
@@ -65,59 +90,108 @@ double Evictor::part_to_free() const {
   return part;
 }
 
-Task<Evictor::Choice> Evictor::choose(ShardId shard, double part) {
-  Choice choice;
-  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
-  if (!queues || queues->rows() == nullptr) co_return choice;
-  const auto goal =
-      static_cast<u64>(std::ceil(part * static_cast<double>(queues->head().totals.flash_bytes)));
-  for (const auto& [volume, sums] : load_volume_sums(*queues->rows()))
-    if (sums.evictions != 0) co_await choose_of(&*queues, volume, goal, &choice);
-  u64 freed = 0;
-  for (const StoredSegment& one : choice.unused) freed += one.record.length;
-  std::ranges::sort(choice.oldest, {},
-                    [](const StoredSegment& one) { return std::pair(one.record.changed, one.record.id); });
-  std::size_t count = 0;
-  for (; count < choice.oldest.size() && count < kEvictionsPerRound && freed < goal; ++count)
-    freed += choice.oldest[count].record.length;
-  choice.oldest.resize(count);
-  co_return choice;
-}
-
-// Adds the volume's unused segments, and its oldest others up to `bytes`.
-Task<void> Evictor::choose_of(const SegmentQueues* queues, VolumeId volume, u64 bytes, Choice* choice) {
-  if (queues->state() == nullptr) co_return;
-  const Hlc now = background_.wall();
-  const meta::TierPolicy policy = FlashRules(*queues->state(), now).policy_of(volume);
-  const bool tiered = policy.use == meta::TierUse::tiered;
-  if (policy.use == meta::TierUse::off || (bytes == 0 && !tiered)) co_return;
-  const Hlc unused_before = tiered ? earlier(now, std::chrono::seconds(policy.after_seconds)) : Hlc{};
-  const std::string queue = queue_prefix(SegmentQueue::evict, volume.value);
-  QueueWalk walk(*queues, queue, queue_key_after(queue, bytes == 0 ? unused_before : now));
-  std::size_t taken = 0;
-  u64 found = 0;
-  // Keys have coarse times, so the walk ends only at a segment that is clearly younger than the last one
-  // needed.
-  std::string enough;
-  while (taken < kEvictionsPerRound && co_await walk.next()) {
-    FlashRules rules(*queues->state(), background_.wall());
-    for (SegmentRecord& record : walk.segments) {
-      if (!enough.empty() && queue_key_after(queue, record.changed) > enough &&
-          record.changed > unused_before)
-        co_return;
-      const auto place = queues->state()->load<StoredPlace>(stored_key(record.id));
-      if (record.state != SegmentState::sealed || record.live_bytes <= 0 || !place) continue;
-      const bool is_unused = rules.has_to_leave_flash(record);
-      if (!rules.may_leave_flash(record) || (bytes == 0 && !is_unused)) {
-        ++choice->skipped;
-        continue;
+// Segments that their volume's policy evicts even if there is room.
+Task<void> Evictor::choose_unused(const SegmentQueues* queues, Victims* out, std::size_t* skipped) {
+  for (const auto& [volume, sums] : load_volume_sums(*queues->rows())) {
+    if (queues->state() == nullptr) co_return;
+    const meta::TierPolicy policy = FlashRules(*queues->state(), background_.wall()).policy_of(volume);
+    if (sums.evictions == 0 || policy.use != meta::TierUse::tiered) continue;
+    const std::string queue = queue_prefix(SegmentQueue::evict, volume.value);
+    QueueWalk walk(
+        *queues, queue,
+        queue_key_after(queue, earlier(background_.wall(), std::chrono::seconds(policy.after_seconds))));
+    const std::size_t enough = out->size() + kEvictionsPerRound;
+    while (out->size() < enough && co_await walk.next()) {
+      FlashRules rules(*queues->state(), background_.wall());
+      for (SegmentRecord& record : walk.segments) {
+        const auto place = place_if_evictable(*queues->state(), rules, record);
+        if (place && rules.has_to_leave_flash(record))
+          out->push_back({std::move(record), *place});
+        else
+          ++*skipped;
       }
-      ++taken;
-      found += record.length;
-      if (found >= bytes && enough.empty()) enough = queue_key_after(queue, record.changed);
-      (is_unused ? choice->unused : choice->oldest).push_back({std::move(record), *place});
     }
   }
+}
+
+Task<void> Evictor::update_order(ShardId shard, u64 bytes) {
+  OfShard& own = shards_[shard];
+  if (background_.env.now() < own.order_expires &&
+      (own.order.front(own.reads.frequencies) || !own.may_have_more))
+    co_return;
+  const std::optional<SegmentQueues> queues = co_await SegmentQueues::open(&background_, shard);
+  if (!queues || queues->rows() == nullptr) co_return;
+  Sweep sweep{bytes};
+  for (const auto& [volume, sums] : load_volume_sums(*queues->rows()))
+    if (sums.evictions != 0) co_await sweep_volume(&*queues, volume, sums.evictions, &sweep);
+  sweep.order.finish(sweep.saw_all);
+  own.order = std::move(sweep.order);
+  own.order_expires = background_.env.now() + kEvictRound + static_cast<i64>(sweep.rows) * kOrderValidPerRow;
+  own.may_have_more = own.order.front(own.reads.frequencies).has_value();
+  own.pinned = sweep.pinned;
+}
+
+// Goes from the oldest segment on until it has enough cold ones. Hot segments stay at the head of the queue,
+// so a sweep that passes many of them collects for later rounds too.
+Task<void> Evictor::sweep_volume(const SegmentQueues* queues, VolumeId volume, u64 length, Sweep* sweep) {
+  if (queues->state() == nullptr ||
+      FlashRules(*queues->state(), background_.wall()).policy_of(volume).use == meta::TierUse::off)
+    co_return;
+  const ReadHistory& history = reads(queues->state()->shard());
+  QueueWalk walk(*queues, queue_prefix(SegmentQueue::evict, volume.value));
+  u64 position = 0, hot = 0, cold = 0, cold_bytes = 0;
+  while (co_await walk.next()) {
+    FlashRules rules(*queues->state(), background_.wall());
+    sweep->rows += walk.segments.size();
+    for (const SegmentRecord& record : walk.segments) {
+      const u32 score = history.window.contains(position++, length)
+                            ? kWindowScore
+                            : flash_score(history.frequencies, record.id);
+      if (!rules.may_leave_flash(record)) {
+        ++sweep->pinned;
+        continue;
+      }
+      sweep->order.add({score, record.changed.value, record.id});
+      ++(score == kColdScore ? cold : hot);
+      if (score == kColdScore) cold_bytes += record.length;
+    }
+    if ((cold_bytes >= sweep->bytes || cold >= kEvictionsPerRound) && cold >= hot / 4) {
+      sweep->saw_all = false;
+      co_return;
+    }
+  }
+}
+
+Evictor::Victims Evictor::take_coldest(ShardId shard, u64 bytes, std::optional<u32> for_score) {
+  Victims victims;
+  const meta::ReadContext* state = background_.state(shard);
+  if (state == nullptr) return victims;
+  OfShard& own = shards_[shard];
+  FlashRules rules(*state, background_.wall());
+  for (u64 freed = 0; freed < bytes && victims.size() < kEvictionsPerRound;) {
+    const auto next = own.order.front(own.reads.frequencies);
+    if (!next || (for_score && !displaces(*for_score, next->score))) break;
+    own.order.pop();
+    auto record = state->load<SegmentRecord>(segment_key(next->segment));
+    const auto place = record ? place_if_evictable(*state, rules, *record) : std::nullopt;
+    if (!place) continue;
+    freed += record->length;
+    victims.push_back({std::move(*record), *place});
+  }
+  return victims;
+}
+
+Task<bool> Evictor::make_room_for(ShardId shard, SegmentId segment) {
+  const u32 score = flash_score(reads(shard).frequencies, segment);
+  if (!displaces(score, kColdScore) || store_.of(background_, shard) == nullptr ||
+      store_.is_room_short(background_))
+    co_return false;
+  const auto record = background_.state(shard)->load<SegmentRecord>(segment_key(segment));
+  if (!record || record->state != SegmentState::away) co_return false;
+  co_await update_order(shard, kSweepForPromotions);
+  // Half, because segments differ in size, and else two would often leave for one.
+  Victims victims = take_coldest(shard, record->length / 2 + 1, score);
+  co_return !victims.empty() && co_await evict(shard, std::move(victims));
 }
 
 Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chosen) {
@@ -139,7 +213,11 @@ Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chos
     const SegmentsReply left = co_await background_.router.call(shard, std::move(op));
     CFS_PROBE(data_segments_away, "segments are only in the object store");
     std::vector<HeldShard> shards;
-    for (const SegmentRecord& record : left.records) list_shards(record, shards);
+    for (const SegmentRecord& record : left.records) {
+      list_shards(record, shards);
+      reads(shard).frequencies.age();
+      reads(shard).window.note_eviction(record.id);
+    }
     co_await remove_shards(background_.env, background_.nodes, std::move(shards));
   }
   co_return Result<void>();

@@ -34,7 +34,8 @@ Task<void> Warmer::run(ShardId shard) {
     co_await runtime::sleep_until_round(background_.env.executor(), kWarmRound);
     co_await keep_wanted(shard);
     for (const auto& [segment, wanted] : std::exchange(asked_[shard], {})) {
-      if (!has_room(wanted) || background_.stopping) continue;
+      if (background_.stopping) continue;
+      if (!has_room(wanted) && !co_await evictor_.make_room_for(shard, segment)) continue;
       if (co_await warm(shard, segment) && wanted) wanted_on_flash_[shard].insert(segment);
       co_await keep_wanted(shard);
     }

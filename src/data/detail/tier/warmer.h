@@ -1,5 +1,4 @@
-// Brings segments back to flash: those that are read again and again while there is room, and those that
-// users want also when others have to leave for them.
+// Brings segments back to flash: those that are read repeatedly, and those that users want.
 #pragma once
 
 #include <map>
@@ -7,13 +6,14 @@
 
 #include "data/detail/repair/rebuilder.h"
 #include "data/detail/tier/cold_store.h"
+#include "data/detail/tier/evictor.h"
 
 namespace claudefs::data {
 
 class Warmer {
  public:
-  Warmer(Background& background, const ColdStore& store, Rebuilder& rebuilder)
-      : background_(background), store_(store), rebuilder_(rebuilder) {}
+  Warmer(Background& background, const ColdStore& store, Rebuilder& rebuilder, Evictor& evictor)
+      : background_(background), store_(store), rebuilder_(rebuilder), evictor_(evictor) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Returns false if there is no room for more.
   bool ask(ShardId shard, const WarmSegments& op);
@@ -26,6 +26,7 @@ class Warmer {
   Background& background_;
   const ColdStore& store_;
   Rebuilder& rebuilder_;
+  Evictor& evictor_;
   std::map<ShardId, std::map<SegmentId, bool>> asked_;      // whether it is wanted
   std::map<ShardId, std::set<SegmentId>> wanted_on_flash_;  // not kept yet
 };

@@ -1,0 +1,155 @@
+// `claudefs tier advise`: replays the leaders' samples of recent reads on other flash sizes. docs/tier.md
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "app/cli.h"
+#include "app/cluster_access.h"
+#include "app/copy_list.h"
+#include "app/text.h"
+#include "base/log.h"
+#include "data/read_trace.h"
+#include "meta/level.h"
+#include "meta/tier.h"
+
+namespace claudefs::app {
+namespace {
+
+struct AdviseFlags {
+  std::string file = kClusterFile;
+  std::vector<std::string> sizes;
+  double flash_price = 0;
+  bool json = false;
+};
+
+struct FlashAdvice {
+  meta::TierPrices prices;
+  u64 flash = 0;  // raw, of all nodes
+  u64 data_bytes = 0, samples = 0, seconds = 0;
+  data::ReadRates observed;
+  std::map<u64, data::ReadRates> by_size;
+};
+
+runtime::Task<Result<void>> replay_all_shards(cluster::Router& router, FlashAdvice& advice) {
+  const meta::Tier tier = co_await router.call(ShardId{0}, meta::FindTier());
+  if (tier.state == meta::TierState::off)
+    co_return fail(Errc::not_found, "the cluster has no object store; `claudefs tier set` connects one");
+  advice.prices = tier.prices;
+  u64 used = 1;
+  for (const cluster::NodeView& node : router.map().nodes) {
+    advice.flash += node.stats.shard_bytes_max;
+    used += node.stats.shard_bytes;
+  }
+  if (advice.by_size.empty())
+    for (const u64 quarters : {1, 2, 8, 16}) advice.by_size.try_emplace(advice.flash / 4 * quarters);
+  advice.by_size.try_emplace(advice.flash);
+  std::vector<data::ReadTrace> traces;
+  u64 on_flash = 1;
+  for (u16 shard = 0; shard < router.shard_count(); ++shard) {
+    auto trace = co_await router.call(ShardId{shard}, data::GetReadTrace()).result();
+    if (!trace && trace.error().code == Errc::unsupported)
+      co_return fail(Errc::unsupported, meta::kNeedsLevel);
+    traces.push_back(co_await std::move(trace));
+    on_flash += traces.back().flash_bytes;
+    advice.data_bytes += traces.back().flash_bytes + traces.back().evicted_bytes;
+  }
+  const double without_parity = static_cast<double>(on_flash) / static_cast<double>(used);
+  for (const data::ReadTrace& trace : traces) {
+    advice.samples += trace.reads.size();
+    advice.seconds = std::max(advice.seconds, trace.seconds);
+    for (const auto& read : trace.reads) advice.observed.add(trace, read, read.on_flash);
+    const double share = static_cast<double>(trace.flash_bytes + trace.evicted_bytes) /
+                         static_cast<double>(advice.data_bytes + 1);
+    for (auto& [size, rates] : advice.by_size)
+      data::replay_reads(trace, static_cast<double>(size) * without_parity * share, rates);
+  }
+  if (advice.samples == 0)
+    co_return fail(
+        Errc::no_data,
+        "no client has reported reads since the nodes started; run the usual workload, then try again");
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> gather_advice(runtime::Env& env, const cluster::ClusterSpec& spec,
+                                          FlashAdvice& advice) {
+  const ClusterClient cluster = connect_cluster(env, spec, {}, std::chrono::seconds(30));
+  const Result<void> done = co_await replay_all_shards(*cluster.router, advice).result();
+  co_await cluster.rpc->stop();
+  co_return done;
+}
+
+void print_advice(const FlashAdvice& advice, const AdviseFlags& options) {
+  constexpr double kMonth = 30 * 86400, kGB = 1e9;
+  const auto price = [](u64 billionths) { return static_cast<double>(billionths) / 1e9; };
+  const auto money = [](bool known, double amount) {
+    return known ? nlohmann::json(amount) : nlohmann::json();
+  };
+  const bool store_priced = advice.prices != meta::TierPrices(), flash_priced = options.flash_price > 0;
+  nlohmann::json sizes = nlohmann::json::array();
+  std::vector<std::vector<std::string>> rows = {
+      {"flash", "hit rate", "read from store", "store cost", "flash cost", "total"}};
+  for (const auto& [size, rates] : advice.by_size) {
+    const double flash = options.flash_price * static_cast<double>(size) / kGB;
+    const double store = price(advice.prices.stored) * static_cast<double>(advice.data_bytes) / kGB +
+                         kMonth * (price(advice.prices.gets) * rates.misses / 1000 +
+                                   price(advice.prices.read) * rates.missed_bytes / kGB);
+    const auto missed = static_cast<u64>(rates.missed_bytes * kMonth);
+    const nlohmann::json row = {{"flash_bytes", size},
+                                {"hit_rate", rates.hit_rate()},
+                                {"store_read_bytes", missed},
+                                {"store_cost", money(store_priced, store)},
+                                {"flash_cost", money(flash_priced, flash)},
+                                {"total_cost", money(store_priced && flash_priced, store + flash)}};
+    sizes.push_back(row);
+    rows.push_back({format_size(size) + (size == advice.flash ? " (now)" : ""),
+                    fmt::format("{:.1f} %", 100 * rates.hit_rate()), format_size(missed)});
+    for (const char* cost : {"store_cost", "flash_cost", "total_cost"})
+      rows.back().push_back(row[cost].is_null()
+                                ? "-"
+                                : fmt::format("{:.2f} {}", row[cost].get<double>(), advice.prices.currency));
+  }
+  if (options.json) {
+    const nlohmann::json all = {
+        {"flash_bytes", advice.flash},        {"samples", advice.samples},
+        {"seconds", advice.seconds},          {"observed_hit_rate", advice.observed.hit_rate()},
+        {"currency", advice.prices.currency}, {"sizes", sizes}};
+    return fmt::print("{}\n", all.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
+  }
+  fmt::print("Flash served {:.1f} % of {} sampled reads in {}. Estimates for a month of such reads:\n\n{}",
+             100 * advice.observed.hit_rate(), advice.samples, span_text(advice.seconds), format_table(rows));
+  if (!store_priced || !flash_priced)
+    fmt::print("\nFor all costs, run `claudefs tier prices` and pass --flash-price.\n");
+}
+
+Result<void> advise_on_flash(const AdviseFlags& options) {
+  log::set_level(log::Level::error);
+  FlashAdvice advice;
+  for (const std::string& text : options.sizes) {
+    TRY_ASSIGN(const u64 size, parse_capacity("--flash", text, 1_MiB));
+    advice.by_size.try_emplace(size);
+  }
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.file));
+  const Result<void> done =
+      run_on_reactor([&](runtime::Reactor& reactor) { return gather_advice(reactor.env(), spec, advice); });
+  if (!done) return fail(explained(done.error(), options.file));
+  print_advice(advice, options);
+  return {};
+}
+
+}  // namespace
+
+void add_tier_advise(Cli& cli, CLI::App* group) {
+  const auto options = std::make_shared<AdviseFlags>();
+  CLI::App* command =
+      group->add_subcommand("advise", "estimate hit rate and monthly cost for other flash sizes");
+  command->final_callback([&cli, options] { cli.run = [options] { return advise_on_flash(*options); }; });
+  add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
+  command
+      ->add_option("--flash", options->sizes,
+                   "raw sizes of all nodes together, such as 200TiB,1000TiB; default: 1/4 to 4 times today's")
+      ->delimiter(',');
+  command->add_option("--flash-price", options->flash_price, "of 10^9 bytes of raw flash for a month")
+      ->check(CLI::Range(0.0, 1e6));
+  command->add_flag("--json", options->json, "for scripts");
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,70 @@
+// Goal: what clients read decides what is on flash. Method: a simulated node with little flash and an object
+// store.
+#include "base/tests/with_mutant.h"
+#include "data/read_trace.h"
+#include "simulator/tests/file_rig.h"
+
+namespace claudefs::simulator {
+namespace learned_tier_test {
+
+using namespace std::chrono_literals;
+constexpr u64 kFile = 1_MiB;
+
+struct Rig : FileRig {
+  explicit Rig(data::TierPace pace)
+      : FileRig({.servers = 1, .clients = 0, .shards = 1, .server_bytes = 64_MiB, .tier = pace}) {}
+  static std::string name(int number) { return fmt::format("{:03}", number); }
+  void write_files(int first, int end) {
+    for (int i = first; i < end; ++i) {
+      write(name(i), noise_for(name(i), kFile));
+      world.run_for(2s);
+    }
+    world.run_for(30s);
+  }
+  void read_files(int first, int end, int passes) {
+    for (int pass = 0; pass < passes; ++pass) {
+      mount(meta::kDefaultVolumeName);
+      for (int i = first; i < end; ++i) EXPECT_TRUE(read(name(i)) == noise_for(name(i), kFile));
+      world.run_for(10s);
+    }
+  }
+  int evicted(int first, int end) {
+    int count = 0;
+    for (int i = first; i < end; ++i)
+      count += run(files().residence(find(name(i)).value().id, false)).value().only_stored != 0;
+    return count;
+  }
+};
+
+TEST(LearnedTier, a_working_set_outlasts_a_scan_and_new_data_and_another_one_gets_in) {
+  Rig rig({.store_after = 5s, .evict_above = 0.4, .evict_to = 0.3});
+  rig.write_files(0, 16);
+  rig.read_files(0, 4, 3);
+  rig.read_files(0, 16, 1);
+  rig.write_files(16, 44);
+  EXPECT_EQ(rig.evicted(0, 4), 0);
+  ASSERT_EQ(rig.evicted(4, 16), 12);
+  rig.read_files(4, 14, 3);  // more than fits into the free space
+  EXPECT_EQ(rig.evicted(0, 14), 0);
+  const data::ReadTrace trace = rig.call({}, data::GetReadTrace()).value();
+  EXPECT_EQ(trace.reads.size(), 4u * 3 + 16 + 10 * 3);
+}
+
+TEST(LearnedTier, a_cold_directory_is_prefetched) {
+  constexpr int kFiles = 32;
+  Rig rig({.store_after = 5s, .evict_above = 0.001, .evict_to = 0});
+  for (int i = 0; i < kFiles; ++i)
+    rig.write(Rig::name(i * 13 % kFiles), noise_for(Rig::name(i * 13 % kFiles), kFile));
+  rig.world.run_for(1min);
+  ASSERT_EQ(rig.evicted(0, kFiles), kFiles);
+  rig.mount(meta::kDefaultVolumeName);
+  const client::HandleId listing = rig.run(rig.files().open_directory(rig.root())).value();
+  ASSERT_TRUE(rig.run(rig.files().read_directory(listing, 0, true)));
+  rig.cluster.store()->set_bandwidth(2 * kFile);
+  const runtime::Instant began = rig.world.now();
+  for (int i = 0; i < kFiles; ++i) EXPECT_TRUE(rig.read(Rig::name(i)) == noise_for(Rig::name(i), kFile));
+  EXPECT_LT((rig.world.now() - began) / 500ms, kFiles / 2);  // simulated time; a file takes 500 ms
+}
+
+}  // namespace learned_tier_test
+}  // namespace claudefs::simulator
