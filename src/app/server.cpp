@@ -223,6 +223,8 @@ runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOp
       "clients, and run `claudefs fsck --repair`.\nFiles that changed shortly before the damage may have "
       "their older content.\n",
       report);
+  const std::string cutoff = co_await node::describe_cutoff(reactor.env(), report);
+  if (!cutoff.empty()) fmt::print("{}\n", cutoff);
   co_return Result<void>();
 }
 

@@ -16,9 +16,20 @@ namespace {
 constexpr u64 kStartSeconds = 20;
 
 // Shards can fill before the node does, because some space is reserved for the logs.
+bool is_nearly_full(u64 used, u64 total) { return total != 0 && used > total / 100 * 90; }
 bool is_nearly_full(const cluster::NodeStats& stats) {
-  const auto over = [](u64 used, u64 total) { return total != 0 && used > total / 100 * 90; };
-  return over(stats.raw_used, stats.raw_total) || over(stats.shard_bytes, stats.shard_bytes_max);
+  return is_nearly_full(stats.raw_used, stats.raw_total) ||
+         is_nearly_full(stats.shard_bytes, stats.shard_bytes_max);
+}
+
+// The table of nodes shows raw space, of which a small node may have much left.
+std::string full_node_alert(const cluster::NodeView& node) {
+  if (is_nearly_full(node.stats.raw_used, node.stats.raw_total))
+    return fmt::format("node {} is over 90 % full: delete data or add a node", node.id);
+  return fmt::format(
+      "node {} is nearly full: file data takes {} of {}, and the rest is reserved for logs and metadata; "
+      "delete data or add a node",
+      node.id, format_size(node.stats.shard_bytes), format_size(node.stats.shard_bytes_max));
 }
 
 // Other data fills the disk before this node has used the space that it may use.
@@ -52,8 +63,7 @@ void judge_space(StatusReport& report, std::size_t at) {
           node.id, device.name, format_size(device.available()), format_size(device.total),
           device.directory));
   }
-  if (node_is_full && report.alerts.size() == before)
-    report.alerts.push_back(fmt::format("node {} is over 90 % full: delete data or add a node", node.id));
+  if (node_is_full && report.alerts.size() == before) report.alerts.push_back(full_node_alert(node));
 }
 
 void judge_node(StatusReport& report, std::size_t at) {

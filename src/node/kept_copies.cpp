@@ -36,7 +36,8 @@ const KeptCopy* newest_complete(const std::vector<KeptCopy>& kept) {
   return found == kept.rend() ? nullptr : &*found;
 }
 
-std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep) {
+std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep,
+                                   u64 pinned) {
   std::vector<KeptCopy> stay, go;
   const KeptCopy* const complete = newest_complete(kept);
   for (std::size_t i = 0; i < kept.size(); ++i) {
@@ -46,11 +47,17 @@ std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, r
     const runtime::Duration age = std::chrono::milliseconds(milliseconds_of(std::max(now, copy.at)) - at);
     const u64 span = span_of(age);
     const bool is_first = stay.empty() || milliseconds_of(stay.back().at) / span != at / span;
-    (i + kLeast >= kept.size() || (age <= keep && (is_first || &copy == complete)) ? stay : go)
-        .push_back(copy);
+    const bool is_exempt = i + kLeast >= kept.size() || copy.number == pinned;
+    (is_exempt || (age <= keep && (is_first || &copy == complete)) ? stay : go).push_back(copy);
   }
   kept = std::move(stay);
   return go;
+}
+
+void expire_backups(CopiesRecord& backups, meta::Hlc now, runtime::Duration keep) {
+  const bool is_recent = now <= meta::hlc_after(backups.restored_at, static_cast<u64>(keep / 1ms));
+  for (const KeptCopy& old : take_surplus(backups.kept, now, keep, is_recent ? backups.restored_from : 0))
+    backups.going.push_back(old);
 }
 
 Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> others) {

@@ -7,8 +7,12 @@ namespace claudefs::node {
 
 // Takes out of `kept` what need not stay. These stay: the two newest, and of those that are younger than
 // `keep` one every ten minutes of the last hour, one an hour of the last day, and one a day before that.
-// So does the newest complete one, while it is younger than `keep`.
-std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep);
+// So does the newest complete one, while it is younger than `keep`, and the one with the number `pinned`.
+std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep,
+                                   u64 pinned = 0);
+// Moves the surplus to `going`. The backup of a restore stays for `keep` after it, so that it can be
+// repeated.
+void expire_backups(CopiesRecord& backups, meta::Hlc now, runtime::Duration keep);
 
 // Deletes the objects that only this copy names. It shares objects with its nearest readable neighbours
 // among `others`. May be called again if it fails.

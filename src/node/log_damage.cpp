@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include "base/mutant.h"
+#include "meta/hlc.h"
 #include "meta/offline_state.h"
 #include "raft/log_recovery.h"
 #include "runtime/replace_file.h"
@@ -20,6 +22,7 @@ using runtime::Task;
 
 // The damage that was accepted in one log, a line for each place. It is in the log's directory.
 constexpr const char* kAcceptedFile = "/accepted";
+constexpr const char* kCutoffFile = "/cutoff.txt";  // in a report
 
 struct LogDamage {
   raft::LogInspection raft;          // its `damage` is empty if that is accepted, or if peers can repair it
@@ -34,9 +37,8 @@ bool has_one_member(const cluster::NodeMap& map) {
   return std::ranges::count_if(map.nodes, &cluster::NodeEntry::joined) == 1;
 }
 
-Task<Result<std::string>> read_accepted(runtime::Env& env, std::string directory) {
-  const auto file =
-      co_await env.disk().open(directory + kAcceptedFile, runtime::OpenMode::read_only).result();
+Task<Result<std::string>> read_if_present(runtime::Env& env, std::string path) {
+  const auto file = co_await env.disk().open(path, runtime::OpenMode::read_only).result();
   if (!file && file.error().code == Errc::not_found) co_return std::string();
   if (!file) co_return fail(file.error());
   Buffer text = Buffer::allocate(co_await (*file)->size());
@@ -46,7 +48,7 @@ Task<Result<std::string>> read_accepted(runtime::Env& env, std::string directory
 
 Task<Result<void>> add_accepted(runtime::Env& env, std::string directory, std::vector<std::string> places) {
   co_await env.disk().make_directory(directory);
-  std::string text = co_await read_accepted(env, directory);
+  std::string text = co_await read_if_present(env, directory + kAcceptedFile);
   for (const std::string& place : places) text += place + "\n";
   co_return co_await runtime::replace_file(&env.disk(), directory + kAcceptedFile, Buffer::copy_of(text))
       .result();
@@ -64,7 +66,7 @@ Task<Result<std::vector<std::string>>> find_journal_damage(runtime::Env& env, st
   Result<std::vector<std::string>> found = co_await store::inspect_journal(env, directory).result();
   if (!found && found.error().code == Errc::not_found)
     found = std::vector<std::string>{"the directory is missing"};
-  const std::string accepted = co_await read_accepted(env, directory);
+  const std::string accepted = co_await read_if_present(env, directory + kAcceptedFile);
   if (found) std::erase_if(*found, [&](const std::string& place) { return accepted.contains(place + "\n"); });
   co_return found;
 }
@@ -82,7 +84,7 @@ Task<Result<LogDamage>> find_log_damage(runtime::Env& env, const Options& option
   out.raft = co_await raft::inspect_log(env, directories.raft(), applied);
   out.alone = has_one_member(nodes->map()) && !out.raft.has_peers;
   if (!out.alone) {
-    const std::string accepted = co_await read_accepted(env, directories.raft());
+    const std::string accepted = co_await read_if_present(env, directories.raft() + kAcceptedFile);
     const bool is_accepted = accepted.contains(out.raft.damage + "\n");
     if (is_accepted || !out.raft.has_unreplicated || !out.raft.has_holes) out.raft.damage.clear();
     co_return out;
@@ -107,6 +109,22 @@ std::string describe_damage(const LogDamage& damage, const store::DeviceDirector
   return fmt::format("{}", fmt::join(parts, ", and "));
 }
 
+// All shards share the log, so the newest surviving change of any shard marks the cutoff.
+Task<Result<void>> record_cutoff(runtime::Env& env, const Options& options, std::string report) {
+  const std::unique_ptr<store::Kv> kv = co_await options.open_kv(env, options.directories.metadata());
+  meta::Hlc newest{};
+  for (u16 shard = 0; shard < options.spec.shards; ++shard) {
+    const meta::Hlc last = co_await meta::last_change(*kv, ShardId{shard});
+    newest = std::max(newest, last);
+  }
+  const std::string text =
+      newest == meta::Hlc{}
+          ? "All changes are lost.\n"
+          : fmt::format("Changes after {:%F %T} UTC may be lost.\n",
+                        fmt::gmtime(static_cast<std::time_t>(meta::time_of(newest).seconds)));
+  co_return co_await runtime::replace_file(&env.disk(), report + kCutoffFile, Buffer::copy_of(text)).result();
+}
+
 // Applies the entries that precede the damage. Later ones may depend on lost changes of any shard.
 Task<Result<raft::AppliedEnds>> apply_intact_entries(runtime::Env& env, const Options& options,
                                                      const raft::LogInspection& log) {
@@ -128,6 +146,7 @@ Task<Result<raft::AppliedEnds>> apply_intact_entries(runtime::Env& env, const Op
 Task<Result<void>> replace_raft_log(runtime::Env& env, const Options& options, const raft::LogInspection& log,
                                     std::string keep_in) {
   const raft::AppliedEnds applied = co_await apply_intact_entries(env, options, log);
+  co_await record_cutoff(env, options, keep_in);
   const std::string directory = options.directories.raft();
   co_await env.disk().make_directory(directory);
   const std::vector<std::string> names = co_await env.disk().list(directory);
@@ -170,27 +189,29 @@ Task<Result<std::string>> accept_data_loss(runtime::Env& env, const Options& opt
   co_return report;
 }
 
+Task<std::string> describe_cutoff(runtime::Env& env, std::string report) {
+  const std::string text = (co_await read_if_present(env, report + kCutoffFile).result()).value_or("");
+  co_return text.substr(0, text.find('\n'));
+}
+
 Task<void> alert_of_data_loss(Node& node) {
   const std::string reports = loss_reports(node.options());
-  const auto is_raised = std::make_shared<bool>(false);
-  node.service().add_alert_source(
-      [is_raised, reports, self = node.options().self](std::vector<cluster::Alert>& alerts) {
-        if (*is_raised)
-          alerts.push_back(
-              {"data_loss",
-               fmt::format(
-                   "node {} has lost acknowledged changes to a damaged log: recent files may be missing or "
-                   "have older content, "
-                   "and `claudefs fsck --repair` names only unreadable ones. Restore them, then remove {} on "
-                   "that node",
-                   self, reports)});
-      });
+  const auto text = std::make_shared<std::string>();
+  node.service().add_alert_source([text](std::vector<cluster::Alert>& alerts) {
+    if (!text->empty()) alerts.push_back({"data_loss", *text});
+  });
   for (;; co_await node.env().executor().sleep(1s)) {
     const auto names = co_await node.env().disk().list(reports).result();
     if (!names && names.error().code != Errc::not_found) continue;
-    *is_raised = names && !names->empty();
-    if (!*is_raised) co_return;
+    if (!names || names->empty()) break;
+    const std::string cutoff = co_await describe_cutoff(node.env(), reports + "/" + std::ranges::min(*names));
+    *text = fmt::format(
+        "node {} has lost acknowledged changes to a damaged log: recent files may be missing or have older "
+        "content, and `claudefs fsck --repair` names only unreadable ones. {}Restore the files, then remove "
+        "{} on that node",
+        node.options().self, cutoff.empty() ? "" : cutoff + " ", reports);
   }
+  text->clear();
 }
 
 Task<void> checkpoint_new_log_files(Node& node, std::shared_ptr<const cluster::NodeList> nodes) {

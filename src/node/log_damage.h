@@ -14,6 +14,9 @@ runtime::Task<Result<void>> check_logs(runtime::Env& env, const Options& options
 // store is lost), and those of the stores.
 runtime::Task<Result<std::string>> accept_data_loss(runtime::Env& env, const Options& options);
 
+// A sentence that names the time after which changes are lost. Empty if the report has none.
+runtime::Task<std::string> describe_cutoff(runtime::Env& env, std::string report);
+
 // Raises an alert until the administrator removes the reports of accepted losses.
 runtime::Task<void> alert_of_data_loss(Node& node);
 

@@ -48,7 +48,11 @@ struct CopiesRecord {           // also a row of shard 0
   u64 begun = 0;                // number of the last one that was begun
   std::vector<KeptCopy> kept;   // in the order of their numbers
   std::vector<KeptCopy> going;  // their objects are being deleted
-  static auto fields(auto& self) { return std::tie(self.begun, self.kept, self.going); }
+  u64 restored_from = 0;        // the backup of the last restore
+  meta::Hlc restored_at{};
+  static auto fields(auto& self) {
+    return std::tie(self.begun, self.kept, self.going, self.restored_from, self.restored_at);
+  }
 };
 struct SmallPart {
   ShardId shard{};

@@ -101,6 +101,8 @@ class Restore {
     for (auto& [number, last] : last_of_generation_)
       if (auto read = co_await objects_.find_copy(last.about.number)) last = std::move(*read);
     found_.all.begun = first_of_generation(generation) + 1;
+    found_.all.restored_from = found_.chosen.about.number;
+    found_.all.restored_at = meta::hlc_of(parts_.env.wall_now());
     co_await objects_.put(backup_list(generation), std::vector<Buffer>(1, wire::encode(found_.all)));
     StoreClaim claim = before.value_or(StoreClaim{hex_text(parts_.spec.id), parts_.spec.name});
     claim.generation = generation;

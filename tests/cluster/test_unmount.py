@@ -20,7 +20,8 @@ def run(context):
     if not IS_ROOT:
         raise Skip("needs root, for umount(8)")
     pg = Playground(context.work, nodes=1).up()
-    for step in (killed_afterwards, helper, bind_mount, timeout_zero, previous_release, long_outage, playground_down):
+    for step in (killed_afterwards, idle, helper, bind_mount, timeout_zero, previous_release, long_outage,
+                 playground_down):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=150)
     return f"{len(context.steps.results)} steps"
@@ -93,6 +94,16 @@ def killed_afterwards(pg):
         job.kill()
     for job in jobs:
         job.verify()
+
+
+def idle(pg):
+    """With nothing to commit, umount(8) needs no server."""
+    where, server = pg.mount_again("idle"), pg.node_pid(1)
+    os.kill(server, signal.SIGSTOP)
+    try:
+        must(["umount", where], 30)
+    finally:
+        os.kill(server, signal.SIGCONT)
 
 
 def helper(pg):

@@ -174,6 +174,13 @@ TEST(Status, BlamesNobodyElseForADiskThatTheNodeFillsItself) {
   EXPECT_TRUE(has_alert(report, "node 3 is over 90 % full: delete data or add a node")) << report.alerts[0];
 }
 
+TEST(Status, ExplainsAFullNodeThatShowsFreeSpace) {
+  StatusReport report = healthy();
+  report.map.nodes[2].stats.shard_bytes = 19_GiB;
+  report.map.nodes[2].stats.shard_bytes_max = 20_GiB;
+  EXPECT_TRUE(has_alert(judged(std::move(report)), "file data takes 19.00 GiB of 20.00 GiB"));
+}
+
 TEST(Status, SaysWhatIsNotCounted) {
   StatusReport report = healthy();
   report.map.nodes[0].state = report.map.nodes[1].state = NodeState::down;

@@ -73,7 +73,7 @@ Task<Result<void>> WriteSpace::reserve(InodeId inode) {
       (void)co_await state_.held.flush().result();  // files that were just removed here may make space
       refused_at = state_.env.now();
     }
-    // A dead client's reservation stays for minutes, so successive writes share one wait.
+    // A dead client's reservation outlasts this wait, so successive writes share one wait.
     const bool may_be_released =
         outcome == Outcome::contended && io->reservation()->refused_for() < kSpaceReturnsWithin;
     if (state_.env.now() - *refused_at < kSpaceReturnsWithin && (had_buffered || may_be_released)) {

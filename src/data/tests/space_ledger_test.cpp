@@ -44,6 +44,19 @@ TEST_F(SpaceLedgerTest, AReservationOutlastsARefusalAndEndsByReleaseOrExpiry) {
   EXPECT_EQ(reserve(kOne, 10_MiB), 10_MiB);
 }
 
+TEST_F(SpaceLedgerTest, ASilentWriterYieldsToABlockedOne) {
+  const auto blocked = [this] { return ledger.reserve(kTwo, {kTwo.second, 10_MiB, 10_MiB, true}).bytes; };
+  ASSERT_EQ(reserve(kOne, 10_MiB), 10_MiB);
+  world.run_for(14s);
+  EXPECT_EQ(blocked(), 0u);
+  ASSERT_TRUE(ledger.admit_client(kOne, 1));
+  world.run_for(14s);
+  EXPECT_EQ(blocked(), 0u) << "a write shows that its writer lives";
+  world.run_for(2s);
+  EXPECT_EQ(blocked(), 10_MiB);
+  EXPECT_EQ(ledger.reserved_bytes(), 10_MiB);
+}
+
 TEST(Capacity, SpaceOnOneNodeAloneDoesNotCount) {
   cluster::ClusterMap map;
   for (u16 i = 1; i <= 3; ++i)

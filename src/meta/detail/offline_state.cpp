@@ -22,6 +22,11 @@ Result<raft::LogEnd> applied_end(const store::Kv& kv, ShardId shard) {
   return raft::LogEnd{record.term, record.index};
 }
 
+Result<Hlc> last_change(const store::Kv& kv, ShardId shard) {
+  TRY_ASSIGN(const HlcRecord record, load_offline<HlcRecord>(kv, shard_prefix(shard) + hlc_key()));
+  return record.hlc;
+}
+
 Result<void> skip_lost_ids(store::Kv& kv, ShardId shard) {
   // Far more than a shard assigns between two checkpoints, and a small part of each counter's range.
   constexpr std::pair<std::string_view, u64> kSkipped[] = {

@@ -55,6 +55,16 @@ TEST(KeptCopies, TwoStayHoweverOldTheyAre) {
   EXPECT_EQ(kept.front().number, 2u);
 }
 
+TEST(KeptCopies, TheBackupOfARestoreAgesFromTheRestore) {
+  CopiesRecord backups{.restored_from = 2, .restored_at = after_minutes(5000)};
+  for (const u64 minute : {1, 2, 5001, 5002}) backups.kept.push_back({minute, after_minutes(minute), {}, 0});
+  expire_backups(backups, after_minutes(5059), 1h);
+  EXPECT_EQ(backups.kept.front().number, 2u);
+  expire_backups(backups, after_minutes(5061), 1h);
+  EXPECT_EQ(backups.kept.front().number, 5001u);
+  EXPECT_EQ(backups.going.size(), 2u);
+}
+
 TEST(KeptCopies, ACopyThatGoesLeavesWhatOthersName) {
   sim::World world(1);
   sim::Node& env = world.add_node("host");

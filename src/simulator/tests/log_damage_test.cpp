@@ -96,6 +96,9 @@ TEST_F(OnlyNode, refuses_a_damaged_raft_log) {
   ASSERT_TRUE(report.has_value()) << report.error().text;
   expect_service_with_alert();
   EXPECT_TRUE(machine.file_content(*report + "/00000001.log").has_value());
+  EXPECT_TRUE(std::ranges::any_of(server.node->service().alerts(), [](const cluster::Alert& alert) {
+    return alert.text.contains("Changes after 20");
+  }));
 }
 
 TEST_F(OnlyNode, refuses_a_missing_raft_log) {

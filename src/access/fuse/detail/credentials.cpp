@@ -214,8 +214,9 @@ Task<Result<bool>> CheckedRequest::is_current(InodeId inode, bool owner_matters)
     co_return false;
   }
   const client::Inode now = co_await context_.fs.get_attributes(inode);
-  // Only an inode that the mount's previous process gave to the kernel is unknown.
-  if (!cached) co_return true;
+  // Only an inode that the mount's previous process gave to the kernel is unknown. The kernel may still
+  // have its former owner.
+  if (!cached) co_return !owner_matters;
   // Linux does not refresh the mode for checks that ignore it, and a write or a new ACL may have changed it.
   const bool ignores_mode = owner_matters || facts_.needs_owner || facts_.needs_capability;
   co_return cached->uid == now.uid && cached->gid == now.gid && (ignores_mode || cached->mode == now.mode);

@@ -45,11 +45,12 @@ class SpaceLedger {
  private:
   struct Reservation {
     u64 bytes = 0;
-    runtime::Instant expires;
+    runtime::Instant last_used;
   };
   u64 free_bytes() const;
   u64 unreserved_bytes() const;
   void expire();
+  void drop_unused(runtime::Duration age);
 
   runtime::Env& env_;
   const store::Journal& journal_;
