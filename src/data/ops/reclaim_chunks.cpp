@@ -5,6 +5,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/ops/ops.h"
+#include "meta/level.h"
 
 namespace claudefs::data {
 namespace {
@@ -12,8 +13,17 @@ namespace {
 // How many queue entries one command looks at; at worst most of them are pinned.
 constexpr u32 kScanMax = 4096;
 
-bool may_go(const ChunkRecord& record, Hlc safe, Hlc now) {
-  return record.references == 0 && record.pinned_until < std::min(safe, now) && record.zero_since < safe &&
+// Chunks that lost their last reference before this may go.
+Hlc unreferenced_before(const meta::ApplyContext& context, Hlc safe) {
+  if (meta::level_of(context) < kOutageReclaimLevel) return safe;
+  return std::max(safe, earlier(context.hlc(), kOutageGrace));
+}
+
+bool may_go(const ChunkRecord& record, Hlc safe, Hlc before, Hlc now) {
+  if (CFS_MUTANT(data_outage_ignores_pins,
+                 "data: a chunk goes that an unavailable shard may have referenced"))
+    safe = before;
+  return record.references == 0 && record.pinned_until < std::min(safe, now) && record.zero_since < before &&
          later(record.zero_since, kChunkGrace) < now;
 }
 
@@ -22,18 +32,19 @@ bool may_go(const ChunkRecord& record, Hlc safe, Hlc now) {
 Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, const ReclaimChunks& op) {
   ReclaimChunksReply reply;
   const Hlc now = context.hlc();
+  const Hlc before = unreferenced_before(context, op.safe);
   std::vector<ZeroEntry> old;
   context.scan(kZeroPrefix, kZeroPrefix, [&](std::string_view key, std::string_view) {
     const std::optional<ZeroEntry> entry = parse_zero_key(key);
     if (!entry) return true;
-    if (entry->zero_since >= op.safe || later(entry->zero_since, kChunkGrace) >= now) return false;
+    if (entry->zero_since >= before || later(entry->zero_since, kChunkGrace) >= now) return false;
     old.push_back(*entry);
     return old.size() < kScanMax;
   });
   std::vector<ZeroEntry> entries;
   for (const ZeroEntry& entry : old) {
     const std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(entry.hash));
-    if (!record || !may_go(*record, op.safe, now)) continue;
+    if (!record || !may_go(*record, op.safe, before, now)) continue;
     reply.more = entries.size() == op.chunks_max;
     if (reply.more) break;
     entries.push_back(entry);

@@ -11,7 +11,7 @@ Result<SegmentsReply> apply_remove_segments(meta::ApplyContext& context, const R
     reply.records.push_back(std::move(*record));
   };
   for (const SegmentId segment : op.segments)
-    remove_if(segment, [&](const SegmentRecord& r) { return removable(r, op.safe, context.hlc()); });
+    remove_if(segment, [&](const SegmentRecord& r) { return removable(context, r, op.safe, context.hlc()); });
   for (const SegmentId segment : op.empty)
     remove_if(segment, [](const SegmentRecord& r) {
       return r.state == SegmentState::open && r.live_bytes == 0 && !r.ever_live;

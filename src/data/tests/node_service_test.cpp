@@ -245,6 +245,37 @@ TEST(Background, NothingIsFreedWhileAShardDoesNotAnswer) {
   for (const StoredChunk& chunk : stored.chunks) EXPECT_TRUE(rig.shards.chunk(chunk.ref.hash));
 }
 
+TEST(Background, AnUnavailableShardKeepsOnlyWhatItMayReference) {
+  Rig rig(3);
+  const auto now = [&] { return hlc_of(rig.env.wall_now()); };
+  const std::vector<Buffer> shared = noises(10, 90'000, 100), fresh = noises(10, 90'000, 200);
+  const StoredChunks garbage = rig.store(noises(10, 90'000, 1)), original = rig.store(shared);
+  rig.world.run_for(12min);
+  // The shard commits a deduplicated write and a new one, and fails before it has sent their references.
+  const StoredChunks pinned = *rig.wait(rig.io->store(shared)), granted = *rig.wait(rig.io->store(fresh));
+  rig.shards.hold(meta::ChunkDeltas::kKind);
+  for (const StoredChunks* commit : {&pinned, &granted})
+    for (const StoredChunk& chunk : commit->chunks) {
+      meta::ChunkDeltas op;
+      op.deltas.push_back({chunk.ref.hash, 1, chunk.ref.hint, chunk.ref.chunk_length});
+      rig.shards.emit(ShardId{3}, meta::shard_of_chunk(chunk.ref.hash, rig.shards.count()), op, now());
+    }
+  rig.shards.handle(meta::OutboxStatus::kKind, [](MiniShard& shard, const Buffer&) -> Result<Buffer> {
+    if (shard.shard() == ShardId{3}) return fail(Errc::timed_out, "no leader");
+    return wire::encode(meta::OutboxStatusReply{shard.hlc(), shard.hlc()});
+  });
+  rig.refer(garbage, -1);
+  rig.refer(original, -1);
+  rig.world.run_for(3min);
+  EXPECT_EQ(rig.segment_of(garbage).state, SegmentState::dead);
+  rig.world.run_for(12min);  // all pins and grants have expired
+  rig.shards.release(meta::ChunkDeltas::kKind, now());
+  EXPECT_TRUE(rig.whole(rig.segment_of(pinned)));
+  EXPECT_TRUE(rig.whole(rig.segment_of(granted)));
+  rig.expect_reads(shared, pinned);
+  rig.expect_reads(fresh, granted);
+}
+
 // A commit's message to the index came late, and the message that this one caused is still under way.
 TEST(Background, ASegmentStaysWhileTheIndexMayStillPointToIt) {
   Rig rig(3);

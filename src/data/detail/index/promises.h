@@ -24,5 +24,9 @@ inline constexpr runtime::Duration kGrantAbandoned = std::chrono::minutes(10);
 // These times are for readers that got a file's extents a moment ago. Later readers ask for the extents anew.
 inline constexpr runtime::Duration kChunkGrace = std::chrono::seconds(5);    // a chunk at zero references
 inline constexpr runtime::Duration kSegmentGrace = std::chrono::seconds(2);  // a segment at zero live bytes
+// Garbage of this age need not precede the safe point, which stands still while a shard is unavailable. Only
+// the pins and grants that protect it must.
+inline constexpr runtime::Duration kOutageGrace = std::chrono::minutes(1);
+inline constexpr u32 kOutageReclaimLevel = 3;
 
 }  // namespace claudefs::data

@@ -7,6 +7,7 @@
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/tier/records.h"
+#include "meta/level.h"
 #include "meta/operations.h"
 
 namespace claudefs::data {
@@ -148,8 +149,19 @@ bool settled(const SegmentRecord& record, Hlc safe) {
          (record.indexed_bytes >= i64{record.length} || safe > later(record.granted, kGrantUse));
 }
 
-bool removable(const SegmentRecord& record, Hlc safe, Hlc now) {
+// True if all chunks that were ever placed in the segment have been counted, so its live bytes can only fall.
+static bool is_closed_to_commits(const SegmentRecord& record, Hlc safe) {
+  return record.is_final() &&
+         (safe > later(record.granted, kGrantUse) ||
+          CFS_MUTANT(data_outage_ignores_grants,
+                     "data: a segment goes that an unavailable shard may have referenced"));
+}
+
+bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now) {
   if (!is_empty(record)) return false;
+  if (is_closed_to_commits(record, safe) && now > later(record.changed, kOutageGrace) &&
+      meta::level_of(context) >= kOutageReclaimLevel)
+    return true;
   if (record.is_final())
     return settled(record, safe) && safe > record.changed && now > later(record.changed, kSegmentGrace);
   return record.state == SegmentState::open && record.journals.empty() &&

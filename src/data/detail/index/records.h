@@ -252,6 +252,6 @@ struct RemoveSegments {  // command of the leader's reclaim task
 // that place has run out.
 bool settled(const SegmentRecord& record, Hlc safe);
 // True if a sealed or abandoned segment may go, by what its record says.
-bool removable(const SegmentRecord& record, Hlc safe, Hlc now);
+bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now);
 
 }  // namespace claudefs::data

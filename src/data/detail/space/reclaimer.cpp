@@ -20,8 +20,11 @@ constexpr runtime::Duration kReclaimRound = 1s;
 constexpr runtime::Duration kWhilePinned = 5s;
 constexpr runtime::Duration kSafeFor = 1500ms;
 constexpr runtime::Duration kProvedFor = 3s;
-constexpr runtime::Duration kFetchedFor = 400ms;  // the leaders of a node begin their rounds together
-constexpr int kRoundsOfProof = 4;                 // the first two finish what an earlier proof began
+constexpr runtime::Duration kFetchedFor = 400ms;    // the leaders of a node begin their rounds together
+constexpr int kRoundsOfProof = 4;                   // the first two finish what an earlier proof began
+constexpr runtime::Duration kRefreshWait = 1500ms;  // less than a router's timeout
+constexpr runtime::Duration kProveEvery = 10min;
+constexpr runtime::Duration kCopyProofEvery = 1min;
 constexpr int kBatchesARound = 64;
 constexpr std::size_t kReclaimedAStep = 512;
 
@@ -39,6 +42,31 @@ void SafePoints::observe(Hlc least, Hlc greatest) {
     two_ = least;
 }
 
+Task<std::optional<Hlc>> CachedSafePoint::get(Refresh refresh) {
+  if (env_.now() < fresh_until_) co_return value_;
+  const auto lock = refreshing_.try_lock();
+  if (!lock) {
+    (void)co_await refreshed_.wait_until(std::max(env_.now(), refresh_began_ + kRefreshWait));
+    co_return value_;
+  }
+  refresh_began_ = env_.now();
+  const std::optional<Hlc> fresh = co_await refresh();
+  value_ = std::max(value_, fresh);
+  fresh_until_ = env_.now() + max_age_;
+  refreshed_.notify_all();
+  co_return value_;
+}
+
+Reclaimer::Reclaimer(Background& background)
+    : background_(background),
+      fetched_(background.env, kFetchedFor),
+      fetched_of_two_(background.env, kFetchedFor),
+      computed_(background.env, kSafeFor),
+      computed_of_two_(background.env, kProvedFor),
+      next_proof_(background.env.now() + kProveEvery),
+      next_copy_(background.env.now() + kCopyProofEvery),
+      asking_(background.env.executor()) {}
+
 Task<void> Reclaimer::run(ShardId shard) {
   RateMeter& rate = rates_.insert_or_assign(shard, RateMeter(background_.env)).first->second;
   runtime::Instant next{};
@@ -47,6 +75,7 @@ Task<void> Reclaimer::run(ShardId shard) {
     if (background_.env.now() >= next && has_old_chunks(shard) && !co_await reclaim_chunks(shard))
       next = background_.env.now() + kWhilePinned;
     co_await remove_segments(shard, rate);
+    co_await prepare_for_outage(shard);
   }
 }
 
@@ -93,7 +122,7 @@ std::vector<SegmentId> Reclaimer::removable_of(ShardId shard, Hlc safe) const {
   state->scan(kDeadSegmentPrefix, kDeadSegmentPrefix, [&](std::string_view key, std::string_view) {
     const auto id = parse_segment_key(key);
     const auto record = id ? state->load<SegmentRecord>(segment_key(*id)) : std::nullopt;
-    if (record && removable(*record, safe, background_.wall()) &&
+    if (record && removable(*state, *record, safe, background_.wall()) &&
         !background_.cold.keeps_for_backup(background_, *record))
       out.push_back(*id);
     return out.size() < kReclaimedAStep;
@@ -126,39 +155,52 @@ Task<void> Reclaimer::remove_segments(ShardId shard, RateMeter& rate) {
   }
 }
 
-Task<std::optional<Hlc>> Reclaimer::fetch(FindSafePoint request) {
-  const auto lock = co_await fetching_.lock();
-  Fetched& known = request.of_two_messages ? fetched_of_two_ : fetched_;
-  if (background_.env.now() < known.until) co_return known.safe;
-  const auto reply = co_await background_.router.call(ShardId{0}, request).result();
-  known.safe = reply ? reply->safe : std::nullopt;
-  // During an upgrade shard 0's leader may not know the request.
-  if (!reply && reply.error().code == Errc::unsupported) known.safe = co_await compute(request);
-  known.until = background_.env.now() + kFetchedFor;
-  co_return known.safe;
+// During an outage only data older than the last safe point is freed. So that must be recent even if nothing
+// was deleted lately, and all nodes must have it, because the unavailable shard may be shard 0.
+Task<void> Reclaimer::prepare_for_outage(ShardId shard) {
+  const runtime::Instant now = background_.env.now();
+  if (shard == ShardId{0} && now >= next_proof_) {
+    // With skewed clocks, a proof ends only in a later call.
+    const std::optional<Hlc> safe = co_await compute({.of_two_messages = true});
+    const bool is_recent = safe > earlier(background_.wall(), kCopyProofEvery);
+    next_proof_ = background_.env.now() + (is_recent ? kProveEvery : kCopyProofEvery / 2);
+  } else if (now >= next_copy_) {
+    next_copy_ = now + kCopyProofEvery;
+    (void)co_await ask_leader({.of_two_messages = true, .cached = true});
+  }
 }
 
-Task<std::optional<Hlc>> Reclaimer::safe_point() {
-  const auto lock = co_await asking_.lock();
-  if (safe_ && background_.env.now() - asked_at_ < kSafeFor) co_return safe_;
-  co_return co_await ask();
+Task<std::optional<Hlc>> Reclaimer::fetch(FindSafePoint request) {
+  CachedSafePoint& cache = request.of_two_messages ? fetched_of_two_ : fetched_;
+  const std::optional<Hlc> safe = co_await cache.get([this, request] { return ask_leader(request); });
+  co_return std::max(safe, proved_);
+}
+
+Task<std::optional<Hlc>> Reclaimer::ask_leader(FindSafePoint request) {
+  const auto reply = co_await background_.router.call(ShardId{0}, request).result();
+  // During an upgrade shard 0's leader may not know the request.
+  if (!reply && reply.error().code == Errc::unsupported) co_return co_await compute(request);
+  if (!reply) co_return std::nullopt;
+  if (request.of_two_messages) proved_ = std::max(proved_, reply->safe);
+  co_return reply->safe;
+}
+
+Task<std::optional<Hlc>> Reclaimer::compute(FindSafePoint request) {
+  if (request.cached) co_return proved_;
+  if (!request.of_two_messages) co_return co_await computed_.get([this] { return ask(); });
+  co_return co_await computed_of_two_.get([this] { return prove_two_messages(); });
 }
 
 // Asks round after round without a pause. Then dead segments wait only for the differences between clocks,
 // not for the next round of run().
-Task<std::optional<Hlc>> Reclaimer::safe_point_of_two() {
-  const auto lock = co_await asking_.lock();
-  if (proved_at_ && background_.env.now() - *proved_at_ < kProvedFor) co_return points_.of_two_messages();
+Task<std::optional<Hlc>> Reclaimer::prove_two_messages() {
   for (int round = 0; round < kRoundsOfProof; ++round)
-    if (!co_await ask()) co_return std::nullopt;
-  proved_at_ = background_.env.now();
-  co_return points_.of_two_messages();
+    if (!co_await ask()) break;
+  co_return proved_;
 }
 
-// Call this with asking_ locked.
 Task<std::optional<Hlc>> Reclaimer::ask() {
-  safe_.reset();
-  asked_at_ = background_.env.now();
+  const auto lock = co_await asking_.lock();
   const auto replies =
       co_await cluster::ask_all_shards(background_.env, background_.router, meta::OutboxStatus());
   if (!replies || replies->empty()) co_return std::nullopt;
@@ -168,8 +210,8 @@ Task<std::optional<Hlc>> Reclaimer::ask() {
     greatest = std::max(greatest, reply.clock);
   }
   points_.observe(least, greatest);
-  safe_ = least;
-  co_return safe_;
+  proved_ = std::max(proved_.value_or(Hlc{}), points_.of_two_messages());
+  co_return least;
 }
 
 }  // namespace claudefs::data

@@ -30,25 +30,41 @@ class SafePoints {
 struct FindSafePoint {
   static constexpr u16 kKind = 0x0261;
   struct Reply {
-    std::optional<Hlc> safe;  // nothing: a shard does not answer
+    std::optional<Hlc> safe;  // an earlier one, or nothing, if a shard does not answer
     static auto fields(auto& self) { return std::tie(self.safe); }
   };
   bool of_two_messages = false;
-  static auto fields(auto& self) { return std::tie(self.of_two_messages); }
+  bool cached = false;  // any age will do, so no shard is asked
+  static auto fields(auto& self) { return std::tie(self.of_two_messages, self.cached); }
+};
+
+// The newest known safe point. One caller at a time refreshes it. That hangs while a shard is unavailable, so
+// the others soon go on with the old value, which stays true.
+class CachedSafePoint {
+ public:
+  using Refresh = std::function<runtime::Task<std::optional<Hlc>>()>;
+  CachedSafePoint(runtime::Env& env, runtime::Duration max_age)
+      : env_(env), max_age_(max_age), refreshing_(env.executor()), refreshed_(env.executor()) {}
+  runtime::Task<std::optional<Hlc>> get(Refresh refresh);
+
+ private:
+  runtime::Env& env_;
+  const runtime::Duration max_age_;
+  runtime::Mutex refreshing_;
+  runtime::Condition refreshed_;
+  runtime::Instant refresh_began_{}, fresh_until_{};
+  std::optional<Hlc> value_;
 };
 
 class Reclaimer {
  public:
-  explicit Reclaimer(Background& background)
-      : background_(background), fetching_(background.env.executor()), asking_(background.env.executor()) {}
+  explicit Reclaimer(Background& background);
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply);
   u64 reclaimed_bytes() const { return reclaimed_; }  // by this node since it started
   // Asks all shards, unless it has just done so.
-  runtime::Task<std::optional<Hlc>> compute(FindSafePoint request) {
-    return request.of_two_messages ? safe_point_of_two() : safe_point();
-  }
+  runtime::Task<std::optional<Hlc>> compute(FindSafePoint request);
 
  private:
   bool has_old_chunks(ShardId shard) const;
@@ -56,25 +72,22 @@ class Reclaimer {
   std::vector<SegmentId> removable_of(ShardId shard, Hlc safe) const;
   runtime::Task<void> remove_segments(ShardId shard, RateMeter& rate);
   runtime::Task<std::optional<Hlc>> fetch(FindSafePoint request);
+  runtime::Task<std::optional<Hlc>> ask_leader(FindSafePoint request);
+  runtime::Task<void> prepare_for_outage(ShardId shard);
+  runtime::Task<std::optional<Hlc>> prove_two_messages();
   // A moment that every shard's clock has passed and up to which all messages have arrived. Nothing if a
   // shard does not answer.
-  runtime::Task<std::optional<Hlc>> safe_point();
-  runtime::Task<std::optional<Hlc>> safe_point_of_two();
   runtime::Task<std::optional<Hlc>> ask();
 
   Background& background_;
-  struct Fetched {
-    std::optional<Hlc> safe;
-    runtime::Instant until{};
-  };
-  runtime::Mutex fetching_;
-  Fetched fetched_, fetched_of_two_;  // all shards of this node share them
+  CachedSafePoint fetched_, fetched_of_two_;    // all shards of this node share them
+  CachedSafePoint computed_, computed_of_two_;  // as shard 0's leader
+  std::optional<Hlc>
+      proved_;  // the newest point of two messages that this node has heard of; it serves as both
+  runtime::Instant next_proof_, next_copy_;  // see prepare_for_outage()
   runtime::Mutex asking_;
   SafePoints points_;
-  std::optional<Hlc> safe_;  // as of `asked_at_`
-  runtime::Instant asked_at_{};
-  std::optional<runtime::Instant> proved_at_;  // when of_two_messages() was last brought up to date
-  std::map<ShardId, RateMeter> rates_;         // of the shards that are or were led here
+  std::map<ShardId, RateMeter> rates_;  // of the shards that are or were led here
   u64 reclaimed_ = 0;
 };
 
