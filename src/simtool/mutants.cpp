@@ -33,6 +33,8 @@ constexpr UnitTest kUnitTests[] = {
     {"data_space_reserved_twice", "test_simulator", "Space.buffered_bytes_keep_*", true},
     {"meta_evicts_trash_of_others", "test_simulator", "Space.at_a_quota_*", true},
     {"data_outage_ignores_", "test_data", "Background.AnUnavailableShard*", true},
+    {"client_keeps_old_routes", "test_simulator", "LargeCluster.keep_alives_follow*", true},
+    {"client_detaches_with_leases", "test_simulator", "LargeCluster.a_session_detaches*", true},
     {"data_floods_line", "test_data", "TransferWindow.*", true},
     {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},
     {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},

@@ -36,6 +36,7 @@ LeaseSession::LeaseSession(Common common, net::Client* rpc, net::MethodTable* pu
     return nothing();
   });
   pushes->add(meta::LeaderChanged::kMethod, [this](net::Request) {
+    routes_.leader_changed(common_.env.now());
     leaders_.hurry();
     return nothing();
   });
@@ -45,11 +46,20 @@ Task<void> LeaseSession::keep_alive() {
   while (!common_.stopping.is_set()) {
     leaders_.begin_round();
     if (asking_.empty()) giving_back_ = leases_.take_released(kReleaseAtOnce);
-    if (session_.router().shard_count() != 0)
-      for (const cluster::NodeView& node : session_.router().map().nodes)
-        if (asking_.insert(node.id).second) common_.scope.spawn(keep_alive_at(node.id, node.address));
+    if (session_.router().shard_count() != 0) send_keep_alives();
     co_await leaders_.wait_for_next_round(common_.env.now() + meta::kKeepAliveEvery);
   }
+}
+
+void LeaseSession::send_keep_alives() {
+  if (session_.level() < meta::kSessionRoutesLevel)
+    routes_.forget_all();  // older nodes must hear every round
+  std::vector<NodeId> nodes;
+  for (const cluster::NodeView& node : session_.router().map().nodes) nodes.push_back(node.id);
+  const std::set<NodeId> targets = routes_.choose(nodes, leaders_.used(), common_.env.now());
+  for (const cluster::NodeView& node : session_.router().map().nodes)
+    if (targets.contains(node.id) && asking_.insert(node.id).second)
+      common_.scope.spawn(keep_alive_at(node.id, node.address));
 }
 
 Task<void> LeaseSession::first_answer() {
@@ -62,20 +72,22 @@ Task<void> LeaseSession::first_answer() {
 }
 
 Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
-  meta::KeepAlive message;
+  meta::RoutedKeepAlive message;
   const SessionId session = message.session = session_.id();
-  // Every node is told, since only the leader of the inode's shard knows the lease.
-  message.released = giving_back_;
+  for (const meta::KeepAlive::Release& release : giving_back_)
+    if (routes_.may_lead(node, release.inode.shard())) message.released.push_back(release);
   message.about = {common_.options.client_name, files_.handles().size(), files_.dirty_bytes()};
   message.silent_ms = static_cast<u32>(common_.options.silent_after / 1ms);
   const runtime::Instant sent = common_.env.now();
+  routes_.sent(node, sent);
   auto reply = co_await net::call(*rpc_, std::move(address), message, 2s).result();
   asking_.erase(node);
-  if (!reply) co_return;
+  if (!reply) co_return routes_.failed(node);
   session_.server_clock().heard(node, reply->message.clock);
   session_.note_level(reply->message.level);
   clock_.changed.notify_all();
   if (session != session_.id()) co_return;
+  if (routes_.answered(node, reply->message)) leaders_.hurry();
   if (reply->message.nodes_epoch > session_.router().map().nodes_epoch && common_.scope.accepting())
     common_.scope.spawn(learn_nodes(&session_.router()));
   if (reply->message.volume_deleted) session_.end_volume();
@@ -87,6 +99,7 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
   }
   for (const meta::KeepAliveReply::Shard& shard : reply->message.shards) {
     ShardLeaders::Leader& leader = leaders_.of(shard.shard);
+    if (leader.detaching || sent < leader.detached_at) continue;
     leader.attached = true;
     leader.heard = common_.env.now();
     if (leader.term > shard.term) continue;
@@ -140,6 +153,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
 }
 
 void LeaseSession::session_ended() {
+  routes_.forget_all();
   giving_back_.clear();
   note_lock_released();
 }

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "client/detail/keep_alive_routes.h"
 #include "client/detail/lease_cache.h"
 #include "client/detail/open_files.h"
 #include "client/detail/session.h"
@@ -26,6 +27,7 @@ class LeaseSession {
   runtime::Condition& lock_released() { return lock_released_; }
 
  private:
+  void send_keep_alives();
   Task<void> keep_alive_at(NodeId node, std::string address);
   Task<void> reclaim(ShardId shard, Term term, runtime::Instant sent);
   runtime::Duration trusted() const;
@@ -41,7 +43,8 @@ class LeaseSession {
   LeaseClock& clock_;
   ShardLeaders& leaders_;
   const OpenFiles& files_;
-  std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, every node is being told now
+  std::vector<meta::KeepAlive::Release> giving_back_;  // leases given back, their leaders are being told now
+  KeepAliveRoutes routes_;
   std::set<NodeId> asking_;
   u64 locks_released_ = 0;
   runtime::Condition lock_released_;

@@ -33,6 +33,9 @@ codec::ChunkCodecOptions codec_of(const meta::VolumePolicy& policy) {
   return {policy.compression, policy.data.encrypt};
 }
 
+// The others go to all shards, and leave nothing there that belongs to the session.
+bool needs_attach(u16 kind) { return kind != meta::ShardUsage::kKind && kind < meta::kFirstDataKind; }
+
 bool is_silence(Errc code) {
   return code == Errc::timed_out || code == Errc::unavailable || code == Errc::connection_lost;
 }
@@ -75,6 +78,8 @@ Task<Result<Buffer>> ClusterSession::ask_again(ShardId shard, cluster::RequestId
 // An error is the transport's; the shard's verdict is in the reply.
 Task<Result<cluster::ShardReply>> ClusterSession::call(ShardId shard, u16 kind, cluster::RequestId id,
                                                        Buffer body) {
+  std::optional<ShardLeaders::InUse> in_use;
+  if (needs_attach(kind)) in_use.emplace(leaders_, shard);
   Result<cluster::ShardReply> reply =
       co_await router_.call_for_leases(shard, kind, id, std::move(body)).result();
   if (reply)
@@ -85,6 +90,7 @@ Task<Result<cluster::ShardReply>> ClusterSession::call(ShardId shard, u16 kind, 
 }
 
 Task<Result<void>> ClusterSession::attach(ShardId shard) {
+  co_await until_detached(shard);
   const SessionId session = id_;
   const meta::AttachSession attach{session, common_.options.leaves_locks};
   const cluster::RequestId id{session, 0, 0};
@@ -99,7 +105,7 @@ Task<Result<void>> ClusterSession::attach(ShardId shard) {
 Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) {
   if (volume_deleted_) co_return fail(volume_gone(volume_.name));
   const SessionId used = id.sequence == 0 ? id_ : id.session;
-  if (!leaders_.is_attached(shard)) {
+  if (needs_attach(kind) && !leaders_.is_attached(shard)) {
     const Result<void> attached = co_await attach(shard).result();
     if (!attached && attached.error().code == Errc::fenced && id.sequence == 0)
       co_await renew(used);

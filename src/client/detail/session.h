@@ -93,12 +93,15 @@ class ClusterSession {
   // pending changes go too.
   Task<Result<void>> renew(SessionId expired);
   Task<void> watch_outage();
+  // Leaves a shard in which the client has no lease, open file, queued change or request.
+  Task<void> detach(ShardId shard);
   // Set while nodes refuse connections, for example after `client revoke`. Calls fail, but nothing is
   // dropped.
   const std::optional<Error>& refusal() const { return refusal_; }
 
   // --- Replay: docs/architecture/replay.md.
   void note_level(u32 level) { level_ = std::max(level_, level); }
+  u32 level() const { return level_; }
   bool replays() const;
   // For a commit that was not applied because its session expired.
   Error expired_error() const;
@@ -155,6 +158,7 @@ class ClusterSession {
   Task<Result<void>> send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch);
   Task<Result<void>> find_volume();
   Task<Result<void>> attach(ShardId shard);  // before its first other request
+  Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
   Task<void> until_not_paused();
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "meta/lease_operations.h"
 #include "runtime/env.h"
@@ -19,6 +20,8 @@ class ShardLeaders {
     bool attached = false;           // it knows our session
     bool reclaiming = false;         // it is being told of the leases from its forerunner
     meta::Hlc limited{};
+    bool detaching = false;
+    runtime::Instant detached_at{};  // replies to earlier keep-alives are outdated
   };
   explicit ShardLeaders(runtime::Env& env) : env_(env), hurried_(env.executor()) {}
 
@@ -33,9 +36,38 @@ class ShardLeaders {
       if (leader.attached) out.push_back(shard);
     return out;
   }
+  // Counts one request to a shard.
+  class [[nodiscard]] InUse {
+   public:
+    InUse(ShardLeaders& leaders, ShardId shard) : leaders_(leaders), shard_(shard) {
+      ++leaders_.usage_[shard_].requests;
+    }
+    InUse(const InUse&) = delete;
+    InUse& operator=(const InUse&) = delete;
+    ~InUse() {
+      Usage& usage = leaders_.usage_[shard_];
+      usage = {usage.requests - 1, leaders_.env_.now()};
+    }
+
+   private:
+    ShardLeaders& leaders_;
+    ShardId shard_;
+  };
+  bool is_idle_for(ShardId shard, runtime::Duration time) const {
+    const auto usage = usage_.find(shard);
+    return usage == usage_.end() || (usage->second.requests == 0 && env_.now() - usage->second.ended >= time);
+  }
+  // The shards that may monitor the session. An attach may be applied without a reply.
+  std::set<ShardId> used() const {
+    std::set<ShardId> out;
+    for (const auto& [shard, usage] : usage_)
+      if (!is_idle_for(shard, meta::kSessionSilent)) out.insert(shard);
+    for (const ShardId shard : attached()) out.insert(shard);
+    return out;
+  }
   bool is_attached(ShardId shard) const {
     const Leader* leader = find(shard);
-    return leader != nullptr && leader->attached;
+    return leader != nullptr && leader->attached && !leader->detaching;
   }
   // True if the shard's leader has answered a keep-alive within the last seconds.
   bool hears(ShardId shard) const {
@@ -68,7 +100,12 @@ class ShardLeaders {
   }
 
  private:
+  struct Usage {
+    u32 requests = 0;
+    runtime::Instant ended{};  // the last one
+  };
   runtime::Env& env_;
+  std::map<ShardId, Usage> usage_;
   std::map<ShardId, Leader> leaders_;
   bool is_hurried_ = false;
   runtime::Condition hurried_;

@@ -1,3 +1,4 @@
+#include "client/detail/idle_shards.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -23,6 +24,7 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
   state.scope.spawn(state.purge_guard.tell_all_now_and_then());
   state.scope.spawn(state.read_times.tell_now_and_then(&state.files));
   state.scope.spawn(state.lease_session.keep_alive());
+  state.scope.spawn(detach_idle_shards(&state));
   co_await state.lease_session.first_answer();
   co_return Result<void>();
 }

@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "base/mutant.h"
 #include "meta/detail/allowance.h"
 #include "meta/detail/file_locks.h"
@@ -9,6 +11,7 @@
 #include "meta/ops/ops.h"
 #include "meta/replay.h"
 #include "meta/service/namespace_service.h"
+#include "meta/session_routes.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::meta {
@@ -87,6 +90,42 @@ bool has_prepared_transaction(const ReadContext& context, SessionId session) {
     return !found;
   });
   return found;
+}
+
+// Only a fence would release these if the client died.
+bool has_locks_or_quota(const ReadContext& context, SessionId session) {
+  const auto any_row = [&](const std::string& prefix, const auto& matches) {
+    bool found = false;
+    context.scan(prefix, prefix, [&](std::string_view key, std::string_view value) {
+      found = matches(key, value);
+      return !found;
+    });
+    return found;
+  };
+  const auto is_own_lock = [&](std::string_view, std::string_view value) {
+    const Result<FileLocksRecord> record = wire::decode<FileLocksRecord>(as_bytes(value));
+    CFS_CHECK(record.has_value());
+    return std::ranges::count(record->locks, session, &FileLock::session) != 0;
+  };
+  const auto is_own_reserve = [&](std::string_view key, std::string_view) {
+    return SessionId{number_in(key, 9)} == session;
+  };
+  return any_row(allowances_key(session), [](std::string_view, std::string_view) { return true; }) ||
+         any_row(key_of_table(Table::quota_reserve), is_own_reserve) ||
+         any_row(key_of_table(Table::file_lock), is_own_lock);
+}
+
+Result<Nothing> apply_detach_session(ApplyContext& context, const DetachSession&) {
+  const SessionId session = context.request().session;
+  if (context.request().sequence == 0)
+    return fail(Errc::invalid_argument, "a detach needs a sequence number");
+  std::optional<SessionRecord> record = context.load<SessionRecord>(session_key(session));
+  if (!record) return Nothing{};
+  if (has_locks_or_quota(context, session) || has_prepared_transaction(context, session))
+    return fail(Errc::not_empty, "the session still has locks, quota or a transaction in this shard");
+  record->attached = false;
+  context.store(session_key(session), *record);
+  return Nothing{};
 }
 
 Result<ResumeSession::Reply> apply_resume_session(ApplyContext& context, const ResumeSession& op) {
@@ -175,7 +214,8 @@ void register_sessions(OperationTable& table) {
   table.command<FenceSession>(apply_fence_session, claims_nothing);
   table.command<SuspendSession>(apply_suspend_session, claims_nothing);
   table.command<ResumeSession>(apply_resume_session, claims_nothing);
-  table.open_to_clients(ClientUse::read, {ResumeSession::kKind});
+  table.command<DetachSession>(apply_detach_session, claims_nothing);
+  table.open_to_clients(ClientUse::read, {ResumeSession::kKind, DetachSession::kKind});
   table.command<FreeLeftLocks>(apply_free_left_locks, claims_nothing);
   table.command<Expire>(apply_expire, claims_nothing);
   table.procedure<HoldOpen>(hold_open, claims_nothing);

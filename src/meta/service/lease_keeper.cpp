@@ -7,6 +7,7 @@
 #include "meta/detail/records.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
+#include "meta/session_routes.h"
 
 namespace claudefs::meta {
 namespace {
@@ -256,7 +257,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
 bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
-         kind == WaitForLock::kKind || kind == ResumeSession::kKind;
+         kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -266,6 +267,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return attach(std::move(request));
     case FenceSession::kKind:
       return detach(std::move(request));
+    case DetachSession::kKind:
+      return detach_idle(std::move(request));
     case ResumeSession::kKind:
       return resume(std::move(request));
     case AcquireLease::kKind:

@@ -95,6 +95,7 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> reclaim(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> attach(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> detach(cluster::ShardRequest request);
+  runtime::Task<Result<Buffer>> detach_idle(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> resume(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> wait_for_lock(cluster::ShardRequest request);

@@ -10,6 +10,7 @@
 #include "meta/nodes.h"
 #include "meta/replay.h"
 #include "meta/service/lease_keeper.h"
+#include "meta/session_routes.h"
 #include "meta/session_volume.h"
 #include "runtime/rounds.h"
 
@@ -20,6 +21,8 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kWatchEvery = 500ms;
 // A longer gap between two rounds of the watch means that this process stood still.
 constexpr runtime::Duration kStoodStill = 2s;
+// A node that leads none of a session's shards hears it rarely, but needs its owner and its connection.
+constexpr runtime::Duration kConnectedKept = 10min;
 
 }  // namespace
 
@@ -91,7 +94,9 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
         if (is_silent(*led, session) || too_late) silent.emplace_back(led, session);
       }
     // A session that was heard so long ago is silent, and so is one without an entry.
-    std::erase_if(heard_, [&](const auto& entry) { return now - entry.second.at > kSessionSilent; });
+    std::erase_if(heard_, [&](const auto& entry) {
+      return now - entry.second.at > (entry.second.channel.expired() ? kSessionSilent : kConnectedKept);
+    });
     for (const auto& [led, session] : silent)
       if (!led->fencing.contains(session)) scope_.spawn(fence(led, session, "it is silent"));
   }
@@ -113,7 +118,7 @@ runtime::Task<Result<net::TypedReply<AskSessions::Reply>>> LeaseKeeper::describe
   net::TypedReply<AskSessions::Reply> out;
   for (const auto& [session, heard] : heard_) {
     const std::shared_ptr<net::Channel> channel = heard.channel.lock();
-    if (channel == nullptr) continue;
+    if (channel == nullptr || env_.now() - heard.at > kSessionSilent) continue;
     AskSessions::Session each{.id = session, .address = channel->peer_address(), .about = heard.about};
     if (heard.from) each.client = heard.from->client;
     if (heard.from) each.rights = heard.from->rights;
@@ -139,7 +144,7 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
   for (const KeepAlive::Release& release : message.released)
     if (const LedPtr led = this->led(release.inode.shard()); led != nullptr && led->term == release.term)
       led->table.release(release.inode, session, release.sequence);
-  KeepAliveReply reply;
+  RoutedKeepAliveReply reply;
   std::vector<LedPtr> all;
   for (const auto& [shard, led] : led_) all.push_back(led);
   for (const LedPtr& led : all) {
@@ -158,6 +163,10 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
     const auto limited = state.load<LimitedRecord>(limited_key()).value_or(LimitedRecord{});
     reply.shards.push_back({led->shard, led->term, led->unreclaimed.contains(session), limited.changed});
   }
+  for (const auto& [shard, led] : led_) {
+    reply.led.push_back(shard);
+    reply.monitors_session |= led->attached.contains(session);
+  }
   // Any replica of shard 0 can answer this. The client acts on the first node that says so.
   const ShardMachine* records = service_.machine(ShardId{0});
   if (records != nullptr && records->applied() != LogIndex{}) {
@@ -172,7 +181,7 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
 
 runtime::Task<Result<Buffer>> LeaseKeeper::attach(cluster::ShardRequest request) {
   const AttachSession op = co_await wire::decode<AttachSession>(request.body);
-  if (const auto heard = heard_.find(op.session); heard == heard_.end()) heard_[op.session].at = env_.now();
+  heard_[op.session].at = env_.now();  // its last keep-alive to this node may be old
   Buffer reply = co_await service_.propose(request.shard, request.kind, {}, request.body);
   if (const LedPtr led = this->led(request.shard)) led->attached.insert(op.session);
   co_return reply;
@@ -182,6 +191,18 @@ runtime::Task<Result<Buffer>> LeaseKeeper::detach(cluster::ShardRequest request)
   const FenceSession op = co_await wire::decode<FenceSession>(request.body);
   Buffer reply = co_await service_.propose(request.shard, request.kind, {}, request.body);
   if (const LedPtr led = this->led(request.shard)) forget_session(*led, op.session);
+  co_return reply;
+}
+
+runtime::Task<Result<Buffer>> LeaseKeeper::detach_idle(cluster::ShardRequest request) {
+  if (level_of(service_.machine(request.shard)->reader()) < kSessionRoutesLevel)
+    co_return fail(Errc::unsupported, kNeedsLevel);
+  Buffer reply = co_await service_.propose(request.shard, request.kind, request.id, request.body);
+  // The reply may be the recorded one of an earlier copy, and the session may have attached again since.
+  const auto record =
+      service_.machine(request.shard)->reader().load<SessionRecord>(session_key(request.id.session));
+  if (const LedPtr led = this->led(request.shard); led != nullptr && record && !record->attached)
+    forget_session(*led, request.id.session);
   co_return reply;
 }
 
