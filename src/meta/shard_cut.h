@@ -20,6 +20,17 @@ struct CutOrder {
   u64 since = 0;   // of an earlier one: what was written after it is asked for. Older cuts are forgotten
 };
 
+// Proposed before the cut for a backup, from level 3. Every replica then logs the keys that it writes, so
+// that any of them can make the next increment.
+struct LogChanges {
+  static constexpr u16 kKind = 0x0060;
+  static constexpr u32 kLevel = 3;
+  using Reply = Nothing;
+  u64 backup = 0;
+  u64 base = 0;  // the last finished backup; 0: none
+  static auto fields(auto& self) { return std::tie(self.backup, self.base); }
+};
+
 // Keys of rows in the order in which they were written, each behind its length. Some come more than once.
 using KeyTexts = std::vector<std::shared_ptr<const std::string>>;
 void append_key(std::string& text, std::string_view key);
@@ -39,6 +50,10 @@ class ShardCut {
   virtual raft::SnapshotSource& all() = 0;  // every row. Do not call the others after that
   // What was written since CutOrder::since; nothing: this replica does not know it.
   virtual const std::optional<KeyTexts>& written() const = 0;
+  // The same from the replica's change log, possibly with more keys. False: the log does not reach back so
+  // far.
+  virtual Result<bool> open_change_log(u64 since) = 0;
+  virtual Result<std::string> next_logged_keys() = 0;  // one of KeyTexts; empty at the end
   // The rows of these keys, as they were at the moment.
   virtual Result<ChangedRows> read(std::span<const std::string_view> keys) = 0;
 };

@@ -6,6 +6,7 @@
 #include "base/probe.h"
 #include "data/backup.h"
 #include "data/restore.h"
+#include "meta/level.h"
 #include "node/part_writer.h"
 #include "runtime/compute.h"
 
@@ -49,6 +50,42 @@ Task<std::vector<std::string_view>> sort_keys(runtime::Env& env, meta::KeyTexts 
   for (const auto& text : texts) bytes += text->size();
   co_await runtime::compute(env, 1, bytes, [out, texts](std::size_t) { *out = meta::keys_in(texts); });
   co_return std::move(*out);
+}
+
+// Nothing: this replica does not know what changed since that backup.
+Task<Result<std::optional<meta::KeyTexts>>> changed_keys(runtime::Env* env, meta::ShardCut* cut, u64 since) {
+  if (cut->written()) co_return cut->written();
+  if (!co_await cut->open_change_log(since)) co_return std::optional<meta::KeyTexts>();
+  CFS_PROBE(node_change_log_read, "a new leader continues the increments of the previous one");
+  for (meta::KeyTexts texts;; co_await env->executor().sleep(1ms)) {
+    std::string keys = co_await cut->next_logged_keys();
+    if (keys.empty()) co_return std::optional(std::move(texts));
+    texts.push_back(std::make_shared<const std::string>(std::move(keys)));
+  }
+}
+
+Task<Result<std::vector<Buffer>>> read_increment(CopyStore objects, ShardId shard, CopyPart part,
+                                                 u32 object) {
+  if (part.objects != 0) co_return co_await objects.get({part.copy, shard, object});
+  const std::vector<Buffer> all = co_await objects.get(small_parts_of(part.copy));
+  for (const Buffer& piece : all) {
+    SmallPart small = co_await wire::decode<SmallPart>(piece);
+    if (small.shard == shard) co_return std::move(small.pieces);
+  }
+  co_return fail(Errc::corrupt, fmt::format("backup {} lacks the rows of shard {}", part.copy, shard));
+}
+
+Task<Result<std::string>> read_increment_keys(CopyStore objects, ShardId shard, CopyPart part) {
+  std::string keys;
+  for (u32 object = 0; object < std::max(part.objects, 1u); ++object) {
+    const std::vector<Buffer> pieces = co_await read_increment(objects, shard, part, object);
+    for (const Buffer& piece : pieces) {
+      const meta::ChangedRows changed = co_await wire::decode<meta::ChangedRows>(piece);
+      for (const meta::Row& row : changed.rows) meta::append_key(keys, row.key);
+      for (const std::string& key : changed.removed) meta::append_key(keys, key);
+    }
+  }
+  co_return keys;
 }
 
 Task<Result<void>> write_all(runtime::Env* env, meta::ShardCut* cut, PartWriter* out) {
@@ -101,6 +138,8 @@ void ShardCopier::add_to(meta::ShardService& service, const std::shared_ptr<Shar
 
 Task<Result<Buffer>> ShardCopier::begin(ShardId shard, Buffer body) {
   BeginShardCopy order = co_await wire::decode<BeginShardCopy>(body);
+  if (meta::level_of(parts_.service.machine(shard)->reader()) >= meta::LogChanges::kLevel)
+    co_await parts_.service.propose_op(shard, meta::LogChanges{order.copy, order.since});
   const auto known = jobs_.find(shard);
   if (known != jobs_.end() && known->second->order.copy == order.copy)
     co_return wire::encode(meta::Nothing{});
@@ -162,15 +201,23 @@ Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {
 
 // Moves the newest increments from `parts` to `keys`, so that the next one replaces them. It stops at one
 // that is much larger than the rest together: then a row is rewritten only a logarithmic number of times.
-void ShardCopier::take_for_merge(ShardId shard, std::vector<CopyPart>& parts, meta::KeyTexts& keys) {
-  const IncrementKeys& known = increments_[shard];
-  for (u64 merged = 0; parts.size() > 1 && known.contains(parts.back().copy); parts.pop_back()) {
-    if (merged != 0 && parts.back().bytes > 2 * merged) break;
+Task<void> ShardCopier::take_for_merge(CopyStore objects, ShardId shard, std::vector<CopyPart>* parts,
+                                       meta::KeyTexts* keys) {
+  IncrementKeys known = increments_[shard];
+  for (u64 merged = 0; parts->size() > 1; parts->pop_back()) {
+    const CopyPart part = parts->back();
+    if (merged != 0 && part.bytes > 2 * merged) break;
+    merged += part.bytes;
+    if (!known.contains(part.copy)) {  // another leader wrote it
+      if (merged > kIncrementKeyBytes) break;
+      Result<std::string> read = co_await read_increment_keys(objects, shard, part).result();
+      if (!read) break;
+      known[part.copy] = std::make_shared<const std::string>(std::move(*read));
+    }
     CFS_PROBE(node_increments_merged, "a backup replaces several increments by one");
-    merged += parts.back().bytes;
     if (!CFS_MUTANT(node_merge_drops_rows,
                     "node: a merged increment lacks the rows of those that it replaces"))
-      keys.push_back(known.at(parts.back().copy));
+      keys->push_back(known.at(part.copy));
   }
 }
 
@@ -200,15 +247,16 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
   job->reply.links = rows.links();
   job->reply.copy = job->order.before;
   std::vector<CopyPart>& parts = job->reply.copy.parts;
-  meta::KeyTexts changed = rows.written().value_or(meta::KeyTexts());
+  const std::optional<meta::KeyTexts> written = co_await changed_keys(&parts_.env, &rows, job->order.since);
+  meta::KeyTexts changed = written.value_or(meta::KeyTexts());
   const bool is_unchanged = std::ranges::all_of(changed, [](const auto& text) { return text->empty(); });
-  if (rows.written() && !parts.empty() && is_unchanged) {
+  if (written && !parts.empty() && is_unchanged) {
     CFS_PROBE(node_shard_unchanged, "a copy names what an earlier one has of a shard");
     co_return Result<void>();
   }
-  if (parts.size() >= kPartsMost) take_for_merge(shard, parts, changed);
-  const bool adds = rows.written() && may_add_to(job->reply.copy);
   const CopyStore objects(parts_.env, *store, parts_.cluster, parts_.secret);
+  if (written && parts.size() >= kPartsMost) co_await take_for_merge(objects, shard, &parts, &changed);
+  const bool adds = written && may_add_to(job->reply.copy);
   PartWriter out(objects, shard, job->order.copy);
   if (adds) {
     CFS_PROBE(node_shard_changes_copied, "a copy has only what changed in a shard");

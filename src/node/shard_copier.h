@@ -78,7 +78,8 @@ class ShardCopier {
   // The keys of the increments that this node has written, by backup. With them it merges increments without
   // reading the store.
   using IncrementKeys = std::map<u64, std::shared_ptr<const std::string>>;
-  void take_for_merge(ShardId shard, std::vector<CopyPart>& parts, meta::KeyTexts& keys);
+  runtime::Task<void> take_for_merge(CopyStore objects, ShardId shard, std::vector<CopyPart>* parts,
+                                     meta::KeyTexts* keys);
   void remember_keys(ShardId shard, const ShardCopy& before, u64 copy,
                      const std::vector<std::string_view>& keys);
 

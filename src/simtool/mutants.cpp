@@ -35,6 +35,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_outage_ignores_", "test_data", "Background.AnUnavailableShard*", true},
     {"client_keeps_old_routes", "test_simulator", "LargeCluster.keep_alives_follow*", true},
     {"client_detaches_with_leases", "test_simulator", "LargeCluster.a_session_detaches*", true},
+    {"meta_change_log_spans_snapshot", "test_meta", "ChangeLog.*", true},
     {"data_floods_line", "test_data", "TransferWindow.*", true},
     {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},
     {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},

@@ -37,6 +37,7 @@ Result<void> skip_lost_ids(store::Kv& kv, ShardId shard) {
     TRY_ASSIGN(const NumberRecord last, load_offline<NumberRecord>(kv, key));
     batch.put(key, wire::encode_text(NumberRecord{last.value + skipped}));
   }
+  TRY(ChangeLog(kv, shard).invalidate());  // the last backup may have the lost changes
   return kv.write(batch);
 }
 

@@ -1,5 +1,7 @@
 #include "meta/detail/shard_cut.h"
 
+#include <algorithm>
+
 #include "base/mutant.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/machine.h"
@@ -18,6 +20,25 @@ class RowsAtCut final : public ShardCut {
 
   raft::SnapshotSource& all() override { return *all_; }
   const std::optional<KeyTexts>& written() const override { return written_; }
+
+  Result<bool> open_change_log(u64 since) override {
+    const std::string key = change_log_head_key(shard_);
+    it_->seek(key, key + '\0');
+    TRY(it_->status());
+    if (!it_->valid()) return false;
+    TRY_ASSIGN(const ChangeLogHead head, wire::decode<ChangeLogHead>(as_bytes(it_->value())));
+    const auto start = std::ranges::find(head.starts, since, &ChangeLogHead::Start::backup);
+    if (start == head.starts.end()) return false;
+    it_->seek(change_log_row_key(shard_, start->row), store::end_of_prefix(key));
+    return true;
+  }
+
+  Result<std::string> next_logged_keys() override {
+    std::string keys;
+    for (; keys.size() < 256_KiB && it_->valid(); it_->next()) keys += it_->value();
+    TRY(it_->status());
+    return keys;
+  }
 
   Result<ChangedRows> read(std::span<const std::string_view> keys) override {
     ChangedRows out;

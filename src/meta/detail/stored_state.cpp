@@ -73,6 +73,7 @@ void StoredState::scan(std::string_view prefix, std::string_view first,
 
 Result<void> StoredState::write(const store::KvBatch& batch) {
   for (const store::KvBatch::Op& op : batch.ops()) note(op);
+  TRY(change_log_.record(batch));
   return kv_.write(batch);
 }
 

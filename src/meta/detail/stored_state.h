@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "meta/detail/change_log.h"
 #include "meta/detail/new_directories.h"
 #include "meta/detail/number_gaps.h"
 #include "meta/detail/written_keys.h"
@@ -59,6 +60,7 @@ class StoredState final : public ReadContext {
   NewDirectories new_directories_;
   mutable NumberGaps gaps_;
   WrittenKeys written_;
+  ChangeLog change_log_{kv_, shard_};
   struct Answered {
     SessionId session;
     u64 last;  // no outcome is stored for a request with a higher number, which every new request has

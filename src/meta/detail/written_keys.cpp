@@ -9,8 +9,8 @@ namespace claudefs::meta {
 
 // Rows that no new cluster takes from a copy (meta/ops/restore.cpp), and that change all the time: where the
 // replica stands, and which copies there are.
-static bool is_left_out(std::string_view key) {
-  constexpr std::string_view kLeftOut = "ahC";
+bool is_left_out_of_backups(std::string_view key) {
+  constexpr std::string_view kLeftOut = "ahBC";
   return key.size() == 2 && key[0] == static_cast<char>(Table::machine) && kLeftOut.contains(key[1]);
 }
 
@@ -21,7 +21,7 @@ void append_key(std::string& text, std::string_view key) {
 }
 
 void WrittenKeys::note(std::string_view key) {
-  if (is_left_out(key)) return;
+  if (is_left_out_of_backups(key)) return;
   if (key.size() > 0xffff || before_ + now_->size() + key.size() > kMost) return forget();
   append_key(*now_, key);
 }

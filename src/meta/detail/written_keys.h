@@ -6,6 +6,8 @@
 
 namespace claudefs::meta {
 
+bool is_left_out_of_backups(std::string_view key);
+
 class WrittenKeys {
  public:
   static constexpr std::size_t kMost = 32_MiB;  // of a shard. With more changes than that, nothing is known

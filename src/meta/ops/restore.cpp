@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "meta/detail/change_log.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/detail/restoring.h"
@@ -21,7 +22,7 @@ const std::string kKeepRow = Key(Table::machine).text("K").take();
 // The replica's own rows, which nodes the new cluster has, and which copies there are now.
 bool stays(std::string_view key) {
   return key == applied_key() || key == hlc_key() || key == nodes_key() || key == restoring_key() ||
-         key == kCopiesRow;
+         key == kCopiesRow || key == log_changes_key();
 }
 
 bool has_files(const ReadContext& context) {
@@ -49,6 +50,12 @@ Result<FindCopiesReply> find_copies(const ReadContext& context, const FindCopies
 }
 Result<Nothing> apply_keep_copies(ApplyContext& context, const KeepCopies& op) {
   context.store(kKeepRow, op);
+  return Nothing{};
+}
+// ChangeLog acts on the write of this row. A repeated request may come after the cut, and must start nothing.
+Result<Nothing> apply_log_changes(ApplyContext& context, const LogChanges& op) {
+  if (op.backup > context.load<LogChanges>(log_changes_key()).value_or(LogChanges{}).backup)
+    context.store(log_changes_key(), op);
   return Nothing{};
 }
 Result<Nothing> apply_tick(ApplyContext&, const Tick&) { return Nothing{}; }
@@ -103,6 +110,8 @@ void register_restore(OperationTable& table) {
   table.command<NoteCopies>(apply_note_copies, claims_nothing);
   table.query<FindCopies>(find_copies, claims_nothing);
   table.command<KeepCopies>(apply_keep_copies, claims_nothing, {.procedure = propose_if_known<KeepCopies>});
+  table.command<LogChanges>(apply_log_changes, claims_nothing,
+                            {.procedure = propose_if_known<LogChanges, LogChanges::kLevel>});
   table.command<Tick>(apply_tick, claims_nothing);
   table.command<BeginRestore>(apply_begin_restore, claims_nothing);
   table.command<PutRows>(apply_put_rows, claims_nothing);

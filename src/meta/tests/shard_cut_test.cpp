@@ -4,8 +4,10 @@
 
 #include <gtest/gtest.h>
 
+#include "meta/detail/change_log.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/written_keys.h"
+#include "meta/offline_state.h"
 #include "meta/tests/one_shard.h"
 
 namespace claudefs::meta::testing {
@@ -28,7 +30,7 @@ Rows rows_of(raft::SnapshotSource& source) {
   Rows out;
   for (Buffer piece = *source.next(); !piece.empty(); piece = *source.next())
     for (Row& row : *rows_in_piece(piece))
-      if (row.key != applied_key() && row.key != hlc_key())
+      if (row.key != applied_key() && row.key != hlc_key() && row.key != log_changes_key())
         out.emplace(std::move(row.key), std::move(row.value));
   return out;
 }
@@ -87,6 +89,46 @@ TEST(ShardCut, SaysSoWhenItKnowsNoChanges) {
   EXPECT_FALSE(cut(shard, 4, 3)->written().has_value()) << "it was started again";
   ASSERT_TRUE(shard.machine->begin_install().has_value());
   EXPECT_FALSE(cut(shard, 5, 4)->written().has_value()) << "all its rows are others";
+}
+
+std::unique_ptr<ShardCut> logged_cut(OneShard& shard, u64 number, u64 since = 0) {
+  EXPECT_TRUE(shard.run(LogChanges{number, since}).has_value());
+  return cut(shard, number, since);
+}
+
+TEST(ChangeLog, SurvivesRestartsAndFailedBackupsAndStaysSmall) {
+  OneShard shard;
+  Rows rows = rows_of(logged_cut(shard, 1)->all());
+  for (u64 base = 1; base < 20; base += 2) {
+    work(shard, static_cast<int>(base) - 1);
+    logged_cut(shard, base + 1, base);
+    shard.open();
+    work(shard, static_cast<int>(base));
+    const std::unique_ptr<ShardCut> later = logged_cut(shard, base + 2, base);
+    ASSERT_TRUE(later->open_change_log(base).value());
+    const KeyTexts keys{std::make_shared<const std::string>(later->next_logged_keys().value())};
+    const ChangedRows changed = later->read(keys_in(keys)).value();
+    for (const Row& row : changed.rows) rows[row.key] = row.value;
+    for (const std::string& key : changed.removed) rows.erase(key);
+    EXPECT_EQ(rows, rows_of(later->all()));
+  }
+  const auto is_logged = [](const auto& row) {
+    return row.first.starts_with(change_log_head_key(ShardId{0}));
+  };
+  EXPECT_EQ(std::ranges::count_if(contents(shard.kv), is_logged), 7) << "the head, and the last six commands";
+}
+
+TEST(ChangeLog, DoesNotSpanASnapshotOrLostEntries) {
+  OneShard shard;
+  logged_cut(shard, 1);
+  const Buffer piece = shard.machine->snapshot().value()->next().value();
+  ASSERT_TRUE(shard.machine->begin_install() && shard.machine->install(piece));
+  ASSERT_TRUE(shard.run(LogChanges{1, 0})) << "a late copy";
+  EXPECT_FALSE(logged_cut(shard, 2, 1)->open_change_log(1).value());
+  EXPECT_TRUE(logged_cut(shard, 3, 2)->open_change_log(2).value());
+  ASSERT_TRUE(skip_lost_ids(shard.kv, ShardId{0}));
+  shard.open();
+  EXPECT_FALSE(logged_cut(shard, 4, 3)->open_change_log(3).value());
 }
 
 TEST(ShardCut, ForgetsChangesThatAreTooMany) {

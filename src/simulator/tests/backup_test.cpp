@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/tests/with_mutant.h"
+#include "node/metadata_copier.h"
 #include "node/metadata_restore.h"
 #include "sim/run.h"
 #include "simulator/backup_writer.h"
@@ -45,6 +46,51 @@ TEST(Backup, HoldsWhatWasSyncedWheneverTheClusterIsLost) {
       lose_all_under_load(
           rig.cluster, [seed](const std::string& why) { ADD_FAILURE() << "seed " << seed << ": " << why; });
   }
+}
+
+// There are more increments than a backup may have, so leaders also merge those of others.
+TEST(Backup, StaysIncrementalThroughElectionsAndRestarts) {
+  BackedUp rig(1, 3);
+  const auto call = [&](auto op) {
+    return sim::run(rig.world, *rig.cluster.servers().front()->machine,
+                    rig.first().service().call_op(ShardId{0}, std::move(op)))
+        .value();
+  };
+  sim::Node& machine = rig.world.add_node("operator");
+  const auto store = rig.cluster.store()->open(machine);
+  const node::CopyStore backups(machine, *store, rig.cluster.spec().id, rig.cluster.spec().secret);
+  const auto parts = [&] {
+    const u64 newest = call(node::AskCopies()).value().copies.kept.back().number;
+    return sim::run(rig.world, machine, backups.get_copy(newest))->value().shards[0].parts;
+  };
+  const auto create = [&](int n) {
+    EXPECT_TRUE(call(meta::Create{meta::kRootInode, fmt::format("<{}>", n)}));
+  };
+  for (int n = 100; n < 700; ++n) create(n);
+  for (const int n : {98, 99}) {  // the large increment causes a full backup
+    rig.world.run_for(1min);
+    create(n);
+  }
+  rig.world.run_for(1min);
+  const u64 full = parts().front().copy;
+  for (int n = 0; n < 36; ++n) {
+    create(n);
+    Server& server = *rig.cluster.servers()[static_cast<std::size_t>(n % 3)];
+    if (n % 4 == 0) rig.cluster.crash_server(server);
+    rig.world.run_for(n % 8 == 0 ? 45s : 1s);
+    if (n % 4 == 0) rig.cluster.start_server(server);
+    rig.world.run_for(45s);
+  }
+  rig.world.run_for(1min);
+  const std::vector<node::CopyPart> last = parts();
+  EXPECT_EQ(last.front().copy, full);
+  EXPECT_LT(last.size(), 16u);
+  std::string rows;
+  for (const node::CopyPart& part : std::span(last).subspan(1)) {
+    const auto pieces = sim::run(rig.world, machine, backups.get(node::small_parts_of(part.copy)));
+    for (const Buffer& piece : pieces->value()) rows += piece.text();
+  }
+  for (int n = 0; n < 36; ++n) EXPECT_TRUE(rows.contains(fmt::format("<{}>", n))) << n;
 }
 
 TEST(Backup, ARestoreRefusesOrFencesTheRunningOriginal) {
