@@ -185,6 +185,8 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   const runtime::Instant began = parts_.env.now();
   MetadataCopy copy = co_await gather(objects, known.begun, std::move(before));
   gathering_ = parts_.env.now() - began;
+  // A single node that loses its log must not fall behind the backup, or later increments would not fit it.
+  (void)co_await parts_.service.checkpoint().result();
   co_await wait_for_content(copy);
   co_await guard_->confirm_owner();
   co_await objects.put(description_of(known.begun), one_piece(wire::encode(copy)));
