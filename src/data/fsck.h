@@ -35,6 +35,7 @@ struct FsckOptions {
   bool repair = false;
   bool asks_store = false;  // for every object; else the table's word is taken for it
   runtime::Duration stuck_after = std::chrono::seconds(60);  // what has waited for longer is a finding
+  u64 memory_bytes = 1_GiB;  // for its tables; a file system that needs more is read several times
 };
 
 // Errors: unavailable, timed_out (a shard has no leader, or messages between shards do not arrive).

@@ -12,6 +12,7 @@
 #include "app/cli.h"
 #include "app/cluster_admin.h"
 #include "app/process.h"
+#include "app/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 
@@ -22,6 +23,7 @@ namespace {
 struct FsckFlags {
   std::string address;
   std::string file = kClusterFile;
+  std::string memory = "1GiB";
   bool repair = false;
   bool asks_store = false;
   bool json = false;
@@ -56,11 +58,13 @@ void print(const data::FsckReport& report, bool repair) {
 
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec spec, FsckFlags options,
                                 data::FsckReport& out) {
+  data::FsckOptions how;
+  const u64 memory = co_await parse_capacity("--memory", options.memory, 1_MiB);
+  if (memory != 0) how.memory_bytes = memory;
   std::vector<std::string> seeds;
   if (!options.address.empty()) seeds.push_back(options.address);
   ClusterClient cluster = connect_cluster(reactor.env(), spec, std::move(seeds), 30s);
   ProgressLine line(!options.quiet && !options.json && ::isatty(2) != 0, monotonic_seconds);
-  data::FsckOptions how;
   how.repair = options.repair;
   how.asks_store = options.asks_store;
   const auto show = [&line](const data::FsckProgress& progress) {
@@ -101,6 +105,9 @@ void add_fsck(Cli& cli) {
   command->add_flag("--repair", options->repair, "mend what is wrong");
   command->add_flag("--store", options->asks_store,
                     "also check every object in the store, and the newest backup");
+  command
+      ->add_option("--memory", options->memory, "for its tables; a larger file system is read several times")
+      ->capture_default_str();
   command->add_flag("--json", options->json, "for scripts");
   command->add_flag("--quiet", options->quiet, "no progress on standard error");
 }

@@ -4,6 +4,7 @@
 #include "data/fsck.h"
 
 #include "data/audit.h"
+#include "data/detail/fsck/slice.h"
 #include "data/tests/service_rig.h"
 #include "meta/audit.h"
 #include "meta/commands.h"
@@ -100,8 +101,9 @@ struct FsckRig : ServiceRig {
       }
     }
   }
-  FsckReport check(bool repair = false) {
+  FsckReport check(bool repair = false, u64 memory_bytes = 1_GiB) {
     FsckOptions how;
+    how.memory_bytes = memory_bytes;
     how.repair = repair;
     Result<FsckReport> report = wait(fsck(env, client, router, how, [](const FsckProgress&) {}), 30min);
     EXPECT_TRUE(report) << report.error().to_string();
@@ -122,6 +124,34 @@ std::string all_of(const FsckReport& report) {
   return out;
 }
 
+void expect_same_in_slices(FsckRig& rig, const FsckReport& whole) {
+  const auto essence = [](const FsckReport& report) {
+    std::multiset<std::string> texts;
+    for (const FsckFinding& finding : report.findings) texts.insert(finding.text);
+    return std::tuple(texts, report.inodes, report.entries, report.extents, report.chunks, report.fragments,
+                      report.undecided);
+  };
+  EXPECT_EQ(essence(rig.check(false, 128)), essence(whole)) << "with one row at a time";
+}
+
+TEST(Fsck, SlicesAreBoundedAndCoverEachKeyOnce) {
+  Slice slice(100, 1);
+  std::map<InodeId, int> times;
+  int scans = 0;
+  do {
+    std::map<InodeId, int> rows;
+    for (InodeId id{1}; id.value <= 1000; ++id.value) {
+      if (slice.contains(id)) rows[id] = 1;
+      slice.fit(rows);
+      ASSERT_LE(rows.size(), 100u);
+    }
+    for (const auto& [id, row] : rows) ASSERT_EQ(++times[id], 1);
+    ++scans;
+  } while (slice.advance());
+  EXPECT_EQ(times.size(), 1000u);
+  EXPECT_LE(scans, 14);
+}
+
 TEST(Fsck, FindsNothingWhileEverythingChanges) {
   for (u64 seed = 1; seed <= 3; ++seed) {
     SCOPED_TRACE(seed);
@@ -132,7 +162,7 @@ TEST(Fsck, FindsNothingWhileEverythingChanges) {
     u64 chunks = 0;
     for (int run = 0; run < 2; ++run) {
       rig.world.run_for(2s);
-      const FsckReport report = rig.check();
+      const FsckReport report = rig.check(false, run == 1 && seed == 1 ? 6_KiB : 1_GiB);
       EXPECT_EQ(report.found(), 0u) << all_of(report);
       chunks += report.chunks;
     }
@@ -258,6 +288,7 @@ TEST(Fsck, FindsAndMendsWhatIsPlanted) {
       return finding.kind == damages[n].kind || (damages[n].kind == "links" && finding.kind == "directory");
     });
     EXPECT_TRUE(seen) << all_of(found);
+    expect_same_in_slices(rig, found);
     EXPECT_EQ(found.repaired(), 0u);
     const FsckReport mended = rig.check(true);
     for (int turn = 0; turn < 3 && damages[n].mended; ++turn) (void)rig.check(true);
@@ -488,6 +519,7 @@ TEST(Fsck, FindsWhatIsPlantedInASplitDirectory) {
     EXPECT_TRUE(std::ranges::any_of(found.findings, [&](const FsckFinding& finding) {
       return finding.kind == cases[n].kind;
     })) << all_of(found);
+    expect_same_in_slices(rig, found);
     EXPECT_EQ(found.repaired(), 0u);
     for (int turn = 0; turn < 3; ++turn) (void)rig.check(true);
     const FsckReport after = rig.check();

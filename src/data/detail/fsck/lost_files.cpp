@@ -97,22 +97,37 @@ struct Ways {
   std::map<InodeId, InodeId> whole;  // the directory that a part belongs to
 };
 
-Task<Result<Ways>> find_ways(FsckRun& run, const std::set<InodeId>& files) {
-  Ways out;
+// Adds the names of `inodes`, and returns the directories that have them.
+Task<Result<std::set<InodeId>>> find_parents(FsckRun& run, Ways& ways, std::set<InodeId> inodes) {
+  std::set<InodeId> places, out;
   for (u16 shard = 0; shard < run.shards(); ++shard) {
     run.progress({"lost content: names of shard", shard, run.shards()});
     Pages<meta::AuditDentries> pages(run.router, ShardId{shard});
     while (co_await pages.next())
-      for (meta::AuditDentriesReply::Row& row : pages.page.rows)
-        if (row.dentry.type == meta::FileType::directory || files.contains(row.dentry.inode))
-          out.up.emplace(row.dentry.inode, Ways::Step{row.directory, std::move(row.dentry.name)});
-    Pages<meta::AuditInodes> inodes(run.router, ShardId{shard});
-    while (co_await inodes.next())
-      for (const meta::AuditInodesReply::Row& row : inodes.page.rows)
-        if (meta::is_fragment(row.inode)) out.whole[row.inode.id] = meta::directory_of(row.inode);
+      for (meta::AuditDentriesReply::Row& row : pages.page.rows) {
+        if (!inodes.contains(row.dentry.inode)) continue;
+        ways.up.emplace(row.dentry.inode, Ways::Step{row.directory, std::move(row.dentry.name)});
+        places.insert(row.directory);
+      }
   }
+  for (const InodeId place : places) {
+    const meta::AuditInodes ask{InodeId{place.value - 1}, 1};
+    const meta::AuditInodesReply page = co_await run.router.call(place.shard(), ask);
+    const bool exists = !page.rows.empty() && page.rows.front().inode.id == place;
+    out.insert(ways.whole[place] = exists ? meta::directory_of(page.rows.front().inode) : place);
+  }
+  co_return out;
+}
+
+// One scan for each level, because all directories together may not fit in memory.
+Task<Result<Ways>> find_ways(FsckRun& run, std::set<InodeId> level) {
+  Ways out;
   const meta::ListVolumesReply volumes = co_await run.router.call(ShardId{0}, meta::ListVolumes());
   for (const meta::Volume& volume : volumes.volumes) out.roots[volume.root] = volume.name;
+  while (!level.empty()) {
+    level = co_await find_parents(run, out, level);
+    std::erase_if(level, [&](InodeId id) { return out.roots.contains(id) || out.up.contains(id); });
+  }
   co_return out;
 }
 

@@ -16,6 +16,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr int kNamePasses = 4;
+constexpr u64 kBytesPerInode = 1024;
 
 struct Names {
   u64 count = 0;
@@ -42,41 +43,65 @@ struct Seen {
   std::map<InodeId, meta::FragmentMap> fragments;  // of split directories; none of one that is gone
 };
 
-Task<Result<void>> read_inodes(FsckRun& run, std::map<InodeId, meta::AuditInodesReply::Row>& out,
-                               const std::set<InodeId>& wanted) {
+// The inodes of one pass: first the whole slice, then what looked wrong in it.
+struct Selection {
+  Slice& slice;
+  std::set<InodeId> wanted;
+  bool contains(InodeId id) const { return wanted.empty() ? slice.contains(id) : wanted.contains(id); }
+};
+
+Task<Result<void>> read_inodes(FsckRun& run, const Slice& slice,
+                               std::function<void(meta::AuditInodesReply::Row&)> take) {
   for (u16 shard = 0; shard < run.shards(); ++shard) {
-    run.progress({"names: inodes of shard", shard, run.shards()});
+    run.progress({slice.label("names") + ": inodes of shard", shard, run.shards()});
     Pages<meta::AuditInodes> pages(run.router, ShardId{shard});
-    while (co_await pages.next())
-      for (meta::AuditInodesReply::Row& row : pages.page.rows)
-        if (wanted.empty() || wanted.contains(row.inode.id)) out[row.inode.id] = std::move(row);
+    while (co_await pages.next()) std::ranges::for_each(pages.page.rows, take);
   }
   co_return Result<void>();
+}
+
+Task<Result<void>> read_inodes_before(FsckRun& run, Seen& seen, Selection& selection) {
+  return read_inodes(run, selection.slice, [&](meta::AuditInodesReply::Row& row) {
+    const InodeId id = row.inode.id;
+    if (selection.contains(id)) seen.inodes[id] = std::move(row);
+    if (selection.wanted.empty()) selection.slice.fit(seen.inodes);
+  });
+}
+
+// An inode is judged with its directory and its fragments, which may be in other slices.
+Task<Result<void>> read_inodes_after(FsckRun& run, Seen& seen, const Selection& selection) {
+  std::set<InodeId> directories;
+  for (const auto& [id, names] : seen.names) directories.insert(names.directory);
+  co_return co_await read_inodes(run, selection.slice, [&](meta::AuditInodesReply::Row& row) {
+    const InodeId id = row.inode.id;
+    if (selection.contains(id) || directories.contains(id) ||
+        selection.contains(meta::directory_of(row.inode)))
+      seen.inodes[id] = std::move(row);
+  }).result();
 }
 
 void count_inodes(FsckRun& run, const std::map<InodeId, meta::AuditInodesReply::Row>& inodes) {
   for (const auto& [id, row] : inodes) {
     run.report.split_directories += is_split(row.inode) ? 1 : 0;
-    run.report.fragments += is_fragment(row.inode) ? 1 : 0;
+    ++(is_fragment(row.inode) ? run.report.fragments : run.report.inodes);
   }
-  run.report.inodes = inodes.size() - run.report.fragments;
 }
 
-Task<Result<void>> read_entries(FsckRun& run, Seen& seen, const std::set<InodeId>& wanted, bool count) {
+Task<Result<void>> read_entries(FsckRun& run, Seen& seen, const Selection& selection, bool count) {
   for (u16 shard = 0; shard < run.shards(); ++shard) {
-    run.progress({"names: entries of shard", shard, run.shards()});
+    run.progress({selection.slice.label("names") + ": entries of shard", shard, run.shards()});
     Pages<meta::AuditDentries> pages(run.router, ShardId{shard});
     while (co_await pages.next()) {
       if (count) run.report.entries += pages.page.rows.size();
       for (meta::AuditDentriesReply::Row& row : pages.page.rows) {
-        if (wanted.empty() || wanted.contains(row.directory)) {
+        if (selection.contains(row.directory)) {
           Content& content = seen.contents[row.directory];
           ++content.entries;
           content.first = std::min(content.first, row.cookie);
           content.last = std::max(content.last, row.cookie);
           content.directories += row.dentry.type == meta::FileType::directory ? 1 : 0;
         }
-        if (wanted.empty() || wanted.contains(row.dentry.inode)) {
+        if (selection.contains(row.dentry.inode)) {
           Names& names = seen.names[row.dentry.inode];
           ++names.count;
           names.directory = row.directory;
@@ -264,20 +289,19 @@ std::optional<Wrong> judge_maps(const Seen& seen, InodeId directory, const std::
   return std::nullopt;
 }
 
-}  // namespace
-
-Task<Result<void>> check_names(FsckRun& run) {
-  std::set<InodeId> wanted;
+Task<Result<void>> check_names_in(FsckRun& run, Slice& slice) {
+  Selection selection{slice, {}};
+  std::set<InodeId>& wanted = selection.wanted;
   for (int number = 0; number < kNamePasses; ++number) {
     co_await run.settle();
     Seen before;
-    co_await read_inodes(run, before.inodes, wanted);
+    co_await read_inodes_before(run, before, selection);
     if (number == 0) count_inodes(run, before.inodes);
     co_await run.settle();
     Seen seen;
-    co_await read_entries(run, seen, wanted, number == 0);
+    co_await read_entries(run, seen, selection, number == 0 && slice.is_first());
     co_await run.settle();
-    co_await read_inodes(run, seen.inodes, wanted);
+    co_await read_inodes_after(run, seen, selection);
     co_await read_fragments(run, seen);
     // Read this after the inodes, because the record of a volume is there before its root.
     const meta::ListVolumesReply volumes = co_await run.router.call(ShardId{0}, meta::ListVolumes());
@@ -286,13 +310,14 @@ Task<Result<void>> check_names(FsckRun& run) {
       seen.volumes[volume.id] = volume;
       if (volume.state == meta::VolumeState::deleting) continue;
       seen.roots[volume.root] = volume.name;
-      if (wanted.empty() || wanted.contains(volume.root)) all.insert(volume.root);
+      all.insert(volume.root);
     }
     for (const auto& [id, row] : seen.inodes) all.insert(id);
     for (const auto& [id, row] : before.inodes) all.insert(id);
     for (const auto& [id, names] : seen.names) all.insert(id);
     for (const auto& [id, content] : seen.contents) all.insert(id);
     for (const InodeId id : all) {
+      if (!slice.contains(id) || !selection.contains(id)) continue;
       const auto* row = find_in(seen.inodes, id);
       const auto* former = find_in(before.inodes, id);
       const Names* names = find_in(seen.names, id);
@@ -325,6 +350,16 @@ Task<Result<void>> check_names(FsckRun& run) {
     if (number + 1 < kNamePasses) co_await run.env.executor().sleep(500ms);
   }
   run.report.undecided += wanted.size();
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<void>> check_names(FsckRun& run) {
+  Slice slice(run.options.memory_bytes, kBytesPerInode);
+  do {
+    co_await check_names_in(run, slice);
+  } while (slice.advance());
   co_return Result<void>();
 }
 

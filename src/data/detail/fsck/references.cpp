@@ -3,6 +3,7 @@
 #include <set>
 
 #include "data/detail/fsck/run.h"
+#include "data/detail/index/records.h"
 
 namespace claudefs::data {
 namespace {
@@ -12,6 +13,7 @@ using runtime::Task;
 
 constexpr int kReferencePasses = 4;
 constexpr int kSplitAttempts = 5;
+constexpr u64 kBytesPerMark = 128;
 
 struct Mark {
   u64 count = 0;
@@ -19,6 +21,7 @@ struct Mark {
   std::optional<codec::ChunkHash> delta;  // or a chunk whose stored form builds on it
 };
 struct Pass {
+  Slice& slice;
   std::unordered_map<codec::ChunkHash, Mark> marks;
   std::set<codec::ChunkHash> unsure;   // of files that were written while their extents were read
   std::set<codec::ChunkHash> wanted;   // only these; empty: all
@@ -31,18 +34,22 @@ struct Pass {
   std::map<codec::ChunkHash, Mark> absent;              // not in the index
   std::map<codec::ChunkHash, codec::ChunkHash> chains;  // deltas against chunks that are deltas themselves
 
-  bool concerns(const codec::ChunkHash& hash) const { return wanted.empty() || wanted.contains(hash); }
+  bool concerns(const codec::ChunkHash& hash) const {
+    return wanted.empty() ? slice.contains(hash) : wanted.contains(hash);
+  }
   void mark(InodeId inode, const codec::ChunkHash& hash) {
     if (!concerns(hash)) return;
     Mark& mark = marks[hash];
     ++mark.count;
     mark.inode = inode;
+    if (wanted.empty()) slice.fit(marks);
   }
   void mark(const codec::ChunkHash& delta, const codec::ChunkHash& base) {
     if (!concerns(base)) return;
     Mark& mark = marks[base];
     ++mark.count;
     mark.delta = delta;
+    if (wanted.empty()) slice.fit(marks);
   }
 };
 
@@ -116,13 +123,22 @@ Task<Result<void>> mark_bases(FsckRun& run, Pass& pass, ShardId shard) {
   co_return Result<void>();
 }
 
+AuditChunks chunks_from(const Slice& slice) {
+  AuditChunks ask;
+  ask.from_start = slice.is_first();
+  std::ranges::fill(ask.after.bytes, std::byte{0xff});
+  std::ranges::copy(as_bytes(big_endian(slice.first() - 1)), ask.after.bytes.begin());
+  return ask;
+}
+
 // Judges the chunks that have not changed since `start`, when marking began.
 Task<Result<void>> judge_shard(FsckRun& run, Pass& pass, ShardId shard, Hlc start, bool count) {
-  Pages<AuditChunks> pages(run.router, shard);
+  Pages<AuditChunks> pages(run.router, shard, chunks_from(pass.slice));
   while (co_await pages.next()) {
-    if (count) run.report.chunks += pages.page.rows.size();
     for (const AuditChunksReply::Row& row : pages.page.rows) {
+      if (Slice::position_of(row.hash) > pass.slice.last()) co_return Result<void>();
       if (!pass.concerns(row.hash)) continue;
+      if (count) ++run.report.chunks;
       const auto at = pass.marks.find(row.hash);
       const u64 marked = at == pass.marks.end() ? 0 : at->second.count;
       if (at != pass.marks.end()) at->second.count = 0;  // seen
@@ -142,14 +158,16 @@ Task<Result<void>> one_pass(FsckRun& run, Pass& pass, int number) {
   const FsckRun::Stamps start = co_await run.stamp();
   for (u16 shard = 0; shard < run.shards(); ++shard) {
     run.progress(
-        {fmt::format("references, pass {}: reading extents of shard", number + 1), shard, run.shards()});
-    co_await mark_shard(run, pass, ShardId{shard}, first);
+        {fmt::format("{}, pass {}: reading extents of shard", pass.slice.label("references"), number + 1),
+         shard, run.shards()});
+    co_await mark_shard(run, pass, ShardId{shard}, first && pass.slice.is_first());
     co_await mark_bases(run, pass, ShardId{shard});
   }
   co_await run.settle();
   for (u16 shard = 0; shard < run.shards(); ++shard) {
     run.progress(
-        {fmt::format("references, pass {}: comparing index of shard", number + 1), shard, run.shards()});
+        {fmt::format("{}, pass {}: comparing index of shard", pass.slice.label("references"), number + 1),
+         shard, run.shards()});
     co_await judge_shard(run, pass, ShardId{shard}, start[shard], first);
   }
   // The order does not matter, because they go into a sorted map.
@@ -246,12 +264,10 @@ Task<Result<void>> report(FsckRun& run, const Pass& pass) {
   co_return Result<void>();
 }
 
-}  // namespace
-
-Task<Result<void>> check_references(FsckRun& run) {
+Task<Result<void>> check_references_in(FsckRun& run, Slice& slice) {
   std::set<codec::ChunkHash> wanted;
   for (int number = 0; number < kReferencePasses; ++number) {
-    Pass pass;
+    Pass pass{.slice = slice};
     pass.wanted = std::move(wanted);
     co_await one_pass(run, pass, number);
     co_await report(run, pass);
@@ -259,6 +275,16 @@ Task<Result<void>> check_references(FsckRun& run) {
     if (wanted.empty()) co_return Result<void>();
   }
   run.report.undecided += wanted.size();
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<void>> check_references(FsckRun& run) {
+  Slice slice(run.options.memory_bytes, kBytesPerMark);
+  do {
+    co_await check_references_in(run, slice);
+  } while (slice.advance());
   co_return Result<void>();
 }
 

@@ -6,6 +6,7 @@
 #include <unordered_map>
 
 #include "data/audit.h"
+#include "data/detail/fsck/slice.h"
 #include "data/detail/index/pages.h"
 #include "data/detail/segments/nodes.h"
 #include "data/fsck.h"

@@ -15,6 +15,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr int kSegmentPasses = 4;
+constexpr u64 kBytesPerSegment = 128;
 
 struct Uses {
   i64 bytes = 0;
@@ -22,15 +23,18 @@ struct Uses {
 };
 using UsesOf = std::map<SegmentId, Uses>;
 
-Task<Result<void>> read_index(FsckRun& run, UsesOf& uses) {
+Task<Result<void>> read_index(FsckRun& run, UsesOf& uses, Slice& slice, const std::set<SegmentId>& wanted) {
   for (u16 shard = 0; shard < run.shards(); ++shard) {
-    run.progress({"segments: adding up the index of shard", shard, run.shards()});
+    run.progress({slice.label("segments") + ": adding up the index of shard", shard, run.shards()});
     Pages<AuditChunks> pages(run.router, ShardId{shard});
     while (co_await pages.next())
       for (const AuditChunksReply::Row& row : pages.page.rows) {
-        Uses& use = uses[row.location.segment];
+        const SegmentId segment = row.location.segment;
+        if (wanted.empty() ? !slice.contains(segment) : !wanted.contains(segment)) continue;
+        Uses& use = uses[segment];
         use.bytes += row.location.length;
         use.end = std::max(use.end, u64{row.location.offset} + row.location.length);
+        if (wanted.empty()) slice.fit(uses);
       }
   }
   co_return Result<void>();
@@ -166,27 +170,25 @@ Task<Result<void>> check_places(FsckRun& run, ShardId shard, FindStored ask) {
   co_return Result<void>();
 }
 
-}  // namespace
-
-Task<Result<void>> check_segments(FsckRun& run) {
+Task<Result<void>> check_segments_in(FsckRun& run, Slice& slice) {
   std::set<SegmentId> wanted;
   std::set<SegmentId> unknown;
   for (int number = 0; number < kSegmentPasses; ++number) {
     co_await run.settle();
     const FsckRun::Stamps start = co_await run.stamp();
     UsesOf uses;
-    co_await read_index(run, uses);
+    co_await read_index(run, uses, slice, wanted);
     co_await run.settle();
     std::set<SegmentId> changed, absent;
-    for (const auto& [segment, use] : uses)
-      if (wanted.empty() || wanted.contains(segment)) absent.insert(segment);
+    for (const auto& [segment, use] : uses) absent.insert(segment);
     for (u16 shard = 0; shard < run.shards(); ++shard) {
-      run.progress({"segments: comparing the table of shard", shard, run.shards()});
+      run.progress({slice.label("segments") + ": comparing the table of shard", shard, run.shards()});
       Pages<AuditSegments> pages(run.router, ShardId{shard});
       while (co_await pages.next()) {
         std::vector<SegmentRecord> sealed;
         FindStored away;
         for (const SegmentRecord& record : pages.page.records) {
+          if (!slice.contains(record.id)) continue;
           if (number == 0) {
             ++run.report.segments;
             if (record.state == SegmentState::open) co_await ask_journals(run, record, uses);
@@ -222,6 +224,16 @@ Task<Result<void>> check_segments(FsckRun& run) {
     if (wanted.empty()) co_return Result<void>();
   }
   run.report.undecided += wanted.size();
+  co_return Result<void>();
+}
+
+}  // namespace
+
+Task<Result<void>> check_segments(FsckRun& run) {
+  Slice slice(run.options.memory_bytes, kBytesPerSegment);
+  do {
+    co_await check_segments_in(run, slice);
+  } while (slice.advance());
   co_return Result<void>();
 }
 
