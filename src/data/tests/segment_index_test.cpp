@@ -4,6 +4,7 @@
 
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/space/move_targets.h"
 #include "data/tests/tier_rig.h"
 
 namespace claudefs::data {
@@ -215,6 +216,42 @@ TEST(Copysets, RepairDoesNotMultiplyThem) {
   std::set<std::vector<NodeId>> copysets;
   for (const auto& [segment, set] : holders) copysets.insert(sorted(set));
   EXPECT_LE(copysets.size(), 120u);
+}
+
+// 30 nodes grow to 40. Returns the number of copysets afterwards, with those of new segments.
+std::size_t copysets_after_growth(MoveTargets targets) {
+  std::vector<std::vector<NodeId>> segments;
+  for (const std::set<NodeId>& set : all_copysets(first_nodes(30), 6, {}, {}))
+    segments.insert(segments.end(), 40, std::vector(set.begin(), set.end()));
+  std::vector<NodeRoom> rooms;
+  for (const NodeId node : first_nodes(40)) rooms.push_back({node, 0, 2000});
+  for (const std::vector<NodeId>& holders : segments)
+    for (const NodeId node : holders) ++rooms[node.value - 1].used;
+  BalancePlan plan = plan_balance(rooms, 6, 0);
+  for (const bool may_add : {false, true}) {
+    targets.may_add_copysets = may_add;
+    for (std::vector<NodeId>& holders : segments)
+      for (std::size_t i = 0; i < holders.size(); ++i)
+        if (const std::optional<NodeId> to = targets.choose(holders, i, plan)) {
+          --plan.give.at(std::exchange(holders[i], *to));
+          --plan.take.at(*to);
+        }
+  }
+  for (const auto& [node, left] : plan.take) EXPECT_LT(left, 100u) << node.value;
+  Copysets all = all_copysets(first_nodes(40), 6, {}, {});
+  for (const std::vector<NodeId>& holders : segments) all.emplace(holders.begin(), holders.end());
+  return all.size();
+}
+
+TEST(Copysets, BalancingAddsFew) {
+  const Copysets ring = all_copysets(first_nodes(40), 6, {}, {});
+  for (u64 n = 1; n <= 100; ++n) {
+    const std::vector<NodeId> holders = choose_nodes(SegmentId{n}, first_nodes(40), 6);
+    ASSERT_TRUE(ring.contains({holders.begin(), holders.end()}));
+  }
+  const std::size_t with = copysets_after_growth({.copysets = ring}), without = copysets_after_growth({});
+  RecordProperty("copysets", fmt::format("{} against {}", with, without));
+  EXPECT_LT(with, without * 3 / 4);
 }
 
 }  // namespace segment_index_test

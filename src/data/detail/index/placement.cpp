@@ -132,6 +132,19 @@ std::vector<NodeId> choose_replacements(SegmentId segment, const std::vector<Nod
   return holders;
 }
 
+Copysets all_copysets(const std::vector<NodeId>& candidates, std::size_t count,
+                      const std::map<NodeId, u64>& sizes, const cluster::Racks& racks) {
+  Copysets out;
+  if (!uses_copysets(candidates.size(), count)) return out;
+  const CopysetRing ring(candidates, sizes);
+  for (std::size_t start = 0; start < ring.size(); ++start) {
+    const std::vector<NodeId> nodes = cluster::spread_over_racks(
+        ring.nodes_from(start, racks.empty() ? count : candidates.size()), count, racks);
+    out.emplace(nodes.begin(), nodes.end());
+  }
+  return out;
+}
+
 std::vector<NodeId> choose_nodes(SegmentId segment, std::vector<NodeId> candidates, std::size_t count,
                                  const std::map<NodeId, u64>& sizes, const cluster::Racks& racks) {
   CFS_CHECK(count <= candidates.size());

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "cluster/racks.h"
@@ -24,6 +25,10 @@ std::vector<NodeId> choose_nodes(SegmentId segment, std::vector<NodeId> candidat
 std::vector<NodeId> choose_replacements(SegmentId segment, const std::vector<NodeId>& kept,
                                         const std::vector<NodeId>& candidates, std::size_t count,
                                         const std::map<NodeId, u64>& sizes, const cluster::Racks& racks);
+// Every result that choose_nodes() can have. Empty if the cluster is too small for copysets.
+using Copysets = std::set<std::set<NodeId>>;
+Copysets all_copysets(const std::vector<NodeId>& candidates, std::size_t count,
+                      const std::map<NodeId, u64>& sizes, const cluster::Racks& racks);
 // All candidates in the order of weighted rendezvous hashing. For work that is spread, where no data is
 // placed.
 std::vector<NodeId> rank_nodes(SegmentId key, std::vector<NodeId> candidates,

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "base/mutant.h"
 #include "base/probe.h"
 #include "codec/stripe_layout.h"
 #include "data/detail/background/queues.h"
@@ -95,63 +94,54 @@ Task<std::vector<Balancer::Move>> Balancer::choose(ShardId shard) {
       led.waiting_bytes += give->second = part_of(give->second, held[node.id], node.stats.shard_bytes);
   }
   for (auto& [node, bytes] : part.take) bytes = part_of(bytes, all, used);
-  const Hlc settled_before = hlc_before(background_.wall(), kSettled);
-  for (const auto& [group, sums] : groups) {
-    QueueWalk walk(*queues, queue_prefix(group));
-    while (group.needed && out.size() < kMovesMost && can_move(group.holders, part) && co_await walk.next()) {
-      std::erase_if(walk.segments, [&](const SegmentRecord& record) {
-        return record.state != SegmentState::sealed || record.live_bytes <= 0 ||
-               record.changed >= settled_before;
-      });
-      choose_from(walk.segments, part, out);
-    }
+  MoveTargets targets{background_.nodes.racks(), ring_copysets(), false};
+  if (!targets.copysets.empty()) {
+    for (const auto& [group, sums] : groups)
+      targets.copysets.emplace(group.holders.begin(), group.holders.end());
+    co_await choose_in(*queues, groups, targets, part, out);
   }
+  targets.may_add_copysets = true;
+  co_await choose_in(*queues, groups, targets, part, out);
   co_return out;
 }
 
-// True if more shards of the segment would share a rack with `to` in place of holder `i`.
-static bool crowds_a_rack(const std::vector<NodeId>& holders, std::size_t i, NodeId to,
-                          const cluster::Racks& racks) {
-  if (racks.empty() || CFS_MUTANT(data_balance_crowds_racks,
-                                  "data: balancing brings shards of a segment together in one rack"))
-    return false;
-  std::vector<NodeId> nodes = holders;
-  nodes[i] = to;
-  return cluster::most_in_a_rack(nodes, racks) > cluster::most_in_a_rack(holders, racks);
+// Those on which new segments are placed.
+const Copysets& Balancer::ring_copysets() {
+  if (background_.env.now() < ring_valid_until_) return ring_;
+  ring_valid_until_ = background_.env.now() + kBalanceTime;
+  const std::vector<NodeId> nodes = background_.nodes.writable_by_map();
+  ring_ = all_copysets(nodes, shards_of(policy_layout(nodes.size())), background_.nodes.sizes(),
+                       background_.nodes.racks());
+  return ring_;
 }
 
-// The node that should take strip `i`: of those that may, the one that lacks most. Nothing if the strip
-// stays.
-static std::optional<NodeId> taker_of(const std::vector<NodeId>& holders, std::size_t i,
-                                      const BalancePlan& part, const cluster::Racks& racks) {
-  const auto give = part.give.find(holders[i]);
-  if (give == part.give.end() || give->second == 0) return std::nullopt;
-  std::optional<NodeId> to;
-  for (const auto& [node, left] : part.take) {
-    const bool holds =
-        std::ranges::find(holders, node) != holders.end() &&
-        !CFS_MUTANT(data_balance_doubles_up, "data: balancing gives a node two shards of a segment");
-    if (!holds && left > (to ? part.take.at(*to) : 0) && !crowds_a_rack(holders, i, node, racks)) to = node;
+// The arguments belong to the awaiting choose().
+Task<void> Balancer::choose_in(const SegmentQueues& queues, const PlacementGroups& groups,
+                               const MoveTargets& targets, BalancePlan& part, std::vector<Move>& out) {
+  const Hlc settled_before = hlc_before(background_.wall(), kSettled);
+  std::set<SegmentId> chosen;
+  for (const Move& move : out) chosen.insert(move.record.id);
+  for (const auto& [group, sums] : groups) {
+    QueueWalk walk(queues, queue_prefix(group));
+    while (group.needed && out.size() < kMovesMost && targets.can_move(group.holders, part) &&
+           co_await walk.next()) {
+      std::erase_if(walk.segments, [&](const SegmentRecord& record) {
+        return record.state != SegmentState::sealed || record.live_bytes <= 0 ||
+               record.changed >= settled_before || chosen.contains(record.id);
+      });
+      choose_from(walk.segments, targets, part, out);
+    }
   }
-  return to;
-}
-
-bool Balancer::can_move(const std::vector<NodeId>& holders, const BalancePlan& part) const {
-  const cluster::Racks racks = background_.nodes.racks();
-  for (std::size_t i = 0; i < holders.size(); ++i)
-    if (taker_of(holders, i, part, racks)) return true;
-  return false;
 }
 
 // What is left to give or take may be less than a shard. Then the shard moves with that probability:
 // otherwise a little to move in each of many metadata shards would never move.
-void Balancer::choose_from(const std::vector<SegmentRecord>& records, BalancePlan& part,
-                           std::vector<Move>& out) {
-  const cluster::Racks racks = background_.nodes.racks();
+void Balancer::choose_from(const std::vector<SegmentRecord>& records, const MoveTargets& targets,
+                           BalancePlan& part, std::vector<Move>& out) {
   for (const SegmentRecord& record : records) {
     const u64 bytes = shard_bytes(record);
     for (std::size_t i = 0; i < record.nodes.size() && out.size() < kMovesMost; ++i) {
-      const std::optional<NodeId> to = taker_of(record.nodes, i, part, racks);
+      const std::optional<NodeId> to = targets.choose(record.nodes, i, part);
       if (!to) continue;
       u64 &give = part.give.at(record.nodes[i]), &take = part.take.at(*to);
       const u64 allowed = std::min(give, take);

@@ -3,8 +3,9 @@
 
 #include <map>
 
+#include "data/detail/background/queues.h"
 #include "data/detail/repair/rebuilder.h"
-#include "data/detail/space/balance_plan.h"
+#include "data/detail/space/move_targets.h"
 
 namespace claudefs::data {
 
@@ -34,8 +35,11 @@ class Balancer {
   };
   BalancePlan plan() const;
   runtime::Task<std::vector<Move>> choose(ShardId shard);
-  bool can_move(const std::vector<NodeId>& holders, const BalancePlan& part) const;
-  void choose_from(const std::vector<SegmentRecord>& records, BalancePlan& part, std::vector<Move>& out);
+  const Copysets& ring_copysets();
+  runtime::Task<void> choose_in(const SegmentQueues& queues, const PlacementGroups& groups,
+                                const MoveTargets& targets, BalancePlan& part, std::vector<Move>& out);
+  void choose_from(const std::vector<SegmentRecord>& records, const MoveTargets& targets, BalancePlan& part,
+                   std::vector<Move>& out);
   runtime::Task<bool> perform(ShardId shard, Move move);
 
   Background& background_;
@@ -43,6 +47,8 @@ class Balancer {
   const double tolerance_;
   runtime::Semaphore permits_;  // over all shards of this node
   std::map<ShardId, LedShard> led_;
+  Copysets ring_;
+  runtime::Instant ring_valid_until_{};
   u64 moved_ = 0;
 };
 
