@@ -68,7 +68,8 @@ Result<cluster::ClusterSpec> find_spec(ServerFlags& options) {
   const std::string own = directory + "/cluster.toml";
   const std::string address = options.listen.empty() ? kAloneAddress : options.listen;
   TRY(cluster::check_address(address));
-  TRY_ASSIGN(const cluster::ClusterSpec spec, make_cluster("claudefs", {{NodeId{1}, address}}, 16));
+  TRY_ASSIGN(const cluster::ClusterSpec spec,
+             make_cluster("claudefs", {{NodeId{1}, address}}, kDefaultShards));
   TRY(write_file(own, cluster::format_spec(spec), 0600));
   log::info("server", "made a cluster of one node", {log::kv("cluster_file", own)});
   return spec;

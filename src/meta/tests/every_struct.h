@@ -8,6 +8,7 @@
 #include "meta/audit.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
+#include "meta/detail/change_log.h"
 #include "meta/detail/lock_table.h"
 #include "meta/detail/records.h"
 #include "meta/detail/suspension.h"
@@ -29,6 +30,7 @@
 #include "meta/replay.h"
 #include "meta/restore.h"
 #include "meta/service/trash_eviction.h"
+#include "meta/session_routes.h"
 #include "meta/shard_machine.h"
 #include "meta/steps.h"
 #include "meta/tier.h"
@@ -41,7 +43,7 @@
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
   X(QuotaLimitRecord) X(ReserveRecord) X(LimitedRecord) X(UnchargedRecord) X(ChargingRecord) \
-  X(SuspensionRecord) X(LastLockRecord) X(RecoveryDirectoryRecord) \
+  X(SuspensionRecord) X(ChangeLogHead) X(LastLockRecord) X(RecoveryDirectoryRecord) \
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
@@ -63,5 +65,6 @@
   X(SetTierPolicy) X(ReadTierPolicies) X(TellTierPolicy) X(SetRedundancy) X(ReadRedundancy) X(TellRedundancy) X(WantChunks) X(ListQuota) X(RecountQuota) X(SetQuota) \
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
+  X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
   X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)
 // clang-format on

@@ -237,6 +237,15 @@ TEST_F(RemoteChangeTest, OnlyACheckAgainstTheCurrentOwnerCounts) {
   }
 }
 
+TEST_F(RemoteChangeTest, AnOwnerFromBeforeAHandoverIsNotTrusted) {
+  uid_ = 1000;
+  const u64 node = create("x").node;
+  post(FUSE_FORGET, node, bytes_of(fuse_forget_in{.nlookup = 1}));  // a new process knows no owners either
+  world_.run_for(1ms);
+  chown_remotely(node, 0);
+  EXPECT_EQ(set_mode(node, 04755), ESTALE);
+}
+
 TEST(FuseNegotiation, AsksForSyncfsAndIdmapOnlyWhereOffered) {
   fuse_init_in in{.major = 7, .minor = 47, .flags = detail::kInitExtended, .flags2 = ~u32{0}};
   const auto flags = [&](const SessionOptions& options) {
