@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <map>
+#include <algorithm>
 #include <optional>
 #include <set>
 
@@ -14,6 +14,7 @@
 #include "runtime/sync.h"
 #include "store/detail/fixed.h"
 #include "store/detail/shard_place.h"
+#include "store/detail/strip_index.h"
 
 namespace claudefs::store {
 namespace {
@@ -82,7 +83,8 @@ class PlacedShards final : public ShardStore {
       : place_(std::move(place)), bytes_max_(bytes_max), in_use_(std::make_shared<InUse>(env.executor())) {}
 
   Task<Result<void>> start() {
-    const std::vector<ShardInfo> found = co_await place_->open();
+    std::vector<ShardInfo> found = co_await place_->open();
+    std::ranges::sort(found, {}, &ShardInfo::key);
     bytes_max_ = std::min(bytes_max_, place_->bytes_most());
     for (const ShardInfo& info : found) note(info);
     co_return Result<void>();
@@ -148,9 +150,9 @@ class PlacedShards final : public ShardStore {
   Task<Result<void>> verify(ShardKey key) override {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
-    const auto at = index_.find(key);
-    if (at == index_.end()) co_return fail(Errc::not_found, name_of(key) + " is not here");
-    const ShardInfo info{key, at->second};
+    const std::optional<u32> length = index_.find(key);
+    if (!length) co_return fail(Errc::not_found, name_of(key) + " is not here");
+    const ShardInfo info{key, *length};
     const Result<void> checked = co_await verify_all(info).result();
     // If the shard is being removed right now, wait for the end: the caller then asks whether it is still
     // held.
@@ -162,9 +164,9 @@ class PlacedShards final : public ShardStore {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
     while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
-    const auto at = index_.find(key);
-    if (at == index_.end()) co_return Result<void>();
-    const ShardInfo info{key, at->second};
+    const std::optional<u32> length = index_.find(key);
+    if (!length) co_return Result<void>();
+    const ShardInfo info{key, *length};
     const Writing writing(in_use_, key, 0);
     const auto removed = co_await place_->remove(info).result();
     if (!removed && removed.error().code != Errc::not_found) co_return fail(removed.error());
@@ -173,13 +175,9 @@ class PlacedShards final : public ShardStore {
   }
 
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
-    std::vector<ShardInfo> out;
-    for (auto at = after ? index_.upper_bound(*after) : index_.begin();
-         at != index_.end() && out.size() < count; ++at)
-      out.push_back({at->first, at->second});
-    return out;
+    return index_.list(after, count);
   }
-  bool contains(ShardKey key) const override { return index_.contains(key); }
+  bool contains(ShardKey key) const override { return index_.find(key).has_value(); }
   u64 used_bytes() const override { return used_; }
   u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
   void limit_to_free(u64 bytes) override { bytes_there_ = used_ + bytes; }
@@ -194,7 +192,7 @@ class PlacedShards final : public ShardStore {
  private:
   // Errors: corrupt and io_error mean that the existing shard cannot be trusted.
   Task<Result<bool>> holds_same(ShardInfo info, std::vector<Buffer> data) {
-    if (index_.at(info.key) != info.length) co_return false;
+    if (index_.find(info.key) != info.length) co_return false;
     const Buffer present = co_await read(info.key, 0, info.length);
     std::size_t at = 0;
     for (const Buffer& piece : data) {
@@ -206,9 +204,9 @@ class PlacedShards final : public ShardStore {
 
   Task<Result<std::shared_ptr<OpenShard>>> open_shard(ShardKey key) {
     if (const auto* known = open_->find(key)) co_return *known;
-    const auto at = index_.find(key);
-    if (at == index_.end()) co_return fail(Errc::not_found, name_of(key) + " is not here");
-    const ShardInfo info{key, at->second};
+    const std::optional<u32> length = index_.find(key);
+    if (!length) co_return fail(Errc::not_found, name_of(key) + " is not here");
+    const ShardInfo info{key, *length};
     const u64 before = forgotten_;
     auto shard = std::make_shared<OpenShard>();
     shard->image = co_await place_->find(info);
@@ -236,15 +234,15 @@ class PlacedShards final : public ShardStore {
 
   void note(const ShardInfo& info) {
     forget(info.key);
-    index_[info.key] = info.length;
+    index_.insert(info);
     used_ += place_->bytes_of(info.length);
   }
   void forget(const ShardKey& key) {
     open_->erase(key);
-    const auto at = index_.find(key);
-    if (at == index_.end()) return;
-    used_ -= place_->bytes_of(at->second);
-    index_.erase(at);
+    const std::optional<u32> length = index_.find(key);
+    if (!length) return;
+    used_ -= place_->bytes_of(*length);
+    index_.erase(key);
     ++forgotten_;
   }
 
@@ -252,7 +250,7 @@ class PlacedShards final : public ShardStore {
   u64 bytes_max_;              // how much the store may use
   u64 bytes_there_ = ~u64{0};  // how much it could use, by the last look at the disk
   std::shared_ptr<InUse> in_use_;
-  std::map<ShardKey, u32> index_;  // lengths
+  StripIndex index_;
   u64 used_ = 0;
   std::optional<Lru<ShardKey, std::shared_ptr<OpenShard>>> open_{kOpenMost};  // none after stop()
   u64 forgotten_ = 0;  // how many shards were forgotten so far
