@@ -185,6 +185,8 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   const runtime::Instant began = parts_.env.now();
   MetadataCopy copy = co_await gather(objects, known.begun, std::move(before));
   gathering_ = parts_.env.now() - began;
+  // A single node that loses its log must not fall behind the backup, or later increments would not fit it.
+  (void)co_await parts_.service.checkpoint().result();
   co_await wait_for_content(copy);
   co_await guard_->confirm_owner();
   co_await objects.put(description_of(known.begun), one_piece(wire::encode(copy)));
@@ -195,7 +197,7 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   }
   known.kept.push_back(copy.about);
   const runtime::Duration stay = keep(parts_.service.machine(ShardId{0})->reader());
-  for (const KeptCopy& old : take_surplus(known.kept, copy.about.at, stay)) known.going.push_back(old);
+  expire_backups(known, copy.about.at, stay);
   co_await objects.put(backup_list(generation_of(known.begun)), one_piece(wire::encode(known)));
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");
   guard_->note_backup(copy);

@@ -22,6 +22,11 @@ Result<raft::LogEnd> applied_end(const store::Kv& kv, ShardId shard) {
   return raft::LogEnd{record.term, record.index};
 }
 
+Result<Hlc> last_change(const store::Kv& kv, ShardId shard) {
+  TRY_ASSIGN(const HlcRecord record, load_offline<HlcRecord>(kv, shard_prefix(shard) + hlc_key()));
+  return record.hlc;
+}
+
 Result<void> skip_lost_ids(store::Kv& kv, ShardId shard) {
   // Far more than a shard assigns between two checkpoints, and a small part of each counter's range.
   constexpr std::pair<std::string_view, u64> kSkipped[] = {
@@ -32,6 +37,7 @@ Result<void> skip_lost_ids(store::Kv& kv, ShardId shard) {
     TRY_ASSIGN(const NumberRecord last, load_offline<NumberRecord>(kv, key));
     batch.put(key, wire::encode_text(NumberRecord{last.value + skipped}));
   }
+  TRY(ChangeLog(kv, shard).invalidate());  // the last backup may have the lost changes
   return kv.write(batch);
 }
 

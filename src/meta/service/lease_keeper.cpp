@@ -8,6 +8,7 @@
 #include "meta/history/commands.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
+#include "meta/session_routes.h"
 
 namespace claudefs::meta {
 namespace {
@@ -257,8 +258,8 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
 bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
-         kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == FlushClients::kKind ||
-         kind == ResumeClients::kKind;
+         kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
+         kind == FlushClients::kKind || kind == ResumeClients::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -268,6 +269,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return attach(std::move(request));
     case FenceSession::kKind:
       return detach(std::move(request));
+    case DetachSession::kKind:
+      return detach_idle(std::move(request));
     case ResumeSession::kKind:
       return resume(std::move(request));
     case AcquireLease::kKind:
