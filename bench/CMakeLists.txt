@@ -29,4 +29,4 @@ target_link_libraries(bench_floor PRIVATE PkgConfig::uring fmt::fmt)
 
 # Fills metadata stores for bench/scale.
 add_executable(scale_fill scale_fill.cpp)
-target_link_libraries(scale_fill PRIVATE cfs_data)
+target_link_libraries(scale_fill PRIVATE cfs_node cfs_bootstrap)

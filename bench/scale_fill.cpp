@@ -1,15 +1,17 @@
 // For bench/scale: adds synthetic segments to the metadata store of a stopped node that replicates all
 // shards. They are evicted ones, which need no strips on the disks. Never use it on a cluster that matters.
 //
-// usage: scale_fill METADATA_DIRECTORY SHARDS FIRST COUNT
+// usage: scale_fill CLUSTER_FILE DATA_DIRECTORY SHARDS FIRST COUNT
 #include <cstdio>
 #include <cstdlib>
 
 #include <fmt/format.h>
 
+#include "bootstrap/cluster_file.h"
 #include "data/detail/index/records.h"
 #include "data/detail/tier/records.h"
 #include "meta/detail/overlay.h"
+#include "node/node_keys.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::data {
@@ -58,9 +60,18 @@ void add_segment(Filler& shard, u64 number) {
   put_segment(shard, record);
 }
 
-runtime::Task<Result<void>> fill(runtime::Env* env, std::string directory, u16 shards, u64 first, u64 count) {
+runtime::Task<Result<void>> fill(runtime::Env* env, std::string cluster_file, std::string data, u16 shards,
+                                 u64 first, u64 count) {
   constexpr u64 kBatch = 1024;
-  const std::unique_ptr<store::Kv> kv = co_await store::open_rocks(*env, directory);
+  const cluster::ClusterSpec spec =
+      co_await bootstrap::load_cluster_file(cluster_file, [] { return "check the path"; });
+  store::DeviceDirectories directories;
+  directories.data = data;
+  const node::KeyOptions options;
+  node::NodeKeys keys(*env, directories, spec.secret, options);
+  co_await keys.unlock();
+  const std::unique_ptr<store::Kv> kv =
+      co_await store::open_rocks(*env, directories.metadata(), {}, options.cipher);
   for (u16 shard = 0; shard < shards; ++shard) {
     meta::StoredState stored(*kv, ShardId{shard}, shards);
     const u64 end = (first + count) / shards;
@@ -83,17 +94,17 @@ runtime::Task<void> keep_outcome(runtime::Task<Result<void>> work, Result<void>*
 
 int main(int argc, char** argv) {
   using namespace claudefs;
-  if (argc != 5) {
+  if (argc != 6) {
     fmt::print(stderr, "usage: scale_fill METADATA_DIRECTORY SHARDS FIRST COUNT\n");
     return 2;
   }
   const auto reactor = runtime::Reactor::create();
   Result<void> done = reactor ? Result<void>() : fail(reactor.error());
   if (done)
-    (*reactor)->run(
-        data::keep_outcome(data::fill(&(*reactor)->env(), argv[1], static_cast<u16>(std::stoul(argv[2])),
-                                      std::stoull(argv[3]), std::stoull(argv[4])),
-                           &done));
+    (*reactor)->run(data::keep_outcome(
+        data::fill(&(*reactor)->env(), argv[1], argv[2], static_cast<u16>(std::stoul(argv[3])),
+                   std::stoull(argv[4]), std::stoull(argv[5])),
+        &done));
   if (!done) fmt::print(stderr, "scale_fill: {}\n", done.error().to_string());
   return done ? 0 : 1;
 }

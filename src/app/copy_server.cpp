@@ -29,10 +29,6 @@ class ReadOnlyStore final : public objects::ObjectStore {
   objects::ObjectStore& store_;
 };
 
-Task<Result<std::unique_ptr<store::Kv>>> open_kv(runtime::Env& env, std::string directory) {
-  co_return store::open_rocks(env, directory);
-}
-
 }  // namespace
 
 CopyServer::CopyServer(Parts parts) : parts_(std::move(parts)) {}
@@ -42,7 +38,7 @@ Task<Result<void>> CopyServer::start_node() {
   options.spec = parts_.spec;
   options.self = NodeId{1};
   options.directories.data = parts_.directory;
-  options.open_kv = open_kv;
+  node::use_encrypted_rocks(options);
   options.listen_for_others = {};  // nobody knows its address
   options.object_store = [store = store_] { return store; };
   options.copies.every = 0s;

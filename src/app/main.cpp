@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "app/cli.h"
+#include "app/commands/keys.h"
 #include "app/commands/management.h"
 #include "app/commands/s3.h"
 #include "app/commands/sync.h"
@@ -68,6 +69,7 @@ int main(int argc, char** argv) {
   add_node(cli);
   add_client(cli);
   add_enroll(cli);
+  add_keys(cli);
   add_fsck(cli);
   add_repair(cli);
   add_scrub(cli);

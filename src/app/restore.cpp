@@ -128,9 +128,7 @@ Task<Result<void>> restore_from_store(runtime::Env& env, RestoreFlags flags, Sto
 Task<Result<void>> restore_in_process(runtime::Env& env, RestoreFlags flags, StoreAccess access,
                                       node::Options options) {
   options.listen_for_others = {};
-  options.open_kv = [](runtime::Env& on, std::string directory) -> Task<Result<std::unique_ptr<store::Kv>>> {
-    co_return store::open_rocks(on, directory);
-  };
+  node::use_encrypted_rocks(options);
   node::Node node(env, options);
   Result<void> done = co_await node.start().result();
   if (done)

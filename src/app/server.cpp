@@ -9,6 +9,7 @@
 #include "admin/describe.h"
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
+#include "app/ask.h"
 #include "app/enrolment.h"
 #include "app/process.h"
 #include "app/reload.h"
@@ -27,15 +28,12 @@ namespace {
 
 // `size_limit` 0: the node may use the whole disk.
 runtime::Task<Result<std::unique_ptr<store::Kv>>> make_rocks(runtime::Env& env, std::string directory,
-                                                             u64 size_limit, u64 cache_bytes) {
+                                                             u64 size_limit, u64 cache_bytes,
+                                                             store::CipherPtr cipher) {
   Hardware hardware = probe_hardware();
   hardware.metadata_disk = (co_await env.disk().space(std::filesystem::path(directory).parent_path())).total;
   if (size_limit != 0) hardware.metadata_disk = std::min(hardware.metadata_disk, size_limit);
-  co_return store::open_rocks(env, directory, rocks_budget(hardware, cache_bytes));
-}
-
-runtime::Task<Result<std::unique_ptr<store::Kv>>> read_rocks(runtime::Env& env, std::string directory) {
-  co_return store::open_rocks_read_only(env, directory);
+  co_return store::open_rocks(env, directory, rocks_budget(hardware, cache_bytes), std::move(cipher));
 }
 
 admin::NodeDescription describe_state(node::Node& node) {
@@ -62,11 +60,20 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   out.scrub_every = scrub_every(options);
   out.reduce_after = reduce_after(options);
   out.repair_rate = options.repair_rate;
+  node::use_encrypted_rocks(out);
   out.open_kv = [size = options.directories.has_fast() ? options.fast_bytes : options.size_bytes,
-                 cache = options.cache_bytes](runtime::Env& env, std::string directory) {
-    return make_rocks(env, std::move(directory), size, cache);
+                 cache = options.cache_bytes,
+                 cipher = out.keys.cipher](runtime::Env& env, std::string directory) {
+    return make_rocks(env, std::move(directory), size, cache, cipher);
   };
-  out.open_kv_read_only = read_rocks;
+  out.keys.initial = options.key.preferred();
+  // What counts is the configuration with which the node would restart.
+  out.keys.read = [key = options.key,
+                   again = options.read_again](node::KeySource source) -> Result<std::vector<std::string>> {
+    if (!again) return key.read(source);
+    TRY_ASSIGN(const ServerOptions now, again());
+    return now.key.read(source);
+  };
   out.open_http = runtime::Http::create;
   // Every heartbeat asks, and a new figure takes four system calls.
   out.resident_bytes = [bytes = u64{0}, valid_until = 0.0]() mutable {
@@ -160,13 +167,14 @@ runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& optio
 
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
                                 const admin::ActivityTable& activity, const admin::IoMonitor& io,
-                                std::optional<MetricsPage>& metrics) {
-  runtime::Event stopping(reactor.env().executor());
+                                std::optional<MetricsPage>& metrics, runtime::Event& stopping) {
   reactor.on_signal([&stopping](int signal) {
     log::info("server", "stopping", {log::kv("signal", signal)});
     stopping.set();
   });
-  co_await node.start();
+  const Result<void> started = co_await node.start().result();
+  if (!started)
+    co_return started.error().code == Errc::cancelled&& stopping.is_set() ? Result<void>() : started;
   metrics.emplace(metrics_parts(node, options, activity, io));
   co_await metrics->apply(options.metrics);
   runtime::Scope background(reactor.env().executor());
@@ -205,9 +213,11 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
     activity.register_methods(methods);
     io.register_methods(methods);
   };
+  runtime::Event stopping(reactor.env().executor());
+  settings.keys.is_stopping = [&stopping] { return stopping.is_set(); };
   node::Node node(io.env(), std::move(settings));
   std::optional<MetricsPage> metrics;
-  Result<void> outcome = co_await run(reactor, options, node, activity, io, metrics).result();
+  Result<void> outcome = co_await run(reactor, options, node, activity, io, metrics, stopping).result();
   if (metrics) co_await metrics->stop();
   co_await node.stop();
   co_return outcome;
@@ -216,7 +226,14 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
 runtime::Task<Result<void>> accept_data_loss(runtime::Reactor& reactor, ServerOptions options) {
   const store::Owner owner{options.spec.id, options.node};
   co_await store::look_for_superblock(reactor.env(), options.directories.home(), owner);
-  const node::Options settings = node_options(options, reactor.on_io_uring());
+  node::Options settings = node_options(options, reactor.on_io_uring());
+  settings.keys.read = [key = options.key](node::KeySource source) -> Result<std::vector<std::string>> {
+    if (source != node::KeySource::passphrase) return key.read(source);
+    TRY_ASSIGN(const std::string passphrase, find_passphrase("", "Passphrase of the node"));
+    if (passphrase.empty())
+      return fail(Errc::locked, "give its passphrase in CLAUDEFS_PASSPHRASE, or at a terminal");
+    return std::vector{passphrase};
+  };
   const std::string report = co_await node::accept_data_loss(reactor.env(), settings);
   fmt::print(
       "The loss is accepted, and recorded in {}.\nStart the server without --accept-data-loss, remount all "

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "app/metrics_page.h"
+#include "app/operator_key.h"
 #include "app/options_again.h"
 #include "cluster/spec.h"
 #include "runtime/reactor.h"
@@ -17,6 +18,7 @@ struct ServerOptions {
   std::string cluster_file;  // from which `spec` was read; empty if it is in the data directory
   NodeId node{};
   store::DeviceDirectories directories;
+  OperatorKey key;
   std::string listen;        // "": the node's address in the cluster file
   MetricsOptions metrics;    // address "": the node's own port plus 1000
   u64 size_bytes = 0;        // limit for the data directory; 0: the size of its disk

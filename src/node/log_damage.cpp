@@ -79,7 +79,7 @@ Task<Result<LogDamage>> find_log_damage(runtime::Env& env, const Options& option
   const std::shared_ptr<cluster::NodeList> nodes = co_await cluster::NodeList::open(*kv, options.spec);
   if (nodes->map().founders().size() != 1) co_return out;
   const raft::AppliedEnds applied = co_await applied_ends(*kv, options.spec.shards);
-  out.raft = co_await raft::inspect_log(env, directories.raft(), applied);
+  out.raft = co_await raft::inspect_log(env, directories.raft(), applied, options.keys.cipher);
   out.alone = has_one_member(nodes->map()) && !out.raft.has_peers;
   if (!out.alone) {
     const std::string accepted = co_await read_accepted(env, directories.raft());
@@ -152,11 +152,14 @@ Task<Result<void>> check_logs(runtime::Env& env, const Options& options) {
 }
 
 Task<Result<std::string>> accept_data_loss(runtime::Env& env, const Options& options) {
+  NodeKeys keys(env, options.directories, options.spec.secret, options.keys);
+  co_await keys.unlock();
   const LogDamage damage = co_await find_log_damage(env, options);
   if (!damage.any())
     co_return fail(Errc::not_configured,
                    "there is no loss to accept: this node's logs are intact, or other nodes can repair them. "
                    "Start the server without --accept-data-loss");
+  co_await keys.repair();
   // The report comes first, so that the alert is raised even if this is interrupted.
   const std::string report = fmt::format("{}/{}", loss_reports(options), env.wall_now().ns);
   co_await env.disk().make_directory(report);

@@ -13,6 +13,8 @@
 #include "node/log_damage.h"
 #include "node/node_keeper.h"
 #include "node/shard_spreader.h"
+#include "raft/encrypted_log.h"
+#include "store/inspect.h"
 #include "store/journal.h"
 #include "store/shard_store.h"
 
@@ -33,7 +35,26 @@ runtime::Task<Result<net::TypedReply<net::ListConnections::Reply>>> list_connect
   co_return net::TypedReply<net::ListConnections::Reply>{{net::connections_of(*server)}, {}};
 }
 
+runtime::Task<Result<std::unique_ptr<store::Kv>>> read_default_rocks(runtime::Env& env, std::string directory,
+                                                                     store::CipherPtr cipher) {
+  co_return store::open_rocks_read_only(env, directory, std::move(cipher));
+}
+runtime::Task<Result<std::unique_ptr<store::Kv>>> open_default_rocks(runtime::Env& env, std::string directory,
+                                                                     store::CipherPtr cipher) {
+  co_return store::open_rocks(env, directory, {}, std::move(cipher));
+}
+
 }  // namespace
+
+void use_encrypted_rocks(Options& options) {
+  options.keys.initial = KeySource::cluster_file;
+  options.open_kv = [cipher = options.keys.cipher](runtime::Env& env, std::string directory) {
+    return open_default_rocks(env, std::move(directory), cipher);
+  };
+  options.open_kv_read_only = [cipher = options.keys.cipher](runtime::Env& env, std::string directory) {
+    return read_default_rocks(env, std::move(directory), cipher);
+  };
+}
 
 void register_operations(meta::OperationTable& table) {
   meta::register_namespace(table);
@@ -153,10 +174,12 @@ runtime::Task<Result<void>> Node::start() {
 runtime::Task<Result<void>> Node::open_stores() {
   const store::DeviceDirectories& directories = options_.directories;
   devices_ = co_await store::open_devices(env_, directories, owner());
+  co_await keys_.unlock(identity());
   co_await check_logs(env_, options_);
   *format_ = devices_.format();
   data_disks_ = std::make_unique<DataDisks>(env_, devices_.disks, !directories.has_fast());
   co_await size_devices();
+  co_await keys_.prepare(*client_);
   kv_ = co_await options_.open_kv(env_, directories.metadata());
   nodes_ = co_await cluster::NodeList::open(*kv_, options_.spec);
   *known_nodes_ = nodes_;
@@ -208,7 +231,7 @@ runtime::Task<Result<void>> Node::start_services() {
   raft_options.groups = spec.shards;
   raft_options.adopt = [this](ShardId shard) { return service_->add_shard(shard, {}); };
   std::function<std::string(NodeId)> addresses = [this](NodeId id) { return address_of(id); };
-  raft_ = co_await raft::Host::open(env_, *client_, methods_, raft_options, addresses);
+  raft_ = co_await raft::open_host(env_, *client_, methods_, raft_options, addresses, options_.keys.cipher);
 
   std::vector<std::string> seeds;
   for (const cluster::NodeEntry& peer : nodes_->map().nodes) seeds.push_back(peer.address);
@@ -267,6 +290,7 @@ runtime::Task<Result<void>> Node::start_services() {
   enroller_ = std::make_unique<Enroller>(
       Enroller::Parts{env_, *service_, options_.spec, [this] { return nodes_->map(); }});
   enroller_->answer(methods_);
+  keys_.serve(methods_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
   co_return Result<void>();
 }
@@ -292,6 +316,7 @@ runtime::Task<Result<void>> Node::start_serving() {
   object_store_->start();
   background_.emplace(env_.executor());
   background_->spawn(alert_of_data_loss(*this));
+  background_->spawn(keys_.run(*kv_));
   background_->spawn(checkpoint_new_log_files(*this, nodes_));
   background_->spawn(follow_client_rights(*this, *nodes_, *kv_, *server_));
   co_return Result<void>();

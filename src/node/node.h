@@ -13,6 +13,7 @@
 #include "node/data_disks.h"
 #include "node/enroller.h"
 #include "node/founding.h"
+#include "node/key_service.h"
 #include "node/level_keeper.h"
 #include "node/metadata_copier.h"
 #include "node/object_store_keeper.h"
@@ -48,6 +49,7 @@ struct Options {
                                                                                  std::string directory)>;
   OpenKv open_kv;
   OpenKv open_kv_read_only;  // changes no file; empty: `open_kv` changes none either
+  KeyOptions keys;           // `open_kv` should use their cipher
   // How this node reaches an object store. Empty: it uses none, as in the simulator.
   OpenHttp open_http;
   // Replaces the object store that the cluster's settings name. For tests.
@@ -58,6 +60,9 @@ struct Options {
   // Registers further methods besides the node's own; may be empty.
   std::function<void(Node&, net::MethodTable&)> register_methods;
 };
+
+// Chooses RocksDB with default sizes, under keys that the cluster file wraps.
+void use_encrypted_rocks(Options& options);
 
 // Adds the operations of all modules.
 void register_operations(meta::OperationTable& table);
@@ -93,6 +98,7 @@ class Node {
   meta::OperationTable& operations() { return table_; }
   meta::ShardService& service() { return *service_; }
   const cluster::Membership& membership() const { return *membership_; }
+  KeyService& keys() { return keys_; }
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
   data::NodeService& data() { return *data_; }
@@ -140,6 +146,7 @@ class Node {
   const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();  // shared with connections
   // Shared with connections, which refuse nodes that do not read it.
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
+  KeyService keys_{*this};
   std::unique_ptr<store::Kv> kv_;
   std::shared_ptr<cluster::NodeList> nodes_;
   // The same, once it is open, for connections: they exist before and after it.

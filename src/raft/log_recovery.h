@@ -9,6 +9,7 @@
 #include "raft/state_machine.h"
 #include "raft/types.h"
 #include "runtime/env.h"
+#include "store/encryption.h"
 
 namespace claudefs::raft {
 
@@ -27,7 +28,7 @@ struct LogInspection {
 };
 // Changes nothing. Errors: wrong_version, corrupt (another kind of log), those of the disk.
 runtime::Task<Result<LogInspection>> inspect_log(runtime::Env& env, std::string directory,
-                                                 AppliedEnds applied);
+                                                 AppliedEnds applied, store::CipherPtr cipher = {});
 
 // Writes a log into an empty directory. Each group begins at `applied`, with `self` as its only member.
 runtime::Task<Result<void>> create_log(runtime::Env& env, std::string directory, NodeId self,

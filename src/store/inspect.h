@@ -1,6 +1,7 @@
 // Read-only access to a node's stores, for checks that must leave damaged files as they are.
 #pragma once
 
+#include "store/encryption.h"
 #include "store/kv.h"
 #include "store/log.h"
 
@@ -15,7 +16,8 @@ runtime::Task<Result<void>> inspect_log(runtime::Env& env, std::string directory
 runtime::Task<Result<std::vector<std::string>>> inspect_journal(runtime::Env& env, std::string directory);
 
 // A store that does not exist counts as empty. Errors: those of open_rocks().
-Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory);
+Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory,
+                                                 CipherPtr cipher = {});
 
 // Rows that this process has looked up in RocksDB stores, or stepped over there.
 u64 rocks_rows_read();

@@ -11,6 +11,7 @@
 #include "store/detail/log_group.h"
 #include "store/detail/log_replay.h"
 #include "store/detail/log_verify.h"
+#include "store/encryption.h"
 
 namespace claudefs::store {
 namespace {
@@ -109,6 +110,13 @@ class GroupLog final : public Log {
     return verify_log_file(files_, file, options_.record_bytes_max);
   }
   u64 disk_bytes() const override { return files_.disk_bytes(); }
+
+  Result<u32> suspend_reuse() {
+    files_.suspend_reuse();
+    if (!queue_.empty()) return fail(Errc::busy, "records are queued");
+    return end_.next_file + (rolls() ? 1 : 0);  // that roll may have taken a spare already
+  }
+  Task<Result<void>> resume_reuse() { return files_.resume_reuse(); }
 
   Task<void> stop() override {
     stopping_ = true;
@@ -267,5 +275,8 @@ Task<Result<std::unique_ptr<Log>>> Log::open(runtime::Env& env, std::string dire
   co_await log->start(std::move(replay));
   co_return std::unique_ptr<Log>(std::move(log));
 }
+
+Result<u32> suspend_file_reuse(Log& log) { return dynamic_cast<GroupLog&>(log).suspend_reuse(); }
+Task<Result<void>> resume_file_reuse(Log& log) { return dynamic_cast<GroupLog&>(log).resume_reuse(); }
 
 }  // namespace claudefs::store

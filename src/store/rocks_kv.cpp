@@ -16,6 +16,7 @@
 #include "store/detail/empty_ranges.h"
 #include "store/detail/kv_cache.h"
 #include "store/detail/recent_rows.h"
+#include "store/detail/rocks_files.h"
 #include "store/inspect.h"
 #include "store/kv.h"
 #include "store/memory_kv.h"
@@ -104,9 +105,9 @@ rocksdb::Options options_for(const RocksOptions& wanted) {
 }
 
 // Compares a table's bytes with the checksum that was stored when it was written.
-rocksdb::Status verify_whole(const std::string& path, const std::string& known) {
+rocksdb::Status verify_whole(rocksdb::Env& env, const std::string& path, const std::string& known) {
   std::unique_ptr<rocksdb::SequentialFile> file;
-  rocksdb::Status status = rocksdb::Env::Default()->NewSequentialFile(path, &file, rocksdb::EnvOptions());
+  rocksdb::Status status = env.NewSequentialFile(path, &file, rocksdb::EnvOptions());
   const auto sum = rocksdb::GetFileChecksumGenCrc32cFactory()->CreateFileChecksumGenerator({});
   std::string piece(1_MiB, '\0');
   rocksdb::Slice read;
@@ -122,10 +123,29 @@ rocksdb::Status verify_whole(const std::string& path, const std::string& known) 
 }
 
 // For a table without such a checksum. This does not check the parts of its filter.
-rocksdb::Status verify_blocks(const std::string& path) {
-  rocksdb::SstFileReader reader{rocksdb::Options()};
+rocksdb::Status verify_blocks(rocksdb::Env& env, const std::string& path) {
+  rocksdb::Options options;
+  options.env = &env;
+  rocksdb::SstFileReader reader(options);
   const rocksdb::Status status = reader.Open(path);
   return status.ok() ? reader.VerifyChecksum() : status;
+}
+
+// A table of level 0 goes where an ordinary compaction would put it. Others stay in their level.
+rocksdb::Status rewrite_table(rocksdb::DB& db, const std::string& file) {
+  std::vector<rocksdb::LiveFileMetaData> live;
+  db.GetLiveFilesMetaData(&live);
+  const auto table = std::ranges::find(live, file, &rocksdb::LiveFileMetaData::name);
+  if (table == live.end() || table->being_compacted) return {};
+  int level = db.NumberLevels() - 1;
+  for (const rocksdb::LiveFileMetaData& other : live)
+    if (other.level >= std::max(table->level, 1)) level = std::min(level, other.level);
+  rocksdb::CompactionOptions how;
+  how.compression = lz4_or_none();
+  how.output_file_size_limit = db.GetOptions().target_file_size_base;
+  const rocksdb::Status status = db.CompactFiles(how, {file}, level);
+  const bool lost_race = status.IsAborted() || status.IsInvalidArgument();  // to another compaction
+  return lost_race ? rocksdb::Status() : status;
 }
 
 class RocksIterator final : public KvIterator {
@@ -175,10 +195,12 @@ class RocksIterator final : public KvIterator {
   u64& passed_;
 };
 
-class RocksKv final : public Kv {
+class RocksKv final : public Kv, public Rewritable {
  public:
-  RocksKv(runtime::Env& env, std::string directory, std::shared_ptr<rocksdb::DB> db, u64 write_buffer_bytes)
+  RocksKv(runtime::Env& env, std::string directory, std::shared_ptr<rocksdb::DB> db, u64 write_buffer_bytes,
+          CipherPtr cipher)
       : env_(env),
+        cipher_(std::move(cipher)),
         directory_(std::move(directory)),
         db_(std::move(db)),
         memory_most_(kWriteBuffers * write_buffer_bytes + kRecentBytes) {}
@@ -238,8 +260,8 @@ class RocksKv final : public Kv {
   }
   runtime::Task<Result<void>> verify(std::string file) override {
     auto status = std::make_shared<rocksdb::Status>();
-    co_await env_.offload().run([path = directory_ + file, known = checksum_of(file), status] {
-      *status = known.empty() ? verify_blocks(path) : verify_whole(path, known);
+    co_await env_.offload().run([db = db_, path = directory_ + file, known = checksum_of(file), status] {
+      *status = known.empty() ? verify_blocks(*db->GetEnv(), path) : verify_whole(*db->GetEnv(), path, known);
     });
     if (status->ok()) co_return Result<void>();
     const std::vector<KvFile> live = files();
@@ -247,6 +269,35 @@ class RocksKv final : public Kv {
       // A compaction has removed it meanwhile.
       co_return fail(Errc::not_found, directory_ + file + " is gone");
     co_return fail(error_of(*status, directory_ + file));
+  }
+
+  runtime::Task<Result<std::vector<KvFile>>> stale_files() override {
+    auto status = std::make_shared<rocksdb::Status>();
+    auto found = std::make_shared<std::vector<KvFile>>();
+    co_await env_.offload().run([directory = directory_, version = cipher_ ? cipher_->version() : 0, found,
+                                 status] { *status = detail::find_stale_files(directory, version, *found); });
+    if (!status->ok()) co_return fail(error_of(*status, directory_));
+    co_return std::move(*found);
+  }
+  runtime::Task<Result<void>> rewrite(std::string file) override {
+    if (!file.ends_with(".sst")) {
+      // The manifest is replaced when it next changes. No row has the empty key.
+      KvBatch nothing;
+      nothing.remove("");
+      co_await write(nothing);
+      co_return co_await flush().result();
+    }
+    // At most level 0 and the level below it are written again.
+    const u64 needed =
+        room_to_flush() + std::min(disk_bytes(), 2 * db_->GetOptions().max_bytes_for_level_base);
+    const runtime::DiskSpace space = co_await env_.disk().space(directory_);
+    if (space.free < needed)
+      co_return fail(Errc::no_space,
+                     fmt::format("{} needs {} MiB of free space", directory_, needed / 1_MiB));
+    auto status = std::make_shared<rocksdb::Status>();
+    co_await env_.offload().run([db = db_, file, status] { *status = rewrite_table(*db, file); });
+    if (!status->ok()) co_return fail(error_of(*status, directory_));
+    co_return Result<void>();
   }
 
   u64 disk_bytes() const override {
@@ -333,6 +384,7 @@ class RocksKv final : public Kv {
   }
 
   runtime::Env& env_;
+  CipherPtr cipher_;
   std::string directory_;
   std::shared_ptr<rocksdb::DB> db_;
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
@@ -341,29 +393,40 @@ class RocksKv final : public Kv {
   mutable detail::EmptyRanges empty_;
   bool is_disk_full_ = false;  // at the last flush
 };
+
+Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& directory,
+                                          RocksOptions wanted, CipherPtr cipher, bool read_only) {
+  const std::shared_ptr<rocksdb::Env> files = rocksdb::NewCompositeEnv(detail::make_rocks_files(cipher));
+  rocksdb::Options options = options_for(wanted);
+  options.env = files.get();
+  options.create_if_missing = !read_only;
+  rocksdb::DB* raw = nullptr;
+  const rocksdb::Status status = read_only ? rocksdb::DB::OpenForReadOnly(options, directory, &raw)
+                                           : rocksdb::DB::Open(options, directory, &raw);
+  if (!status.ok()) return fail(error_of(status, directory));
+  std::shared_ptr<rocksdb::DB> db(raw, [files](rocksdb::DB* open) { delete open; });
+  return std::unique_ptr<Kv>(
+      std::make_unique<RocksKv>(env, directory, std::move(db), wanted.write_buffer_bytes, std::move(cipher)));
+}
 }  // namespace
 
 u64 rocks_rows_read() { return rows_read.load(std::memory_order_relaxed); }
 
 Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory,
                                        RocksOptions options) {
-  rocksdb::DB* raw = nullptr;
-  const rocksdb::Status status = rocksdb::DB::Open(options_for(options), directory, &raw);
-  if (!status.ok()) return fail(error_of(status, directory));
-  return std::unique_ptr<Kv>(std::make_unique<RocksKv>(env, directory, std::shared_ptr<rocksdb::DB>(raw),
-                                                       options.write_buffer_bytes));
+  return open_rocks(env, directory, options, nullptr);
 }
 
-Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory) {
-  rocksdb::Options options = options_for({});
-  options.create_if_missing = false;
-  if (options.env->FileExists(directory + "/CURRENT").IsNotFound())
+Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory, RocksOptions options,
+                                       CipherPtr cipher) {
+  return open_database(env, directory, options, std::move(cipher), false);
+}
+
+Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::string& directory,
+                                                 CipherPtr cipher) {
+  if (rocksdb::Env::Default()->FileExists(directory + "/CURRENT").IsNotFound())
     return std::unique_ptr<Kv>(std::make_unique<MemoryKv>());
-  rocksdb::DB* raw = nullptr;
-  const rocksdb::Status status = rocksdb::DB::OpenForReadOnly(options, directory, &raw);
-  if (!status.ok()) return fail(error_of(status, directory));
-  return std::unique_ptr<Kv>(std::make_unique<RocksKv>(env, directory, std::shared_ptr<rocksdb::DB>(raw),
-                                                       RocksOptions().write_buffer_bytes));
+  return open_database(env, directory, {}, std::move(cipher), true);
 }
 
 }  // namespace claudefs::store

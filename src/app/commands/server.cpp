@@ -39,6 +39,7 @@ struct ServerFlags {
   std::string rack;
   std::string listen;
   MetricsOptions metrics;
+  OperatorKey key;
   std::string size = "0";
   std::string fast_size = "0";
   bool pair_devices = false;
@@ -251,6 +252,7 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   if (!options.listen.empty()) TRY(cluster::check_address(options.listen));
   server.listen = options.listen;
   server.metrics = options.metrics;
+  server.key = options.key;
   server.scrub_days = options.scrub_days;
   server.reduce_minutes = options.reduce_minutes;
   server.log_level = options.log_level;
@@ -337,6 +339,11 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "metrics", options->metrics.address,
              "HOST:PORT of the Prometheus page, or off (default: port + 1000)");
   add_metrics_access(command, options->metrics);
+  add_option(command, "key-file", options->key.file,
+             "a file outside the data disks with the key that unlocks this node (default: the cluster file's "
+             "secret)");
+  add_option(command, "key-command", options->key.command,
+             "a shell command that prints that key, as from a KMS");
   add_option(command, "size", options->size, "how much each --data may hold, as 500GiB (default: its disk)");
   add_option(command, "fast-size", options->fast_size,
              "how much --fast may hold, 208MiB at least (default: its disk)");

@@ -55,7 +55,7 @@ runtime::Task<Result<LogFile>> LogFiles::create(LogFileHeader header) {
   std::string working = directory_ + "/next.tmp";
   std::unique_ptr<runtime::File> file;
   u64 filled = 0;
-  if (!spares_.empty()) {
+  if (reuses_ && !spares_.empty()) {
     working = spares_.back().path;
     filled = spares_.back().filled;
     spares_.pop_back();
@@ -111,7 +111,7 @@ void LogFiles::close_some() {
 runtime::Task<Result<void>> LogFiles::remove(u32 number) {
   const auto at = known_.find(number);
   if (at == known_.end()) co_return Result<void>();
-  const bool keep = at->second.size == file_bytes_ && spares_.size() < kSparesMost;
+  const bool keep = reuses_ && at->second.size == file_bytes_ && spares_.size() < kSparesMost;
   const u64 filled = std::max(at->second.what.filled, at->second.what.end);
   known_.erase(at);
   const std::string from = path(number);
@@ -124,6 +124,18 @@ runtime::Task<Result<void>> LogFiles::remove(u32 number) {
     co_await env_.disk().remove(from);
     co_await env_.disk().sync_directory(directory_);
   }
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> LogFiles::resume_reuse() {
+  spares_.clear();
+  const std::vector<std::string> names = co_await env_.disk().list(directory_);
+  for (const std::string& name : names)
+    if (name.starts_with("spare.") &&
+        !CFS_MUTANT(store_spares_keep_plaintext, "store: spare log files outlive a key change"))
+      co_await env_.disk().remove(directory_ + "/" + name);
+  co_await env_.disk().sync_directory(directory_);
+  reuses_ = true;
   co_return Result<void>();
 }
 

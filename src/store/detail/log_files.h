@@ -47,6 +47,8 @@ class LogFiles {
   bool has(u32 number) const { return known_.contains(number); }
   std::vector<LogFileInfo> infos() const;
   u64 disk_bytes() const;
+  void suspend_reuse() { reuses_ = false; }
+  runtime::Task<Result<void>> resume_reuse();  // deletes the spares first
 
  private:
   struct Known {
@@ -65,6 +67,7 @@ class LogFiles {
   std::map<u32, Known> known_;
   // Full-sized files that are not needed any more and can be reused.
   std::vector<Spare> spares_;
+  bool reuses_ = true;
 };
 
 }  // namespace claudefs::store::detail

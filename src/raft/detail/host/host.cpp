@@ -5,13 +5,26 @@
 
 #include "base/log.h"
 #include "raft/detail/host/host_impl.h"
+#include "raft/encrypted_log.h"
 
 namespace claudefs::raft {
 
 runtime::Task<Result<std::unique_ptr<Host>>> Host::open(runtime::Env& env, net::Client& client,
                                                         net::MethodTable& methods, HostOptions options,
                                                         std::function<std::string(NodeId)> address_of) {
+  return open_host(env, client, methods, std::move(options), std::move(address_of), nullptr);
+}
+
+runtime::Task<Result<void>> replace_log_files(Host& host) {
+  return dynamic_cast<HostImpl&>(host).replace_log_files();
+}
+
+runtime::Task<Result<std::unique_ptr<Host>>> open_host(runtime::Env& env, net::Client& client,
+                                                       net::MethodTable& methods, HostOptions options,
+                                                       std::function<std::string(NodeId)> address_of,
+                                                       store::CipherPtr cipher) {
   RaftLog::Options log_options;
+  log_options.cipher = std::move(cipher);
   log_options.file_bytes = options.log_file_bytes;
   log_options.keep_bytes = options.log_keep_bytes;
   log_options.entry_bytes_max = options.proposal_bytes_max + 64;

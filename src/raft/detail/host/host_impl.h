@@ -46,6 +46,7 @@ class HostImpl final : public Host {
   std::optional<Error> failure() const override { return failed_; }
   std::vector<store::LogFileInfo> log_files() const override { return log_->files(); }
   runtime::Task<Result<void>> verify_log(u32 file) override { return log_->verify(file); }
+  runtime::Task<Result<void>> replace_log_files() { return log_->replace_files(); }
   runtime::Task<Result<void>> transfer_leadership(ShardId group, NodeId to) override;
   runtime::Task<Result<void>> change_members(ShardId group, std::vector<NodeId> voters,
                                              std::vector<NodeId> learners,

@@ -83,12 +83,13 @@ class LogInspector {
 }  // namespace
 
 runtime::Task<Result<LogInspection>> inspect_log(runtime::Env& env, std::string directory,
-                                                 AppliedEnds applied) {
+                                                 AppliedEnds applied, store::CipherPtr cipher) {
   LogInspector inspector(std::move(applied));
   const RaftLog::Visit visit = [&inspector](const LogBatch& batch, bool counts) {
     inspector.visit(batch, counts);
   };
-  const Result<std::string> damage = co_await RaftLog::inspect(env, std::move(directory), visit).result();
+  const Result<std::string> damage =
+      co_await RaftLog::inspect(env, std::move(directory), visit, std::move(cipher)).result();
   if (!damage && damage.error().code != Errc::not_found) co_return fail(damage.error());
   LogInspection out = std::move(inspector).finish(damage.value_or(""));
   if (!damage && !out.damage.empty()) out.damage = "the directory is missing";

@@ -63,8 +63,9 @@ runtime::Task<Result<std::unique_ptr<RaftLog>>> RaftLog::open(runtime::Env& env,
   co_return std::move(self);
 }
 
-runtime::Task<Result<std::string>> RaftLog::inspect(runtime::Env& env, std::string directory, Visit visit) {
-  RaftLog self(env, Options());
+runtime::Task<Result<std::string>> RaftLog::inspect(runtime::Env& env, std::string directory, Visit visit,
+                                                    store::CipherPtr cipher) {
+  RaftLog self(env, Options{.cipher = std::move(cipher)});
   self.visit_ = std::move(visit);
   // These limits fit the log of any node: each file has room for the longest entry.
   store::LogOptions log_options;
@@ -95,7 +96,13 @@ std::size_t RaftLog::record_bytes() const {
 
 void RaftLog::replay(store::LogPosition position, const Buffer& content) {
   oldest_file_ = std::min(oldest_file_, position.file);
-  Result<LogBatch> batch = wire::decode<LogBatch>(content);
+  // The checksum is right, so a failure means a wrong key and not damage.
+  const Result<Buffer> plain = store::decrypt_record(options_.cipher, content);
+  if (!plain) {
+    replay_error_ = plain.error();
+    return;
+  }
+  Result<LogBatch> batch = wire::decode<LogBatch>(*plain);
   if (!batch) {
     if (batch.error().code != Errc::wrong_version)
       return damaged(position,
@@ -216,7 +223,7 @@ runtime::Task<Result<void>> RaftLog::append(std::vector<GroupRecord> records) {
     std::vector<runtime::Task<Result<store::LogPosition>>> writes;
     for (std::size_t i = done; i < end; ++i) {
       std::vector<Buffer> content;
-      content.push_back(wire::encode(batches[i]));
+      content.push_back(store::encrypt_record(options_.cipher, wire::encode(batches[i])));
       writes.push_back(log_->append(std::move(content)));
     }
     auto positions = co_await runtime::join_all(env_.executor(), std::move(writes));
@@ -240,6 +247,7 @@ runtime::Task<Result<std::vector<Entry>>> RaftLog::read(ShardId id, LogIndex fro
     if (span == group.spans.begin() || from > std::prev(span)->last) break;
     const LogIndex last = std::min(to, std::prev(span)->last);
     Result<Buffer> content = co_await log_->read(std::prev(span)->position).result();
+    if (content) content = store::decrypt_record(options_.cipher, *content);
     if (!content) co_return fail(std::move(content.error()));
     LogBatch batch = co_await wire::decode<LogBatch>(*content);
     const LogIndex before = from;
@@ -276,6 +284,18 @@ runtime::Task<Result<void>> RaftLog::verify(u32 file) {
   if (file == log_->current_file()) log_->roll();
   keep_none_below_ = std::max(keep_none_below_, file + 1);
   co_return checked;
+}
+
+runtime::Task<Result<void>> RaftLog::replace_files() {
+  constexpr std::chrono::milliseconds kPoll{100};
+  Result<u32> first;
+  while (!(first = store::suspend_file_reuse(*log_))) co_await env_.executor().sleep(kPoll);
+  keep_none_below_ = std::max(keep_none_below_, *first);
+  while (oldest_file_ < *first) {
+    if (log_->current_file() < *first) log_->roll();
+    co_await env_.executor().sleep(15 * kPoll);  // an idle log rolls after a second
+  }
+  co_return co_await store::resume_file_reuse(*log_).result();
 }
 
 LogIndex RaftLog::last_beyond_keep(ShardId id) const {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "raft/entry_log.h"
+#include "store/encryption.h"
 #include "store/log.h"
 
 namespace claudefs::raft {
@@ -37,6 +38,7 @@ class RaftLog {
     u64 file_bytes = 32u << 20;
     u64 keep_bytes = 64u << 20;
     std::size_t entry_bytes_max = 4u << 20;  // must not shrink while the log holds longer entries
+    store::CipherPtr cipher = {};
   };
   struct Found {
     HardState hard_state;
@@ -49,7 +51,8 @@ class RaftLog {
   // Reads the log without changing it, and returns damage(). `visit` gets each readable batch; `counts` is
   // false for those that follow damage. Errors: not_found (the directory is missing), and those of open().
   using Visit = std::function<void(const LogBatch& batch, bool counts)>;
-  static runtime::Task<Result<std::string>> inspect(runtime::Env& env, std::string directory, Visit visit);
+  static runtime::Task<Result<std::string>> inspect(runtime::Env& env, std::string directory, Visit visit,
+                                                    store::CipherPtr cipher);
   // What the log knows of a group, or nothing.
   std::optional<Found> find(ShardId group) const;
   std::vector<ShardId> groups() const;
@@ -70,6 +73,7 @@ class RaftLog {
   // nothing needs it), not_found, io_error.
   std::vector<store::LogFileInfo> files() const { return log_->files(); }
   runtime::Task<Result<void>> verify(u32 file);
+  runtime::Task<Result<void>> replace_files();  // see replace_log_files()
   u32 oldest_file() const { return oldest_file_; }
   u32 current_file() const { return log_->current_file(); }
   u64 disk_bytes() const { return log_->disk_bytes(); }
@@ -92,7 +96,7 @@ class RaftLog {
     bool awaits_start = false;
     std::deque<Span> spans;
   };
-  RaftLog(runtime::Env& env, Options options) : env_(env), options_(options) {}
+  RaftLog(runtime::Env& env, Options options) : env_(env), options_(std::move(options)) {}
   store::Replay begin_replay();
   Result<void> end_replay();
   void replay(store::LogPosition position, const Buffer& content);
@@ -113,7 +117,7 @@ class RaftLog {
   std::unique_ptr<store::Log> log_;
   std::map<ShardId, Group> groups_;
   u32 oldest_file_ = UINT32_MAX;
-  u32 keep_none_below_ = 0;  // damaged files and all older ones
+  u32 keep_none_below_ = 0;  // files that are damaged or under an old key, and all older ones
   std::optional<Error> replay_error_;
   std::string damage_;
   Visit visit_;  // may be empty

@@ -1,0 +1,163 @@
+#include "app/commands/keys.h"
+
+#include <unistd.h>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "app/admin_access.h"
+#include "app/ask.h"
+#include "app/key_admin.h"
+#include "app/text.h"
+#include "base/log.h"
+
+namespace claudefs::app {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+using KeyAction = node::ChangeNodeKeys::Action;
+
+struct KeyFlags {
+  std::string file = kClusterFile;
+  std::string node;  // empty: all
+  std::string source;
+  std::string passphrase_file;
+  std::string passphrase;  // not an option
+  bool json = false;
+  bool no_wait = false;
+};
+using KeyVerb = Task<Result<void>> (*)(KeyAdmin&, const KeyFlags&);
+
+std::string key_state(const Result<node::NodeKeyStatus>& node) {
+  if (!node) return node.error().code == Errc::unsupported ? "plaintext" : "unreachable";
+  if (node->locked) return "locked";
+  if (node->version == 0) return "plaintext";
+  return node->rewriting ? "rewriting" : "encrypted";
+}
+
+nlohmann::json node_keys_json(const KeyAdmin::Reply& reply) {
+  const auto& [address, node] = reply;
+  nlohmann::json out{{"address", address},
+                     {"state", key_state(node)},
+                     {"problem", node ? node->problem : node.error().text}};
+  if (!node) return out;
+  out["node"] = node->node.value;
+  out["key_version"] = node->version;
+  out["stale_bytes"] = node->stale_bytes;
+  if (node->version != 0) out["source"] = node::key_source_name(node->source);
+  return out;
+}
+
+void print_node_keys(const KeyAdmin::Reply& reply) {
+  const auto& [address, node] = reply;
+  std::string text = key_state(node);
+  if (text == "plaintext") text += ": run `claudefs keys encrypt`";
+  if (text == "rewriting") text += fmt::format(" ({} left)", format_size(node->stale_bytes));
+  if (node && node->version != 0)
+    text += fmt::format(", key {}, wrapped by its {}", node->version, node::key_source_name(node->source));
+  if (node && !node->problem.empty()) text += "\n  It " + node->problem;
+  if (!node) text += fmt::format(" ({})", node.error().text);
+  fmt::print("node {}: {}\n", node ? fmt::format("{} ({})", node->node, address) : address, text);
+}
+
+Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
+  const std::vector<KeyAdmin::Reply> replies = co_await admin.status(true);
+  nlohmann::json all;
+  for (const KeyAdmin::Reply& reply : replies) {
+    all["nodes"].push_back(node_keys_json(reply));
+    if (!flags.json) print_node_keys(reply);
+  }
+  if (flags.json) fmt::print("{}\n", all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  co_return Result<void>();
+}
+
+template <KeyAction kAction>
+Task<Result<void>> change_node_keys(KeyAdmin& admin, const KeyFlags& flags) {
+  node::ChangeNodeKeys request{.action = kAction, .passphrase = flags.passphrase};
+  for (u8 i = 0; i < node::kKeySourceNames.size(); ++i)
+    if (flags.source == node::kKeySourceNames[i]) request.source = node::KeySource{i};
+  co_await admin.change_all(request);
+  if (kAction != KeyAction::rewrap && !flags.no_wait) co_await admin.wait_for_rewrite();
+  co_return co_await show_keys(admin, flags).result();
+}
+
+Task<Result<void>> unlock_nodes(KeyAdmin& admin, const KeyFlags& flags) {
+  const node::ChangeNodeKeys request{.action = KeyAction::unlock, .passphrase = flags.passphrase};
+  const std::vector<KeyAdmin::Reply> replies = co_await admin.send(request);
+  nlohmann::json all;
+  for (const KeyAdmin::Reply& reply : replies) {
+    all["nodes"].push_back(node_keys_json(reply));
+    if (reply.status && !flags.json)
+      fmt::print("node {} ({}): unlocked\n", reply.status->node, reply.address);
+  }
+  if (flags.json) fmt::print("{}\n", all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  co_return check_key_replies(replies, "That node was not unlocked");
+}
+
+Task<Result<void>> with_key_admin(runtime::Env& env, cluster::ClusterSpec spec, KeyFlags flags,
+                                  KeyVerb verb) {
+  KeyAdmin admin(env, spec);
+  Result<void> done;
+  if (flags.node.empty())
+    done = co_await admin.find_nodes().result();
+  else
+    admin.use_only(flags.node);
+  const bool works_while_locked = verb == show_keys || verb == unlock_nodes;
+  if (!works_while_locked) admin.cluster.router->set_give_up_after(30s);
+  if (done || (works_while_locked && is_retryable(done.error().code)))
+    done = co_await verb(admin, flags).result();
+  co_await admin.cluster.rpc->stop();
+  co_return done;
+}
+
+Result<void> run_key_verb(KeyFlags flags, KeyVerb verb) {
+  log::set_level(log::Level::error);
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
+  if (!flags.node.empty()) TRY(cluster::check_address(flags.node));
+  if (verb == unlock_nodes || flags.source == "passphrase") {
+    const auto find = verb == unlock_nodes ? find_passphrase : find_new_passphrase;
+    TRY_ASSIGN(flags.passphrase, find(flags.passphrase_file, "Passphrase of the nodes"));
+    if (flags.passphrase.empty())
+      return fail(Errc::not_configured,
+                  "give the passphrase with --passphrase-file, CLAUDEFS_PASSPHRASE, or at a terminal");
+  } else if (!flags.passphrase_file.empty()) {
+    return fail(Errc::invalid_argument, "--passphrase-file needs --to passphrase");
+  }
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) { return with_key_admin(reactor.env(), spec, flags, verb); });
+}
+
+}  // namespace
+
+void add_keys(Cli& cli) {
+  const auto flags = std::make_shared<KeyFlags>();
+  const auto add = [&cli, flags](CLI::App* parent, const char* name, const char* description, KeyVerb verb) {
+    CLI::App* command = parent->add_subcommand(name, description);
+    command->final_callback(
+        [&cli, flags, verb] { cli.run = [flags, verb] { return run_key_verb(*flags, verb); }; });
+    add_option(command, "cluster", flags->file, "the cluster's file")->capture_default_str();
+    command->add_flag("--json", flags->json, "for scripts");
+    return command;
+  };
+  CLI::App* group = cli.root.add_subcommand("keys", "show and change the keys of encryption at rest");
+  group->require_subcommand(1);
+  add(group, "status", "show the keys in use, and check that each node could restart", show_keys);
+  CLI::App* encrypt = add(group, "encrypt", "encrypt the metadata and logs of an upgraded cluster, online",
+                          change_node_keys<KeyAction::encrypt>);
+  CLI::App* rewrap = add(group, "rewrap", "change the operator's key, without rewriting data",
+                         change_node_keys<KeyAction::rewrap>);
+  CLI::App* unlock = add(&cli.root, "unlock", "give the passphrase to nodes that wait for it", unlock_nodes);
+  for (CLI::App* command : {encrypt, rewrap})
+    command->add_option("--to", flags->source, "where the operator's key comes from (default: unchanged)")
+        ->check(CLI::IsMember(
+            std::vector<std::string>(node::kKeySourceNames.begin(), node::kKeySourceNames.end())));
+  for (CLI::App* command : {encrypt, rewrap, unlock}) {
+    command->add_option("--passphrase-file", flags->passphrase_file, "read the passphrase from this file");
+    command->add_option("--node", flags->node, "only the node at this HOST:PORT");
+  }
+  for (CLI::App* command : {encrypt})
+    command->add_flag("--no-wait", flags->no_wait, "return while the work continues in the background");
+}
+
+}  // namespace claudefs::app

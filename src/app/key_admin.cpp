@@ -1,0 +1,97 @@
+#include "app/key_admin.h"
+
+#include <unistd.h>
+
+#include <fmt/format.h>
+
+#include "app/process.h"
+#include "base/progress_line.h"
+
+namespace claudefs::app {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+namespace {
+// Requests may carry a passphrase.
+cluster::ClusterSpec with_tls_required(cluster::ClusterSpec spec) {
+  spec.tls_only = true;
+  return spec;
+}
+}  // namespace
+
+KeyAdmin::KeyAdmin(runtime::Env& on, const cluster::ClusterSpec& of)
+    : env(on),
+      spec(of),
+      cluster(connect_cluster(on, with_tls_required(of), {}, 3s)),
+      addresses_(addresses_of(of)) {}
+
+Task<Result<void>> KeyAdmin::find_nodes() {
+  co_await cluster.router->refresh();
+  addresses_.clear();
+  for (const cluster::NodeView& node : cluster.router->map().nodes) addresses_.push_back(node.address);
+  co_return Result<void>();
+}
+
+template <class Request>
+Task<std::vector<KeyAdmin::Reply>> KeyAdmin::call_all(Request request) {
+  std::vector<Task<Result<net::TypedReply<node::NodeKeyStatus>>>> calls;
+  for (const std::string& address : addresses_)
+    calls.push_back(net::call(*cluster.rpc, address, request, 60s));
+  const auto replies = co_await runtime::join_all(env.executor(), std::move(calls));
+  std::vector<Reply> out;
+  for (const auto& reply : replies) {
+    out.push_back({addresses_[out.size()], {}});
+    if (reply)
+      out.back().status = reply->message;
+    else
+      out.back().status = fail(reply.error());
+  }
+  co_return out;
+}
+
+Task<std::vector<KeyAdmin::Reply>> KeyAdmin::status(bool check) { return call_all(node::GetNodeKeys{check}); }
+Task<std::vector<KeyAdmin::Reply>> KeyAdmin::send(node::ChangeNodeKeys request) {
+  return call_all(std::move(request));
+}
+
+Result<void> check_key_replies(const std::vector<KeyAdmin::Reply>& replies, std::string_view advice) {
+  for (const auto& [address, status] : replies)
+    if (!status)
+      return fail(status.error().code, fmt::format("node {}: {}. {}", address, status.error().text, advice));
+  return {};
+}
+
+Task<Result<void>> KeyAdmin::change_all(node::ChangeNodeKeys request) {
+  request.dry_run = true;
+  std::vector<Reply> replies = co_await send(request);
+  co_await check_key_replies(replies, "Nothing was changed");
+  request.dry_run = false;
+  replies = co_await send(request);
+  co_return check_key_replies(replies, "Keep both the old and the new key, and run this command again");
+}
+
+Task<Result<void>> KeyAdmin::wait_for_rewrite() {
+  ProgressLine line(::isatty(2) != 0, monotonic_seconds);
+  std::string shown;
+  for (u64 total = 0;; co_await env.executor().sleep(500ms)) {
+    const std::vector<Reply> replies = co_await status(false);
+    u64 left = 0;
+    bool done = true;
+    std::string problems;
+    for (const auto& [address, node] : replies) {
+      if (node && !node->rewriting) continue;
+      done = false;
+      left += node ? node->stale_bytes : 0;
+      const std::string problem = !node ? "does not answer" : node->locked ? "is locked" : node->problem;
+      if (!problem.empty()) problems += fmt::format("Waiting: node {} {}.\n", address, problem);
+    }
+    if (done || problems != shown) line.end();
+    if (done) co_return Result<void>();
+    if (std::exchange(shown, problems) != problems) fmt::print(stderr, "{}", problems);
+    total = std::max(total, left);
+    line.show("MiB of metadata", (total - left) / 1_MiB, total / 1_MiB);
+  }
+}
+
+}  // namespace claudefs::app
