@@ -6,6 +6,8 @@
 
 #include "app/process.h"
 #include "base/progress_line.h"
+#include "data/data_keys.h"
+#include "net/server_control.h"
 
 namespace claudefs::app {
 
@@ -92,6 +94,34 @@ Task<Result<void>> KeyAdmin::wait_for_rewrite() {
     total = std::max(total, left);
     line.show("MiB of metadata", (total - left) / 1_MiB, total / 1_MiB);
   }
+}
+
+Task<Result<void>> KeyAdmin::wait_for_reencryption() {
+  ProgressLine line(::isatty(2) != 0, monotonic_seconds);
+  std::string shown;
+  for (u64 total = 0;; co_await env.executor().sleep(1s)) {
+    const data::DataKeyStatus now = co_await data::data_key_status(env, *cluster.router);
+    if (!now.reencrypting || now.problem != shown) line.end();
+    if (!now.reencrypting) co_return Result<void>();
+    if (std::exchange(shown, now.problem) != now.problem && !shown.empty())
+      fmt::print(stderr, "Waiting: {}.\n", shown);
+    total = std::max(total, now.bytes_left);
+    line.show(total != 0 && now.bytes_left == 0 ? "freeing old segments" : "MiB of file data",
+              (total - now.bytes_left) / 1_MiB, total / 1_MiB);
+  }
+}
+
+Task<Result<void>> KeyAdmin::check_client_releases() {
+  for (const std::string& address : addresses_) {
+    const auto reply = co_await net::call(*cluster.rpc, address, net::ListConnections(), 5s);
+    for (const net::ConnectionInfo& peer : reply.message.connections)
+      if (peer.release.empty())
+        co_return fail(Errc::unsupported,
+                       fmt::format("{} runs a release before 0.3.0, which could not read new data: upgrade "
+                                   "it first. `claudefs client list` shows all",
+                                   peer.address));
+  }
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::app

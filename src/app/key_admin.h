@@ -21,7 +21,10 @@ class KeyAdmin {
   runtime::Task<std::vector<Reply>> send(node::ChangeNodeKeys request);
   // Changes nothing unless a dry run succeeds on every node.
   runtime::Task<Result<void>> change_all(node::ChangeNodeKeys request);
-  runtime::Task<Result<void>> wait_for_rewrite();  // shows progress
+  runtime::Task<Result<void>> wait_for_rewrite();       // shows progress
+  runtime::Task<Result<void>> wait_for_reencryption();  // likewise
+  // Fails if a release that does not know key epochs is connected.
+  runtime::Task<Result<void>> check_client_releases();
 
   runtime::Env& env;
   const cluster::ClusterSpec spec;

@@ -15,8 +15,8 @@ namespace {
 
 constexpr std::size_t kPackedMost = kPieceLength + 1024;  // more than a compressed piece ever has
 
-SecretKey chunk_key(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& header) {
-  return header.encrypted ? detail::key_of_chunk(domain, hash, detail::kEncryptionPurpose) : SecretKey();
+SecretKey chunk_key(const ChunkKeys& keys, const ChunkHash& hash, const ChunkHeader& header) {
+  return header.encrypted ? detail::key_of_chunk(keys.cipher, hash, detail::kEncryptionPurpose) : SecretKey();
 }
 
 PieceTable::Range blocks_around(PieceTable::Range part, std::uint32_t plain_length) {
@@ -31,21 +31,21 @@ PieceTable::Range blocks_around(PieceTable::Range part, std::uint32_t plain_leng
 PieceTable::PieceTable(const ChunkHeader& header, ChunkProof proof)
     : header_(header), proof_(std::move(proof)) {}
 
-std::optional<PieceTable> PieceTable::create(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+std::optional<PieceTable> PieceTable::create(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan stored,
                                              ByteSpan plain) {
   const Result<ChunkHeader> header = check_chunk(stored);
   if (!header || header->plain_length != plain.size() || blocks_in(plain.size()) < 2) return std::nullopt;
   PieceTable out(*header, {detail::nonce_in(*header, stored), {}});
   if (header->encoding != ChunkEncoding::raw) {
     Buffer body = Buffer::allocate(header->body_length);
-    out.decrypt(chunk_key(domain, hash, *header), 0,
-                stored.subspan(detail::body_offset(*header), body.size()), body.mutable_span());
+    out.decrypt(chunk_key(keys, hash, *header), 0, stored.subspan(detail::body_offset(*header), body.size()),
+                body.mutable_span());
     out.find_pieces(body);
     if (out.ends_.size() < 2) return std::nullopt;
     for (std::size_t i = 0; i < out.ends_.size(); ++i)
       if (out.ends_[i] - out.begin_of(i) > kPackedMost) return std::nullopt;
   }
-  out.proof_.blocks = hash_blocks(domain, plain);
+  out.proof_.blocks = hash_blocks(keys.domain, plain);
   return out;
 }
 
@@ -76,19 +76,19 @@ PieceTable::Range PieceTable::stored_range(Range part) const {
           ends_[last_piece(blocks)] - begin};
 }
 
-Result<Buffer> PieceTable::open(const DomainKey& domain, const ChunkHash& hash, Range part,
+Result<Buffer> PieceTable::open(const ChunkKeys& keys, const ChunkHash& hash, Range part,
                                 const Buffer& stored) const {
   if (stored.size() != stored_range(part).length)
     return detail::damaged(hash, "a part of it has another length");
   const Range blocks = blocks_around(part, plain_length());
-  const SecretKey key = chunk_key(domain, hash, header_);
+  const SecretKey key = chunk_key(keys, hash, header_);
   Buffer plain = Buffer::allocate(blocks.length);
   if (header_.encoding == ChunkEncoding::raw)
     decrypt(key, blocks.offset, stored, plain.mutable_span());
   else if (!unpack(key, blocks, stored, plain.mutable_span()))
     return detail::damaged(hash, "a piece of it does not decompress");
   const std::size_t first = blocks.offset / kBlockLength;
-  const std::vector<BlockHash> found = hash_blocks(domain, plain, first);
+  const std::vector<BlockHash> found = hash_blocks(keys.domain, plain, first);
   if (!std::ranges::equal(found, std::span(proof_.blocks).subspan(first, found.size())) &&
       !CFS_MUTANT(codec_piece_unchecked,
                   "codec: a piece of a chunk is opened though its check does not hold"))

@@ -20,7 +20,7 @@ class PieceTable {
  public:
   // `plain` must be what open_chunk has made of `stored`, with the same key and hash. Nothing if the chunk
   // can only be opened whole: it is a delta, or compressed in one, or short.
-  static std::optional<PieceTable> create(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+  static std::optional<PieceTable> create(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan stored,
                                           ByteSpan plain);
   // For a chunk that is stored raw. `proof` comes from open_proof().
   PieceTable(const ChunkHeader& header, ChunkProof proof);
@@ -36,7 +36,7 @@ class PieceTable {
   // The same for a chunk that is stored raw, so that the bytes can be fetched together with the proof.
   static Range raw_range(const ChunkHeader& header, Range part);
   // Returns a part of the content. `stored` has the bytes of stored_range(part). Errors: corrupt.
-  Result<Buffer> open(const DomainKey& domain, const ChunkHash& hash, Range part, const Buffer& stored) const;
+  Result<Buffer> open(const ChunkKeys& keys, const ChunkHash& hash, Range part, const Buffer& stored) const;
 
   bool is_encrypted() const { return header_.encrypted; }
   std::uint32_t plain_length() const { return header_.plain_length; }

@@ -9,8 +9,8 @@ namespace claudefs::codec {
 namespace {
 
 // The hashes are encrypted, because they would show which chunks have equal blocks.
-SecretKey key_of_proof(const DomainKey& domain, const ChunkHash& hash) {
-  return detail::key_of_chunk(domain, hash, "claudefs chunk proof v1");
+SecretKey key_of_proof(const ChunkKeys& keys, const ChunkHash& hash) {
+  return detail::key_of_chunk(keys.cipher, hash, "claudefs chunk proof v1");
 }
 
 bool is_provable(const ChunkHeader& chunk) {
@@ -35,17 +35,17 @@ std::optional<ChunkHeader> provable_header(std::size_t plain_length, std::size_t
   return header;
 }
 
-Buffer seal_proof(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+Buffer seal_proof(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan stored,
                   std::span<const BlockHash> blocks) {
   const ChunkHeader chunk = detail::read_header(stored);
   if (!is_provable(chunk)) return {};
   const ChunkHeader header = header_of_proof(chunk);
   Buffer proof = Buffer::allocate(detail::stored_size(header));
   const MutableByteSpan out = proof.mutable_span();
-  detail::put_header(header, out);
+  detail::put_header(header, key_epoch_of(stored), out);
   // Any nonce is safe: the key comes from the chunk's hash, and only one list of blocks gives that hash.
   const AeadNonce nonce = detail::nonce_in(chunk, stored);
-  const AeadTag tag = aead_seal({key_of_proof(domain, hash), nonce, {}}, std::as_bytes(blocks),
+  const AeadTag tag = aead_seal({key_of_proof(keys, hash), nonce, {}}, std::as_bytes(blocks),
                                 out.subspan(detail::body_offset(header), header.body_length));
   std::ranges::copy(nonce, out.subspan(detail::nonce_offset(header)).begin());
   std::ranges::copy(tag, out.last(detail::kTag).begin());
@@ -53,17 +53,17 @@ Buffer seal_proof(const DomainKey& domain, const ChunkHash& hash, ByteSpan store
   return proof;
 }
 
-Result<ChunkProof> open_proof(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& chunk,
+Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, const ChunkHeader& chunk,
                               ByteSpan proof) {
   TRY_ASSIGN(const ChunkHeader header, check_chunk(proof));
   if (header != header_of_proof(chunk)) return detail::damaged(hash, "no proof lies behind it");
   ChunkProof out{detail::nonce_in(header, proof), std::vector<BlockHash>(blocks_in(chunk.plain_length))};
-  if (!aead_open({key_of_proof(domain, hash), out.nonce, {}},
+  if (!aead_open({key_of_proof(keys, hash), out.nonce, {}},
                  proof.subspan(detail::body_offset(header), header.body_length), detail::tag_in(proof),
                  std::as_writable_bytes(std::span(out.blocks))))
     return detail::damaged(hash, "its proof does not decrypt");
   // The tag is not enough: each writer of the domain has the key.
-  if (hash_of_blocks(domain, out.blocks) != hash &&
+  if (hash_of_blocks(keys.domain, out.blocks) != hash &&
       !CFS_MUTANT(codec_proof_believed, "codec: a proof counts though it does not give the chunk's hash"))
     return detail::damaged(hash, "its proof is that of other content");
   return out;

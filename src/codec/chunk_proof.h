@@ -6,7 +6,7 @@
 
 #include "codec/aead.h"
 #include "codec/block_hashes.h"
-#include "codec/chunk_frame.h"
+#include "codec/chunk_keys.h"
 
 namespace claudefs::codec {
 
@@ -23,7 +23,7 @@ std::optional<ChunkHeader> provable_header(std::size_t plain_length, std::size_t
 
 // `stored` comes from seal_chunk(), and `blocks` are those of its content. Empty if such a chunk has no
 // proof.
-Buffer seal_proof(const DomainKey& domain, const ChunkHash& hash, ByteSpan stored,
+Buffer seal_proof(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan stored,
                   std::span<const BlockHash> blocks);
 
 struct ChunkProof {
@@ -31,7 +31,7 @@ struct ChunkProof {
   std::vector<BlockHash> blocks;
 };
 // Verifies that the blocks give `hash`. `chunk` comes from provable_header(). Errors: corrupt, wrong_version.
-Result<ChunkProof> open_proof(const DomainKey& domain, const ChunkHash& hash, const ChunkHeader& chunk,
+Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, const ChunkHeader& chunk,
                               ByteSpan proof);
 
 // For nodes that move chunks, so it needs no key. Returns the length of the proof that `behind` begins with,

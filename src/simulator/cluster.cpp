@@ -121,6 +121,7 @@ void Cluster::start_server(Server& server) {
   options.reduce_after = kReduceAfter;
   options.balance_tolerance = kBalanceTolerance;
   options.open_kv = ImageKv::open;
+  if (options_.encrypted) options.keys.initial = node::KeySource::cluster_file;
   options.register_methods = [this](node::Node& node, net::MethodTable&) {
     watch_evictions(node.operations());
   };

@@ -47,6 +47,7 @@ struct ClusterOptions {
   bool tls = false;       // servers of the first release do not know it
   bool enrolled = false;  // clients have certificates, and not the secret
   std::optional<data::TierPace> tier;  // there is an object store, which gets cold segments at this pace
+  bool encrypted = false;              // empty servers encrypt their Raft logs from the start
 };
 
 inline constexpr const char* kSecondVolume = "second";

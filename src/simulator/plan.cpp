@@ -104,6 +104,9 @@ Plan draw(u64 seed, bool dense) {
     plan.rounds = 1;
     plan.round_time = std::min<runtime::Duration>(plan.round_time, 20s);
   }
+  sim::RandomStream keys(seed, "keys");
+  if (keys.chance(300'000)) plan.key_changes = static_cast<u32>(keys.between(1, 3));
+  plan.cluster.encrypted = plan.key_changes != 0 && keys.coin();
   sim::RandomStream racks(seed, "racks");
   if (racks.chance(400'000)) plan.cluster.racks = static_cast<u8>(racks.between(2, 4));
   sim::RandomStream releases(seed, "releases");
@@ -207,6 +210,7 @@ std::string Plan::to_string() const {
   if (cluster.split_at != 0) out += fmt::format("; directories are split at {} entries", cluster.split_at);
   if (cluster.data_disks != 1) out += fmt::format("; {} data disks a server", cluster.data_disks);
   if (cluster.fast_devices) out += "; a fast device a server";
+  if (key_changes != 0) out += cluster.encrypted ? "; keys rotate" : "; encryption begins, and keys rotate";
   if (cluster.tls) out += cluster.enrolled ? "; TLS, and clients without the secret" : "; TLS";
   for (u32 server = 0; server < cluster.servers; ++server)
     if ((cluster.raw_servers >> server & 1) != 0) out += fmt::format(", raw at server {}", server + 1);

@@ -8,6 +8,7 @@
 #include "simulator/chaos.h"
 #include "simulator/disk_faults.h"
 #include "simulator/invariants.h"
+#include "simulator/key_changes.h"
 #include "simulator/lost_cluster.h"
 #include "simulator/quota_limits.h"
 #include "simulator/seeded_openssl.h"
@@ -56,6 +57,7 @@ class Run {
       workload_.resume();
       chaos_.begin_round(round);
       change_limits(cluster_, plan_, round);
+      change_keys(cluster_, round, plan_.key_changes, plan_.round_time);
       damage_only_at_victim_ = true;
       cluster_.world().run_for(plan_.round_time);
       check_sealed_now();
@@ -68,6 +70,7 @@ class Run {
       }
       check(round + 1 == plan_.rounds);
     }
+    if (report_.violations.empty() && plan_.key_changes != 0) check_keys(cluster_, complain());
     if (!report_.violations.empty()) return;
     workload_.note("RESTART ALL");
     for (const auto& server : cluster_.servers()) cluster_.restart_server(*server);

@@ -55,6 +55,7 @@ struct Plan {
   u32 visitors = 0;          // clients per round whose leave to be there ends
   u32 handovers = 0;         // per round: two clients pass a file to and fro while a fault strikes its leader
   u32 limits = 0;            // quota limits that are set per round
+  u32 key_changes = 0;       // per round
   StoreFaults store_faults;  // of the object store, if there is one
   u32 store_troubles = 0;    // how often per round it is out, or refuses everybody
   bool loses_all = false;    // in the end all servers are lost, and come back from the object store

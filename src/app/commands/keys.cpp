@@ -10,6 +10,7 @@
 #include "app/key_admin.h"
 #include "app/text.h"
 #include "base/log.h"
+#include "data/data_keys.h"
 
 namespace claudefs::app {
 namespace {
@@ -61,6 +62,25 @@ void print_node_keys(const KeyAdmin::Reply& reply) {
   fmt::print("node {}: {}\n", node ? fmt::format("{} ({})", node->node, address) : address, text);
 }
 
+nlohmann::json data_keys_json(const data::DataKeyStatus& data) {
+  return {{"epoch", data.epoch},
+          {"oldest_epoch", data.oldest},
+          {"reencrypting", data.reencrypting},
+          {"bytes_left", data.bytes_left},
+          {"segments_left", data.segments_left},
+          {"problem", data.problem}};
+}
+
+std::string data_keys_text(const data::DataKeyStatus& data) {
+  if (data.reencrypting)
+    return fmt::format("re-encrypting to key epoch {}, {} in {} segments left{}", data.epoch,
+                       format_size(data.bytes_left), data.segments_left,
+                       data.problem.empty() ? "" : "; " + data.problem);
+  if (data.oldest == data.epoch) return fmt::format("key epoch {}", data.epoch);
+  return fmt::format("key epochs {} to {}; `claudefs keys reencrypt` rewrites the old ones", data.oldest,
+                     data.epoch);
+}
+
 Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
   const std::vector<KeyAdmin::Reply> replies = co_await admin.status(true);
   nlohmann::json all;
@@ -68,6 +88,12 @@ Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
     all["nodes"].push_back(node_keys_json(reply));
     if (!flags.json) print_node_keys(reply);
   }
+  Result<data::DataKeyStatus> data = fail(Errc::unavailable, "the cluster does not answer");
+  if (admin.cluster.router->shard_count() != 0)
+    data = co_await data::data_key_status(admin.env, *admin.cluster.router).result();
+  if (data) all["data"] = data_keys_json(*data);
+  if (!flags.json && flags.node.empty())
+    fmt::print("file data: {}\n", data ? data_keys_text(*data) : data.error().text);
   if (flags.json) fmt::print("{}\n", all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
   co_return Result<void>();
 }
@@ -79,6 +105,26 @@ Task<Result<void>> change_node_keys(KeyAdmin& admin, const KeyFlags& flags) {
     if (flags.source == node::kKeySourceNames[i]) request.source = node::KeySource{i};
   co_await admin.change_all(request);
   if (kAction != KeyAction::rewrap && !flags.no_wait) co_await admin.wait_for_rewrite();
+  co_return co_await show_keys(admin, flags).result();
+}
+
+Task<Result<void>> rotate_keys(KeyAdmin& admin, const KeyFlags& flags) {
+  co_await admin.check_client_releases();
+  // The nodes come first, so that no old node key ever encrypts the new data key.
+  const node::ChangeNodeKeys request{.action = KeyAction::rotate};
+  co_await admin.change_all(request);
+  co_await data::rotate_data_key(admin.env, *admin.cluster.router);
+  if (!flags.no_wait) {
+    co_await admin.env.executor().sleep(data::kKeyLease);
+    co_await admin.wait_for_rewrite();
+  }
+  co_return co_await show_keys(admin, flags).result();
+}
+
+Task<Result<void>> reencrypt_data(KeyAdmin& admin, const KeyFlags& flags) {
+  co_await admin.check_client_releases();
+  co_await data::start_reencryption(admin.env, *admin.cluster.router);
+  if (!flags.no_wait) co_await admin.wait_for_reencryption();
   co_return co_await show_keys(admin, flags).result();
 }
 
@@ -147,6 +193,9 @@ void add_keys(Cli& cli) {
                           change_node_keys<KeyAction::encrypt>);
   CLI::App* rewrap = add(group, "rewrap", "change the operator's key, without rewriting data",
                          change_node_keys<KeyAction::rewrap>);
+  CLI::App* rotate = add(group, "rotate", "use new keys for the metadata and for new file data", rotate_keys);
+  CLI::App* reencrypt =
+      add(group, "reencrypt", "rewrite existing file data under the newest key", reencrypt_data);
   CLI::App* unlock = add(&cli.root, "unlock", "give the passphrase to nodes that wait for it", unlock_nodes);
   for (CLI::App* command : {encrypt, rewrap})
     command->add_option("--to", flags->source, "where the operator's key comes from (default: unchanged)")
@@ -156,7 +205,7 @@ void add_keys(Cli& cli) {
     command->add_option("--passphrase-file", flags->passphrase_file, "read the passphrase from this file");
     command->add_option("--node", flags->node, "only the node at this HOST:PORT");
   }
-  for (CLI::App* command : {encrypt})
+  for (CLI::App* command : {encrypt, rotate, reencrypt})
     command->add_flag("--no-wait", flags->no_wait, "return while the work continues in the background");
 }
 

@@ -13,7 +13,8 @@ namespace claudefs::codec {
 namespace {
 
 constexpr std::string_view kMagic = "CFCK";
-constexpr std::uint8_t kVersion = 3;  // the newest version that we can read
+constexpr std::uint8_t kVersion = 4;  // the newest version that we can read
+constexpr std::uint8_t kVersionWithEpoch = 4;
 
 // The first version that has this encoding; older versions cannot read such a chunk.
 std::uint8_t version_of(ChunkEncoding encoding) {
@@ -87,9 +88,9 @@ std::unexpected<Error> damaged(const ChunkHash& hash, std::string_view why) {
   return fail(Errc::corrupt, fmt::format("chunk {}: {}", hash.to_hex().substr(0, 16), why));
 }
 
-void put_header(const ChunkHeader& header, MutableByteSpan stored) {
+void put_header(const ChunkHeader& header, KeyEpoch epoch, MutableByteSpan stored) {
   std::ranges::copy(as_bytes(kMagic), stored.begin());
-  stored[4] = stored[5] = std::byte{version_of(header.encoding)};
+  stored[4] = stored[5] = std::byte{epoch != 0 ? kVersionWithEpoch : version_of(header.encoding)};
   stored[6] = static_cast<std::byte>(header.encoding);
   stored[7] = static_cast<std::byte>(header.encrypted ? kEncrypted : 0);
   put32(stored.subspan(8), header.plain_length);
@@ -131,6 +132,12 @@ AeadNonce ChunkCipher::nonce_for(const ChunkHeader& header, ByteSpan content) co
 
 bool is_encrypted(ByteSpan stored) {
   return stored.size() >= detail::kHeader && (static_cast<std::uint8_t>(stored[7]) & kEncrypted) != 0;
+}
+
+KeyEpoch key_epoch_of(ByteSpan stored) {
+  if (!is_encrypted(stored) || static_cast<std::uint8_t>(stored[5]) < kVersionWithEpoch) return 0;
+  const std::size_t nonce = detail::nonce_offset(detail::read_header(stored));
+  return stored.size() < nonce + detail::kNonce ? 0 : static_cast<KeyEpoch>(get32(stored.subspan(nonce)));
 }
 
 std::optional<ChunkHash> delta_base(ByteSpan stored) {

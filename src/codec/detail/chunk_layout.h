@@ -6,7 +6,7 @@
 
 #include "base/buffer.h"
 #include "codec/aead.h"
-#include "codec/chunk_frame.h"
+#include "codec/chunk_keys.h"
 
 namespace claudefs::codec::detail {
 
@@ -37,7 +37,7 @@ AeadTag tag_in(ByteSpan stored);
 std::unexpected<Error> damaged(const ChunkHash& hash, std::string_view why);
 
 // Writes bytes 0 to 15 and the hash of the base.
-void put_header(const ChunkHeader& header, MutableByteSpan stored);
+void put_header(const ChunkHeader& header, KeyEpoch epoch, MutableByteSpan stored);
 // Writes bytes 16 to 19: the checksum of all other bytes.
 void put_checksum(MutableByteSpan stored);
 

@@ -228,7 +228,7 @@ TEST(ChunkFrame, RefusesLengthsNoChunkHas) {
 
 TEST(ChunkFrame, SaysWhenItNeedsANewerVersion) {
   Buffer stored = sealed({kNone, false}, as_bytes("content"));
-  stored.data()[4] = stored.data()[5] = std::byte{4};
+  stored.data()[4] = stored.data()[5] = std::byte{5};
   mend_checksum(stored);
   EXPECT_EQ(check_chunk(stored).error().code, Errc::wrong_version);
   stored.data()[5] = std::byte{1};  // written by a newer release, but we can still read it

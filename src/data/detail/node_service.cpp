@@ -9,6 +9,7 @@
 #include "data/detail/holder/scrubber.h"
 #include "data/detail/holder/sweeper.h"
 #include "data/detail/index/promises.h"
+#include "data/detail/keys/reencryptor.h"
 #include "data/detail/reduction/consolidator.h"
 #include "data/detail/reduction/reducer.h"
 #include "data/detail/repair/repairer.h"
@@ -69,8 +70,9 @@ struct Core {
         rebuilder(background),
         repairer(background, rebuilder),
         reclaimer(background),
-        compactor(background),
         chunks(background, parts.client),
+        compactor(background, chunks),
+        reencryptor(background, compactor),
         consolidator(background, chunks),
         reducer(background, chunks, parts.reduce_after),
         balancer(background, rebuilder, parts.balance_tolerance),
@@ -94,8 +96,9 @@ struct Core {
   Rebuilder rebuilder;
   Repairer repairer;
   Reclaimer reclaimer;
-  Compactor compactor;
   ServerChunks chunks;
+  Compactor compactor;
+  Reencryptor reencryptor;
   Consolidator consolidator;
   Reducer reducer;
   Balancer balancer;
@@ -138,6 +141,10 @@ Task<Result<Buffer>> take_report(CorePtr core, meta::ShardService* service, Shar
   const ReportBadCopy bad = co_await wire::decode<ReportBadCopy>(body);
   co_await service->barrier(shard);
   co_return wire::encode(ReportBadCopyReply{core->repairer.report(shard, bad)});
+}
+Task<Result<Buffer>> report_reencryption(CorePtr core, meta::ShardService* service, ShardId shard, Buffer) {
+  co_await service->barrier(shard);
+  co_return wire::encode(core->reencryptor.status(shard));
 }
 Task<Result<Buffer>> warm(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const WarmSegments op = co_await wire::decode<WarmSegments>(body);
@@ -203,6 +210,7 @@ class NodeServiceImpl final : public NodeService {
     add_task(parts.service, core_, &Core::repairer);
     add_task(parts.service, core_, &Core::reclaimer);
     add_task(parts.service, core_, &Core::compactor);
+    add_task(parts.service, core_, &Core::reencryptor);
     add_task(parts.service, core_, &Core::consolidator);
     add_task(parts.service, core_, &Core::reducer);
     add_task(parts.service, core_, &Core::balancer);
@@ -220,6 +228,7 @@ class NodeServiceImpl final : public NodeService {
     add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);
     add_procedure(parts.service, core_, FindSafePoint::kKind, find_safe_point);
     add_procedure(parts.service, core_, WarmSegments::kKind, warm);
+    add_procedure(parts.service, core_, GetReencryption::kKind, report_reencryption);
     parts.service.add_procedure(
         PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
           return pin_chunks(service, shard, id, std::move(body));

@@ -1,6 +1,7 @@
 #include "data/audit.h"
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/keys/records.h"
 #include "data/detail/tier/records.h"
 #include "data/node_service.h"
 #include "data/ops/ops.h"
@@ -17,6 +18,7 @@ void register_data(meta::OperationTable& table) {
   table.command<ReplaceShards>(apply_replace_shards);
   table.query<FindSegments>(read_find_segments);
   register_audit(table);
+  register_key_epochs(table);
   table.command<SegmentDelta>(apply_segment_delta);
   table.command<RemoveSegments>(apply_remove_segments);
   table.query<ChunksIn>(read_chunks_in);

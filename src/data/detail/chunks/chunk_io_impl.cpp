@@ -18,6 +18,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       router_(parts.router),
       domain_key_(parts.domain_key),
       unencrypted_key_(codec::unencrypted_domain(parts.domain_key)),
+      epochs_(parts.env, parts.router, parts.domain_key),
       memory_(parts.env.executor(), kMemoryUnits),
       writing_(parts.env.executor(), kSegmentsAtOnce),
       nodes_(parts.env, parts.client, parts.router, parts.session),

@@ -4,6 +4,7 @@
 
 #include "codec/chunk_pieces.h"
 #include "data/chunk_io.h"
+#include "data/detail/keys/key_epochs.h"
 #include "data/detail/segments/journal_writer.h"
 #include "data/detail/segments/segment_reader.h"
 #include "data/disk_cache.h"
@@ -40,6 +41,7 @@ class ChunkIoImpl final : public ChunkIo {
   // chunk_store.cpp
   runtime::Task<void> hash_all(BatchPtr batch);
   runtime::Task<Result<void>> find_and_pin(BatchPtr batch);
+  runtime::Task<Result<void>> seal_and_write(BatchPtr batch);
   runtime::Task<Result<void>> seal_new(BatchPtr batch);
   runtime::Task<Result<void>> write_new(BatchPtr batch);
   runtime::Task<Result<void>> write_to_journals(BatchPtr batch);
@@ -70,13 +72,14 @@ class ChunkIoImpl final : public ChunkIo {
   // piece_read.cpp
   struct Pieces {
     codec::PieceTable table;
+    codec::KeyEpoch epoch;
     Location at;
     u64 last_read = 0;  // a number of `parts_asked_`
     u32 close_reads = 0;
   };
   using PiecesPtr = std::shared_ptr<Pieces>;
   bool worth_all(Pieces& pieces) const;
-  void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at);
+  void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, codec::KeyEpoch epoch, Location at);
   runtime::Task<Result<Buffer>> read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
                                             codec::PieceTable::Range part);
   runtime::Task<Result<Location>> locate(meta::ChunkRef ref);
@@ -89,6 +92,7 @@ class ChunkIoImpl final : public ChunkIo {
   cluster::Router& router_;
   const codec::DomainKey domain_key_;
   const codec::DomainKey unencrypted_key_;  // for chunks that are stored unencrypted
+  KeyEpochs epochs_;
   codec::ChunkCodecOptions codec_;
   mutable ChunkIoStats stats_;
   u64 calls_ = 0;  // since the map was last fetched

@@ -115,7 +115,8 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   const std::optional<Location> pieces_at = use == Use::parts ? std::optional(at) : std::nullopt;
   Result<Buffer> plain = co_await open(ref, *stored, base, pieces_at).result();
   if (plain && disk_ != nullptr) disk_->put(ref.hash, *stored);
-  if (plain) co_return plain;
+  // A key that cannot be fetched now casts no doubt on the copy.
+  if (plain || plain.error().code != Errc::corrupt) co_return plain;
   Result<Buffer> other = co_await open_around_lies(ref, record, range, use).result();
   if (other) co_return other;
   co_return plain;
@@ -182,14 +183,15 @@ static bool lies_in(ByteSpan part, ByteSpan whole) {
 Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer base,
                                        std::optional<Location> pieces_at) {
   struct Work {
-    codec::DomainKey key;
+    codec::ChunkKeys key;
     codec::ChunkHash hash;
     Buffer stored, base;
     Result<Buffer> plain;
     bool wants_pieces;
     std::optional<codec::PieceTable> pieces;
   };
-  const codec::DomainKey& key = codec::is_encrypted(stored.span()) ? domain_key_ : unencrypted_key_;
+  codec::ChunkKeys key = unencrypted_key_;
+  if (codec::is_encrypted(stored)) key = co_await epochs_.at(codec::key_epoch_of(stored));
   auto work = std::make_shared<Work>(
       Work{key, ref.hash, std::move(stored), std::move(base), Buffer(), pieces_at.has_value(), {}});
   co_await runtime::compute(
@@ -200,7 +202,7 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
         if (work->plain && work->wants_pieces)
           work->pieces = codec::PieceTable::create(work->key, work->hash, work->stored, *work->plain);
       });
-  if (work->pieces) keep_pieces(ref.hash, std::move(*work->pieces), *pieces_at);
+  if (work->pieces) keep_pieces(ref.hash, std::move(*work->pieces), key.epoch, *pieces_at);
   if (work->plain) {
     ++stats_.chunks_read;
     cache_.put(ref.hash, *work->plain, work->plain->size());

@@ -34,7 +34,7 @@ struct ChunkIoImpl::Batch {
     Buffer stored, proof;                  // only for new chunks
     u64 segment_bytes() const { return stored.size() + proof.size(); }
   };
-  codec::DomainKey key;
+  codec::ChunkKeys key;
   codec::ChunkCodecOptions options;
   std::vector<Chunk> chunks;
   u64 plain_bytes = 0;
@@ -74,8 +74,7 @@ Task<Result<StoredChunks>> ChunkIoImpl::store(std::vector<Buffer> plain) {
       co_await memory_.acquire(std::clamp<u64>(batch->plain_bytes / kMemoryUnit, 1, kMemoryUnits));
   co_await hash_all(batch);
   co_await find_and_pin(batch);
-  co_await seal_new(batch);
-  co_await write_new(batch);
+  co_await seal_and_write(batch);
   if (!batch->lost.empty())
     co_await cluster::ask_shards(env_, router_, batch->replacements(router_.shard_count()));
   co_return answer(*batch);
@@ -87,9 +86,9 @@ Task<void> ChunkIoImpl::hash_all(BatchPtr batch) {
   co_await runtime::compute(env_, batch->chunks.size(), batch->plain_bytes, [batch, proves](std::size_t i) {
     Batch::Chunk& chunk = batch->chunks[i];
     if (proves && chunk.plain.size() >= codec::kProvedLeast)
-      chunk.blocks = codec::hash_blocks(batch->key, chunk.plain);
-    chunk.hash = chunk.blocks.empty() ? codec::hash_chunk(batch->key, chunk.plain)
-                                      : codec::hash_of_blocks(batch->key, chunk.blocks);
+      chunk.blocks = codec::hash_blocks(batch->key.domain, chunk.plain);
+    chunk.hash = chunk.blocks.empty() ? codec::hash_chunk(batch->key.domain, chunk.plain)
+                                      : codec::hash_of_blocks(batch->key.domain, chunk.blocks);
   });
   std::map<codec::ChunkHash, std::size_t> seen;
   for (std::size_t i = 0; i < batch->chunks.size(); ++i)
@@ -129,6 +128,20 @@ Task<Result<void>> ChunkIoImpl::find_and_pin(BatchPtr batch) {
   }
   std::ranges::sort(batch->fresh);  // neighbours in the file stay neighbours
   co_return Result<void>();
+}
+
+// If the key is rotated meanwhile, the chunks are written again: see KeyEpochs::check_current().
+Task<Result<void>> ChunkIoImpl::seal_and_write(BatchPtr batch) {
+  const bool needs_key = batch->options.encrypt && !batch->fresh.empty();
+  if (needs_key) batch->key = co_await epochs_.current();
+  for (;;) {
+    const codec::KeyEpoch used = batch->key.epoch;
+    batch->stored_bytes = 0;
+    co_await seal_new(batch);
+    co_await write_new(batch);
+    if (needs_key) batch->key = co_await epochs_.current();
+    if (batch->key.epoch == used) co_return Result<void>();
+  }
 }
 
 Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {

@@ -50,10 +50,11 @@ bool ChunkIoImpl::worth_all(Pieces& pieces) const {
   return pieces.close_reads >= kWorthAllReads;
 }
 
-void ChunkIoImpl::keep_pieces(codec::ChunkHash hash, codec::PieceTable table, Location at) {
+void ChunkIoImpl::keep_pieces(codec::ChunkHash hash, codec::PieceTable table, codec::KeyEpoch epoch,
+                              Location at) {
   constexpr u64 kEntry = 256;  // what an entry needs besides its table
   const u64 cost = kEntry + table.memory();
-  pieces_.put(hash, std::make_shared<Pieces>(Pieces{std::move(table), at, parts_asked_, 0}), cost);
+  pieces_.put(hash, std::make_shared<Pieces>(Pieces{std::move(table), epoch, at, parts_asked_, 0}), cost);
 }
 
 Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
@@ -61,7 +62,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
   if (pieces->table.plain_length() < u64{part.offset} + part.length)
     co_return fail(Errc::corrupt, "a part of a chunk is asked for that lies beyond its end");
   const codec::PieceTable::Range range = pieces->table.stored_range(part);
-  const codec::DomainKey& key = pieces->table.is_encrypted() ? domain_key_ : unencrypted_key_;
+  codec::ChunkKeys key = unencrypted_key_;
+  if (pieces->table.is_encrypted()) key = co_await epochs_.at(pieces->epoch);
   if (disk_ != nullptr) {
     const std::optional<Buffer> near = co_await disk_->get_part(hash, range.offset, range.length);
     // Perhaps the disk has the chunk in another form than the table is of.
@@ -108,12 +110,13 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   const Buffer proof = co_await std::move(got[0]);
   const Buffer stored = co_await std::move(got[1]);
 
-  const codec::DomainKey& key = header->encrypted ? domain_key_ : unencrypted_key_;
+  codec::ChunkKeys key = unencrypted_key_;
+  if (header->encrypted) key = co_await epochs_.at(codec::key_epoch_of(proof));
   codec::PieceTable table(*header, co_await codec::open_proof(key, ref.hash, *header, proof));
   const Buffer plain = co_await table.open(key, ref.hash, part, stored);
   CFS_PROBE(data_read_with_proof, "the first read of a chunk takes only a part and the proof");
   ++stats_.parts_read;
-  keep_pieces(ref.hash, std::move(table), at);
+  keep_pieces(ref.hash, std::move(table), key.epoch, at);
   co_return plain;
 }
 

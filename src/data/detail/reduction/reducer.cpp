@@ -109,6 +109,7 @@ Task<Result<void>> Reducer::reduce(ShardId shard, std::vector<SegmentId> segment
 
 Task<Result<void>> Reducer::reduce(BatchPtr batch, KeptAs kept) {
   co_await read_chunks(batch);
+  batch->key = co_await batch->epochs->current();
   const BatchPtr unencrypted = co_await take_unencrypted(batch);
   co_await shorten(batch, kept);
   co_return co_await shorten(unencrypted, kept).result();
@@ -123,6 +124,7 @@ Task<Result<void>> Reducer::shorten(BatchPtr batch, KeptAs kept) {
   co_await pin_neighbours(batch);
   batch->drop_unchanged();
   co_await write_forms(batch, kept);
+  if (batch->epochs) co_await batch->epochs->check_current(batch->key.epoch);
   co_return co_await tell_index(batch).result();
 }
 
@@ -137,7 +139,7 @@ static void add_batches(const ServerChunks::Domain& domain, std::vector<ChunksIn
     if (bytes + row.chunk_length > kPlainAtOnce) {
       out.push_back(std::make_shared<ReductionBatch>());
       out.back()->io = domain.io;
-      out.back()->key = domain.key;
+      out.back()->epochs = domain.keys;
       bytes = 0;
     }
     bytes += row.chunk_length;
@@ -200,11 +202,11 @@ Task<Reducer::BatchPtr> Reducer::take_unencrypted(BatchPtr batch) {
   auto encrypted = std::make_shared<std::vector<u8>>(batch->chunks.size());
   co_await runtime::compute(background_.env, batch->chunks.size(), bytes, [batch, encrypted](std::size_t i) {
     const ReductionBatch::Chunk& chunk = batch->chunks[i];
-    (*encrypted)[i] = codec::hash_chunk(batch->key, chunk.plain.span()) == chunk.hash ? 1 : 0;
+    (*encrypted)[i] = codec::hash_chunk(batch->key.domain, chunk.plain.span()) == chunk.hash ? 1 : 0;
   });
   auto out = std::make_shared<ReductionBatch>();
   out->io = batch->io;
-  out->key = codec::unencrypted_domain(batch->key);
+  out->key = codec::unencrypted_domain(batch->key.domain);
   out->encrypt = false;
   std::vector<ReductionBatch::Chunk> all = std::exchange(batch->chunks, {});
   for (std::size_t i = 0; i < all.size(); ++i)
@@ -218,7 +220,7 @@ Task<Result<void>> Reducer::find_bases(BatchPtr batch) {
   co_await runtime::compute(background_.env, batch->chunks.size(), bytes, [batch](std::size_t i) {
     ReductionBatch::Chunk& chunk = batch->chunks[i];
     if (!chunk.is_base && chunk.from.length >= kSketchedLeast)
-      chunk.sketch = codec::sketch_chunk(batch->key, chunk.plain.span());
+      chunk.sketch = codec::sketch_chunk(batch->key.domain, chunk.plain.span());
   });
   for (int round = 0; round < kRounds; ++round) {
     co_await match(batch);

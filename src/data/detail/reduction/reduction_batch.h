@@ -10,13 +10,15 @@
 #include "codec/sketch.h"
 #include "data/chunk_io.h"
 #include "data/detail/index/records.h"
+#include "data/detail/keys/key_epochs.h"
 
 namespace claudefs::data {
 
 struct ReductionBatch {
   // All chunks are of one deduplication domain.
   std::shared_ptr<ChunkIo> io;
-  codec::DomainKey key;
+  std::shared_ptr<KeyEpochs> epochs;  // null if they are not encrypted
+  codec::ChunkKeys key;
   bool encrypt = true;
 
   struct Chunk {

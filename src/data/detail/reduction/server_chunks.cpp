@@ -40,7 +40,8 @@ Task<Result<ServerChunks::Domain>> ServerChunks::open(VolumeId volume) {
   ChunkIo::Options options;
   options.cache_bytes = kCacheBytes;
   ChunkIo::Parts parts{background_.env, client_, background_.router, reply.session, reply.domain_key};
-  Domain opened{ChunkIo::create(std::move(parts), options), reply.domain_key};
+  Domain opened{ChunkIo::create(std::move(parts), options),
+                std::make_shared<KeyEpochs>(background_.env, background_.router, reply.domain_key)};
   domains_.put(volume, opened, 1);
   co_return opened;
 }

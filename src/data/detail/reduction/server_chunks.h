@@ -7,6 +7,7 @@
 
 #include "base/lru.h"
 #include "data/detail/background/background.h"
+#include "data/detail/keys/key_epochs.h"
 #include "meta/volumes.h"
 
 namespace claudefs::data {
@@ -19,7 +20,7 @@ class ServerChunks {
   // Has a session of its own, which is opened when first needed.
   struct Domain {
     std::shared_ptr<ChunkIo> io;
-    codec::DomainKey key;
+    std::shared_ptr<KeyEpochs> keys;
   };
   struct OfVolume {
     VolumeId domain{};  // the volume itself if it shares with no other, else 0

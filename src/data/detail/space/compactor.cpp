@@ -8,6 +8,7 @@
 #include "cluster/ask_shards.h"
 #include "codec/chunk_proof.h"
 #include "data/detail/tier/cold_store.h"
+#include "runtime/compute.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -25,11 +26,13 @@ struct Compactor::Moving {
     codec::ChunkHash hash;
     Location from, to;
     Buffer stored;  // with its proof, if it has one
+    VolumeId volume{};
   };
   std::map<SegmentId, std::vector<Chunk>> chunks;  // in the order of their places
   bool reduced = false;                            // the second tier has looked at all of them
   KeptAs kept;                                     // all of them
   Hlc valid_until{};
+  codec::KeyEpoch epoch = 0;
 };
 
 Task<void> Compactor::run(ShardId shard) {
@@ -45,19 +48,24 @@ Task<void> Compactor::run(ShardId shard) {
       // Wait even if it succeeds: until the moved bytes are counted, the segment looks as before.
       for (const SegmentRecord& record : batch.segments)
         retry[record.id] = background_.env.now() + kRetryAfter;
-      const auto permit = co_await permits_.acquire();
-      co_await background_.throttle.pay(batch.live_bytes * 2);
-      look_for_pins(background_.state(shard), batch, background_.wall());
-      const Result<u64> moved = co_await compact(std::move(batch)).result();
+      const Result<u64> moved = co_await rewrite(shard, std::move(batch)).result();
       if (!moved) {
         log::debug("data", "segments cannot be compacted now; they will be tried again",
                    {log::kv("shard", shard), log::kv("error", moved.error().to_string())});
+        if (moved.error().code == Errc::corrupt) continue;
         break;
       }
       moved_of_[shard] += *moved;
       moved_ += *moved;
     }
   }
+}
+
+Task<Result<u64>> Compactor::rewrite(ShardId shard, SegmentBatch batch) {
+  const auto permit = co_await permits_.acquire();
+  co_await background_.throttle.pay(batch.live_bytes * 2);
+  look_for_pins(background_.state(shard), batch, background_.wall());
+  co_return co_await compact(std::move(batch)).result();
 }
 
 void Compactor::summarize(ShardId shard, StorageSummaryReply& reply) const {
@@ -113,22 +121,27 @@ Task<Result<u64>> Compactor::compact(SegmentBatch batch) {
   moving.kept.pinned = batch.kept.pinned;
   co_await find_chunks(moving, segments);
   std::erase_if(segments, [&](const SegmentRecord& record) { return !moving.chunks.contains(record.id); });
+  moving.epoch = (co_await epochs_.current()).epoch;
+  Result<u64> nothing_moved = 0;
   std::vector<HeldShard> old;
   for (SegmentRecord& record : segments) {
     const SegmentId id = record.id;
     list_shards(record, old);
-    const Result<void> read =
+    Result<void> read =
         co_await read_chunks(moving, std::make_shared<const SegmentRecord>(std::move(record))).result();
+    if (read) read = co_await reencrypt(moving, id).result();
     if (read) continue;
+    nothing_moved = fail(Errc::corrupt, fmt::format("segment {} cannot be read: {}", id, read.error().text));
     log::debug("data", "a segment to be compacted cannot be read now",
                {log::kv("segment", id), log::kv("error", read.error().to_string())});
     moving.chunks.erase(id);
   }
-  if (moving.chunks.empty()) co_return u64{0};
+  if (moving.chunks.empty()) co_return nothing_moved;
   if (CFS_MUTANT(data_compaction_frees_first,
                  "data: compaction frees the old copy before the new one is durable"))
     co_await remove_shards(background_.env, background_.nodes, std::move(old));
   co_await write_chunks(moving);
+  co_await epochs_.check_current(moving.epoch);
   co_return co_await tell_index(moving).result();
 }
 
@@ -138,8 +151,11 @@ Task<Result<void>> Compactor::find_chunks(Moving& moving, const std::vector<Segm
   for (const SegmentRecord& record : segments) ask.segments.push_back(record.id);
   const auto replies = co_await cluster::ask_all_shards(background_.env, background_.router, std::move(ask));
   for (const auto& [shard, reply] : replies)
-    for (const ChunksInReply::Row& row : reply.rows)
-      moving.chunks[row.location.segment].push_back({row.hash, row.location, {}, {}});
+    for (std::size_t i = 0; i < reply.rows.size(); ++i) {
+      const ChunksInReply::Row& row = reply.rows[i];
+      const VolumeId volume = i < reply.volumes.size() ? reply.volumes[i] : VolumeId{};
+      moving.chunks[row.location.segment].push_back({row.hash, row.location, {}, {}, volume});
+    }
   for (auto& [segment, chunks] : moving.chunks)
     std::ranges::sort(chunks, {}, [](const Moving::Chunk& chunk) { return chunk.from.offset; });
   co_return Result<void>();
@@ -203,6 +219,27 @@ Task<Result<void>> Compactor::read_chunks(Moving& moving, SegmentPtr record) {
     for (std::size_t i = run.first; i < run.end; ++i)
       chunks[i].stored =
           chunk_and_proof(bytes->slice(chunks[i].from.offset - run.range.offset), chunks[i].from.length);
+  }
+  co_return Result<void>();
+}
+
+// `moving` belongs to the awaiting compact().
+Task<Result<void>> Compactor::reencrypt(Moving& moving, SegmentId segment) {
+  for (Moving::Chunk& chunk : moving.chunks.at(segment)) {
+    const codec::KeyEpoch epoch = codec::key_epoch_of(chunk.stored);
+    if (!codec::is_encrypted(chunk.stored) || epoch >= moving.epoch ||
+        CFS_MUTANT(data_compaction_keeps_old_key, "data: a chunk moves without being re-encrypted"))
+      continue;
+    const ServerChunks::OfVolume policy = co_await domains_.policy_of(chunk.volume);
+    const ServerChunks::Domain domain = co_await domains_.open(policy.domain);
+    const codec::ChunkKeys from = co_await domain.keys->at(epoch);
+    const codec::ChunkKeys to = co_await domain.keys->at(moving.epoch);
+    const auto stored = std::make_shared<Result<Buffer>>(chunk.stored);
+    co_await runtime::compute(background_.env, 1, chunk.stored.size(),
+                              [stored, from, to, hash = chunk.hash](std::size_t) {
+                                *stored = codec::reencrypt_chunk(from, to, hash, **stored);
+                              });
+    chunk.stored = co_await std::move(*stored);
   }
   co_return Result<void>();
 }

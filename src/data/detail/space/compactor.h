@@ -8,6 +8,7 @@
 
 #include "data/detail/background/queues.h"
 #include "data/detail/background/repack.h"
+#include "data/detail/reduction/server_chunks.h"
 
 namespace claudefs::data {
 
@@ -29,9 +30,15 @@ std::vector<SegmentRecord> choose_for_compaction(std::vector<SegmentRecord> reco
 
 class Compactor {
  public:
-  explicit Compactor(Background& background)
-      : background_(background), packer_(background), permits_(background.env.executor(), 1) {}
+  Compactor(Background& background, ServerChunks& domains)
+      : background_(background),
+        domains_(domains),
+        epochs_(background.env, background.router, {}),
+        packer_(background),
+        permits_(background.env.executor(), 1) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
+  // Waits for its turn, and moves the live chunks, under the present key epoch. Returns their bytes.
+  runtime::Task<Result<u64>> rewrite(ShardId shard, SegmentBatch batch);
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply) const;
   u64 moved_bytes() const { return moved_; }  // by this node since it started
@@ -45,10 +52,13 @@ class Compactor {
   runtime::Task<Result<u64>> compact(SegmentBatch batch);
   runtime::Task<Result<void>> find_chunks(Moving& moving, const std::vector<SegmentRecord>& segments);
   runtime::Task<Result<void>> read_chunks(Moving& moving, SegmentPtr record);
+  runtime::Task<Result<void>> reencrypt(Moving& moving, SegmentId segment);
   runtime::Task<Result<void>> write_chunks(Moving& moving);
   runtime::Task<Result<u64>> tell_index(const Moving& moving);
 
   Background& background_;
+  ServerChunks& domains_;
+  KeyEpochs epochs_;  // of no domain: it tells the present epoch
   ChunkPacker packer_;
   runtime::Semaphore permits_;  // over all shards of this node
   std::map<ShardId, u64> moved_of_;
