@@ -9,6 +9,7 @@
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
 #include "app/process.h"
+#include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "meta/exports.h"
@@ -230,7 +231,9 @@ Task<Result<void>> serve_nfs(runtime::Reactor& reactor, NfsOptions options) {
   const std::string address = listener->address();
   MountedVolumes volumes(env, options);
   const std::unique_ptr<runtime::Kerberos> kerberos = runtime::system_kerberos(options.keytab);
-  const auto gateway = access::nfs::Gateway::create(env, volumes, options.spec.secret, *kerberos);
+  // File handles must outlive a replacement of the secret.
+  const auto gateway =
+      access::nfs::Gateway::create(env, volumes, ClusterSecrets(options.spec.secret).original(), *kerberos);
   MetricsPage metrics({env, [&](admin::MetricSet& set) { collect(gateway->stats(), set); }, "",
                        [&] { return issue_for_page(options); }, true});
   Result<void> outcome = co_await metrics.apply(options.metrics).result();

@@ -63,7 +63,8 @@ struct RenewCertificate {
   static constexpr u16 kMethod = 0x0223;
   struct Reply {
     std::string certificate;
-    static auto fields(auto& self) { return std::tie(self.certificate); }
+    std::string authority;  // empty before 0.3.0
+    static auto fields(auto& self) { return std::tie(self.certificate, self.authority); }
   };
   std::string public_key;
   static auto fields(auto& self) { return std::tie(self.public_key); }

@@ -1,6 +1,7 @@
 #include "cluster/spec.h"
 #include "base/hex.h"
 
+#include "base/cluster_secrets.h"
 #include "cluster/address.h"
 
 #include <fmt/format.h>
@@ -132,9 +133,11 @@ Result<void> parse_cluster(const toml::table& table, ClusterSpec& out) {
       return bad(*table.get("secret"), "cluster.secret", "stands beside [client]: a client has one of both");
   } else {
     TRY_ASSIGN(out.secret, text_at(table, "secret", "cluster.secret"));
-    if (out.secret.size() < kSecretDigitsMin || out.secret.size() % 2 != 0 || !is_hex(out.secret))
-      return bad(*table.get("secret"), "cluster.secret",
-                 fmt::format("must be an even number of hexadecimal digits, at least {}", kSecretDigitsMin));
+    for (const std::string& secret : ClusterSecrets(out.secret).all())
+      if (secret.size() < kSecretDigitsMin || secret.size() % 2 != 0 || !is_hex(secret))
+        return bad(
+            *table.get("secret"), "cluster.secret",
+            fmt::format("must be an even number of hexadecimal digits, at least {}", kSecretDigitsMin));
   }
   TRY_ASSIGN(const i64 shards, number_at(table, "shards", "cluster.shards", 1, 16384));
   out.shards = static_cast<u16>(shards);

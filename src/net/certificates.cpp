@@ -10,7 +10,9 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "base/cluster_secrets.h"
 #include "net/detail/openssl.h"
+#include "net/next_authority.h"
 #include "net/self_signed.h"
 
 namespace claudefs::net {
@@ -182,6 +184,7 @@ std::string name_of(const Subject& subject) {
 }
 
 Authority Authority::of(const ClusterId& cluster, std::string_view secret) {
+  secret = ClusterSecrets(secret).current();
   const std::string text = "claudefs-authority-1 " + hex_text(cluster);
   std::array<unsigned char, 32> seed{};
   std::size_t size = 0;
@@ -232,6 +235,25 @@ Credentials Authority::issue_for_hosts(const std::vector<std::string>& hosts) co
   add_names(made.get(), names);
   out.certificate = signed_by(static_cast<EVP_PKEY*>(key_.get()), made.get());
   return out;
+}
+
+Result<Credentials> issue_under_all(const ClusterId& cluster, std::string_view secrets,
+                                    const std::string& public_key, const Subject& subject,
+                                    std::optional<Validity> validity) {
+  std::vector authorities{Authority::of(cluster, secrets)};
+  if (const std::string_view next = ClusterSecrets(secrets).next(); !next.empty())
+    authorities.push_back(Authority::of(cluster, next));
+  Credentials out;
+  for (const Authority& authority : authorities) {
+    TRY_ASSIGN(const std::string certificate, authority.issue(public_key, subject, validity.value_or(kLong)));
+    out.certificate += certificate;
+    out.authority += authority.certificate();
+  }
+  return out;
+}
+
+Fingerprint newest_authority(const ClusterId& cluster, std::string_view secrets) {
+  return fingerprint_of(Authority::of(cluster, ClusterSecrets(secrets).newest()).certificate()).value();
 }
 
 Credentials make_self_signed(const std::vector<std::string>& hosts) {

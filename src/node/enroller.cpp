@@ -1,11 +1,13 @@
 #include "node/enroller.h"
 
+#include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "meta/client_admin.h"
 #include "meta/clients.h"
 #include "meta/nodes.h"
 #include "meta/rights.h"
 #include "meta/volumes.h"
+#include "net/next_authority.h"
 
 namespace claudefs::node {
 
@@ -57,13 +59,18 @@ void Enroller::answer(net::MethodTable& methods) {
       Subject::Kind::client);
 }
 
-Result<std::string> Enroller::certify(const std::string& public_key, const Subject& subject) const {
+Result<net::Credentials> Enroller::certify(const std::string& public_key, const Subject& subject) const {
   const std::int64_t now = parts_.env.wall_now().ns;
-  return authority_.issue(public_key, subject,
-                          {{now - kClocksDiffer}, {now + cluster::kCertificateHolds.count() * kDay}});
+  return net::issue_under_all(
+      parts_.spec.id, parts_.spec.secret, public_key, subject,
+      net::Validity{{now - kClocksDiffer}, {now + cluster::kCertificateHolds.count() * kDay}});
 }
 
 Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
+  // A holder of the old secret could create a token, and would get the new one.
+  if (!message.address.empty() && !ClusterSecrets(parts_.spec.secret).next().empty())
+    co_return fail(Errc::access_denied,
+                   "no node can join while the cluster's secret is being replaced: finish that first");
   co_await check_before_use(parts_.service, message);
   const meta::UseToken ask{net::sha256(message.secret), net::sha256(as_bytes(message.public_key)),
                            message.host};
@@ -86,8 +93,9 @@ Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
   } else {
     const Subject client{
         .kind = Subject::Kind::client, .node = {}, .client = use.client, .rights = use.rights};
-    reply.certificate = co_await certify(message.public_key, client);
-    reply.authority = authority_.certificate();
+    const net::Credentials issued = co_await certify(message.public_key, client);
+    reply.certificate = issued.certificate;
+    reply.authority = issued.authority;
     if (auto names = co_await allowed_volume_names(parts_.service, use.rights).result())
       reply.volumes = std::move(*names);
     for (const cluster::NodeEntry& node : parts_.nodes().nodes)
@@ -108,7 +116,8 @@ Task<Result<TypedReply<RenewCertificate::Reply>>> Enroller::renew(RenewCertifica
   if (from->kind != Subject::Kind::client)
     co_return fail(Errc::invalid_argument, "only an enrolled client has a certificate to renew");
   TypedReply<RenewCertificate::Reply> out;
-  out.message.certificate = co_await certify(message.public_key, *from);
+  const net::Credentials issued = co_await certify(message.public_key, *from);
+  out.message = {issued.certificate, issued.authority};
   co_return out;
 }
 

@@ -18,8 +18,7 @@ class Enroller {
     const cluster::ClusterSpec& spec;
     std::function<cluster::NodeMap()> nodes;
   };
-  explicit Enroller(Parts parts)
-      : parts_(std::move(parts)), authority_(net::Authority::of(parts_.spec.id, parts_.spec.secret)) {}
+  explicit Enroller(Parts parts) : parts_(std::move(parts)) {}
 
   void answer(net::MethodTable& methods);
 
@@ -27,10 +26,9 @@ class Enroller {
   runtime::Task<Result<net::TypedReply<cluster::Enrol::Reply>>> enrol(cluster::Enrol message);
   runtime::Task<Result<net::TypedReply<cluster::RenewCertificate::Reply>>> renew(
       cluster::RenewCertificate message, std::shared_ptr<const net::Subject> from);
-  Result<std::string> certify(const std::string& public_key, const net::Subject& subject) const;
+  Result<net::Credentials> certify(const std::string& public_key, const net::Subject& subject) const;
 
   const Parts parts_;
-  const net::Authority authority_;
 };
 
 }  // namespace claudefs::node

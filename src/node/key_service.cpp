@@ -63,6 +63,10 @@ Task<Result<void>> KeyService::unlock(net::Identity identity) {
 
 Task<Result<void>> KeyService::prepare(net::Client& client) {
   const Options& options = node_.options();
+  if (keys_.uses_retired_secret()) {
+    const NodeKeys::Wrapping again{.fallback = keys_.keyring().fallback};
+    co_await keys_.wrap(again);
+  }
   if (!keys_.is_empty_node() || !options.keys.initial) co_return co_await keys_.repair().result();
   std::vector<Answer> calls;
   for (const cluster::NodeSpec& peer : options.spec.nodes)

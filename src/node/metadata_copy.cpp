@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "base/hex.h"
+#include "codec/cluster_sealed.h"
 #include "codec/compress.h"
-#include "codec/sealed.h"
 #include "runtime/compute.h"
 
 namespace claudefs::node {
@@ -42,11 +42,11 @@ Buffer pack(const std::string& secret, const codec::AeadNonce& nonce, const Copy
     object.packed = true;
     object.content = packed.slice(0, length);
   }
-  return codec::seal({secret, kCopyPurpose}, nonce, wire::encode(object).span());
+  return codec::seal_for_cluster({secret, kCopyPurpose}, nonce, wire::encode(object).span());
 }
 
 Result<std::vector<Buffer>> unpack(const std::string& secret, const CopyObject& which, const Buffer& sealed) {
-  TRY_ASSIGN(const Buffer bytes, codec::unseal({secret, kCopyPurpose}, sealed.span()));
+  TRY_ASSIGN(const Buffer bytes, codec::unseal_for_cluster({secret, kCopyPurpose}, sealed.span()));
   TRY_ASSIGN(PackedObject object, wire::decode<PackedObject>(bytes));
   if (object.which != which || object.plain_length > kCopyObjectMost)
     return fail(Errc::corrupt, "the store answers with another object");

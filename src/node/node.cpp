@@ -12,6 +12,7 @@
 #include "node/client_rights.h"
 #include "node/log_damage.h"
 #include "node/node_keeper.h"
+#include "node/secret_state.h"
 #include "node/shard_spreader.h"
 #include "raft/encrypted_log.h"
 #include "store/inspect.h"
@@ -291,6 +292,7 @@ runtime::Task<Result<void>> Node::start_services() {
       Enroller::Parts{env_, *service_, options_.spec, [this] { return nodes_->map(); }});
   enroller_->answer(methods_);
   keys_.serve(methods_);
+  serve_secret_state(*this, methods_, server_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
   co_return Result<void>();
 }

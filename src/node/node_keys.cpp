@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "base/cluster_secrets.h"
 #include "base/mutant.h"
 #include "runtime/replace_file.h"
 
@@ -81,7 +82,7 @@ Task<Result<std::vector<Keyring>>> NodeKeys::read_copies() {
 
 Task<Result<std::vector<codec::SecretKey>>> NodeKeys::wrapping_keys(Keyring keyring, std::string passphrase) {
   std::vector<std::string> texts;
-  if (keyring.source == KeySource::cluster_file) texts.push_back(cluster_secret_);
+  if (keyring.source == KeySource::cluster_file) texts = ClusterSecrets(cluster_secret_).all();
   if (keyring.source == KeySource::passphrase && !passphrase.empty()) texts.push_back(passphrase);
   keyring.wrapped = {};
   const auto out = std::make_shared<Result<std::vector<codec::SecretKey>>>();
@@ -121,6 +122,11 @@ Task<Result<void>> NodeKeys::unlock(std::string passphrase) {
   keyring_ = copies.front();
   co_return fail(refused->code,
                  fmt::format("{} is encrypted: {}. Nothing was changed", directories_[0], refused->text));
+}
+
+bool NodeKeys::uses_retired_secret() const {
+  return !keys_.empty() && keyring_.source == KeySource::cluster_file &&
+         wrapping_key(keyring_, ClusterSecrets(cluster_secret_).current()).value() != wrapping_key_;
 }
 
 Task<Result<void>> NodeKeys::check_source() {

@@ -30,6 +30,7 @@ class NodeKeys {
   runtime::Task<Result<void>> unlock(std::string passphrase = {});
   bool is_empty_node() const { return is_empty_node_; }
   const Keyring& keyring() const { return keyring_; }  // version 0: there is none
+  bool uses_retired_secret() const;
   u32 version_in_use() const { return options_.cipher->version(); }
 
   // Makes both copies equal and durable. Call this between unlock() and the first write of the stores.

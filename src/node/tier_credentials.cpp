@@ -1,6 +1,6 @@
 #include "node/tier_credentials.h"
 
-#include "codec/sealed.h"
+#include "codec/cluster_sealed.h"
 #include "wire/codec.h"
 
 namespace claudefs::node {
@@ -23,11 +23,11 @@ Buffer seal_credentials(runtime::Random& random, std::string_view secret,
   random.fill_secret(nonce);
   const Buffer plain =
       wire::encode(StoredCredentials{credentials.key, credentials.secret, credentials.token});
-  return codec::seal({secret, kPurpose}, nonce, plain);
+  return codec::seal_for_cluster({secret, kPurpose}, nonce, plain);
 }
 
 Result<objects::S3Credentials> unseal_credentials(std::string_view secret, const Buffer& sealed) {
-  TRY_ASSIGN(const Buffer plain, codec::unseal({secret, kPurpose}, sealed));
+  TRY_ASSIGN(const Buffer plain, codec::unseal_for_cluster({secret, kPurpose}, sealed));
   TRY_ASSIGN(StoredCredentials found, wire::decode<StoredCredentials>(plain));
   return objects::S3Credentials{std::move(found.key), std::move(found.secret), std::move(found.token)};
 }

@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "codec/sealed.h"
+#include "net/next_authority.h"
 #include "wire/codec.h"
 
 namespace claudefs::node {
@@ -26,9 +27,10 @@ struct WrappedKeys {
   u32 p = 0;
   Buffer wrapped;
   Buffer content;
+  net::Fingerprint authority{};
   static auto fields(auto& self) {
     return std::tie(self.cluster, self.outer, self.salt, self.log_n, self.r, self.p, self.wrapped,
-                    self.content);
+                    self.content, self.authority);
   }
 };
 
@@ -83,6 +85,7 @@ Result<Buffer> wrap_cluster_file(runtime::Random& random, const cluster::Cluster
                                  std::string_view passphrase, codec::PassphraseCost cost) {
   WrappedKeys keys;
   keys.cluster = spec.id;
+  keys.authority = net::newest_authority(spec.id, spec.secret);
   random.fill_secret(keys.salt);
   keys.log_n = cost.log_n;
   keys.r = cost.r;
@@ -115,6 +118,11 @@ Result<cluster::ClusterSpec> unwrap_cluster_file(ByteSpan object, std::string_vi
 Result<net::ClusterId> owner_of_wrapped_keys(ByteSpan object) {
   TRY_ASSIGN(const WrappedKeys keys, parse(object));
   return keys.cluster;
+}
+
+bool has_newest_secret(ByteSpan object, const cluster::ClusterSpec& spec) {
+  const Result<WrappedKeys> keys = parse(object);
+  return keys && keys->authority == net::newest_authority(spec.id, spec.secret);
 }
 
 }  // namespace claudefs::node

@@ -21,4 +21,7 @@ Result<cluster::ClusterSpec> unwrap_cluster_file(ByteSpan object, std::string_vi
 // Whose keys they are; needs no passphrase. Errors: corrupt, wrong_version
 Result<net::ClusterId> owner_of_wrapped_keys(ByteSpan object);
 
+// Whether the file in them could restore backups under the newest secret of `spec`. Needs no passphrase.
+bool has_newest_secret(ByteSpan object, const cluster::ClusterSpec& spec);
+
 }  // namespace claudefs::node

@@ -196,6 +196,7 @@ void add_keys(Cli& cli) {
   CLI::App* rotate = add(group, "rotate", "use new keys for the metadata and for new file data", rotate_keys);
   CLI::App* reencrypt =
       add(group, "reencrypt", "rewrite existing file data under the newest key", reencrypt_data);
+  add_secret_commands(cli, group);
   CLI::App* unlock = add(&cli.root, "unlock", "give the passphrase to nodes that wait for it", unlock_nodes);
   for (CLI::App* command : {encrypt, rewrap})
     command->add_option("--to", flags->source, "where the operator's key comes from (default: unchanged)")

@@ -6,5 +6,6 @@
 namespace claudefs::app {
 
 void add_keys(Cli& cli);
+void add_secret_commands(Cli& cli, CLI::App* keys);
 
 }  // namespace claudefs::app

@@ -11,11 +11,13 @@ namespace {
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAskWithin = 30s;
 constexpr runtime::Duration kLookAtCertificateEvery = 1h;
+constexpr runtime::Duration kLookAtFileEvery = 5s;
 
 using TakeCredentials = std::function<Result<void>(const net::Credentials&)>;
 
+// Unless the certificate `is_due`, it changes only if the cluster has another authority.
 runtime::Task<Result<net::Credentials>> renew(runtime::Env& env, const std::string& file,
-                                              cluster::ClusterSpec spec) {
+                                              cluster::ClusterSpec spec, bool is_due) {
   const ClusterClient cluster = connect_cluster(env, spec, {}, kAskWithin);
   net::Credentials own = *spec.enrolled;
   const std::string public_key = co_await net::public_key_of(own.key);
@@ -27,6 +29,9 @@ runtime::Task<Result<net::Credentials>> renew(runtime::Env& env, const std::stri
   }
   co_await cluster.rpc->stop();
   if (!answer) co_return fail(answer.error());
+  // A node that lacks the next authority must not take it away again.
+  if (!is_due && own.authority.starts_with(answer->message.authority)) co_return own;
+  if (!answer->message.authority.empty()) own.authority = std::move(answer->message.authority);
   own.certificate = std::move(answer->message.certificate);
   spec.enrolled = std::make_shared<const net::Credentials>(own);
   co_await write_file(file, cluster::format_spec(spec), 0600);
@@ -34,13 +39,17 @@ runtime::Task<Result<net::Credentials>> renew(runtime::Env& env, const std::stri
 }
 
 // Renews it when half of its time is over. Another mount of this machine may have done that.
-runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& file, TakeCredentials take) {
+runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& file, TakeCredentials take,
+                                          bool asks) {
   const cluster::ClusterSpec spec = co_await load_cluster_file(file);
   if (!spec.enrolled) co_return Result<void>();
   const net::CertificateFacts facts = co_await net::read_certificate(spec.enrolled->certificate);
   const std::int64_t half = facts.validity.from.ns / 2 + facts.validity.until.ns / 2;
-  if (env.wall_now().ns < half) co_return take(*spec.enrolled);
-  const net::Credentials renewed = co_await renew(env, file, spec);
+  const bool is_due = env.wall_now().ns >= half;
+  co_await take(*spec.enrolled);
+  if (!is_due && !asks) co_return Result<void>();
+  const net::Credentials renewed = co_await renew(env, file, spec, is_due);
+  if (renewed.certificate == spec.enrolled->certificate) co_return Result<void>();
   log::info("cluster", "this client's certificate was renewed", {log::kv("file", file)});
   co_return take(renewed);
 }
@@ -50,17 +59,22 @@ runtime::Task<Result<void>> renew_in_time(runtime::Env& env, const std::string& 
 runtime::Task<Result<void>> renew_now(runtime::Env& env, std::string file) {
   const cluster::ClusterSpec spec = co_await load_cluster_file(file);
   if (!spec.enrolled) co_return fail(Errc::invalid_argument, file + " is not the file of an enrolled client");
-  co_await renew(env, file, spec);
+  co_await renew(env, file, spec, true);
   co_return Result<void>();
 }
 
 runtime::Task<void> keep_certificate(runtime::Env& env, std::string cluster_file, TakeCredentials take) {
-  for (;;) {
-    const Result<void> done = co_await renew_in_time(env, cluster_file, take).result();
+  for (bool asks = false;;) {
+    const Result<void> done = co_await renew_in_time(env, cluster_file, take, asks).result();
+    const std::string seen = read_file(cluster_file).value_or("");
     if (!done)
       log::warn("cluster", "this client's certificate could not be renewed; it is tried again every hour",
                 {log::kv("file", cluster_file), log::kv("error", done.error().to_string())});
-    co_await env.executor().sleep(kLookAtCertificateEvery);
+    const runtime::Instant next = env.now() + kLookAtCertificateEvery;
+    do {
+      co_await env.executor().sleep(kLookAtFileEvery);
+      asks = env.now() >= next;
+    } while (!asks && read_file(cluster_file).value_or("") == seen);
   }
 }
 

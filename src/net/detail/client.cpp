@@ -39,7 +39,13 @@ class ClientImpl final : public Client {
   }
 
   Result<void> renew(const Credentials& enrolled) override {
+    const std::shared_ptr<const detail::TlsSettings> before = context_->tls.value_or(nullptr);
     TRY_ASSIGN(context_->tls, detail::TlsSettings::create(enrolled));
+    if (!before || before->newest_authority() == (*context_->tls)->newest_authority()) return {};
+    // Nodes see only from new connections that this client is ready for the next authority.
+    for (const auto& [address, peer] : peers_)
+      if (peer->is_open())
+        peer->connection()->close({Errc::connection_lost, "the cluster has a new authority"});
     return {};
   }
 

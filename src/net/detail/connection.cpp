@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "net/next_authority.h"
 
 namespace claudefs::net::detail {
 
@@ -36,7 +37,11 @@ Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self) {
                     .node = self.node,
                     .client = 0,
                     .rights = {}};
-  return TlsSettings::create(Authority::of(self.cluster, self.secret).issue_own(own));
+  const std::string key = make_key();
+  TRY_ASSIGN(Credentials credentials,
+             issue_under_all(self.cluster, self.secret, public_key_of(key).value(), own));
+  credentials.key = key;
+  return TlsSettings::create(credentials);
 }
 }  // namespace
 

@@ -67,6 +67,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   const Error& closed_why() const { return why_; }
   NodeId peer() const { return peer_; }
   ConnectionInfo info() const { return {stream_->peer(), uses_tls_, peer_release_}; }
+  bool uses_next_authority() const { return uses_next_authority_; }
+  std::string peer_name() const { return name_of(*subject_) + " at " + stream_->peer(); }  // once open
   // Fails if the hello holds no longer: the cluster requires TLS now, or has a format that the other node
   // does not read, or this process has a birth now that the other one may not have.
   Result<void> check_welcome() const;
@@ -124,6 +126,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   State state_ = State::hello;
   Error why_;
   bool uses_tls_ = false;
+  bool uses_next_authority_ = false;
   std::string peer_release_;
   u32 peer_reads_ = 1;
   Birth said_birth_ = Birth::none;

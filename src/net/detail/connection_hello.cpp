@@ -156,6 +156,7 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   CertificateFacts peer = co_await begun.shake_hands(context_->env.wall_now());
   subject_ = std::make_shared<const Subject>(std::move(peer.subject));
   certificate_ends_ = peer.validity.until;
+  uses_next_authority_ = begun.uses_next_authority();
   Result<void> believed = check_certificate();
   if (!believed) co_await refuse(believed.error());
   co_return believed;

@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 
 #include "base/check.h"
+#include "base/cluster_secrets.h"
 
 namespace claudefs::net::detail {
 namespace {
@@ -19,6 +20,7 @@ void append(std::string& out, NodeId node) {
 }  // namespace
 
 Proof make_proof(Side who, std::string_view secret, const Hello& client, const Hello& server) {
+  secret = ClusterSecrets(secret).current();
   std::string text = who == Side::client ? "claudefs-rpc-1 client" : "claudefs-rpc-1 server";
   text.push_back('\0');
   append(text, client.cluster);

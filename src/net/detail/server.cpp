@@ -1,5 +1,6 @@
 #include "base/log.h"
 #include "net/detail/own_channel.h"
+#include "net/next_authority.h"
 #include "net/server_control.h"
 #include "runtime/accept.h"
 
@@ -29,6 +30,12 @@ class ServerImpl final : public Server {
   Stats stats() const override { return context_->stats; }
   std::shared_ptr<detail::OwnChannel> own_channel() override { return own_; }
   void set_rights(ClientRights rights) { context_->rights = std::move(rights); }
+  std::vector<std::string> outdated_peers() const {
+    std::vector<std::string> out;
+    for (const auto& [id, connection] : connections_)
+      if (connection->is_open() && !connection->uses_next_authority()) out.push_back(connection->peer_name());
+    return out;
+  }
   std::vector<ConnectionInfo> list_connections() const {
     std::vector<ConnectionInfo> out;
     for (const auto& [id, connection] : connections_)
@@ -91,6 +98,10 @@ std::vector<ConnectionInfo> connections_of(const Server& server) {
 
 void override_rights(Server& server, ClientRights rights) {
   dynamic_cast<ServerImpl&>(server).set_rights(std::move(rights));
+}
+
+std::vector<std::string> peers_without_next_authority(const Server& server) {
+  return dynamic_cast<const ServerImpl&>(server).outdated_peers();
 }
 
 }  // namespace claudefs::net

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <cstring>
 
+#include "base/hex.h"
+
 namespace claudefs::net::detail {
 
 using runtime::Task;
@@ -76,6 +78,11 @@ Result<TlsContextPtr> context_with(const SSL_METHOD* method, const Credentials& 
   return out;
 }
 
+std::string second_certificate(const std::string& pem) {
+  constexpr std::string_view kBegin = "-----BEGIN CERTIFICATE-----";
+  return pem.substr(std::min(pem.size(), pem.find(kBegin, pem.find(kBegin) + 1)));
+}
+
 std::string date_of(WallTime at) {
   return fmt::format("{:%Y-%m-%d %H:%M} UTC", fmt::gmtime(static_cast<std::time_t>(at.ns / 1'000'000'000)));
 }
@@ -131,7 +138,49 @@ Result<std::shared_ptr<TlsSettings>> TlsSettings::create(const Credentials& own)
   SSL_CTX_set_verify(out->client_.get(), SSL_VERIFY_PEER, nullptr);
   TRY_ASSIGN(out->server_, context_with(TLS_server_method(), own));
   SSL_CTX_set_verify(out->server_.get(), SSL_VERIFY_PEER, nullptr);  // a guest may come without
+  const std::string next = second_certificate(own.authority);
+  TRY_ASSIGN(CertificatePtr newest, parse_certificate(next.empty() ? own.authority : next));
+  out->newest_authority_ = hex_text(fingerprint_of(newest.get()));
+  if (next.empty()) return out;
+  out->next_authority_ = std::move(newest);
+  TRY_ASSIGN(out->next_certificate_, parse_certificate(second_certificate(own.certificate)));
+  for (SSL_CTX* context : {out->client_.get(), out->server_.get()}) {
+    SSL_CTX_set_cert_cb(context, choose_certificate, out.get());
+    SSL_CTX_set_cert_verify_callback(context, verify_with_either, out.get());
+  }
   return out;
+}
+
+bool TlsSettings::is_signed_by_next(X509* certificate) const {
+  if (!next_authority_ || certificate == nullptr) return false;
+  ERR_set_mark();
+  const bool is_signed = X509_verify(certificate, X509_get0_pubkey(next_authority_.get())) == 1;
+  ERR_pop_to_mark();
+  return is_signed;
+}
+
+// The server uses the next authority if the client names it, and the client follows the server.
+int TlsSettings::choose_certificate(SSL* tls, void* settings) {
+  const auto& self = *static_cast<const TlsSettings*>(settings);
+  const char* name = SSL_get_servername(tls, TLSEXT_NAMETYPE_host_name);
+  const bool next = SSL_is_server(tls) ? name != nullptr && name == self.newest_authority_
+                                       : self.is_signed_by_next(SSL_get0_peer_certificate(tls));
+  return !next ||
+         (SSL_use_certificate(tls, self.next_certificate_.get()) == 1 && SSL_clear_chain_certs(tls) == 1 &&
+          SSL_add1_chain_cert(tls, self.next_authority_.get()) == 1);
+}
+
+// Both authorities have the same name, so OpenSSL could not choose between them in one store.
+int TlsSettings::verify_with_either(X509_STORE_CTX* chain, void* settings) {
+  const auto& self = *static_cast<const TlsSettings*>(settings);
+  if (!self.is_signed_by_next(X509_STORE_CTX_get0_cert(chain))) return X509_verify_cert(chain) == 1;
+  STACK_OF(X509)* trusted = sk_X509_new_null();
+  CFS_CHECK(trusted != nullptr && sk_X509_push(trusted, self.next_authority_.get()) == 1);
+  X509_STORE_CTX_set0_trusted_stack(chain, trusted);
+  const bool verified = X509_verify_cert(chain) == 1;
+  X509_STORE_CTX_set0_trusted_stack(chain, nullptr);
+  sk_X509_free(trusted);
+  return verified;
 }
 
 std::shared_ptr<TlsSettings> TlsSettings::create_guest(const Fingerprint& authority) {
@@ -139,6 +188,7 @@ std::shared_ptr<TlsSettings> TlsSettings::create_guest(const Fingerprint& author
   out->client_ = new_context(TLS_client_method());
   SSL_CTX_set_verify(out->client_.get(), SSL_VERIFY_NONE, nullptr);  // facts_of_peer() checks the fingerprint
   out->authority_ = authority;
+  out->newest_authority_ = hex_text(authority);
   return out;
 }
 
@@ -186,6 +236,8 @@ TlsStream::TlsStream(std::unique_ptr<runtime::Stream> under, std::shared_ptr<con
   BIO_set_data(bio, &records_);
   BIO_set_init(bio, 1);
   SSL_set_bio(tls_.get(), bio, bio);  // owns it now
+  if (side == Side::client)
+    CFS_CHECK(SSL_set_tlsext_host_name(tls_.get(), settings_->newest_authority().c_str()) == 1);
   if (side == Side::client)
     SSL_set_connect_state(tls_.get());
   else

@@ -19,8 +19,18 @@ class TlsSettings {
   // For a server of another protocol than RPC: net/tls_server.h.
   static std::shared_ptr<TlsSettings> create_server(TlsContextPtr context);
 
+  // A client sends this as the server name: the fingerprint of its newest authority.
+  const std::string& newest_authority() const { return newest_authority_; }
+
  private:
   friend class TlsStream;
+  // OpenSSL's callbacks while there are two authorities: net/next_authority.h.
+  static int choose_certificate(SSL* tls, void* settings);
+  static int verify_with_either(X509_STORE_CTX* chain, void* settings);
+  bool is_signed_by_next(X509* certificate) const;
+
+  CertificatePtr next_authority_, next_certificate_;
+  std::string newest_authority_;
   TlsContextPtr client_;
   TlsContextPtr server_;
   std::optional<Fingerprint> authority_;  // of a guest
@@ -36,6 +46,7 @@ class TlsStream final : public runtime::Stream {
   // Returns who the peer is. Errors: access_denied (one side refuses the other's certificate), unsupported
   // (the peer answers nothing, or something else than TLS), connection_lost, corrupt.
   runtime::Task<Result<CertificateFacts>> shake_hands(WallTime now);
+  bool uses_next_authority() const { return settings_->is_signed_by_next(SSL_get_certificate(tls_.get())); }
 
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override;
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override;

@@ -6,7 +6,7 @@
 #include <cctype>
 
 #include "access/s3/detail/text.h"
-#include "codec/sealed.h"
+#include "codec/cluster_sealed.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -65,7 +65,8 @@ Task<Result<Buffer>> Catalog::read_record(std::string file_path) {
   const Result<client::ReadResult> content = co_await file.read(0, kMaxRecordBytes).result();
   co_await file.close();
   if (!content) co_return fail(content.error());
-  const Result<Buffer> plain = codec::unseal({secret_, kSealPurpose}, Buffer::join(content->pieces));
+  const Result<Buffer> plain =
+      codec::unseal_for_cluster({secret_, kSealPurpose}, Buffer::join(content->pieces));
   if (!plain)
     co_return fail(Errc::corrupt, fmt::format("{} in the volume {} is damaged: remove it and add it again",
                                               file_path, kCatalogVolume));
@@ -77,7 +78,7 @@ Task<Result<void>> Catalog::write_record(std::string directory, std::string name
                                          path::Replace replace) {
   codec::AeadNonce nonce;
   env_.random().fill_secret(nonce);
-  const Buffer sealed = codec::seal({secret_, kSealPurpose}, nonce, plain);
+  const Buffer sealed = codec::seal_for_cluster({secret_, kSealPurpose}, nonce, plain);
   const path::File file = co_await tree_.open(directory, Caller(), O_TMPFILE | O_WRONLY);
   const Result<void> done =
       co_await fill_and_publish(tree_, file, sealed, directory + "/" + name, replace).result();

@@ -18,8 +18,9 @@ Task<Result<void>> KeyEpochs::fetch(runtime::Instant newer_than) {
                          static_cast<KeyEpoch>(keys_.size() - 1)};
   const Result<GetKeyEpochs::Reply> reply = co_await router_.call(ShardId{0}, ask).result();
   // An older release refuses the request, and has only epoch 0.
-  if (!reply && (is_retryable(reply.error().code) || cluster::formats_of(router_.map()).level >= 3))
-    co_return fail(reply.error());
+  const bool refused =
+      !reply && (reply.error().code == Errc::unsupported || reply.error().code == Errc::access_denied);
+  if (!reply && (!refused || cluster::formats_of(router_.map()).level >= 3)) co_return fail(reply.error());
   if (reply)
     for (const codec::SecretKey& secret : reply->secrets)
       keys_.emplace_back(domain, static_cast<KeyEpoch>(keys_.size()), secret);
