@@ -108,6 +108,7 @@ constexpr UnitTest kUnitTests[] = {
     {"codec_piece_unchecked", "test_codec", "ChunkPieces.EveryDamagedByteIsFound", true},
     {"codec_proof_believed", "test_codec", "ChunkProof.AWriterCannotProveOtherContent", true},
     {"data_proofs_hold_segment", "test_data", "Compaction.WhatDiesWholeIsGoneWithinSeconds", true},
+    {"node_key_used_before_saved", "test_node", "NodeKeys.Survive*", true},
     {"data_compaction_drops_proofs", "test_data", "PieceRead.ProofsMoveWithTheirChunks", true},
     {"client_record_is_stream", "test_client", "ReadSequencesTest.ARecord*", true},
     {"client_commit_drops_extents", "test_client", "ExtentCache.TheCommitsOfADatabase*", true},

@@ -174,40 +174,59 @@ Result<void> run_key_verb(KeyFlags flags, KeyVerb verb) {
       [&](runtime::Reactor& reactor) { return with_key_admin(reactor.env(), spec, flags, verb); });
 }
 
+CLI::App* add_key_verb(Cli& cli, CLI::App* parent, const std::shared_ptr<KeyFlags>& flags, const char* name,
+                       const char* description, KeyVerb verb) {
+  CLI::App* command = parent->add_subcommand(name, description);
+  command->final_callback(
+      [&cli, flags, verb] { cli.run = [flags, verb] { return run_key_verb(*flags, verb); }; });
+  add_option(command, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  command->add_flag("--json", flags->json, "for scripts");
+  return command;
+}
+
+void add_unlock_options(CLI::App* command, KeyFlags& flags) {
+  command->add_option("--passphrase-file", flags.passphrase_file, "read the passphrase from this file");
+  command->add_option("--node", flags.node, "only the node at this HOST:PORT");
+}
+
+void add_wrap_options(CLI::App* command, KeyFlags& flags) {
+  const std::vector<std::string> sources(node::kKeySourceNames.begin(), node::kKeySourceNames.end());
+  command->add_option("--to", flags.source, "where the operator's key comes from (default: unchanged)")
+      ->check(CLI::IsMember(sources));
+  add_unlock_options(command, flags);
+}
+
+void add_no_wait(CLI::App* command, KeyFlags& flags) {
+  command->add_flag("--no-wait", flags.no_wait, "return while the work continues in the background");
+}
+
 }  // namespace
 
 void add_keys(Cli& cli) {
   const auto flags = std::make_shared<KeyFlags>();
-  const auto add = [&cli, flags](CLI::App* parent, const char* name, const char* description, KeyVerb verb) {
-    CLI::App* command = parent->add_subcommand(name, description);
-    command->final_callback(
-        [&cli, flags, verb] { cli.run = [flags, verb] { return run_key_verb(*flags, verb); }; });
-    add_option(command, "cluster", flags->file, "the cluster's file")->capture_default_str();
-    command->add_flag("--json", flags->json, "for scripts");
-    return command;
-  };
-  CLI::App* group = cli.root.add_subcommand("keys", "show and change the keys of encryption at rest");
+  CLI::App* root = &cli.root;
+  CLI::App* group = root->add_subcommand("keys", "show and change the keys of encryption at rest");
   group->require_subcommand(1);
-  add(group, "status", "show the keys in use, and check that each node could restart", show_keys);
-  CLI::App* encrypt = add(group, "encrypt", "encrypt the metadata and logs of an upgraded cluster, online",
-                          change_node_keys<KeyAction::encrypt>);
-  CLI::App* rewrap = add(group, "rewrap", "change the operator's key, without rewriting data",
-                         change_node_keys<KeyAction::rewrap>);
-  CLI::App* rotate = add(group, "rotate", "use new keys for the metadata and for new file data", rotate_keys);
-  CLI::App* reencrypt =
-      add(group, "reencrypt", "rewrite existing file data under the newest key", reencrypt_data);
+  add_key_verb(cli, group, flags, "status", "show the keys in use, and check that each node could restart",
+               show_keys);
+  CLI::App* verb = add_key_verb(cli, group, flags, "encrypt",
+                                "encrypt the metadata and logs of an upgraded cluster, online",
+                                change_node_keys<KeyAction::encrypt>);
+  add_wrap_options(verb, *flags);
+  add_no_wait(verb, *flags);
+  verb = add_key_verb(cli, group, flags, "rewrap", "change the operator's key, without rewriting data",
+                      change_node_keys<KeyAction::rewrap>);
+  add_wrap_options(verb, *flags);
+  verb = add_key_verb(cli, group, flags, "rotate", "use new keys for the metadata and for new file data",
+                      rotate_keys);
+  add_no_wait(verb, *flags);
+  verb = add_key_verb(cli, group, flags, "reencrypt", "rewrite existing file data under the newest key",
+                      reencrypt_data);
+  add_no_wait(verb, *flags);
   add_secret_commands(cli, group);
-  CLI::App* unlock = add(&cli.root, "unlock", "give the passphrase to nodes that wait for it", unlock_nodes);
-  for (CLI::App* command : {encrypt, rewrap})
-    command->add_option("--to", flags->source, "where the operator's key comes from (default: unchanged)")
-        ->check(CLI::IsMember(
-            std::vector<std::string>(node::kKeySourceNames.begin(), node::kKeySourceNames.end())));
-  for (CLI::App* command : {encrypt, rewrap, unlock}) {
-    command->add_option("--passphrase-file", flags->passphrase_file, "read the passphrase from this file");
-    command->add_option("--node", flags->node, "only the node at this HOST:PORT");
-  }
-  for (CLI::App* command : {encrypt, rotate, reencrypt})
-    command->add_flag("--no-wait", flags->no_wait, "return while the work continues in the background");
+  verb =
+      add_key_verb(cli, root, flags, "unlock", "give the passphrase to nodes that wait for it", unlock_nodes);
+  add_unlock_options(verb, *flags);
 }
 
 }  // namespace claudefs::app

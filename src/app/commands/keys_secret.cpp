@@ -103,25 +103,26 @@ Task<Result<void>> advance_secret(runtime::Env& env, ClusterClient& cluster, Sec
   co_return Result<void>();
 }
 
+void add_secret_step(Cli& cli, CLI::App* group, const char* name, const char* description, bool finish) {
+  const auto flags = std::make_shared<SecretFlags>(SecretFlags{.finish = finish});
+  CLI::App* command = group->add_subcommand(name, description);
+  const AdminWork work = [flags](runtime::Env& env, ClusterClient& cluster) {
+    return advance_secret(env, cluster, *flags);
+  };
+  command->final_callback(
+      [&cli, flags, work] { cli.run = [flags, work] { return run_as_admin(flags->file, work); }; });
+  add_option(command, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  command->add_flag("--json", flags->json, "for scripts");
+}
+
 }  // namespace
 
 void add_secret_commands(Cli& cli, CLI::App* keys) {
   CLI::App* group =
       keys->add_subcommand("secret", "replace the cluster's secret and CA, to lock out a removed machine");
   group->require_subcommand(1);
-  for (const bool finish : {false, true}) {
-    const auto flags = std::make_shared<SecretFlags>(SecretFlags{.finish = finish});
-    CLI::App* command =
-        finish ? group->add_subcommand("finish", "retire the old secret, once everything has the new one")
-               : group->add_subcommand("begin", "add a new secret to the cluster file");
-    const AdminWork work = [flags](runtime::Env& env, ClusterClient& cluster) {
-      return advance_secret(env, cluster, *flags);
-    };
-    command->final_callback(
-        [&cli, flags, work] { cli.run = [flags, work] { return run_as_admin(flags->file, work); }; });
-    add_option(command, "cluster", flags->file, "the cluster's file")->capture_default_str();
-    command->add_flag("--json", flags->json, "for scripts");
-  }
+  add_secret_step(cli, group, "begin", "add a new secret to the cluster file", false);
+  add_secret_step(cli, group, "finish", "retire the old secret, once everything has the new one", true);
 }
 
 }  // namespace claudefs::app

@@ -6,6 +6,7 @@
 #include "data/detail/index/records.h"
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/keys/records.h"
 #include "data/detail/space/reclaimer.h"
 #include "data/detail/tier/records.h"
 #include "data/messages.h"
@@ -14,6 +15,17 @@
 
 namespace claudefs::data {
 namespace golden_test {
+
+TEST(Golden, DataKeys) {
+  wire::GoldenLines lines("data_keys.txt");
+  lines.check<EpochsRecord>("EpochsRecord");
+  lines.check<AddKeyEpoch>("AddKeyEpoch");
+  lines.check<ActivateKeyEpoch>("ActivateKeyEpoch");
+  lines.check<GetKeyEpochs>("GetKeyEpochs");
+  lines.check<GetKeyEpochs::Reply>("GetKeyEpochs::Reply");
+  lines.check<Reencryption>("Reencryption");
+  lines.check<GetReencryption::Reply>("GetReencryption::Reply");
+}
 
 TEST(Golden, RowsOfIndexAndSegments) {
   wire::GoldenLines lines("data_rows.txt");
