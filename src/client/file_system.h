@@ -126,8 +126,11 @@ class FileSystem {
   Task<Result<Opened>> create_unnamed(NewNode node, OpenFlags flags, bool linkable);  // O_TMPFILE
   Task<Result<Inode>> make_node(NewNode node);  // any type but directory
   Task<Result<Inode>> make_directory(NewNode node);
-  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller);
-  Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller);
+  // The shard checks an `if_` precondition atomically with the change; it needs names=sync and level 3.
+  // Errors: exists, if it does not hold.
+  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode = {});
+  Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller,
+                                      std::optional<meta::Time> if_unchanged_since = {});
   Task<Result<void>> rename(RenameRequest request);
   Task<Result<Inode>> link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller);
   Task<Result<std::string>> read_link(InodeId inode);
@@ -155,7 +158,7 @@ class FileSystem {
   Task<Result<Buffer>> get_xattr(InodeId inode, std::string name, Caller caller = {});  // no_data: not set
   Task<Result<std::vector<std::string>>> list_xattrs(InodeId inode, Caller caller = {});
   Task<Result<void>> set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
-                               Caller caller = {});
+                               Caller caller = {}, std::optional<Buffer> if_value = {});
   Task<Result<void>> remove_xattr(InodeId inode, std::string name, Caller caller = {});
   // The space of the cluster, or of the tightest quota of the volume and the directories above `where`.
   Task<Result<FileSystemUsage>> usage(InodeId where = meta::kRootInode);

@@ -74,6 +74,7 @@ struct RenameRequest {
   meta::RenameMode mode = meta::RenameMode::replace;
   bool whiteout = false;
   Caller caller;
+  InodeId if_target{};  // see FileSystem::unlink
 };
 
 struct DirectoryEntry {

@@ -229,9 +229,12 @@ struct Unlink {
   // The file goes to the trash with its last name. The client asks for this; the leader clears it if the
   // cluster has no trash.
   bool to_trash = false;
+  // Unless 0, the name must lead to this inode. A precondition fails with exists, and is ignored below
+  // level 3.
+  InodeId if_inode{};
   static auto fields(auto& self) {
     return std::tie(self.parent, self.name, self.caller.uid, self.caller.gid, self.held_open_by,
-                    self.caller.groups, self.to_trash);
+                    self.caller.groups, self.to_trash, self.if_inode);
   }
 };
 struct RemoveDirectory {  // to the parent's shard; spans shards. not_empty, not_directory, not_found
@@ -240,8 +243,11 @@ struct RemoveDirectory {  // to the parent's shard; spans shards. not_empty, not
   InodeId parent{};
   std::string name;
   Caller caller;
-  bool to_trash = false;  // as in Unlink
-  static auto fields(auto& self) { return std::tie(self.parent, self.name, self.caller, self.to_trash); }
+  bool to_trash = false;                        // as in Unlink
+  std::optional<Time> if_unchanged_since = {};  // a precondition, as in Unlink
+  static auto fields(auto& self) {
+    return std::tie(self.parent, self.name, self.caller, self.to_trash, self.if_unchanged_since);
+  }
 };
 enum class RenameMode : u8 { replace = 0, no_replace = 1, exchange = 2 };
 struct RenameReply {
@@ -262,10 +268,11 @@ struct Rename {
   Caller caller;
   SessionId replaced_held_open_by{};
   bool whiteout = false;  // leave a character device 0:0 under the old name
+  InodeId if_target{};    // a precondition on the new name, as in Unlink
   static auto fields(auto& self) {
     return std::tie(self.old_parent, self.old_name, self.new_parent, self.new_name, self.mode,
                     self.caller.uid, self.caller.gid, self.replaced_held_open_by, self.caller.groups,
-                    self.whiteout);
+                    self.whiteout, self.if_target);
   }
 };
 // To the new parent's shard; may span shards. too_many_links, exists, not_permitted (directory).
@@ -310,8 +317,9 @@ struct SetXattr {
   Buffer value;
   XattrMode mode = XattrMode::set;
   Caller caller;
+  std::optional<Buffer> if_value = {};  // a precondition, as in Unlink; an absent attribute counts as empty
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.name, self.value, self.mode, self.caller);
+    return std::tie(self.inode, self.name, self.value, self.mode, self.caller, self.if_value);
   }
 };
 struct RemoveXattr {

@@ -32,6 +32,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_blames_holder_for_queue", "test_data", "JoinedReads.NothingIsRebuilt*", true},
     {"data_space_reserved_twice", "test_simulator", "Space.buffered_bytes_keep_*", true},
     {"meta_evicts_trash_of_others", "test_simulator", "Space.at_a_quota_*", true},
+    {"meta_ignores_preconditions", "test_access_s3", "S3Fencing.*", true},
     {"data_floods_line", "test_data", "TransferWindow.*", true},
     {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},
     {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},

@@ -65,8 +65,10 @@ class Tree {
   // O_NOFOLLOW, O_NOATIME, O_SYNC, O_DSYNC and O_TMPFILE. Others are ignored.
   Task<Result<File>> open(std::string path, Caller caller, int flags, u16 mode = 0666);
   // Gives a file from O_TMPFILE its name, atomically. Content and name are durable on return. The file stays
-  // open. A symbolic link at `path` is replaced, not followed. Errors: exists (without `replace`).
-  Task<Result<void>> publish(File file, std::string path, Caller caller, Replace replace);
+  // open. A symbolic link at `path` is replaced, not followed. Errors: exists (without `replace`, or
+  // if `if_target` is set and the name does not lead to it).
+  Task<Result<void>> publish(File file, std::string path, Caller caller, Replace replace,
+                             InodeId if_target = {});
   Task<Result<Directory>> open_directory(std::string path, Caller caller);
 
   Task<Result<Inode>> make_directory(std::string path, Caller caller, u16 mode = 0777);
@@ -74,8 +76,9 @@ class Tree {
   Task<Result<Inode>> make_directories(std::string path, Caller caller, u16 mode = 0777);
   Task<Result<Inode>> make_symlink(std::string target, std::string path, Caller caller);
   Task<Result<Inode>> link(std::string existing, std::string path, Caller caller);
-  Task<Result<void>> unlink(std::string path, Caller caller);
-  Task<Result<void>> remove_directory(std::string path, Caller caller);
+  Task<Result<void>> unlink(std::string path, Caller caller, InodeId if_inode = {});
+  Task<Result<void>> remove_directory(std::string path, Caller caller,
+                                      std::optional<meta::Time> if_unchanged_since = {});
   Task<Result<void>> rename(std::string from, std::string to, Caller caller,
                             meta::RenameMode mode = meta::RenameMode::replace);
 

@@ -51,6 +51,7 @@ struct Bucket {
   Versioning versioning = Versioning::off;
   std::vector<CorsRule> cors;
   Pairs tags;
+  InodeId file{};  // that the record was read from; not stored
   static auto fields(auto& self) {
     return std::tie(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
                     self.tags);
@@ -88,14 +89,16 @@ class Catalog {
   Task<Result<std::vector<Bucket>>> list_buckets();                                         // by name
   Task<Result<void>> add_bucket(Bucket bucket);                                             // exists
   Task<Result<void>> update_bucket(std::string name, std::function<void(Bucket&)> change);  // not_found
-  Task<Result<void>> remove_bucket(std::string name);                                       // not_found
+  // Errors: not_found, also if the bucket was created at another time than `if_created`.
+  Task<Result<void>> remove_bucket(std::string name, std::optional<i64> if_created = {});
 
   Task<Result<std::optional<AccessKey>>> find_key(std::string name);
   Task<Result<std::vector<AccessKey>>> list_keys();
   Task<Result<AccessKey>> add_key(AccessKey key);   // fills in name, secret and time
   Task<Result<void>> remove_key(std::string name);  // not_found
 
-  // Excludes all other holders of `name` in the cluster. Errors: busy, after 30 s.
+  // Excludes all other holders of `name` in the cluster while the session lasts. It may end unnoticed, so
+  // changes need preconditions too. Errors: busy, after 30 s.
   Task<Result<Lock>> lock(std::string name);
 
  private:
@@ -103,9 +106,9 @@ class Catalog {
   Task<Result<std::optional<Record>>> find(std::string directory, std::string name);
   template <class Record>
   Task<Result<std::vector<Record>>> list(std::string directory);
-  Task<Result<Buffer>> read_record(std::string file_path);
+  Task<Result<std::pair<InodeId, Buffer>>> read_record(std::string file_path);
   Task<Result<void>> write_record(std::string directory, std::string name, Buffer plain,
-                                  path::Replace replace);
+                                  InodeId replaced = {});
   Task<Result<path::File>> open_lock_file(u64 number);
 
   runtime::Env& env_;

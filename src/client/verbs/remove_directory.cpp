@@ -2,10 +2,12 @@
 
 namespace claudefs::client {
 
-Task<Result<void>> FileSystem::remove_directory(InodeId parent, std::string name, Caller caller) {
+Task<Result<void>> FileSystem::remove_directory(InodeId parent, std::string name, Caller caller,
+                                                std::optional<meta::Time> if_unchanged_since) {
   meta::RemoveDirectory remove;
   remove.parent = parent;
   remove.name = name;
+  remove.if_unchanged_since = if_unchanged_since;
   remove.to_trash = state_->options.keep_removed;
   remove.caller = state_->session.known_as(std::move(caller));
   const auto done = co_await state_->names.change(std::move(remove), &meta::RemoveDirectory::parent, name);

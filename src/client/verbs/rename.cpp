@@ -33,6 +33,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   rename.mode = request.mode;
   rename.caller = state_->session.known_as(std::move(request.caller));
   rename.whiteout = request.whiteout;
+  rename.if_target = request.if_target;
   meta::RenameReply reply;
   Names::Asked old_place, new_place;
   const auto unknown = [&] {

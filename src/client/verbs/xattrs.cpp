@@ -62,7 +62,7 @@ Task<Result<std::vector<std::string>>> FileSystem::list_xattrs(InodeId inode, Ca
 }
 
 Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
-                                         Caller caller) {
+                                         Caller caller, std::optional<Buffer> if_value) {
   const Promises::Change alone = co_await state_->promises.change(inode);
   const FilePtr file = state_->files.find(inode);
   if (file != nullptr) file->no_capability_until = {};
@@ -79,6 +79,7 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
   set.name = std::move(name);
   set.value = std::move(value);
   set.mode = mode;
+  set.if_value = std::move(if_value);
   set.caller = state_->session.known_as(std::move(caller));
   {
     const OwnChanges change(state_->leases, state_->names.fragments(), inode);

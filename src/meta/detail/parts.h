@@ -321,11 +321,23 @@ struct PromiseSteps {
   Checked check(const ReadContext&) const { return std::nullopt; }
   void perform(ApplyContext& context) const;
 };
+// Checks that the inode's change time is not later. Must come with a part that locks the inode; from level 3.
+struct ExpectUnchanged {
+  InodeId inode{};
+  Time since;
+  static auto fields(auto& self) { return std::tie(self.inode, self.since); }
+
+  ShardId shard() const { return inode.shard(); }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext& context) const;
+  void perform(ApplyContext&) const {}
+};
 // The order is part of the wire format.
-using Part =
-    std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
-                 TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
-                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, Unused, PromiseSteps>;
+using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
+                          KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
+                          TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
+                          SetNames, Unused, PromiseSteps, ExpectUnchanged>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

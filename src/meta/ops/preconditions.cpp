@@ -1,6 +1,10 @@
 // The conflict checks of a replay.
+#include "meta/ops/preconditions.h"
+
+#include "base/mutant.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
+#include "meta/detail/parts.h"
 #include "meta/detail/suspension.h"
 #include "meta/operation_table.h"
 #include "meta/replay.h"
@@ -27,6 +31,17 @@ Result<Nothing> apply_require_file(ApplyContext& context, const RequireFile& op)
 }
 
 }  // namespace
+
+bool checks_preconditions(const ReadContext& context) {
+  return level_of(context) >= 3 &&
+         !CFS_MUTANT(meta_ignores_preconditions, "meta: a late request overwrites a newer change");
+}
+
+Checked ExpectUnchanged::check(const ReadContext& context) const {
+  TRY_ASSIGN(const Inode now, load_inode(context, inode));
+  if (since < now.changed) return unmet_precondition();
+  return std::nullopt;
+}
 
 // Both claim a change, so that other clients write back before the check.
 void register_preconditions(OperationTable& table) {

@@ -1,6 +1,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
 #include "meta/ops/ops.h"
+#include "meta/ops/preconditions.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -14,6 +15,8 @@ Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, cons
   if (slot->dentry.type != FileType::directory) return fail(Errc::not_directory);
   const InodeId inode = slot->dentry.inode;
   Plan<UnlinkReply> plan;
+  if (op.if_unchanged_since && checks_preconditions(context))
+    plan.parts.push_back(ExpectUnchanged{inode, *op.if_unchanged_since});
   if (op.to_trash) plan.parts.push_back(KeepInTrash{inode, directory_of(parent), op.name});
   plan.parts.push_back(RemoveDirInode{inode, sticky_owner(parent, op.caller)});
   plan.parts.push_back(ChangeDentry{op.parent, op.name, inode, {}, FileType::none});

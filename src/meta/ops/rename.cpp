@@ -10,6 +10,7 @@
 #include "meta/move_directory.h"
 #include "meta/names.h"
 #include "meta/ops/ops.h"
+#include "meta/ops/preconditions.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -87,6 +88,9 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
   if (!slot) return fail(Errc::not_found);
   const Dentry moved = slot->dentry;
   const bool exchange = op.mode == RenameMode::exchange;
+  if (op.if_target != InodeId{} && (!target || target->inode != op.if_target) &&
+      checks_preconditions(context))
+    return unmet_precondition();
   if (!target && exchange) return fail(Errc::not_found);
   if (target) TRY(check_replaceable(moved, *target, op.mode));
 

@@ -1,6 +1,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
 #include "meta/ops/ops.h"
+#include "meta/ops/preconditions.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -13,6 +14,8 @@ Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& 
   TRY(check_access(context, parent, op.caller, kMayWrite));
   if (slot->dentry.type == FileType::directory) return fail(Errc::is_directory);
   const InodeId inode = slot->dentry.inode;
+  if (op.if_inode != InodeId{} && op.if_inode != inode && checks_preconditions(context))
+    return unmet_precondition();
   Plan<UnlinkReply> plan;
   plan.parts = {ChangeDentry{op.parent, op.name, inode, {}, FileType::none},
                 AdjustLinks{inode, -1, std::nullopt, op.held_open_by, now, sticky_owner(parent, op.caller)}};

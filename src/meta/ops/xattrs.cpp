@@ -8,6 +8,7 @@
 #include "meta/detail/pin.h"
 #include "meta/level.h"
 #include "meta/ops/ops.h"
+#include "meta/ops/preconditions.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -139,6 +140,8 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
     return Nothing{};
   }
   const std::string key = xattr_key(op.inode, op.name);
+  if (op.if_value && op.if_value->text() != context.get(key).value_or("") && checks_preconditions(context))
+    return unmet_precondition();
   const bool there = context.get(key).has_value();
   if (there && op.mode == XattrMode::create) return fail(Errc::exists);
   if (!there && op.mode == XattrMode::replace) return fail(Errc::no_data);

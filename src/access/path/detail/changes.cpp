@@ -90,14 +90,15 @@ Task<Result<Inode>> Tree::link(std::string existing, std::string path, Caller ca
   co_return co_await files_.link(source.id, at.directory.id, at.name, caller).result();
 }
 
-Task<Result<void>> Tree::unlink(std::string path, Caller caller) {
+Task<Result<void>> Tree::unlink(std::string path, Caller caller, InodeId if_inode) {
   const Resolved at = co_await resolve_entry(std::move(path), caller);
-  co_return co_await files_.unlink(at.directory.id, at.name, caller).result();
+  co_return co_await files_.unlink(at.directory.id, at.name, caller, if_inode).result();
 }
 
-Task<Result<void>> Tree::remove_directory(std::string path, Caller caller) {
+Task<Result<void>> Tree::remove_directory(std::string path, Caller caller,
+                                          std::optional<meta::Time> if_unchanged_since) {
   const Resolved at = co_await resolve_entry(std::move(path), caller);
-  co_await files_.remove_directory(at.directory.id, at.name, caller);
+  co_await files_.remove_directory(at.directory.id, at.name, caller, if_unchanged_since);
   files_.forget(at.inode->id);
   co_return Result<void>();
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 #include "codec/sealed.h"
 
@@ -19,9 +20,9 @@ bool is_access_key(std::string_view name) {
 }
 
 Task<Result<void>> fill_and_publish(path::Tree& tree, path::File file, Buffer content, std::string name,
-                                    path::Replace replace) {
+                                    InodeId replaced) {
   co_await file.write(0, std::move(content));
-  co_return co_await tree.publish(file, std::move(name), Caller(), replace).result();
+  co_return co_await publish_over(tree, file, std::move(name), Caller(), replaced).result();
 }
 
 }  // namespace
@@ -58,9 +59,10 @@ Task<Result<void>> Catalog::start() {
 
 Task<void> Catalog::stop() { return releasing_.join(); }
 
-Task<Result<Buffer>> Catalog::read_record(std::string file_path) {
+Task<Result<std::pair<InodeId, Buffer>>> Catalog::read_record(std::string file_path) {
   const client::Inode inode = co_await tree_.stat(file_path, Caller());
-  if (const Buffer* known = unsealed_.find({inode.id, inode.data_version})) co_return *known;
+  if (const Buffer* known = unsealed_.find({inode.id, inode.data_version}))
+    co_return std::pair(inode.id, *known);
   const path::File file = co_await tree_.open(file_path, Caller(), O_RDONLY);
   const Result<client::ReadResult> content = co_await file.read(0, kMaxRecordBytes).result();
   co_await file.close();
@@ -70,27 +72,28 @@ Task<Result<Buffer>> Catalog::read_record(std::string file_path) {
     co_return fail(Errc::corrupt, fmt::format("{} in the volume {} is damaged: remove it and add it again",
                                               file_path, kCatalogVolume));
   unsealed_.put({file.inode().id, file.inode().data_version}, *plain, plain->size() + 128);
-  co_return plain;
+  co_return std::pair(file.inode().id, *plain);
 }
 
 Task<Result<void>> Catalog::write_record(std::string directory, std::string name, Buffer plain,
-                                         path::Replace replace) {
+                                         InodeId replaced) {
   codec::AeadNonce nonce;
   env_.random().fill_secret(nonce);
   const Buffer sealed = codec::seal({secret_, kSealPurpose}, nonce, plain);
   const path::File file = co_await tree_.open(directory, Caller(), O_TMPFILE | O_WRONLY);
   const Result<void> done =
-      co_await fill_and_publish(tree_, file, sealed, directory + "/" + name, replace).result();
+      co_await fill_and_publish(tree_, file, sealed, directory + "/" + name, replaced).result();
   const Result<void> closed = co_await file.close().result();
   co_return done ? closed : done;
 }
 
 template <class Record>
 Task<Result<std::optional<Record>>> Catalog::find(std::string directory, std::string name) {
-  const Result<Buffer> plain = co_await read_record(directory + "/" + name).result();
+  const auto plain = co_await read_record(directory + "/" + name).result();
   if (!plain && plain.error().code == Errc::not_found) co_return std::nullopt;
   if (!plain) co_return fail(plain.error());
-  Record record = co_await wire::decode<Record>(*plain);
+  Record record = co_await wire::decode<Record>(plain->second);
+  if constexpr (std::is_same_v<Record, Bucket>) record.file = plain->first;
   if (record.name != name) co_return std::nullopt;  // the seal does not cover the file's name
   co_return std::move(record);
 }
@@ -120,7 +123,7 @@ Task<Result<std::vector<Bucket>>> Catalog::list_buckets() { return list<Bucket>(
 Task<Result<void>> Catalog::add_bucket(Bucket bucket) {
   co_await check_bucket_name(bucket.name);
   if (bucket.created == 0) bucket.created = seconds_of(env_.wall_now());
-  co_return co_await write_record("buckets", bucket.name, wire::encode(bucket), path::Replace::no).result();
+  co_return co_await write_record("buckets", bucket.name, wire::encode(bucket)).result();
 }
 
 Task<Result<void>> Catalog::update_bucket(std::string name, std::function<void(Bucket&)> change) {
@@ -128,13 +131,19 @@ Task<Result<void>> Catalog::update_bucket(std::string name, std::function<void(B
   std::optional<Bucket> bucket = co_await find_bucket(name);
   if (!bucket) co_return fail(Errc::not_found, "the bucket does not exist");
   change(*bucket);
-  co_return co_await write_record("buckets", name, wire::encode(*bucket), path::Replace::yes).result();
+  co_return co_await write_record("buckets", name, wire::encode(*bucket), bucket->file).result();
 }
 
-Task<Result<void>> Catalog::remove_bucket(std::string name) {
+Task<Result<void>> Catalog::remove_bucket(std::string name, std::optional<i64> if_created) {
   co_await check_bucket_name(name);
   const Lock held = co_await lock("bucket " + name);
-  co_return co_await tree_.unlink("buckets/" + name, Caller()).result();
+  InodeId file{};
+  if (if_created) {
+    const std::optional<Bucket> bucket = co_await find_bucket(name);
+    if (!bucket || bucket->created != *if_created) co_return fail(Errc::not_found, "the bucket is gone");
+    file = bucket->file;
+  }
+  co_return busy_if_overtaken(co_await tree_.unlink("buckets/" + name, Caller(), file).result());
 }
 
 Task<Result<std::optional<AccessKey>>> Catalog::find_key(std::string name) {
@@ -149,7 +158,7 @@ Task<Result<AccessKey>> Catalog::add_key(AccessKey key) {
   for (char& c : key.name) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
   key.secret = random_hex(env_, 20);
   key.created = seconds_of(env_.wall_now());
-  co_await write_record("keys", key.name, wire::encode(key), path::Replace::no);
+  co_await write_record("keys", key.name, wire::encode(key));
   co_return key;
 }
 

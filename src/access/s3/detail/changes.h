@@ -1,10 +1,11 @@
 // Creates, replaces and removes objects. Each change is atomic, and durable when it returns.
 //
 // Whoever replaces or removes a key's file holds the key's lock. Creating one needs no lock, because a link
-// fails if the name is taken.
+// fails if the name is taken. The lock only avoids conflicts; safety comes from fencing.h.
 #pragma once
 
 #include "access/s3/detail/conditions.h"
+#include "access/s3/detail/fencing.h"
 
 namespace claudefs::access::s3 {
 
@@ -29,7 +30,7 @@ Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, s
 
 // For the files of this module that make these changes.
 Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
-                                  path::Replace replace);
+                                  InodeId replaced = {});
 // Removes the empty directories above the key that were created only for objects.
 Task<void> prune_parents(const OpenBucket& bucket, Location at);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 #include "meta/acl.h"
 
@@ -76,13 +77,17 @@ Task<Result<void>> History::read_versions(std::optional<Object> current) {
       std::optional<ArchivedVersion> version = parse_version_file(entry.name);
       if (!version) continue;
       last_sequence_ = std::max(last_sequence_, version->sequence);
-      if (at_.has_file() && entry.inode == at_.entry->id)
-        leftovers_.push_back(entry.name);
-      else
-        versions_.push_back(std::move(*version));
+      version->inode = entry.inode;
+      links_.push_back(std::move(*version));
     }
   }
-  std::ranges::sort(versions_, std::greater(), &ArchivedVersion::sequence);
+  // A delete marker that arrived late may share its number with a newer version.
+  std::ranges::sort(links_, std::greater(),
+                    [](const ArchivedVersion& link) { return std::tie(link.sequence, link.file); });
+  std::set<InodeId> seen;
+  if (at_.has_file()) seen.insert(at_.entry->id);
+  for (const ArchivedVersion& link : links_)
+    if (seen.insert(link.inode).second) versions_.push_back(link);
   // Each file that a mount creates is a null version. The older ones get IDs of their own, and are kept.
   std::set<std::string> ids;
   if (current) ids.insert(current->version());
@@ -145,32 +150,31 @@ Task<Result<void>> History::add(std::optional<InodeId> file, std::string id) {
     const Result<void> added = co_await create_entry(file, name).result();
     if (failed_with(added, Errc::cross_device))
       co_return not_implemented("versioning below a directory that has a quota of its own");
-    if (!failed_with(added, Errc::stale, Errc::not_found) || attempt == kMirrorAttempts) co_return added;
+    if (!failed_with(added, Errc::stale, Errc::not_found) || attempt == kMirrorAttempts)
+      co_return busy_if_overtaken(added);
   }
 }
 
-Task<Result<void>> History::archive(Object current) { return add(current.inode.id, current.version()); }
+Task<Result<void>> History::archive(Object current) {
+  if (!links_.empty() && links_.front().inode == current.inode.id) co_return Result<void>();
+  co_return co_await add(current.inode.id, current.version()).result();
+}
 
 Task<Result<void>> History::add_delete_marker(std::string id) { return add(std::nullopt, std::move(id)); }
 
-Task<Result<void>> History::remove(ArchivedVersion version) {
+Task<Result<void>> History::remove(InodeId file) {
+  if (std::ranges::count(links_, file, &ArchivedVersion::inode) == 0) co_return Result<void>();
   client::FileSystem& files = bucket_->files();
-  co_await files.unlink(mirror_.directories.back().id, version.file, Caller());
+  for (const ArchivedVersion& link : links_)
+    if (link.inode == file)
+      co_await busy_if_overtaken(
+          co_await files.unlink(mirror_.directories.back().id, link.file, Caller(), file).result());
   for (std::size_t depth = mirror_.directories.size() - 1; depth > 0; --depth) {
     const Result<Inode> now = co_await files.get_attributes(mirror_.directories[depth].id).result();
     const std::string& name = depth > at_.parents.size() ? at_.name : at_.parents[depth - 1];
     if (!now || now->size != 0) break;
     if (!co_await files.remove_directory(mirror_.directories[depth - 1].id, name, Caller()).result()) break;
   }
-  co_return Result<void>();
-}
-
-Task<Result<void>> History::remove_leftovers() {
-  for (const std::string& name : leftovers_) {
-    const ArchivedVersion leftover{.file = name};
-    co_await remove(leftover);
-  }
-  leftovers_.clear();
   co_return Result<void>();
 }
 

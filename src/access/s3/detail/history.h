@@ -11,6 +11,7 @@ struct ArchivedVersion {
   u64 sequence = 0;
   bool is_delete_marker = false;
   std::string id;
+  InodeId inode{};
 };
 
 struct Mirror {
@@ -21,7 +22,8 @@ struct Mirror {
 Task<Result<Mirror>> find_mirror(const OpenBucket& bucket, const Location& at);
 inline bool has_subdirectories(const Inode& directory) { return directory.nlink > 2; }
 
-// Changes need the key's lock.
+// A link is removed only when its version is deleted. That includes links to the current file: a gateway that
+// has lost the key's lock could otherwise remove the link that the next holder relies on.
 class History {
  public:
   static Task<Result<History>> load(const OpenBucket& bucket, Location at, std::optional<Object> current);
@@ -34,8 +36,7 @@ class History {
   // Links the current file into the history. That shows only once the file has lost its key.
   Task<Result<void>> archive(Object current);
   Task<Result<void>> add_delete_marker(std::string id);
-  Task<Result<void>> remove(ArchivedVersion version);
-  Task<Result<void>> remove_leftovers();
+  Task<Result<void>> remove(InodeId file);  // all its links
 
  private:
   History(const OpenBucket& bucket, Location at) : bucket_(&bucket), at_(std::move(at)) {}
@@ -49,7 +50,7 @@ class History {
   Location at_;
   Mirror mirror_;
   std::vector<ArchivedVersion> versions_;
-  std::vector<std::string> leftovers_;  // links to the current file, from a change that did not finish
+  std::vector<ArchivedVersion> links_;  // also those to the current file, and duplicates
   u64 last_sequence_ = 0;
 };
 

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 
 namespace claudefs::access::s3 {
@@ -81,7 +82,7 @@ std::string synthetic_etag(const Inode& inode) {
 Task<Result<Object>> load_object(client::FileSystem& files, Inode inode) {
   const Result<Buffer> stored = co_await files.get_xattr(inode.id, kRecordXattr).result();
   co_await ignoring(stored, Errc::no_data);
-  Object object{.inode = std::move(inode)};
+  Object object{.inode = std::move(inode), .stored = stored.value_or(Buffer())};
   if (stored) object.record = wire::decode<ObjectRecord>(*stored).value_or(ObjectRecord());
   Content& content = object.record.content;
   if (object.is_directory()) {
@@ -96,6 +97,12 @@ Task<Result<Object>> load_object(client::FileSystem& files, Inode inode) {
 Task<Result<void>> store_record(client::FileSystem& files, InodeId inode, ObjectRecord record,
                                 meta::XattrMode mode) {
   return files.set_xattr(inode, kRecordXattr, wire::encode(record), mode);
+}
+
+Task<Result<void>> replace_record(client::FileSystem& files, Object object, ObjectRecord record) {
+  auto change = files.set_xattr(object.inode.id, kRecordXattr, wire::encode(record), meta::XattrMode::set,
+                                Caller(), object.stored);
+  co_return busy_if_overtaken(co_await std::move(change).result());
 }
 
 Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, const Location& at) {

@@ -12,6 +12,7 @@ struct Object {
   Inode inode;
   ObjectRecord record;  // its content is valid, and has an ETag
   bool is_delete_marker = false;
+  Buffer stored = {};  // the record as it was read
 
   bool is_directory() const { return inode.type == FileType::directory; }
   u64 size() const { return is_directory() ? 0 : inode.size; }
@@ -44,6 +45,8 @@ std::string synthetic_etag(const Inode& inode);
 Task<Result<Object>> load_object(client::FileSystem& files, Inode inode);
 Task<Result<void>> store_record(client::FileSystem& files, InodeId inode, ObjectRecord record,
                                 meta::XattrMode mode = meta::XattrMode::set);
+// Errors: busy, if the record has changed since `object` was loaded.
+Task<Result<void>> replace_record(client::FileSystem& files, Object object, ObjectRecord record);
 // Errors: stale, if it was replaced meanwhile.
 Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, const Location& at);
 // Errors: stale, if it has changed since it was loaded.

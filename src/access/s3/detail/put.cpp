@@ -39,10 +39,9 @@ Task<Result<Location>> make_parents(const OpenBucket& bucket, std::string key) {
 }
 
 // Without a file, only creates the parents.
-Task<Result<void>> try_publish(const OpenBucket& bucket, std::string key, FilePtr file,
-                               path::Replace replace) {
+Task<Result<void>> try_publish(const OpenBucket& bucket, std::string key, FilePtr file, InodeId replaced) {
   co_await make_parents(bucket, key);
-  if (file) co_await bucket.tree.publish(*file, std::move(key), bucket.caller, replace);
+  if (file) co_await publish_over(bucket.tree, *file, std::move(key), bucket.caller, replaced);
   co_return Result<void>();
 }
 
@@ -50,10 +49,12 @@ Task<Result<Object>> commit_directory(const OpenBucket& bucket, std::string key,
                                       WriteConditions conditions) {
   const Catalog::Lock lock = co_await bucket.lock(key);
   co_await check_may_put(bucket, key, conditions);
-  co_await publish_object(bucket, key, nullptr, path::Replace::no);
+  co_await publish_object(bucket, key, nullptr);
   const Inode directory = co_await bucket.tree.stat(key, bucket.caller);
   record.content = {.inode = directory.id};
-  co_await store_record(bucket.files(), directory.id, std::move(record));
+  const Object before = co_await load_object(bucket.files(), directory);
+  if (before.record.content.inode != InodeId{}) co_await conditions.check(before);
+  co_await replace_record(bucket.files(), before, std::move(record));
   co_return co_await load_object(bucket.files(), directory);
 }
 
@@ -66,8 +67,8 @@ Task<Result<void>> replace_locked(const OpenBucket& bucket, std::string key, Fil
   if (versioning != Versioning::off || !conditions.if_match.empty() || !conditions.if_none_match.empty())
     current = co_await current_object(bucket, at);
   co_await conditions.check(current);
-  const path::Replace replace = at.entry ? path::Replace::yes : path::Replace::no;
-  if (versioning == Versioning::off) co_return co_await publish_object(bucket, key, file, replace).result();
+  const InodeId replaced = at.entry ? at.entry->id : InodeId{};
+  if (versioning == Versioning::off) co_return co_await publish_object(bucket, key, file, replaced).result();
 
   History history = co_await History::load(bucket, at, current);
   if (at.entry) co_await check_may_remove(bucket, history.guard(), at.entry->uid);
@@ -76,11 +77,12 @@ Task<Result<void>> replace_locked(const OpenBucket& bucket, std::string key, Fil
   if (superseded)
     co_await check_may_remove(bucket, history.guard(),
                               (co_await history.load_version(*superseded)).inode.uid);
-  co_await history.remove_leftovers();
-  if (at.has_file() && (versioning == Versioning::enabled || current->version() != kNullVersion))
-    co_await history.archive(*current);
-  co_await publish_object(bucket, key, file, replace);
-  if (superseded) co_await history.remove(*superseded);
+  const bool keeps_current =
+      at.has_file() && (versioning == Versioning::enabled || current->version() != kNullVersion);
+  if (keeps_current) co_await history.archive(*current);
+  co_await publish_object(bucket, key, file, replaced);
+  if (!keeps_current) co_await history.remove(replaced);
+  if (superseded) co_await history.remove(superseded->inode);
   co_return Result<void>();
 }
 
@@ -120,11 +122,10 @@ Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, Object
   co_return Object{std::move(inode), std::move(record)};
 }
 
-Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
-                                  path::Replace replace) {
+Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file, InodeId replaced) {
   Result<void> done;
   for (int attempt = 0; attempt < kPutAttempts; ++attempt) {
-    done = co_await try_publish(bucket, key, file, replace).result();
+    done = co_await try_publish(bucket, key, file, replaced).result();
     if (done || failed_with(done, Errc::exists)) co_return done;
     if (!failed_with(done, Errc::not_found, Errc::stale)) break;
   }
@@ -147,7 +148,7 @@ Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr 
 
   Result<void> done = fail(Errc::exists);
   if (conditions.if_match.empty() && now->versioning != Versioning::suspended)
-    done = co_await publish_object(bucket, key, file, path::Replace::no).result();
+    done = co_await publish_object(bucket, key, file).result();
   Catalog::Lock lock;
   for (int attempt = 0; failed_with(done, Errc::exists) && attempt < kPutAttempts; ++attempt) {
     if (!lock) lock = co_await bucket.lock(key);

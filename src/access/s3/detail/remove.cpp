@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "access/s3/detail/changes.h"
 #include "access/s3/detail/history.h"
 #include "access/s3/detail/text.h"
@@ -10,29 +12,31 @@ Task<Result<bool>> prune_parent(const OpenBucket& bucket, const Location& at, st
   const InodeId above = at.directories[depth - 1].id;
   const std::string& name = at.parents[depth - 1];
   Catalog::Lock lock;  // against a PUT of the directory itself
+  std::optional<Inode> directory;
   for (const bool is_locked : {false, true}) {
     if (is_locked) lock = co_await bucket.lock(at.parent_path(depth));
-    const std::optional<Inode> directory = co_await bucket.lookup(above, name);
+    directory = co_await bucket.lookup(above, name);
     if (!directory || directory->type != FileType::directory || directory->size != 0) co_return false;
     if (!(co_await load_object(bucket.files(), *directory)).record.is_implied) co_return false;
   }
-  co_await bucket.files().remove_directory(above, name, bucket.caller);
+  co_await bucket.files().remove_directory(above, name, bucket.caller, directory->changed);
   co_return true;
 }
 
 Task<Result<void>> unlink_entry(const OpenBucket& bucket, const Location& at) {
   if (!at.entry || at.entry->type == FileType::directory) co_return Result<void>();
-  co_return ignoring(co_await bucket.tree.unlink(at.key, bucket.caller).result(), Errc::not_found);
+  co_return busy_if_overtaken(co_await bucket.tree.unlink(at.key, bucket.caller, at.entry->id).result());
 }
 
 Task<Result<void>> delete_directory(const OpenBucket& bucket, Location at, Object directory) {
   Result<void> removed = fail(Errc::not_empty);
   if (directory.inode.size == 0)
-    removed = co_await bucket.tree.remove_directory(at.key, bucket.caller).result();
+    removed = busy_if_overtaken(
+        co_await bucket.tree.remove_directory(at.key, bucket.caller, directory.inode.changed).result());
   if (failed_with(removed, Errc::not_empty)) {  // it goes with the last key below it
     co_await bucket.check_access(directory.inode, meta::kMayWrite);
     const ObjectRecord implied{.is_implied = true};
-    co_return co_await store_record(bucket.files(), directory.inode.id, implied).result();
+    co_return co_await replace_record(bucket.files(), directory, implied).result();
   }
   co_await ignoring(removed, Errc::not_found, Errc::not_directory);
   at.directories.pop_back();
@@ -48,10 +52,12 @@ Task<Result<Deleted>> add_delete_marker(const OpenBucket& bucket, const Location
   if (superseded)
     co_await check_may_remove(bucket, history.guard(),
                               (co_await history.load_version(*superseded)).inode.uid);
-  if (at.has_file() && (is_enabled || current->version() != kNullVersion)) co_await history.archive(*current);
+  const bool keeps_current = at.has_file() && (is_enabled || current->version() != kNullVersion);
+  if (keeps_current) co_await history.archive(*current);
   co_await unlink_entry(bucket, at);
   co_await history.add_delete_marker(id);
-  if (superseded) co_await history.remove(*superseded);
+  if (at.has_file() && !keeps_current) co_await history.remove(at.entry->id);
+  if (superseded) co_await history.remove(superseded->inode);
   co_return Deleted{id, true};
 }
 
@@ -61,13 +67,19 @@ Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at,
   if (index >= history.versions().size() || history.versions()[index].is_delete_marker) co_return false;
   const ArchivedVersion version = history.versions()[index];
   const FilePtr file = co_await open_content(bucket, co_await history.load_version(version));
-  const path::Replace replace = at.has_file() ? path::Replace::yes : path::Replace::no;
-  const Result<void> restored = co_await publish_object(bucket, at.key, file, replace).result();
+  const InodeId replaced = at.has_file() ? at.entry->id : InodeId{};
+  const Result<void> restored = co_await publish_object(bucket, at.key, file, replaced).result();
   if (!restored && (restored.error().code == Errc::exists || fault_of(restored.error()).status == 409))
     co_return false;
   co_await restored;
-  co_await history.remove(version);
-  co_return true;
+  if (at.has_file()) co_return true;
+  // An absent key looks the same after a PUT and a DELETE, but its history does not.
+  const History now = co_await History::load(bucket, at, std::nullopt);
+  const auto is_new = [&](const ArchivedVersion& each) { return !history.find(each.id); };
+  if (std::ranges::none_of(now.versions(), is_new)) co_return true;
+  co_await ignoring(co_await bucket.tree.unlink(at.key, bucket.caller, version.inode).result(),
+                    Errc::not_found, Errc::exists);
+  co_return false;
 }
 
 Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& at, History& history,
@@ -77,6 +89,7 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
     co_await conditions.check(current);
     if (!at.has_file() || !co_await restore_version(bucket, at, history, 0))
       co_await unlink_entry(bucket, at);
+    co_await history.remove(at.entry->id);
     co_return Deleted{id, false};
   }
   const std::optional<ArchivedVersion> version = history.find(id);
@@ -86,7 +99,7 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
   co_await conditions.check(object);
   if (!current && version->is_delete_marker && history.versions().front().id == id)
     co_await restore_version(bucket, at, history, 1);
-  co_await history.remove(*version);
+  co_await history.remove(version->inode);
   co_return Deleted{id, version->is_delete_marker};
 }
 
@@ -96,7 +109,6 @@ Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location&
   History history = co_await History::load(bucket, at, current);
   const bool removes_current = current && (version.empty() || version == current->version());
   co_await check_may_remove(bucket, history.guard(), removes_current ? at.entry->uid : bucket.caller.uid);
-  co_await history.remove_leftovers();
   if (!version.empty()) co_return co_await delete_version(bucket, at, history, current, version, conditions);
   if (current) co_await conditions.check(current);
   // A delete marker has no ETag that could match.
@@ -128,7 +140,7 @@ Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, s
     if (at.name.empty() || !conditions.if_match.empty()) current = co_await current_object(bucket, at);
     if (current) co_await conditions.check(current);
     if (current && at.name.empty()) co_await delete_directory(bucket, at, *current);
-    co_await unlink_entry(bucket, at);
+    co_await ignoring(co_await unlink_entry(bucket, at).result(), Errc::not_found);
   }
   if (at.entry) co_await prune_parents(bucket, at);
   co_return deleted;

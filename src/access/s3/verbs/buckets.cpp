@@ -1,3 +1,4 @@
+#include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -129,12 +130,14 @@ Reply delete_bucket(Call& call) {
   if (!co_await catalog.find_bucket(call.bucket_name)) co_return no_such_bucket();
   Result<void> removed = co_await remove_private_directories(bucket).result();
   if (removed && bucket.record.owns_directory) {
-    const InodeId parent = (co_await bucket.root()).parent;
-    removed = co_await bucket.files().remove_directory(parent, call.bucket_name, Caller()).result();
+    const Inode root = co_await bucket.root();
+    removed = busy_if_overtaken(co_await bucket.files()
+                                    .remove_directory(root.parent, call.bucket_name, Caller(), root.changed)
+                                    .result());
   }
   if (failed_with(removed, Errc::not_empty)) co_return bucket_not_empty();
   co_await std::move(removed);
-  co_await catalog.remove_bucket(call.bucket_name);
+  co_await catalog.remove_bucket(call.bucket_name, bucket.record.created);
   co_return no_content();
 }
 

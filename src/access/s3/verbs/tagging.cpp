@@ -33,7 +33,7 @@ Reply put_object_tagging(Call& call) {
   // As it is stored: the version that a symbolic link or the history shows may differ.
   ObjectRecord record = (co_await load_object(bucket.files(), object.inode)).record;
   record.tags = std::move(tags);
-  co_await store_record(bucket.files(), object.inode.id, std::move(record));
+  co_await replace_record(bucket.files(), object, std::move(record));
   call.add_version_header(object);
   co_return is_put ? http::Response() : no_content();
 }
