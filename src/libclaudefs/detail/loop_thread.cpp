@@ -11,6 +11,7 @@
 #include <shared_mutex>
 
 #include "base/log.h"
+#include "runtime/fork_gate.h"
 #include "runtime/thread_signals.h"
 
 // The linker sends the library's registrations of static destructors here. exit() would run them while the
@@ -23,7 +24,6 @@ namespace {
 struct Threads {
   std::mutex lock;  // held while a thread starts or ends, and during fork()
   std::set<LoopThread*> running;
-  std::shared_mutex working;  // shared by workers, exclusive during fork()
   std::promise<void> fork_done;
 };
 Threads* threads = nullptr;  // a child abandons its parent's
@@ -41,7 +41,7 @@ class ForkSafeEnv final : public runtime::Env, private runtime::Offload {
  private:
   runtime::Task<void> run(std::function<void()> work) override {
     return real_.offload().run([work = std::move(work)] {
-      const std::shared_lock working(threads->working);
+      const std::shared_lock working(*runtime::fork_gate());
       work();
     });
   }
@@ -130,17 +130,18 @@ void LoopThread::before_fork() {
     });
     has_paused.wait();
   }
-  threads->working.lock();  // last, because a reactor may wait for a worker
+  runtime::fork_gate()->lock();  // last, because a reactor may wait for a worker
 }
 
 void LoopThread::after_fork_in_parent() {
-  threads->working.unlock();
+  runtime::fork_gate()->unlock();
   threads->fork_done.set_value();
   threads->lock.unlock();
 }
 
 void LoopThread::after_fork_in_child() {
   threads = new Threads;
+  runtime::fork_gate() = new std::shared_mutex;
   ++fork_generation;
 }
 

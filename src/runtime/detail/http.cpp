@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "runtime/detail/curl_library.h"
 #include "runtime/detail/worker_thread.h"
+#include "runtime/fork_gate.h"
 #include "runtime/sync.h"
 
 namespace claudefs::runtime {
@@ -208,11 +209,14 @@ class CurlHttp final : public Http {
   }
 
   void work() {
+    std::shared_lock working(*fork_gate());
     while (begin_queued()) {
       int running = 0;
       curl_.multi_perform(multi_, &running);
       finish_done();
+      working.unlock();
       curl_.multi_poll(multi_, nullptr, 0, 1000, nullptr);
+      working.lock();
     }
   }
   bool begin_queued() {

@@ -4,8 +4,11 @@
 
 #include <gtest/gtest.h>
 
+#include <future>
+
 #include <fmt/format.h>
 
+#include "runtime/fork_gate.h"
 #include "runtime/scope.h"
 #include "runtime/tests/make_reactor.h"
 
@@ -102,6 +105,16 @@ TEST(Http, WhatHasComeIsToldMeanwhile) {
     EXPECT_GE(parts[i].size(), (i + 1) << 20);
     EXPECT_TRUE(parts[i] == numbered(parts[i].size()));
   }
+}
+
+TEST(Http, TransfersPauseDuringFork) {
+  std::unique_lock forking(*fork_gate());
+  auto reply = std::async(std::launch::async, [] {
+    return ask({.method = "GET", .url = "/10", .fields = {}, .body = {}, .reply_most = 10});
+  });
+  EXPECT_EQ(reply.wait_for(300ms), std::future_status::timeout);
+  forking.unlock();
+  EXPECT_TRUE(reply.get().value().body == numbered(10));
 }
 
 TEST(Http, EachFailureHasItsError) {
