@@ -129,7 +129,8 @@ runtime::Task<Result<void>> serve_s3_volumes(runtime::Reactor& reactor, const S3
   client::FileSystem* const files = co_await volumes.open(access::s3::kCatalogVolume, VolumeId{});
   access::s3::Catalog catalog(env, *files, options.spec.secret);
   co_await catalog.start();
-  const auto gateway = access::s3::Gateway::create(env, catalog, volumes, options.domains);
+  const auto gateway =
+      access::s3::Gateway::create(env, catalog, volumes, options.domains, options.upload_expiry);
   const auto collect = [&gateway](admin::MetricSet& set) {
     admin::add_process_metrics(set, "s3", resident_bytes(), cpu_seconds());
     gateway->collect(set);

@@ -20,6 +20,7 @@ struct S3Options {
   MetricsOptions metrics{.address = "127.0.0.1:9824"};
   u64 cache_bytes = 0;  // for each volume
   u64 dirty_bytes = 0;
+  runtime::Duration upload_expiry{};
 };
 
 // Serves until SIGTERM or SIGINT. The catalog's volume exists.

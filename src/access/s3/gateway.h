@@ -27,9 +27,11 @@ class Volumes {
 
 class Gateway {
  public:
-  // The host BUCKET.DOMAIN addresses a bucket, for each of `domains`.
+  // The host BUCKET.DOMAIN addresses a bucket, for each of `domains`. A multipart upload is aborted when it
+  // has received no part for `upload_expiry`; 0: never.
   static std::unique_ptr<Gateway> create(runtime::Env& env, Catalog& catalog, Volumes& volumes,
-                                         std::vector<std::string> domains);
+                                         std::vector<std::string> domains,
+                                         runtime::Duration upload_expiry = {});
   virtual ~Gateway() = default;
   virtual Task<http::Response> handle(http::Request request) = 0;
   virtual void collect(admin::MetricSet& set) const = 0;

@@ -14,6 +14,7 @@ struct S3ServeFlags {
   std::string cluster = kClusterFile;
   std::string cache = "256MiB";
   std::string dirty = "256MiB";
+  std::string upload_expiry = "7d";
   std::string log_file;
   std::string log_level = "info";
 };
@@ -65,6 +66,9 @@ void add_s3(Cli& cli) {
   add_option(serve, "cache", flags->cache, "memory for cached content, for each volume")
       ->capture_default_str();
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
+      ->capture_default_str();
+  add_option(serve, "upload-expiry", flags->upload_expiry,
+             "abort multipart uploads that receive no part for this long, or off")
       ->capture_default_str();
   add_option(serve, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(serve, "log-level", flags->log_level, "debug (logs each request), info, warn or error")

@@ -36,6 +36,7 @@ struct Context {
   std::deque<std::pair<client::FileSystem*, InodeId>> cached_order;
   std::set<InodeId> cached;
   u64 received_bytes = 0, sent_bytes = 0;  // of objects
+  u64 expired_uploads = 0;
   runtime::Scope background;
 };
 

@@ -4,6 +4,7 @@
 
 #include "access/s3/detail/routes.h"
 #include "access/s3/detail/text.h"
+#include "access/s3/detail/uploads.h"
 #include "admin/histogram.h"
 #include "base/log.h"
 
@@ -89,9 +90,12 @@ void log_request(const Exchange& exchange, const char* operation, unsigned statu
 
 class GatewayImpl final : public Gateway {
  public:
-  GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, std::vector<std::string> domains)
-      : context_(env, catalog, volumes), domains_(std::move(domains)) {
+  GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, std::vector<std::string> domains,
+              runtime::Duration upload_expiry)
+      : context_(env, catalog, volumes), domains_(std::move(domains)), stopping_(env.executor()) {
     for (std::string& domain : domains_) domain = lower_case(domain);
+    if (upload_expiry.count() != 0)
+      context_.background.spawn(expire_uploads(context_, upload_expiry, stopping_));
   }
 
   Task<http::Response> handle(http::Request request) override {
@@ -131,11 +135,16 @@ class GatewayImpl final : public Gateway {
                     {{"operation", operation}});
     counter("claudefs_s3_received_bytes_total", "Bytes of objects uploaded.", context_.received_bytes);
     counter("claudefs_s3_sent_bytes_total", "Bytes of objects downloaded.", context_.sent_bytes);
+    counter("claudefs_s3_expired_uploads_total", "Abandoned multipart uploads that were aborted.",
+            context_.expired_uploads);
     counter("claudefs_s3_sorted_names_total", "Directory entries read and sorted for listings.",
             context_.names.entries_read());
   }
 
-  Task<void> stop() override { return context_.background.join(); }
+  Task<void> stop() override {
+    stopping_.set();
+    return context_.background.join();
+  }
 
  private:
   Task<Result<void>> accept(Exchange& exchange) {
@@ -197,6 +206,7 @@ class GatewayImpl final : public Gateway {
 
   Context context_;
   std::vector<std::string> domains_;
+  runtime::Event stopping_;
   std::map<std::pair<std::string, unsigned>, u64> requests_;
   std::map<std::string, admin::Histogram> latencies_;
 };
@@ -204,8 +214,8 @@ class GatewayImpl final : public Gateway {
 }  // namespace
 
 std::unique_ptr<Gateway> Gateway::create(runtime::Env& env, Catalog& catalog, Volumes& volumes,
-                                         std::vector<std::string> domains) {
-  return std::make_unique<GatewayImpl>(env, catalog, volumes, std::move(domains));
+                                         std::vector<std::string> domains, runtime::Duration upload_expiry) {
+  return std::make_unique<GatewayImpl>(env, catalog, volumes, std::move(domains), upload_expiry);
 }
 
 }  // namespace claudefs::access::s3

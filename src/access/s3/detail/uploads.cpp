@@ -95,6 +95,10 @@ Task<Result<void>> remove_upload(const OpenBucket& bucket, std::string id) {
   co_return Result<void>();
 }
 
+Task<Result<Catalog::Lock>> lock_upload(const OpenBucket& bucket, std::string_view id) {
+  return bucket.lock(fmt::format("{}/{}", kPrivateDirectory, id));
+}
+
 Task<Result<FilePtr>> stage_part(const OpenBucket& bucket, const Upload& upload) {
   path::Tree parts(bucket.files(), upload.directory.id);
   Result<path::File> file = co_await parts.open("", bucket.caller, O_TMPFILE | O_WRONLY).result();

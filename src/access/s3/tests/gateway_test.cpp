@@ -201,6 +201,25 @@ TEST_F(S3Gateway, CompletingAnUploadMovesNoBytes) {
   EXPECT_TRUE(call("GET", "key").body == part);
 }
 
+TEST_F(S3Gateway, OnlyIdleUploadsExpire) {
+  gateway = Gateway::create(node, *catalog, *this, {}, 1min);
+  const auto begin = [&] {
+    return parse_xml(call("POST", "key", {{"uploads", ""}}).body, "InitiateMultipartUploadResult")
+        ->text_of("UploadId");
+  };
+  const auto put_part = [&](const std::string& id) {
+    return call("PUT", "key", {{"uploadId", id}, {"partNumber", "1"}}, "part").status;
+  };
+  const std::string idle = begin(), active = begin();
+  ASSERT_EQ(put_part(idle), 200u);
+  for (int round = 0; round < 5; ++round) {
+    world.run_for(40s);
+    ASSERT_EQ(put_part(active), 200u);
+  }
+  EXPECT_EQ(put_part(idle), 404u);
+  EXPECT_EQ(ok(tree->stat("data/.claudefs-s3/uploads", {})).size, 1u);
+}
+
 TEST_F(S3Gateway, AListingRemovesAbandonedTemporaryNames) {
   const std::string name = fmt::format("data/{}1", path::kTemporaryPrefix);
   ok(ok(tree->open(name, {}, O_CREAT | O_WRONLY)).close());

@@ -10,10 +10,6 @@ namespace {
 constexpr u64 kMinPartBytes = 5_MiB;
 constexpr std::size_t kMaxPartRuns = 2048;  // so that the record fits in an extended attribute
 
-Task<Result<Catalog::Lock>> lock_upload(const Call& call) {
-  return call.bucket->lock(fmt::format("{}/{}", kPrivateDirectory, call.parameter("uploadId")));
-}
-
 Task<Result<Object>> find_listed_part(const OpenBucket& bucket, const Upload& upload,
                                       const XmlElement* listed) {
   const u64 number = parse_number(listed->text_of("PartNumber")).value_or(0);
@@ -170,14 +166,14 @@ Reply list_parts(Call& call) {
 }
 
 Reply abort_multipart_upload(Call& call) {
-  const Catalog::Lock lock = co_await lock_upload(call);
+  const Catalog::Lock lock = co_await lock_upload(*call.bucket, call.parameter("uploadId"));
   const Upload upload = co_await open_upload(*call.bucket, call.parameter("uploadId"), call.key);
   co_await remove_upload(*call.bucket, upload.id);
   co_return no_content();
 }
 
 Reply complete_multipart_upload(Call& call) {
-  const Catalog::Lock lock = co_await lock_upload(call);
+  const Catalog::Lock lock = co_await lock_upload(*call.bucket, call.parameter("uploadId"));
   std::optional<Object> object = co_await find_completed(call);
   if (!object) object = co_await assemble_parts(call);
   co_await remove_upload(*call.bucket, call.parameter("uploadId"));
