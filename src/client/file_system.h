@@ -197,6 +197,9 @@ class FileSystem {
   Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {}, bool keep_access_time = false);
   // Entries after `after_cookie` (0: from the start), without "." and "..".
   Task<Result<DirectoryPage>> read_directory(HandleId handle, u64 after_cookie, bool with_attributes);
+  // The name of an entry that equals `name` except for case. The directory is read again only after another
+  // client has changed it. Errors: not_found; unsupported (the system has no C.UTF-8 locale).
+  Task<Result<std::string>> find_name_ignoring_case(InodeId directory, std::string name, Caller caller);
   void release_directory(HandleId handle);
   Task<Result<void>> fsync_directory(HandleId handle);  // makes all durable that changes() counts until now
 
@@ -215,6 +218,9 @@ class FileSystem {
   // Replaces the owner's reservation; without `deny` it keeps none. Returns false on a conflict.
   // Errors: unsupported (below level 3).
   Task<Result<bool>> reserve_share(InodeId inode, ShareReservation wanted);
+  // The same for a mount: the reservation is the handle's, and ends with it. Where the cluster keeps none, as
+  // below level 3, this only checks those of others.
+  Task<Result<bool>> set_share_mode(HandleId handle, u8 access, u8 deny);
   Task<Result<LockOutcome>> wait_for_lock(HandleId handle, Lock lock, LockWait& wait);
   Task<Result<void>> unlock(HandleId handle, Lock lock);
   // Releases all fcntl locks of the owner on this file, as a close does.

@@ -31,7 +31,8 @@ struct OpenFlags {
   bool execute = false;       // the file is opened to be run: needs the right to execute, not to read
   bool past_cache = false;    // the kernel sends what is written here without keeping it in its pages
   Caller caller;
-  bool keep_access_time = false;  // O_NOATIME: reads through this handle do not renew it
+  bool keep_access_time = false;   // O_NOATIME: reads through this handle do not renew it
+  bool defer_share_check = false;  // to FileSystem::set_share_mode
 };
 struct Opened {
   Inode inode;

@@ -64,6 +64,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       entry.attributes.reset();
       entry.fragments.reset();
       entry.names.forget_all();
+      entry.case_index.reset();
       entry.lists.reset();
       entry.no_capability = false;
       entry.no_set_id = false;
@@ -351,6 +352,7 @@ void LeaseCache::now_is(const meta::Inode& inode) {
 void LeaseCache::now_named(InodeId parent, const std::string& name, InodeId inode) {
   Entry* entry = find(parent);
   if (entry == nullptr) return;
+  if (const auto index = entry->case_index.lock()) index->add(name);
   if (entry->own_changes == 0 && !entry->crossed)
     entry->names.set(name, inode);
   else
@@ -358,7 +360,20 @@ void LeaseCache::now_named(InodeId parent, const std::string& name, InodeId inod
 }
 
 void LeaseCache::now_unknown(InodeId parent, const std::string& name) {
-  if (Entry* entry = find(parent)) entry->names.forget(name);
+  Entry* entry = find(parent);
+  if (entry == nullptr) return;
+  entry->names.forget(name);
+  if (const auto index = entry->case_index.lock()) index->add(name);
+}
+
+void LeaseCache::attach_case_index(InodeId place, const std::shared_ptr<CaseIndex>& index) {
+  if (Entry* entry = find(place)) entry->case_index = index;
+}
+
+std::shared_ptr<CaseIndex> LeaseCache::case_index(InodeId place) const {
+  const Entry* entry = find(place);
+  return entry == nullptr || entry->mode == LeaseMode::none || entry->leaving ? nullptr
+                                                                              : entry->case_index.lock();
 }
 
 void LeaseCache::unuse(InodeId inode) {

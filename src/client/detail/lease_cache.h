@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/id_map.h"
+#include "client/detail/case_index.h"
 #include "client/detail/kernel_trust.h"
 #include "client/detail/known_names.h"
 #include "client/detail/shard_leaders.h"
@@ -64,6 +65,10 @@ class LeaseCache {
   void mode_changes(InodeId inode);
   // Counts a lookup that went to the shard. True once under a lease, when there were `enough` of them.
   bool is_time_to_list(InodeId directory, u64 enough);
+
+  // An attached index gets the names that this client adds, and is detached when the lease ends.
+  void attach_case_index(InodeId place, const std::shared_ptr<CaseIndex>& index);
+  std::shared_ptr<CaseIndex> case_index(InodeId place) const;
 
   // --- For what the kernel is given.
   // How long others may trust what is known of the inode. None while the lease is being given back.
@@ -185,6 +190,7 @@ class LeaseCache {
     std::optional<meta::Inode> attributes;
     std::optional<meta::FragmentMap> fragments;  // of a split directory
     KnownNames names;
+    std::weak_ptr<CaseIndex> case_index;
     std::shared_ptr<const meta::AccessLists> lists;
     bool no_other_xattrs = false;  // counts only while `lists` are known
     bool no_capability = false;

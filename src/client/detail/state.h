@@ -54,6 +54,7 @@ class State {
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;
+  Lru<InodeId, std::shared_ptr<CaseIndex>> case_indexes{4'000'000};  // the cost is CaseIndex::max_names()
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};
   std::map<SessionId, runtime::Instant> met_in_reclaims;  // whose locks were in the way, since when

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/mutant.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -65,6 +66,7 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
   if (request.length == 0) co_return fail(Errc::invalid_argument, "fallocate: nothing to do");
   if (request.offset > meta::kFileSizeMax || request.length > meta::kFileSizeMax - request.offset)
     co_return fail(Errc::file_too_big, "fallocate: beyond the largest file");
+  co_await check_write_share(state, file->id(), handle);
   const u64 end = request.offset + request.length;
   std::optional<u64> size;
   if (!request.keep_size) size = end;

@@ -1,6 +1,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "client/detail/chunk_pins.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -109,6 +110,7 @@ Task<Result<u64>> FileSystem::copy_range(CopyRequest request) {
   const FilePtr source = from->file;
   const FilePtr target = to->file;
   const bool keep_access_time = from->flags.keep_access_time;
+  co_await check_write_share(state, target->id(), request.to);
   // References cost a commit for their pins, which the bytes of a small file do not where its close need not
   // wait.
   const bool by_bytes =

@@ -92,7 +92,8 @@ Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
   state.kernel.end_retention(inode);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
   const u8 share = (flags.read ? meta::kShareRead : 0) | (flags.write ? meta::kShareWrite : 0);
-  if (needs_share_check(state, reply.inode, share)) co_await check_share(state, inode, share);
+  if (!flags.defer_share_check && needs_share_check(state, reply.inode, share))
+    co_await check_share(state, inode, share);
   if (flags.write)
     if (const auto name = state.names.last_link_of(inode)) co_await state.held.check_companion(*name);
   Opened opened;

@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 #include "client/detail/write_space.h"
 
@@ -6,6 +7,7 @@ namespace claudefs::client {
 
 Task<Result<void>> FileSystem::release(HandleId handle) {
   State& state = *state_;
+  if (holds_share(state, handle)) co_await release_share(state, handle);
   Handle* const found = co_await state.files.find_handle(handle);
   const FilePtr file = found->file;
   co_await release_locks(&state.session, file, take_lock_owners(handle, *found));

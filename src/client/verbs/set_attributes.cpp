@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "client/detail/shares.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {
@@ -129,6 +130,7 @@ Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& c
 Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange change) {
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");
+  if (change.size) co_await check_write_share(*state_, inode, change.handle);
   const Promises::Change alone = co_await state_->promises.change(inode);
   if (change.accessed_now) change.accessed = state_->session.stamp();
   if (change.modified_now) change.modified = change.accessed_now ? *change.accessed : state_->session.stamp();

@@ -52,7 +52,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   WriteSpace space(state, data.size());
   if (!space.try_reserve()) co_await space.reserve(file->id());
   Turn turn = co_await take_turn(&state, file, data.size(), past_cache);
-  if (needs_share_check(state, file->attributes, meta::kShareWrite)) {
+  if (needs_share_check(state, file->attributes, meta::kShareWrite) && !holds_share(state, handle)) {
     turn.use.release();  // the check may wait for a recall
     co_await check_share(state, file->id(), meta::kShareWrite);
     turn = co_await take_turn(&state, file, data.size(), past_cache);

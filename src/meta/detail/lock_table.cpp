@@ -152,8 +152,13 @@ Result<SetLockReply> reclaim_kept_lock(ApplyContext& context, const SetLock& op)
 Result<void> check_write_not_denied(ApplyContext& context, const Inode& inode) {
   if (!may_deny(inode, kShareWrite) || is_gateway_session(context, context.request().session)) return {};
   LockTable table = load_lock_table(context, inode.id);
+  // A mount that serves SMB knows which handle writes, and checks that itself.
+  const auto is_own = [&](const NfsOwner& owner) {
+    return (owner.deny & kShareWrite) != 0 && owner.id.session == context.request().session;
+  };
+  if (std::ranges::any_of(table.owners, is_own)) return {};
   if (!table.admit_share({}, kShareWrite, 0))
-    return fail(Errc::access_denied, "an NFS client has the file open and denies writing");
+    return fail(Errc::access_denied, "an NFS or SMB client has the file open and denies writing");
   store_lock_table(context, file_locks_key(inode.id), std::move(table));
   return {};
 }

@@ -64,6 +64,7 @@ Result<Nothing> apply_detach_locks(ApplyContext& context, const DetachLocks& op)
 void register_nfs_locks(OperationTable& table) {
   table.command<ReserveShare>(apply_reserve_share, claims_change<&ReserveShare::inode>,
                               {.procedure = propose_if_known<ReserveShare, 3>});
+  table.open_to_clients(ClientUse::change, {ReserveShare::kKind});
   table.command<CheckShare>(apply_check_share, claims_change<&CheckShare::inode>,
                             {.procedure = propose_if_known<CheckShare, 3>});
   table.command<DetachLocks>(apply_detach_locks, claims_read<&DetachLocks::inode>,

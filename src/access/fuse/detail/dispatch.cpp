@@ -50,6 +50,7 @@ constexpr Row kRows[] = {
     {FUSE_LISTXATTR, verbs::listxattr},
     {FUSE_REMOVEXATTR, verbs::removexattr},
     {FUSE_STATFS, verbs::statfs},
+    {FUSE_IOCTL, verbs::ioctl},
     {kTmpfile, verbs::tmpfile},
     {kStatx, verbs::statx},
 };

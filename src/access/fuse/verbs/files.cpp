@@ -4,6 +4,7 @@
 
 #include "access/fuse/detail/credentials.h"
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/smb_ioctl.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
@@ -17,6 +18,7 @@ client::OpenFlags flags_of(const Context& context, u32 flags, u32 open_flags) {
   out.truncate = (flags & O_TRUNC) != 0;
   out.clear_set_id = (open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
   out.keep_access_time = (flags & O_NOATIME) != 0;
+  out.defer_share_check = (flags & CLAUDEFS_O_DEFER_SHARE_CHECK) != 0;
   out.execute = (flags & detail::kRunFlag) != 0;
   // An append that crosses the end of a page comes in two requests if the kernel writes it into its pages
   // first. Then the append of another client could get between the two. Nobody can read or map the file by

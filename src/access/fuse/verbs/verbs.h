@@ -59,6 +59,8 @@ Task<Result<Reply>> setxattr(Context& context, Request request);
 Task<Result<Reply>> getxattr(Context& context, Request request);
 Task<Result<Reply>> listxattr(Context& context, Request request);
 Task<Result<Reply>> removexattr(Context& context, Request request);
+// ioctl.cpp
+Task<Result<Reply>> ioctl(Context& context, Request request);
 // statfs.cpp
 Task<Result<Reply>> statfs(Context& context, Request request);
 

@@ -1,0 +1,20 @@
+// What a mount offers to the Samba module. Valid C. The two are upgraded separately: never change these.
+#pragma once
+
+#include <linux/ioctl.h>
+
+// A flag of open(2), which means nothing for regular files: CLAUDEFS_IOC_SHARE_MODE will check the access.
+#define CLAUDEFS_O_DEFER_SHARE_CHECK O_ASYNC
+
+enum { CLAUDEFS_SHARE_READ = 1, CLAUDEFS_SHARE_WRITE = 2 };
+struct claudefs_share_mode {
+  unsigned char access, deny;
+};
+// Replaces the share reservation of an open file. Only for root. EAGAIN: it conflicts with another.
+#define CLAUDEFS_IOC_SHARE_MODE _IOW(0xcf, 0x80, struct claudefs_share_mode)
+
+struct claudefs_name {
+  char text[256];
+};
+// On a directory: replaces a name with that of an entry that differs at most in case. ENOENT: there is none.
+#define CLAUDEFS_IOC_FIND_NAME _IOWR(0xcf, 0x81, struct claudefs_name)
