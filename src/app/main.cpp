@@ -11,6 +11,7 @@
 #include "app/cli.h"
 #include "app/commands/management.h"
 #include "app/commands/s3.h"
+#include "app/commands/smb.h"
 #include "app/commands/sync.h"
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
@@ -79,6 +80,7 @@ int main(int argc, char** argv) {
   add_export(cli);
   add_nfs(cli);
   add_s3(cli);
+  add_smb(cli);
   add_address(cli);
   add_completion(cli);
   read_environment_only_when_chosen(root);

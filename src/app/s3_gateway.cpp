@@ -10,11 +10,24 @@
 #include "app/process.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
+#include "cluster/formats.h"
+#include "meta/level.h"
 #include "net/self_signed.h"
 #include "objects/signed_gets.h"
 
 namespace claudefs::app {
 namespace {
+
+// Below level 3 the shards ignore preconditions. A new cluster reaches it within seconds.
+runtime::Task<Result<void>> wait_for_fencing(runtime::Env& env, cluster::Router& router) {
+  for (int attempt = 0; cluster::formats_of(router.map()).level < 3; ++attempt) {
+    if (attempt == 30)
+      co_return fail(Errc::unsupported, fmt::format("S3 does not work yet: {}", meta::kNeedsLevel));
+    co_await env.executor().sleep(std::chrono::seconds(1));
+    co_await router.refresh();
+  }
+  co_return Result<void>();
+}
 
 // A client for each volume that has been used.
 class S3Volumes final : public access::s3::Volumes {
@@ -33,6 +46,7 @@ class S3Volumes final : public access::s3::Volumes {
     Result<void> started = co_await mount->start().result();
     if (started && id != VolumeId{} && mount->files().volume().id != id)
       started = fail(Errc::not_found, fmt::format("the volume {} was deleted and created again", name));
+    if (started && id == VolumeId{}) started = co_await wait_for_fencing(env_, mount->router()).result();
     if (!started) {
       (void)co_await mount->stop().result();  // the error of the start says more
       co_return fail(started.error());

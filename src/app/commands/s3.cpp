@@ -14,7 +14,7 @@ struct S3ServeFlags {
   std::string cluster = kClusterFile;
   std::string cache = "256MiB";
   std::string dirty = "256MiB";
-  std::string upload_expiry = "7d";
+  unsigned upload_days = 7;
   std::string log_file;
   std::string log_level = "info";
 };
@@ -27,6 +27,7 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   TRY_ASSIGN(options.cache_bytes, parse_capacity("--cache", flags.cache, 1_MiB));
   TRY_ASSIGN(options.dirty_bytes, parse_capacity("--dirty", flags.dirty, 8_MiB));
   if (options.dirty_bytes == 0) return fail(Errc::invalid_argument, "--dirty must be at least 8MiB");
+  options.upload_expiry = std::chrono::days(flags.upload_days);
   TRY_ASSIGN(options.spec, load_admin_file(flags.cluster));
   const std::string cluster_file = absolute_path(flags.cluster);
   if (options.state.empty()) options.state = cluster_file.substr(0, cluster_file.rfind('/')) + "/s3";
@@ -67,8 +68,9 @@ void add_s3(Cli& cli) {
       ->capture_default_str();
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
       ->capture_default_str();
-  add_option(serve, "upload-expiry", flags->upload_expiry,
-             "abort multipart uploads that receive no part for this long, or off")
+  add_option(serve, "upload-days", flags->upload_days,
+             "abort multipart uploads that receive no part for this many days; 0: never")
+      ->check(CLI::Range(0, 3650))
       ->capture_default_str();
   add_option(serve, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(serve, "log-level", flags->log_level, "debug (logs each request), info, warn or error")

@@ -47,6 +47,10 @@ class S3Gateway : public ::testing::Test, public Volumes {
   static Task<Result<Buffer>> piece(std::string bytes) { co_return Buffer::adopt(std::move(bytes)); }
 
   http::Request signed_request(std::string method, std::string name, http::Fields query, std::string body) {
+    return signed_request(node, key, method, name, query, body);
+  }
+  static http::Request signed_request(runtime::Env& node, const AccessKey& key, std::string method,
+                                      std::string name, http::Fields query, std::string body) {
     http::Request request{.method = method, .path = "/data/" + name, .query = query};
     request.raw_path = uri_encode(request.path, true);
     Claim claim{.signed_at = seconds_of(node.wall_now())};

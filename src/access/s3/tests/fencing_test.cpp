@@ -1,0 +1,163 @@
+// Goal: a gateway that resumes after it has lost its locks destroys no later write.
+// Method: freeze it after each of its requests to the shards in turn, and write through another one
+// meanwhile.
+#include "access/s3/tests/gateway_fixture.h"
+#include "base/tests/with_mutant.h"
+#include "client/tests/shared_cluster.h"
+
+namespace claudefs::access::s3 {
+namespace {
+using namespace std::chrono_literals;
+using client::testing::SharedCluster;
+
+struct Peer final : Volumes {
+  Peer(SharedCluster& shared, const std::string& name)
+      : cluster(shared), client(shared.add_client(name, {.replay = false, .names = client::NameSync::sync})) {
+    run(catalog.start()).value();
+    key = run(catalog.add_key({})).value();
+  }
+  ~Peer() override {
+    sim::run(cluster.world, client.node, gateway->stop());
+    sim::run(cluster.world, client.node, catalog.stop());
+  }
+  Task<Result<client::FileSystem*>> open(std::string, VolumeId) override { co_return client.fs.get(); }
+  template <class T>
+  T run(Task<T> task) {
+    return cluster.run(client, std::move(task));
+  }
+
+  Task<http::Response> send(std::string method, std::string name, http::Fields query = {},
+                            http::Fields headers = {}, std::string body = "") {
+    http::Request request = S3Gateway::signed_request(client.node, key, method, name, query, body);
+    request.headers.merge(headers);
+    return gateway->handle(std::move(request));
+  }
+  http::Fields succeed(Task<http::Response> request) {
+    const http::Response response = run(std::move(request));
+    EXPECT_LT(response.status, 300u) << response.body.text();
+    return {response.headers.begin(), response.headers.end()};
+  }
+  // The content type tells the writes apart, also those of directories.
+  http::Fields put(const std::string& name, const std::string& type) {
+    return succeed(send("PUT", name, {}, {{"content-type", type}}, name.ends_with('/') ? "" : type));
+  }
+  std::string type_of(const std::string& name, http::Fields query = {}) {
+    const http::Response response = run(send("GET", name, std::move(query)));
+    for (const auto& [header, value] : response.headers)
+      if (response.status == 200 && lower_case(header) == "content-type") return value;
+    return std::to_string(response.status);
+  }
+
+  SharedCluster& cluster;
+  SharedCluster::Client& client;
+  Catalog catalog{client.node, *client.fs, "secret"};
+  std::unique_ptr<Gateway> gateway = Gateway::create(client.node, catalog, *this, {});
+  AccessKey key;
+};
+
+http::Fields version_in(http::Fields headers) { return {{"versionId", headers["x-amz-version-id"]}}; }
+
+class S3Fencing : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    const cluster::ShardRequest raise{ShardId{0}, meta::SetLevel::kKind, {}, wire::encode(meta::SetLevel{3})};
+    ASSERT_EQ(
+        sim::run(cluster.world, cluster.servers[0]->node, cluster.servers[0]->service->execute(raise))->code,
+        Errc::ok);
+    cluster.world.run_for(2s);
+    other.run(other.catalog.add_bucket({.name = "data", .place = {"default", VolumeId{1}, ""}})).value();
+  }
+  void enable_versioning() {
+    other
+        .run(other.catalog.update_bucket("data",
+                                         [](Bucket& bucket) { bucket.versioning = Versioning::enabled; }))
+        .value();
+  }
+  // Calls `round` with a new key until the request that it interrupts ends before the freeze.
+  void at_each_step(const std::function<void(const std::string&)>& round) {
+    was_frozen = true;
+    for (step = 1; was_frozen && !HasFailure(); ++step) {
+      SCOPED_TRACE(step);
+      round(fmt::format("key{}", ++keys));
+    }
+    EXPECT_GT(step, 4u);
+  }
+  void interrupt(Task<http::Response> request, const std::function<void()>& meanwhile) {
+    std::optional<http::Response> response;
+    runtime::Scope scope(frozen.client.node.executor());
+    const u64 until = cluster.requests + step;
+    scope.spawn(sim::detail::keep_value(std::move(request), response));
+    cluster.world.run_until([&] { return response || cluster.requests >= until; }, 1min);
+    was_frozen = !response;
+    frozen.client.node.pause(15s);
+    meanwhile();
+    cluster.world.run_for(16s);
+    ASSERT_TRUE(response);
+    if (!was_frozen) EXPECT_LT(response->status, 300u);
+  }
+
+  SharedCluster cluster{1, {}, 2};
+  Peer frozen{cluster, "frozen"}, other{cluster, "other"};
+  u64 step = 0, keys = 0;
+  bool was_frozen = false;
+};
+
+TEST_F(S3Fencing, ConditionalWrites) {
+  for (const char* method : {"PUT", "DELETE"})
+    at_each_step([&](const std::string& key) {
+      const std::string etag = other.put(key, "first")["ETag"];
+      interrupt(frozen.send(method, key, {}, {{"if-match", etag}}), [&] { other.put(key, "later"); });
+      EXPECT_EQ(other.type_of(key), "later");
+    });
+}
+
+TEST_F(S3Fencing, VersionedWrites) {
+  enable_versioning();
+  for (const char* method : {"PUT", "DELETE"})
+    at_each_step([&](const std::string& key) {
+      http::Fields first = other.put(key, "first"), later;
+      interrupt(frozen.send(method, key), [&] { later = other.put(key, "later"); });
+      EXPECT_EQ(other.type_of(key, version_in(first)), "first");
+      EXPECT_EQ(other.type_of(key, version_in(later)), "later");
+    });
+}
+
+TEST_F(S3Fencing, DeletingTheLatestVersion) {
+  enable_versioning();
+  at_each_step([&](const std::string& key) {
+    const http::Fields first = other.put(key, "first"), second = other.put(key, "second");
+    interrupt(frozen.send("DELETE", key, version_in(second)), [&] { other.put(key, "later"); });
+    EXPECT_EQ(other.type_of(key, version_in(first)), "first");
+    EXPECT_EQ(other.type_of(key), "later");
+  });
+}
+
+TEST_F(S3Fencing, DeletingADeleteMarker) {
+  enable_versioning();
+  at_each_step([&](const std::string& key) {
+    const http::Fields first = other.put(key, "first"), marker = other.succeed(other.send("DELETE", key));
+    interrupt(frozen.send("DELETE", key, version_in(marker)),
+              [&] { other.succeed(other.send("DELETE", key)); });
+    EXPECT_EQ(other.type_of(key, version_in(first)), "first");
+    EXPECT_EQ(other.type_of(key), "404");
+  });
+}
+
+TEST_F(S3Fencing, PruningADirectory) {
+  at_each_step([&](const std::string& key) {
+    other.put(key + "/file", "first");
+    interrupt(frozen.send("DELETE", key + "/file"), [&] { other.put(key + "/", "later"); });
+    EXPECT_EQ(other.type_of(key + "/"), "later");
+  });
+}
+
+TEST_F(S3Fencing, CreatingADirectory) {
+  at_each_step([&](const std::string& key) {
+    interrupt(frozen.send("PUT", key + "/", {}, {{"if-none-match", "*"}}),
+              [&] { other.put(key + "/", "later"); });
+    EXPECT_EQ(other.type_of(key + "/"), "later");
+  });
+}
+
+}  // namespace
+}  // namespace claudefs::access::s3
