@@ -16,6 +16,7 @@ RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28"}
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
     "client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser"],
+    "smb": ["lab", "samba"],
 }
 
 SIM = "build/sim/bin/claudefs-sim"
@@ -78,6 +79,7 @@ GATE = [
 
 FULL = [
     Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
+    Part("samba", "install Samba and package its module", ["tools/setup samba && samba/build --package"], needs=["setup"]),
     Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
            needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()],

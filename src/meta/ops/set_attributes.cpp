@@ -7,6 +7,7 @@
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
+#include "meta/nfs_locks.h"
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
 
@@ -101,6 +102,8 @@ Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, con
   TRY(check(context, op, inode));
   if (is_split(inode) && !op.size) return fail(Errc::cross_device, "its fragments follow");
   if (op.size) {
+    if (may_deny(inode, kShareWrite) && !context.keeps_accounts())
+      return fail(Errc::cross_device, "only the shard knows the share reservations");
     TRY(check_write_not_denied(context, inode));
     TRY(resize(context, inode, *op.size));
     inode.modified = context.now();

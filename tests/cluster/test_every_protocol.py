@@ -1,0 +1,48 @@
+"""One file is written by each of FUSE, NFS, S3, SMB, C and Python in turn, and read by all of them."""
+import sys
+from pathlib import Path
+
+from lib import ROOT, check, must, noise
+from s3_gateways import S3Cluster
+from smb_server import Samba, prepare
+from test_libraries import compile_c, environment
+from test_nfs import Gateway, export
+
+SCENARIO = {"area": "smb", "limit": 400, "gate": False}
+PYTHON = "import claudefs\nwith claudefs.Client('default') as client, client.open('data/file', '{}') as file: {}"
+
+
+def run(context) -> str:
+    prepare()
+    s3, smb = S3Cluster(context.work), Samba(context.work)
+    pg, file = s3.pg, s3.directory / "file"
+    smb.share("data", Path(pg.mount_again(), "data"))
+    export(pg, "add", "default/data", "--to", "127.0.0.1", "--squash", "none")
+    nfs = Gateway(pg).start()
+    nfs_url, smbclient = nfs.url("/default/data/file"), [*smb.command("smbclient", user="root"), "-c"]
+    curl = ["curl", "-sSf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", f"{s3.plain.url}/data/file",
+            "--user", "{access_key}:{secret_key}".format(**s3.key), "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    # The first command stores the local file `in`, and the second fetches it as `out`. nfs-cp cannot overwrite.
+    protocols = {
+        "NFS": (["nfs-cp", "in", nfs_url], ["nfs-cp", nfs_url, "out"]),
+        "FUSE": (["cp", "in", file], ["cp", file, "out"]),
+        "S3": ([*curl, "-T", "in"], [*curl, "-o", "out"]),
+        "SMB": ([*smbclient, "put in file"], [*smbclient, "get file out"]),
+        "C": (["sh", "-c", '"$0" data/file < in', compile_c(pg, "tests/cluster/libclaudefs_put.c")],
+              ["sh", "-c", '"$0" data/file > out', compile_c(pg, "examples/parallel_cat.c")]),
+        "Python": ([sys.executable, "-c", PYTHON.format("wb", "file.write(open('in', 'rb').read())")],
+                   [sys.executable, "-c", PYTHON.format("rb", "open('out', 'wb').write(file.read())")]),
+    }
+    variables, fetched = dict(environment(pg), PYTHONPATH=f"{ROOT}/python"), Path(pg.work, "out")
+    for writer, (write, _) in protocols.items():
+        content = noise(writer, 1_200_000 + len(writer))
+        Path(pg.work, "in").write_bytes(content)
+        must(write, cwd=pg.work, env=variables)
+        for reader, (_, read) in protocols.items():
+            must(read, cwd=pg.work, env=variables)
+            check(fetched.read_bytes() == content, f"{reader} does not read what {writer} wrote")
+            fetched.unlink()
+    smb.stop()
+    nfs.stop()
+    pg.fsck()
+    return f"{len(protocols) ** 2} pairs"
