@@ -7,6 +7,7 @@
 #include <sys/vfs.h>
 
 #include "access/fuse/smb_ioctl.h"
+#include "libcli/security/security.h"
 
 // Without its mount, a share would store files on the local disk.
 static int cfs_connect(vfs_handle_struct* handle, const char* service, const char* user) {

@@ -106,20 +106,23 @@ Result<void> run_smb_list(const SmbFlags& flags) {
   return {};
 }
 
+CLI::App* add_smb_verb(Cli& cli, CLI::App* group, const std::shared_ptr<SmbFlags>& flags, const char* name,
+                       const char* help, Result<void> (*run)(const SmbFlags&)) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  verb->final_callback([&cli, flags, run] { cli.run = [flags, run] { return run(*flags); }; });
+  add_option(verb, "smb-conf", flags->config, "Samba's configuration file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  return verb;
+}
+
 }  // namespace
 
 void add_smb(Cli& cli) {
   CLI::App* group = cli.root.add_subcommand("smb", "share directories of a mount through Samba");
   group->require_subcommand(1);
   const auto flags = std::make_shared<SmbFlags>();
-  const auto add_verb = [&](const char* name, const char* help, Result<void> (*run)(const SmbFlags&)) {
-    CLI::App* verb = group->add_subcommand(name, help);
-    verb->final_callback([&cli, flags, run] { cli.run = [flags, run] { return run(*flags); }; });
-    add_option(verb, "smb-conf", flags->config, "Samba's configuration file")->capture_default_str();
-    verb->add_flag("--json", flags->json, "for scripts");
-    return verb;
-  };
-  CLI::App* share = add_verb("share", "add a share to Samba's configuration, or replace it", run_smb_share);
+  CLI::App* share = add_smb_verb(cli, group, flags, "share",
+                                 "add a share to Samba's configuration, or replace it", run_smb_share);
   share->add_option("name", flags->share.name, "the share's name")->required();
   share->add_option("directory", flags->share.path, "a directory in a mount on this machine")->required();
   share->add_option("--user", flags->users, "admit only this USER or @GROUP; repeatable")
@@ -128,10 +131,10 @@ void add_smb(Cli& cli) {
   share->add_flag_callback(
       "--local-share-modes", [flags] { flags->share.share_modes = false; },
       "files that SMB clients have open do not block other protocols");
-  add_verb("list", "show the shares", run_smb_list);
-  add_verb("unshare", "remove a share; its files stay", run_smb_unshare)
-      ->add_option("name", flags->share.name, "the share's name")
-      ->required();
+  add_smb_verb(cli, group, flags, "list", "show the shares", run_smb_list);
+  CLI::App* unshare =
+      add_smb_verb(cli, group, flags, "unshare", "remove a share; its files stay", run_smb_unshare);
+  unshare->add_option("name", flags->share.name, "the share's name")->required();
 }
 
 }  // namespace claudefs::app

@@ -2,8 +2,8 @@
 // gone.
 #pragma once
 
+#include <map>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "base/ids.h"
@@ -31,7 +31,7 @@ class CaseIndex {
   u64 max_names() const { return max_names_; }
 
  private:
-  std::unordered_multimap<std::size_t, std::string> names_;  // by the hash of the folded name
+  std::multimap<std::size_t, std::string> names_;  // by the hash of the folded name
   u64 range_begin_ = 0, range_end_ = 0;
   u64 max_names_ = 0;
 };
