@@ -7,7 +7,6 @@
 #include <sys/vfs.h>
 
 #include "access/fuse/smb_ioctl.h"
-#include "libcli/security/security.h"
 
 // Without its mount, a share would store files on the local disk.
 static int cfs_connect(vfs_handle_struct* handle, const char* service, const char* user) {
@@ -23,8 +22,8 @@ static int cfs_connect(vfs_handle_struct* handle, const char* service, const cha
 static int cfs_share_mode(vfs_handle_struct* handle, files_struct* file, uint32_t shared, uint32_t access) {
   if (fsp_is_alternate_stream(file) || file->fsp_name->twrp != 0) return 0;
   struct claudefs_share_mode mode = {0};
-  if (access & (FILE_READ_DATA | FILE_EXECUTE)) mode.access |= CLAUDEFS_SHARE_READ;
-  if (access & (FILE_WRITE_DATA | FILE_APPEND_DATA)) mode.access |= CLAUDEFS_SHARE_WRITE;
+  if (access & (SEC_FILE_READ_DATA | SEC_FILE_EXECUTE)) mode.access |= CLAUDEFS_SHARE_READ;
+  if (access & (SEC_FILE_WRITE_DATA | SEC_FILE_APPEND_DATA)) mode.access |= CLAUDEFS_SHARE_WRITE;
   // A close passes no access, and so releases the reservation.
   if (mode.access != 0 && !(shared & FILE_SHARE_READ)) mode.deny |= CLAUDEFS_SHARE_READ;
   if (mode.access != 0 && !(shared & FILE_SHARE_WRITE)) mode.deny |= CLAUDEFS_SHARE_WRITE;

@@ -79,7 +79,7 @@ GATE = [
 
 FULL = [
     Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
-    Part("samba", "install Samba and package its module", ["tools/setup samba && samba/build --package"], needs=["setup"]),
+    Part("samba", "package the Samba module", ["tools/setup samba && samba/build --package"], needs=["setup"]),
     Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
            needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()],

@@ -2,14 +2,19 @@
 // otherwise inherit in a held state.
 #pragma once
 
-#include <shared_mutex>
-
 namespace claudefs::runtime {
 
-// Workers hold it shared while they work, and fork() holds it exclusively. A child replaces it.
-inline std::shared_mutex*& fork_gate() {
-  static auto* gate = new std::shared_mutex;
-  return gate;
-}
+// A worker holds one while it works. It waits while the gate is closed.
+class ForkGuard {
+ public:
+  ForkGuard();
+  ~ForkGuard();
+  ForkGuard(const ForkGuard&) = delete;
+  ForkGuard& operator=(const ForkGuard&) = delete;
+};
+
+void close_fork_gate();  // waits until no guard is held
+void open_fork_gate_in_parent();
+void open_fork_gate_in_child();
 
 }  // namespace claudefs::runtime

@@ -34,7 +34,8 @@ def compare(smb: Samba, roots: dict[str, Path], group: str) -> str:
 def run(context) -> None:
     prepare()
     pg, smb = Playground(context.work, size="1GiB").up(), Samba(context.work)
+    roots = {"disk": Path(context.work), "claudefs": Path(pg.mount)}
     for group in context.only or GROUPS:
-        context.steps.run(group, compare, smb, {"disk": Path(context.work), "claudefs": Path(pg.mount)}, group, limit=1200)
+        context.steps.run(group, compare, smb, roots, group, limit=1200)
     smb.stop()
     pg.fsck()

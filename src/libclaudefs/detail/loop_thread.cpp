@@ -8,7 +8,6 @@
 #include <cstdlib>
 #include <mutex>
 #include <set>
-#include <shared_mutex>
 
 #include "base/log.h"
 #include "runtime/fork_gate.h"
@@ -41,7 +40,7 @@ class ForkSafeEnv final : public runtime::Env, private runtime::Offload {
  private:
   runtime::Task<void> run(std::function<void()> work) override {
     return real_.offload().run([work = std::move(work)] {
-      const std::shared_lock working(*runtime::fork_gate());
+      const runtime::ForkGuard guard;
       work();
     });
   }
@@ -130,18 +129,18 @@ void LoopThread::before_fork() {
     });
     has_paused.wait();
   }
-  runtime::fork_gate()->lock();  // last, because a reactor may wait for a worker
+  runtime::close_fork_gate();  // last, because a reactor may wait for a worker
 }
 
 void LoopThread::after_fork_in_parent() {
-  runtime::fork_gate()->unlock();
+  runtime::open_fork_gate_in_parent();
   threads->fork_done.set_value();
   threads->lock.unlock();
 }
 
 void LoopThread::after_fork_in_child() {
   threads = new Threads;
-  runtime::fork_gate() = new std::shared_mutex;
+  runtime::open_fork_gate_in_child();
   ++fork_generation;
 }
 

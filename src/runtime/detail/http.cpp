@@ -209,15 +209,15 @@ class CurlHttp final : public Http {
   }
 
   void work() {
-    std::shared_lock working(*fork_gate());
-    while (begin_queued()) {
-      int running = 0;
-      curl_.multi_perform(multi_, &running);
-      finish_done();
-      working.unlock();
-      curl_.multi_poll(multi_, nullptr, 0, 1000, nullptr);
-      working.lock();
-    }
+    while (advance()) curl_.multi_poll(multi_, nullptr, 0, 1000, nullptr);
+  }
+  bool advance() {
+    const ForkGuard guard;
+    if (!begin_queued()) return false;
+    int running = 0;
+    curl_.multi_perform(multi_, &running);
+    finish_done();
+    return true;
   }
   bool begin_queued() {
     std::vector<std::shared_ptr<Transfer>> fresh;

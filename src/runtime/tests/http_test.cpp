@@ -108,12 +108,12 @@ TEST(Http, WhatHasComeIsToldMeanwhile) {
 }
 
 TEST(Http, TransfersPauseDuringFork) {
-  std::unique_lock forking(*fork_gate());
+  close_fork_gate();
   auto reply = std::async(std::launch::async, [] {
     return ask({.method = "GET", .url = "/10", .fields = {}, .body = {}, .reply_most = 10});
   });
   EXPECT_EQ(reply.wait_for(300ms), std::future_status::timeout);
-  forking.unlock();
+  open_fork_gate_in_parent();
   EXPECT_TRUE(reply.get().value().body == numbered(10));
 }
 
