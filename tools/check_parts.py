@@ -15,7 +15,7 @@ class Part:
 RELEASES = {"CLAUDEFS_OLDER": "bd36922", "CLAUDEFS_PREVIOUS": "5d779f28"}
 # What each area's scenarios need besides the executable.
 CLUSTER_AREAS: dict[str, list[str]] = {
-    "client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser"],
+    "client": [], "nodes": [], "disks": [], "space": [], "nfs": ["lab"], "store": [], "admin": ["browser", "lab"],
     "smb": ["lab", "samba"],
 }
 
