@@ -126,8 +126,11 @@ class FileSystem {
   Task<Result<Opened>> create_unnamed(NewNode node, OpenFlags flags, bool linkable);  // O_TMPFILE
   Task<Result<Inode>> make_node(NewNode node);  // any type but directory
   Task<Result<Inode>> make_directory(NewNode node);
-  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller);
-  Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller);
+  // The shard checks an `if_` precondition atomically with the change; it needs names=sync and level 3.
+  // Errors: exists, if it does not hold.
+  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode = {});
+  Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller,
+                                      std::optional<meta::Time> if_unchanged_since = {});
   Task<Result<void>> rename(RenameRequest request);
   Task<Result<Inode>> link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller);
   Task<Result<std::string>> read_link(InodeId inode);
@@ -160,7 +163,7 @@ class FileSystem {
   Task<Result<Buffer>> get_xattr(InodeId inode, std::string name, Caller caller = {});  // no_data: not set
   Task<Result<std::vector<std::string>>> list_xattrs(InodeId inode, Caller caller = {});
   Task<Result<void>> set_xattr(InodeId inode, std::string name, Buffer value, meta::XattrMode mode,
-                               Caller caller = {});
+                               Caller caller = {}, std::optional<Buffer> if_value = {});
   Task<Result<void>> remove_xattr(InodeId inode, std::string name, Caller caller = {});
   // The space of the cluster, or of the tightest quota of the volume and the directories above `where`.
   Task<Result<FileSystemUsage>> usage(InodeId where = meta::kRootInode);
@@ -199,6 +202,9 @@ class FileSystem {
   Task<Result<HandleId>> open_directory(InodeId directory, Caller caller = {}, bool keep_access_time = false);
   // Entries after `after_cookie` (0: from the start), without "." and "..".
   Task<Result<DirectoryPage>> read_directory(HandleId handle, u64 after_cookie, bool with_attributes);
+  // The name of an entry that equals `name` except for case. The directory is read again only after another
+  // client has changed it. Errors: not_found; unsupported (the system has no C.UTF-8 locale).
+  Task<Result<std::string>> find_name_ignoring_case(InodeId directory, std::string name, Caller caller);
   void release_directory(HandleId handle);
   Task<Result<void>> fsync_directory(HandleId handle);  // makes all durable that changes() counts until now
 
@@ -217,6 +223,9 @@ class FileSystem {
   // Replaces the owner's reservation; without `deny` it keeps none. Returns false on a conflict.
   // Errors: unsupported (below level 3).
   Task<Result<bool>> reserve_share(InodeId inode, ShareReservation wanted);
+  // The same for a mount: the reservation is the handle's, and ends with it. Where the cluster keeps none, as
+  // below level 3, this only checks those of others.
+  Task<Result<bool>> set_share_mode(HandleId handle, u8 access, u8 deny);
   Task<Result<LockOutcome>> wait_for_lock(HandleId handle, Lock lock, LockWait& wait);
   Task<Result<void>> unlock(HandleId handle, Lock lock);
   // Releases all fcntl locks of the owner on this file, as a close does.

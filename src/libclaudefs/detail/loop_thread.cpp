@@ -8,9 +8,9 @@
 #include <cstdlib>
 #include <mutex>
 #include <set>
-#include <shared_mutex>
 
 #include "base/log.h"
+#include "runtime/fork_gate.h"
 #include "runtime/thread_signals.h"
 
 // The linker sends the library's registrations of static destructors here. exit() would run them while the
@@ -23,7 +23,6 @@ namespace {
 struct Threads {
   std::mutex lock;  // held while a thread starts or ends, and during fork()
   std::set<LoopThread*> running;
-  std::shared_mutex working;  // shared by workers, exclusive during fork()
   std::promise<void> fork_done;
 };
 Threads* threads = nullptr;  // a child abandons its parent's
@@ -41,7 +40,7 @@ class ForkSafeEnv final : public runtime::Env, private runtime::Offload {
  private:
   runtime::Task<void> run(std::function<void()> work) override {
     return real_.offload().run([work = std::move(work)] {
-      const std::shared_lock working(threads->working);
+      const runtime::ForkGuard guard;
       work();
     });
   }
@@ -130,17 +129,18 @@ void LoopThread::before_fork() {
     });
     has_paused.wait();
   }
-  threads->working.lock();  // last, because a reactor may wait for a worker
+  runtime::close_fork_gate();  // last, because a reactor may wait for a worker
 }
 
 void LoopThread::after_fork_in_parent() {
-  threads->working.unlock();
+  runtime::open_fork_gate_in_parent();
   threads->fork_done.set_value();
   threads->lock.unlock();
 }
 
 void LoopThread::after_fork_in_child() {
   threads = new Threads;
+  runtime::open_fork_gate_in_child();
   ++fork_generation;
 }
 

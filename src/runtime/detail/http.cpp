@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "runtime/detail/curl_library.h"
 #include "runtime/detail/worker_thread.h"
+#include "runtime/fork_gate.h"
 #include "runtime/sync.h"
 
 namespace claudefs::runtime {
@@ -208,12 +209,15 @@ class CurlHttp final : public Http {
   }
 
   void work() {
-    while (begin_queued()) {
-      int running = 0;
-      curl_.multi_perform(multi_, &running);
-      finish_done();
-      curl_.multi_poll(multi_, nullptr, 0, 1000, nullptr);
-    }
+    while (advance()) curl_.multi_poll(multi_, nullptr, 0, 1000, nullptr);
+  }
+  bool advance() {
+    const ForkGuard guard;
+    if (!begin_queued()) return false;
+    int running = 0;
+    curl_.multi_perform(multi_, &running);
+    finish_done();
+    return true;
   }
   bool begin_queued() {
     std::vector<std::shared_ptr<Transfer>> fresh;
