@@ -67,6 +67,9 @@ void collect_cluster(const ClusterView& view, admin::MetricSet& set) {
     gauge("claudefs_volume_inodes", "Files, directories and links in the volume.", usage.used.inodes, labels);
     gauge("claudefs_volume_quota_bytes", "The volume's hard limit; 0 if it has none.", usage.limit.bytes,
           labels);
+    gauge("claudefs_volume_snapshots", "Snapshots of the volume.", usage.snapshots, labels);
+    gauge("claudefs_volume_last_snapshot_timestamp_seconds", "When its last one was taken; 0 if it has none.",
+          usage.last_snapshot, labels);
   }
 }
 

@@ -28,8 +28,17 @@ struct Told {
   meta::Redundancy redundancy;
   meta::TierPolicy tier;
   meta::CachePolicy cache;
+  meta::Schedule snapshots;
+  VolumeInfo of(meta::Volume volume) const { return {std::move(volume), redundancy, tier, cache, snapshots}; }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
+
+runtime::Task<Result<std::vector<meta::SummarizeSnapshots::Row>>> read_snapshot_summary(
+    cluster::Router& router) {
+  const auto summary = co_await router.call(ShardId{0}, meta::SummarizeSnapshots()).result();
+  if (!summary && summary.error().code != Errc::unsupported) co_return fail(summary.error());
+  co_return summary.value_or(meta::SummarizeSnapshots::Reply()).rows;
+}
 
 runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
   ToldOfVolumes out;
@@ -47,6 +56,7 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
       out[volume].cache = policy;
       out[volume].tier.use = meta::TierUse::off;
     }
+  for (const auto& row : co_await read_snapshot_summary(router)) out[row.volume].snapshots = row.schedule;
   co_return out;
 }
 
@@ -55,6 +65,7 @@ runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std
                                  VolumeId volume, PolicyWords policy) {
   if (policy.cache_bytes || policy.ttl_seconds)
     co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
+  if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume, *policy.snapshots});
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);
@@ -74,7 +85,7 @@ Result<void> check_names_taken(const meta::PolicyChange& asked, const meta::Volu
 
 runtime::Task<Result<VolumeInfo>> describe_volume(cluster::Router& router, meta::Volume volume) {
   ToldOfVolumes told = co_await read_told(router);
-  co_return VolumeInfo{volume, told[volume.id].redundancy, told[volume.id].tier, told[volume.id].cache};
+  co_return told[volume.id].of(volume);
 }
 
 }  // namespace
@@ -96,8 +107,7 @@ runtime::Task<Result<std::vector<VolumeInfo>>> describe_volumes(cluster::Router&
   ToldOfVolumes told = co_await read_told(router);
   const meta::ListVolumesReply listed = co_await router.call(ShardId{0}, meta::ListVolumes());
   std::vector<VolumeInfo> all;
-  for (const meta::Volume& volume : listed.whole())
-    all.push_back({volume, told[volume.id].redundancy, told[volume.id].tier, told[volume.id].cache});
+  for (const meta::Volume& volume : listed.whole()) all.push_back(told[volume.id].of(volume));
   co_return all;
 }
 
@@ -115,6 +125,11 @@ runtime::Task<Result<std::map<VolumeId, VolumeUsage>>> read_volume_usage(cluster
     const meta::ListLimitsReply limits = co_await router.call(shard, meta::ListLimits());
     for (const auto& row : limits.rows)
       if (is_volume(row)) usage[row.subject.volume].limit = row.limits.hard;
+  }
+  for (const auto& row : co_await read_snapshot_summary(router)) {
+    if (row.count == 0) continue;
+    usage[row.volume].snapshots = row.count;
+    usage[row.volume].last_snapshot = row.last_taken.seconds;
   }
   co_return usage;
 }

@@ -17,12 +17,15 @@ struct VolumeInfo {
   meta::Redundancy redundancy;
   meta::TierPolicy tier;
   meta::CachePolicy cache;
-  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache); }
+  meta::Schedule snapshots;
+  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache, snapshots); }
 };
 nlohmann::json volume_json(const VolumeInfo& info);
 
 struct VolumeUsage {
   meta::QuotaUse used, limit;  // a limit of 0 is none
+  u64 snapshots = 0;
+  i64 last_snapshot = 0;  // seconds since 1970
 };
 
 struct VolumeAdmin {

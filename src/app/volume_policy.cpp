@@ -150,6 +150,10 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
   PolicyWords out;
   for (const std::string_view word : words) {
     const std::size_t equals = word.find('=');
+    if (word.starts_with("snapshots=")) {
+      TRY_ASSIGN(out.snapshots, meta::parse_schedule(word.substr(equals + 1)));
+      continue;
+    }
     if (equals != std::string_view::npos && take_word(word.substr(0, equals), word.substr(equals + 1), out))
       continue;
     return fail(
@@ -158,7 +162,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
-                    "tier=cache|tiered|off and tier-after=DAYS (1 to {})",
+                    "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
   return out;
@@ -187,6 +191,7 @@ std::string policy_help(bool of_a_new_volume) {
       "encryption=on|off\n"
       "names=sync|fast: whether programs wait until a change of names is durable\n"
       "trash=on|off|HOURSh|DAYSd: how long what is removed is kept\n"
+      "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
       "ec=auto|K+M: of K+M shards any M may be lost\n"
       "cache=SIZE: a cache volume, which DELETES its least recently used files beyond that size\n"
       "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"
@@ -199,7 +204,8 @@ std::string policy_help(bool of_a_new_volume) {
 std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
                                                              meta::Redundancy redundancy,
                                                              const meta::TierPolicy& tier,
-                                                             const meta::CachePolicy& cache) {
+                                                             const meta::CachePolicy& cache,
+                                                             const meta::Schedule& snapshots) {
   const bool waits = tier.use == meta::TierUse::tiered;
   return {
       {"compression", text_of(policy.compression)},
@@ -212,6 +218,7 @@ std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumeP
       {"tier-after", waits ? std::to_string(tier.after_seconds / 86400) : ""},
       {"cache", cache.bytes == 0 ? "" : in_largest_unit(cache.bytes, kCacheUnits)},
       {"ttl", cache.ttl_seconds == 0 ? "" : in_largest_unit(cache.ttl_seconds, kTtlUnits)},
+      {"snapshots", snapshots.empty() ? "" : meta::format_schedule(snapshots)},
   };
 }
 

@@ -8,6 +8,7 @@
 
 #include "meta/cache.h"
 #include "meta/redundancy.h"
+#include "meta/snapshots.h"
 #include "meta/tier_policy.h"
 #include "meta/volumes.h"
 
@@ -19,6 +20,7 @@ struct PolicyWords {  // only the given keys are set
   std::optional<meta::TierUse> tier;
   std::optional<u64> tier_after_seconds;
   std::optional<u64> cache_bytes, ttl_seconds;
+  std::optional<meta::Schedule> snapshots;
   // What the volume is to have, if anything of it is to change. Errors: invalid_argument.
   Result<std::optional<meta::TierPolicy>> tier_policy(const meta::TierPolicy& now) const;
 };
@@ -35,6 +37,7 @@ std::string policy_help(bool of_a_new_volume);
 std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
                                                              meta::Redundancy redundancy,
                                                              const meta::TierPolicy& tier,
-                                                             const meta::CachePolicy& cache = {});
+                                                             const meta::CachePolicy& cache = {},
+                                                             const meta::Schedule& snapshots = {});
 
 }  // namespace claudefs::app

@@ -135,6 +135,25 @@ struct ListClones {  // query: those that are still being flattened
   static auto fields(auto&) { return std::tie(); }
 };
 
+struct SummarizeSnapshots {  // query: volumes that use snapshots or are clones, also deleted ones
+  static constexpr u16 kKind = 0x003f;
+  struct Row {
+    VolumeId volume{};
+    u64 count = 0;
+    Time last_taken;
+    Schedule schedule;
+    VolumeId key_origin{};  // volumes that agree in this, other than 0, have the same domain key
+    static auto fields(auto& self) {
+      return std::tie(self.volume, self.count, self.last_taken, self.schedule, self.key_origin);
+    }
+  };
+  struct Reply {
+    std::vector<Row> rows;
+    static auto fields(auto& self) { return std::tie(self.rows); }
+  };
+  static auto fields(auto&) { return std::tie(); }
+};
+
 // --- to any shard. stale: the snapshot was deleted ---
 
 struct ReadSnapshot {  // the reply is that of `query`

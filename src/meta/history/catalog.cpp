@@ -38,6 +38,12 @@ Result<Volume> active_volume(const ReadContext& state, VolumeId id) {
   return std::move(*volume);
 }
 
+Result<void> check_not_cache(VolumeId volume) {
+  if (!is_cache_volume(volume)) return {};
+  return fail(Errc::not_permitted,
+              "a cache volume has no snapshots or clones; copy the files that you want to keep");
+}
+
 Result<void> check_snapshot_name(std::string_view name) {
   constexpr std::string_view kFirst = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
   if (!name.empty() && name.size() <= kMaxNameBytes && kFirst.contains(name.front()) &&
@@ -82,6 +88,7 @@ Result<ListSnapshots::Reply> list_snapshots(const ReadContext& state, const List
 
 Result<Snapshot> apply_create_snapshot(ApplyContext& context, const CreateSnapshot& op) {
   TRY_ASSIGN(const Volume volume, active_volume(context, op.volume));
+  TRY(check_not_cache(op.volume));
   TRY(check_snapshot_name(op.name));
   if (Result<Snapshot> there = find_snapshot(context, {{op.volume, {}}, op.name})) {
     if (there->token == op.token) return there;
@@ -135,7 +142,7 @@ Result<Nothing> apply_finish_snapshot(ApplyContext& context, const FinishSnapsho
     if (interval != 0) catalog.schedule_fails = failed;
     if (failed) catalog.error = op.error;
     if (!failed && interval != 0) catalog.last_run[interval] = snapshot->created.seconds;
-    if (!failed && !snapshot->temporary) catalog.changed = context.now();
+    if (!failed && !snapshot->temporary) catalog.changed = catalog.last_taken = context.now();
   });
   if (failed) {
     begin_deletion(context, *snapshot);
@@ -181,6 +188,7 @@ Result<Snapshot> apply_hold(ApplyContext& context, const HoldSnapshot& op) {
 Result<Nothing> apply_set_schedule(ApplyContext& context, const SetSchedule& op) {
   TRY(active_volume(context, op.volume));
   TRY(check_schedule(op.schedule));
+  if (!op.schedule.empty()) TRY(check_not_cache(op.volume));
   update_catalog(context, op.volume, [&](Catalog& catalog) {
     catalog.schedule = op.schedule;
     catalog.schedule_fails &= !op.schedule.empty();
@@ -190,7 +198,13 @@ Result<Nothing> apply_set_schedule(ApplyContext& context, const SetSchedule& op)
 
 // The chunks are named under the source's key, and stored as its policies say.
 void inherit_policies(ApplyContext& context, VolumeId source, const Volume& clone) {
-  if (auto key = context.get(domain_key_key(source))) context.put(domain_key_key(clone.id), std::move(*key));
+  if (auto key = context.get(domain_key_key(source))) {
+    context.put(domain_key_key(clone.id), std::move(*key));
+    const VolumeId origin = load_catalog(context, source).key_origin;
+    for (const VolumeId volume : {source, clone.id})
+      update_catalog(context, volume,
+                     [&](Catalog& catalog) { catalog.key_origin = origin == VolumeId{} ? source : origin; });
+  }
   tell_shards(context, clone);
   if (const Redundancy redundancy = redundancy_of(context, source); redundancy.is_set())
     broadcast(context, TellRedundancy{clone.id, redundancy});
@@ -243,6 +257,16 @@ Result<ListClones::Reply> list_clones(const ReadContext& state, const ListClones
   ListClones::Reply reply;
   for (const KeyValue& row : read_rows(state, row_key(Section::flattening), kAllRows))
     reply.volumes.push_back(volume_in(row.key));
+  return reply;
+}
+
+Result<SummarizeSnapshots::Reply> summarize_snapshots(const ReadContext& state, const SummarizeSnapshots&) {
+  SummarizeSnapshots::Reply reply;
+  for (const KeyValue& row : read_rows(state, row_key(Section::catalog), kAllRows)) {
+    const auto catalog = decode_row<Catalog>(row.value);
+    reply.rows.push_back(
+        {volume_in(row.key), catalog.count, catalog.last_taken, catalog.schedule, catalog.key_origin});
+  }
   return reply;
 }
 
@@ -301,6 +325,7 @@ void register_snapshot_catalog(OperationTable& table) {
   table.query<FindSnapshot>(history::find_snapshot, claims_nothing);
   table.query<ListSnapshots>(history::list_snapshots, claims_nothing);
   table.query<ListClones>(history::list_clones, claims_nothing);
+  table.query<SummarizeSnapshots>(history::summarize_snapshots, claims_nothing);
   table.open_to_clients(ClientUse::read, {FindSnapshot::kKind, ListSnapshots::kKind, ReadSnapshot::kKind});
 }
 

@@ -67,9 +67,12 @@ struct Catalog {
   bool schedule_fails = false;
   bool shares_content = false;  // it is a clone or has had one
   u64 clone_token = 0;
+  Time last_taken;
+  VolumeId key_origin{};  // the first volume that had its domain key, once that was copied to a clone
   static auto fields(auto& self) {
     return std::tie(self.last, self.count, self.changed, self.schedule, self.last_run, self.error,
-                    self.schedule_fails, self.shares_content, self.clone_token);
+                    self.schedule_fails, self.shares_content, self.clone_token, self.last_taken,
+                    self.key_origin);
   }
 };
 

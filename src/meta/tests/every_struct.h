@@ -53,7 +53,7 @@
 
 #define CFS_META_OPERATIONS(X) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
-  X(ListClones) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
+  X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \
   X(PurgeSnapshots) X(SnapshotPurged) X(IndexLinks) X(StartClone) X(ImportInodes) X(FillStub) X(FinishClone) X(EndClone) \
   X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \

@@ -11,6 +11,7 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
       <Input label="Erasure coding (auto, or such as 4+2)" name="ec" placeholder={current.ec} />
       <Input label="Compression (lz4, zstd or off)" name="compression" placeholder={current.compression} />
       <Input label="Trash (on, off, or such as 7d)" name="trash" placeholder={current.trash} />
+      <Input label="Snapshots (off, or such as 1h:24)" name="snapshots" placeholder={current.snapshots} />
       <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
       <More>
         <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />

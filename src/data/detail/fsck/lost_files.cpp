@@ -53,15 +53,46 @@ Task<Result<void>> mark_chunks_lost(FsckRun& run, const Chunks& lost) {
   co_return Result<void>();
 }
 
-Task<Result<std::set<InodeId>>> find_files(FsckRun& run, const Chunks& lost) {
-  std::set<InodeId> out;
+Task<Result<bool>> is_still_absent(FsckRun& run, codec::ChunkHash hash) {
+  FindChunks ask;
+  ask.hashes.push_back(hash);
+  const ChunkPlaces reply =
+      co_await run.router.call(meta::shard_of_chunk(hash, run.shards()), std::move(ask));
+  co_return reply.places.size() == 1 && !reply.places.front().found;
+}
+
+struct DamagedFiles {
+  std::set<InodeId> live;
+  std::map<VolumeId, std::set<InodeId>> in_snapshots;
+};
+
+Task<Result<void>> report_snapshots(FsckRun& run, const DamagedFiles& files) {
+  const meta::ListVolumesReply listed = co_await run.router.call(ShardId{0}, meta::ListVolumes());
+  for (const meta::Volume& volume : listed.volumes)
+    if (const auto damaged = files.in_snapshots.find(volume.id);
+        damaged != files.in_snapshots.end() && volume.state == meta::VolumeState::active)
+      run.found("snapshot_content",
+                fmt::format("earlier versions of {} files in snapshots of the volume '{}' have lost content, "
+                            "and reads of it fail: delete the snapshots that have them",
+                            damaged->second.size(), volume.name));
+  co_return Result<void>();
+}
+
+Task<Result<DamagedFiles>> find_files(FsckRun& run, const Chunks& lost) {
+  DamagedFiles out;
   for (u16 shard = 0; shard < run.shards(); ++shard) {
     run.progress({"lost content: files of shard", shard, run.shards()});
     meta::AuditExtents ask;
     for (bool more = true; more;) {
       meta::AuditExtentsReply page = co_await run.router.call(ShardId{shard}, ask);
-      for (const meta::AuditExtentsReply::Row& row : page.rows)
-        if (lost.contains(row.hash)) out.insert(row.inode);
+      for (const meta::AuditExtentsReply::Row& row : page.rows) {
+        bool damaged = lost.contains(row.hash);
+        if (!damaged && run.absent_chunks.contains(row.hash))
+          damaged = co_await is_still_absent(run, row.hash);
+        if (damaged)
+          (page.snapshots_of == VolumeId{} ? out.live : out.in_snapshots[page.snapshots_of])
+              .insert(row.inode);
+      }
       ask.from = std::move(page.next);
       more = !page.end;
     }
@@ -161,18 +192,20 @@ Task<Result<bool>> is_unreadable(FsckRun& run, SegmentRecord record, u32 offset,
 }
 
 Task<Result<void>> check_lost_files(FsckRun& run) {
-  if (run.lost.empty() && run.damaged.empty() && run.lost_chunks.empty()) co_return Result<void>();
+  if (run.lost.empty() && run.damaged.empty() && run.lost_chunks.empty() && run.absent_chunks.empty())
+    co_return Result<void>();
   const Chunks lost = co_await find_lost_chunks(run);
-  if (lost.empty()) co_return Result<void>();
+  if (lost.empty() && run.absent_chunks.empty()) co_return Result<void>();
   std::string first = "run `claudefs fsck --repair`, then ";
   if (run.options.repair) {
     const Result<void> marked = co_await mark_chunks_lost(run, lost).result();
     if (!marked && marked.error().code != Errc::unsupported) co_return marked;
     first = marked ? "" : "finish the cluster's upgrade, " + first;
   }
-  const std::set<InodeId> files = co_await find_files(run, lost);
-  const Ways ways = co_await find_ways(run, files);
-  for (const InodeId file : files) {
+  const DamagedFiles files = co_await find_files(run, lost);
+  co_await report_snapshots(run, files);
+  const Ways ways = co_await find_ways(run, files.live);
+  for (const InodeId file : files.live) {
     const u64 bytes = co_await count_lost_bytes(run, lost, file);
     if (bytes == 0) continue;
     const auto tell = [&run, &first, file, bytes](const std::string& path) {

@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "data/detail/fsck/run.h"
 #include "meta/names.h"
+#include "meta/snapshots.h"
 #include "meta/volumes.h"
 
 namespace claudefs::data {
@@ -36,6 +37,7 @@ InodeId directory_of(const std::map<InodeId, meta::AuditInodesReply::Row>& inode
 }
 struct Seen {
   std::map<VolumeId, meta::Volume> volumes;
+  std::vector<VolumeId> flattening;      // clones that do not have all their entries yet
   std::map<InodeId, std::string> roots;  // of those that are not being deleted
   std::map<InodeId, meta::AuditInodesReply::Row> inodes;
   std::map<InodeId, Names> names;
@@ -174,6 +176,7 @@ std::optional<Wrong> judge(const Seen& seen, InodeId id, const meta::AuditInodes
     return Wrong{"volume", fmt::format("inode {:#x} is of volume {}, which is not there", id.value,
                                        inode.volume.value)};
   if (volume->second.state == meta::VolumeState::deleting) return std::nullopt;
+  if (std::ranges::count(seen.flattening, inode.volume) != 0) return std::nullopt;
   const bool root = id == volume->second.root;
   const auto directory = names == nullptr ? seen.inodes.end() : seen.inodes.find(names->directory);
   if (directory != seen.inodes.end() && directory->second.inode.volume != inode.volume)
@@ -294,11 +297,14 @@ Task<Result<void>> check_names_in(FsckRun& run, Slice& slice) {
   std::set<InodeId>& wanted = selection.wanted;
   for (int number = 0; number < kNamePasses; ++number) {
     co_await run.settle();
+    const auto clones = co_await run.router.call(ShardId{0}, meta::ListClones()).result();
+    if (!clones && clones.error().code != Errc::unsupported) co_return fail(clones.error());
     Seen before;
     co_await read_inodes_before(run, before, selection);
     if (number == 0) count_inodes(run, before.inodes);
     co_await run.settle();
     Seen seen;
+    if (clones) seen.flattening = clones->volumes;
     co_await read_entries(run, seen, selection, number == 0 && slice.is_first());
     co_await run.settle();
     co_await read_inodes_after(run, seen, selection);

@@ -19,6 +19,7 @@ struct Mark {
   u64 count = 0;
   InodeId inode{};                        // one file that refers to it
   std::optional<codec::ChunkHash> delta;  // or a chunk whose stored form builds on it
+  bool in_snapshot = false;
 };
 struct Pass {
   Slice& slice;
@@ -37,11 +38,12 @@ struct Pass {
   bool concerns(const codec::ChunkHash& hash) const {
     return wanted.empty() ? slice.contains(hash) : wanted.contains(hash);
   }
-  void mark(InodeId inode, const codec::ChunkHash& hash) {
+  void mark(InodeId inode, const codec::ChunkHash& hash, bool in_snapshot = false) {
     if (!concerns(hash)) return;
     Mark& mark = marks[hash];
     ++mark.count;
-    mark.inode = inode;
+    mark.in_snapshot |= in_snapshot;
+    if (!in_snapshot) mark.inode = inode;
     if (wanted.empty()) slice.fit(marks);
   }
   void mark(const codec::ChunkHash& delta, const codec::ChunkHash& base) {
@@ -105,7 +107,7 @@ Task<Result<void>> mark_shard(FsckRun& run, Pass& pass, ShardId shard, bool coun
       for (std::size_t i = rows_of_file; i < page.rows.size(); ++i) file.hashes.push_back(page.rows[i].hash);
     } else if (page.split == InodeId{}) {
       for (std::size_t i = rows_of_file; i < page.rows.size(); ++i)
-        pass.mark(page.rows[i].inode, page.rows[i].hash);
+        pass.mark(page.rows[i].inode, page.rows[i].hash, page.snapshots_of != VolumeId{});
     }
     if (page.end) co_return Result<void>();
   }
@@ -245,6 +247,7 @@ Task<Result<void>> report(FsckRun& run, const Pass& pass) {
                           delta.to_hex(), base.to_hex()));
   for (const auto& [delta, base] : pass.chains) run.lost_chunks.insert(delta);
   for (const auto& [hash, mark] : pass.absent) {
+    if (mark.in_snapshot) run.absent_chunks.insert(hash);
     bool lost = false;
     if (mark.inode != InodeId{}) lost = co_await is_lost(run, hash, mark.inode);
     if (lost) run.lost_chunks.insert(hash);

@@ -24,6 +24,7 @@ struct FsckRun {
   std::set<SegmentId> lost;                    // there is content in them, and they lie nowhere
   std::map<SegmentId, SegmentRecord> damaged;  // at least a part of each cannot be read
   std::set<codec::ChunkHash> lost_chunks;      // unreadable, whatever segment they are in
+  std::set<codec::ChunkHash> absent_chunks;    // of snapshots, which may have been deleted since
 
   u16 shards() const { return router.shard_count(); }
   void found(std::string kind, std::string text, bool repaired = false) {

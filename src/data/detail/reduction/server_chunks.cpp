@@ -1,5 +1,9 @@
 #include "data/detail/reduction/server_chunks.h"
 
+#include <set>
+
+#include "meta/snapshots.h"
+
 #include "meta/operations.h"
 
 namespace claudefs::data {
@@ -9,15 +13,37 @@ using runtime::Task;
 
 constexpr runtime::Duration kPolicyAge = 1s;
 
+// The chunks of a deleted volume may live on in its clones or its source. Maps it to one that has its key.
+Task<Result<std::map<VolumeId, VolumeId>>> find_key_holders(cluster::Router* router,
+                                                            std::vector<meta::Volume> volumes) {
+  std::set<VolumeId> active;
+  for (const meta::Volume& volume : volumes)
+    if (volume.state == meta::VolumeState::active && volume.policy.data.dedupe != meta::Dedupe::cluster)
+      active.insert(volume.id);
+  std::map<VolumeId, VolumeId> by_origin, holders;
+  if (active.empty()) co_return holders;
+  const auto summary = co_await router->call(ShardId{0}, meta::SummarizeSnapshots()).result();
+  if (!summary && summary.error().code == Errc::unsupported) co_return holders;
+  if (!summary) co_return fail(summary.error());
+  for (const auto& row : summary->rows)
+    if (row.key_origin != VolumeId{} && active.contains(row.volume)) by_origin[row.key_origin] = row.volume;
+  for (const auto& row : summary->rows)
+    if (!active.contains(row.volume) && by_origin.contains(row.key_origin))
+      holders[row.volume] = by_origin[row.key_origin];
+  co_return holders;
+}
+
 Task<Result<void>> ServerChunks::ask_for_volumes() {
   const runtime::Instant now = background_.env.now();
   const meta::ListVolumesReply reply = co_await background_.router.call(ShardId{0}, meta::ListVolumes());
+  const auto key_holders = co_await find_key_holders(&background_.router, reply.whole());
   volumes_.clear();
   for (const meta::Volume& volume : reply.whole()) {
     const meta::DataPolicy& data = volume.policy.data;
     const VolumeId domain = data.dedupe != meta::Dedupe::cluster ? volume.id : VolumeId{};
     volumes_[volume.id] = {domain, {volume.policy.compression, data.encrypt}};
   }
+  for (const auto& [deleted, holder] : key_holders) volumes_[deleted] = volumes_[holder];
   asked_ = now;
   co_return Result<void>();
 }

@@ -26,7 +26,7 @@ class ServerChunks {
     VolumeId domain{};  // the volume itself if it shares with no other, else 0
     codec::ChunkCodecOptions options;
   };
-  // Domain 0 for a volume that no longer exists. Errors: the router's.
+  // For a deleted volume: that of a clone with its key, or else domain 0. Errors: the router's.
   runtime::Task<Result<OfVolume>> policy_of(VolumeId volume);
   // Opens the domain as a mount of `volume` would, also as to where stored data goes. 0: the domain that
   // volumes share, without any volume's policy. Errors: those of OpenSession; stale if the volume is being
