@@ -1,4 +1,4 @@
-// A server takes over what has changed in its options when SIGHUP arrives. docs/configuration.md#reload
+// A server takes over what has changed in its options when SIGHUP arrives. docs/configuration.md
 #pragma once
 
 #include "app/metrics_page.h"

@@ -1,5 +1,5 @@
 // Which formats of stored data the nodes of a cluster read and have, while releases of different age work
-// together: docs/architecture/nodes.md#releases-of-different-age.
+// together: docs/architecture/nodes.md#mixed-versions.
 #pragma once
 
 #include <vector>

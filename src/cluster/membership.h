@@ -1,7 +1,7 @@
 // Which nodes are up. Each node sends heartbeats with its statistics to a few others, who pass the news on,
 // and answers GetMap from what it has heard. A node of which nobody heard for `down_after` counts as down.
 // Safety does not depend on this: Raft has its own timeouts, and writers that meet a dead node choose
-// another. docs/architecture/nodes.md#who-is-up
+// another. docs/architecture/nodes.md#failure-detection
 #pragma once
 
 #include <map>

@@ -1,5 +1,5 @@
 // Many files of one shard in one question, for a client that expects to need them:
-// docs/architecture/client.md#files-ahead. Kinds are on the wire: never renumber.
+// docs/architecture/client.md#file-prefetch. Kinds are on the wire: never renumber.
 #pragma once
 
 #include <optional>

@@ -4,7 +4,7 @@
 //   wait.
 //   2. Each writes it into its superblocks, and refuses older nodes from then on.
 //   3. When all have it, shard 0 sets the level and tells the other shards.
-// docs/architecture/nodes.md#releases-of-different-age.
+// docs/architecture/nodes.md#mixed-versions.
 #pragma once
 
 #include <functional>

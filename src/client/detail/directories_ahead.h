@@ -1,5 +1,5 @@
 // Lists directories before a program that walks a tree comes to them:
-// docs/architecture/client.md#directories-ahead. The pages go into the ListingCache, which judges later
+// docs/architecture/client.md#directory-prefetch. The pages go into the ListingCache, which judges later
 // whether they are still right.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Notices programs that read files in the order in which these were made, and says which files follow:
-// docs/architecture/client.md#files-ahead. Files that are made one after the other have consecutive ids.
+// docs/architecture/client.md#file-prefetch. Files that are made one after the other have consecutive ids.
 #pragma once
 
 #include <array>

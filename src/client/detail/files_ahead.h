@@ -1,5 +1,5 @@
 // Fetches files before a program comes to them, when it goes through a listed directory or reads files in the
-// order of their creation: docs/architecture/client.md#files-ahead. All of it is a guess: who reads asks
+// order of their creation: docs/architecture/client.md#file-prefetch. All of it is a guess: who reads asks
 // again for what is missing.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Lists a directory in which programs look up one name after the other, so that the next lookups need no
-// question: docs/architecture/client.md#names-ahead.
+// question: docs/architecture/client.md#statahead.
 #pragma once
 
 #include "client/detail/files_ahead.h"
