@@ -11,10 +11,10 @@ from pathlib import Path
 
 from lib import Failure, Playground, Skip, check, guest_command, must, noise, wait_for
 from smb_server import PASSWORD, USER, Samba, prepare
+from snapshot_tools import snapshot
 
 SCENARIO = {"area": "smb", "limit": 1500, "gate": False}
 SHARING_VIOLATION = "c0000043"
-CREATED = "user.claudefs.snapshot.created"
 
 
 class Setup:
@@ -45,14 +45,6 @@ def refused(action: Callable[..., object], *arguments: object) -> None:
     except (PermissionError, BlockingIOError):
         return
     raise Failure(f"{action} was allowed with {arguments}")
-
-
-def take_snapshot(s: Setup, name: str) -> None:
-    """Imitates `claudefs snapshot create default@NAME` for the directory `versions`."""
-    snapshot = s.remote / ".snapshots" / name
-    shutil.copytree(s.remote / "versions", snapshot / "versions")
-    shutil.copy(s.remote / "versioned", snapshot)
-    os.setxattr(snapshot, CREATED, b"%d" % time.time())
 
 
 def configuration(s: Setup) -> None:
@@ -174,7 +166,7 @@ def previous_versions(s: Setup) -> None:
     for name in names:
         for file in (deep / "File", s.remote / "versioned"):
             file.write_text(name)
-        take_snapshot(s, name)
+        snapshot(s.pg, "create", f"default@{name}")
     shutil.rmtree(deep.parent)
     (s.remote / "versioned").write_text("live")
     labels = sorted(set(re.findall(r"^@GMT-\S+", s.smb.client("allinfo versioned"), re.M)))

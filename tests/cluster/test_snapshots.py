@@ -170,6 +170,7 @@ def dead_client(pg):
 def schedule(pg):
     admin(pg, "volume", "create", "timed", "snapshots=1m:1,1d:2")
     refused(pg, "INTERVAL:COUNT", "volume", "set", "timed", "snapshots=15:4")
+    refused(pg, "has no snapshots", "volume", "create", "cached", "cache=1GiB", "snapshots=1h:1")
     snapshot(pg, "create", "timed@mine")
 
     def names(rule):
@@ -209,11 +210,24 @@ def full_cluster(pg):
     wait_for(lambda: shutil.disk_usage(top).free > size / 2, 240, "free space", 2)
 
 
+def rotated_keys(pg):
+    """A clone's chunks are under the key of its source, which is deleted."""
+    top = Path(new_volume(pg, "source", "dedupe=off"))
+    (top / "f").write_bytes(noise("keys", 2 * MIB))
+    admin(pg, "clone", "--wait", "source", "survivor")
+    pg.umount(top)
+    admin(pg, "volume", "delete", "--purge", "source")
+    admin(pg, "keys", "rotate")
+    admin(pg, "keys", "reencrypt")
+    with pg.fresh_mount(volume="survivor") as clone:
+        check(Path(clone, "f").read_bytes() == noise("keys", 2 * MIB), "the clone has changed")
+
+
 def run(context):
     pg = Playground(context.work, size="400MiB", mount=False).up()
     pg.wait_level()
     for step in (round_trip, reading, differences, permissions, handover, older_client, dead_client, schedule,
-                 full_cluster):
+                 rotated_keys, full_cluster):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=400)
     pg.fsck()
