@@ -811,6 +811,7 @@ components:
         tier-after: {type: string}
         cache: {type: string}
         ttl: {type: string}
+        changes: {type: string}
         snapshots: {type: string}
     NewVolume:
       allOf:

@@ -62,6 +62,7 @@ void add_tier_open(Cli& cli, CLI::App* group);
 void add_quota(Cli& cli);
 void add_volume(Cli& cli);
 void add_snapshot(Cli& cli);  // and clone
+void add_changes(Cli& cli);
 void add_nfs(Cli& cli);
 void add_export(Cli& cli);
 void add_address(Cli& cli);

@@ -70,6 +70,8 @@ void collect_cluster(const ClusterView& view, admin::MetricSet& set) {
     gauge("claudefs_volume_snapshots", "Snapshots of the volume.", usage.snapshots, labels);
     gauge("claudefs_volume_last_snapshot_timestamp_seconds", "When its last one was taken; 0 if it has none.",
           usage.last_snapshot, labels);
+    gauge("claudefs_volume_pending_changes", "Changes that its slowest consumer has not read.",
+          usage.pending_changes, labels);
   }
 }
 

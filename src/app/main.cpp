@@ -76,6 +76,7 @@ int main(int argc, char** argv) {
   add_scrub(cli);
   add_volume(cli);
   add_snapshot(cli);
+  add_changes(cli);
   add_trash(cli);
   add_tier(cli);
   add_flash(cli);

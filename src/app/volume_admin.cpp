@@ -5,6 +5,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "feed/source.h"
+
 namespace claudefs::app {
 namespace {
 
@@ -29,7 +31,10 @@ struct Told {
   meta::TierPolicy tier;
   meta::CachePolicy cache;
   meta::Schedule snapshots;
-  VolumeInfo of(meta::Volume volume) const { return {std::move(volume), redundancy, tier, cache, snapshots}; }
+  u64 feed_seconds = 0;
+  VolumeInfo of(meta::Volume volume) const {
+    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds};
+  }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
 
@@ -38,6 +43,12 @@ runtime::Task<Result<std::vector<meta::SummarizeSnapshots::Row>>> read_snapshot_
   const auto summary = co_await router.call(ShardId{0}, meta::SummarizeSnapshots()).result();
   if (!summary && summary.error().code != Errc::unsupported) co_return fail(summary.error());
   co_return summary.value_or(meta::SummarizeSnapshots::Reply()).rows;
+}
+
+runtime::Task<Result<std::vector<meta::Feed>>> read_feeds(cluster::Router& router) {
+  const auto listed = co_await router.call(ShardId{0}, meta::ListFeeds()).result();
+  if (!listed && listed.error().code != Errc::unsupported) co_return fail(listed.error());
+  co_return listed.value_or(meta::ListFeeds::Reply()).feeds;
 }
 
 runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
@@ -57,6 +68,8 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
       out[volume].tier.use = meta::TierUse::off;
     }
   for (const auto& row : co_await read_snapshot_summary(router)) out[row.volume].snapshots = row.schedule;
+  for (const meta::Feed& each : co_await read_feeds(router))
+    out[each.volume].feed_seconds = each.retention_seconds;
   co_return out;
 }
 
@@ -66,6 +79,8 @@ runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std
   if (policy.cache_bytes || policy.ttl_seconds)
     co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
   if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume, *policy.snapshots});
+  const feed::Source source{env, router, {.id = volume}};
+  if (policy.feed_seconds) co_await source.set_retention(*policy.feed_seconds);
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);
@@ -131,6 +146,9 @@ runtime::Task<Result<std::map<VolumeId, VolumeUsage>>> read_volume_usage(cluster
     usage[row.volume].snapshots = row.count;
     usage[row.volume].last_snapshot = row.last_taken.seconds;
   }
+  for (const meta::Feed& each : co_await read_feeds(router))
+    for (u64& max = usage[each.volume].pending_changes; const auto& [name, consumer] : each.consumers)
+      max = std::max(max, consumer.lag.pending);
   co_return usage;
 }
 

@@ -18,14 +18,16 @@ struct VolumeInfo {
   meta::TierPolicy tier;
   meta::CachePolicy cache;
   meta::Schedule snapshots;
-  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache, snapshots); }
+  u64 feed_seconds = 0;
+  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds); }
 };
 nlohmann::json volume_json(const VolumeInfo& info);
 
 struct VolumeUsage {
   meta::QuotaUse used, limit;  // a limit of 0 is none
   u64 snapshots = 0;
-  i64 last_snapshot = 0;  // seconds since 1970
+  i64 last_snapshot = 0;    // seconds since 1970
+  u64 pending_changes = 0;  // of the consumer that is furthest behind
 };
 
 struct VolumeAdmin {

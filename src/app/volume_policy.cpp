@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "app/text.h"
+#include "meta/feed.h"
 
 namespace claudefs::app {
 namespace {
@@ -134,6 +135,8 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   if (key == "tier-after") return take(out.tier_after_seconds, tier_after_of(value));
   if (key == "cache") return take(out.cache_bytes, cache_bytes_of(value));
   if (key == "ttl") return take(out.ttl_seconds, ttl_of(value));
+  if (key == "changes")
+    return take(out.feed_seconds, value == "on" ? meta::kDefaultFeedSeconds : ttl_of(value));
   if (key == "ec") return take(out.redundancy, redundancy_of(value));
   return false;
 }
@@ -162,6 +165,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
+                    "changes=on|off|TIME, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -192,6 +196,7 @@ std::string policy_help(bool of_a_new_volume) {
       "names=sync|fast: whether programs wait until a change of names is durable\n"
       "trash=on|off|HOURSh|DAYSd: how long what is removed is kept\n"
       "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
+      "changes=on|off|TIME: how long the change feed keeps changes; on is 1d\n"
       "ec=auto|K+M: of K+M shards any M may be lost\n"
       "cache=SIZE: a cache volume, which DELETES its least recently used files beyond that size\n"
       "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"
@@ -201,11 +206,9 @@ std::string policy_help(bool of_a_new_volume) {
   return out;
 }
 
-std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
-                                                             meta::Redundancy redundancy,
-                                                             const meta::TierPolicy& tier,
-                                                             const meta::CachePolicy& cache,
-                                                             const meta::Schedule& snapshots) {
+std::vector<std::pair<std::string, std::string>> policy_text(
+    const meta::VolumePolicy& policy, meta::Redundancy redundancy, const meta::TierPolicy& tier,
+    const meta::CachePolicy& cache, const meta::Schedule& snapshots, u64 feed_seconds) {
   const bool waits = tier.use == meta::TierUse::tiered;
   return {
       {"compression", text_of(policy.compression)},
@@ -219,6 +222,7 @@ std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumeP
       {"cache", cache.bytes == 0 ? "" : in_largest_unit(cache.bytes, kCacheUnits)},
       {"ttl", cache.ttl_seconds == 0 ? "" : in_largest_unit(cache.ttl_seconds, kTtlUnits)},
       {"snapshots", snapshots.empty() ? "" : meta::format_schedule(snapshots)},
+      {"changes", feed_seconds == 0 ? "" : in_largest_unit(feed_seconds, kTtlUnits)},
   };
 }
 

@@ -19,7 +19,7 @@ struct PolicyWords {  // only the given keys are set
   std::optional<meta::Redundancy> redundancy;
   std::optional<meta::TierUse> tier;
   std::optional<u64> tier_after_seconds;
-  std::optional<u64> cache_bytes, ttl_seconds;
+  std::optional<u64> cache_bytes, ttl_seconds, feed_seconds;
   std::optional<meta::Schedule> snapshots;
   // What the volume is to have, if anything of it is to change. Errors: invalid_argument.
   Result<std::optional<meta::TierPolicy>> tier_policy(const meta::TierPolicy& now) const;
@@ -34,10 +34,8 @@ std::optional<meta::NameSync> name_sync_of(std::string_view text);  // "sync" or
 std::string policy_help(bool of_a_new_volume);
 
 // All keys with their values, in display order. An empty value: it does not apply.
-std::vector<std::pair<std::string, std::string>> policy_text(const meta::VolumePolicy& policy,
-                                                             meta::Redundancy redundancy,
-                                                             const meta::TierPolicy& tier,
-                                                             const meta::CachePolicy& cache = {},
-                                                             const meta::Schedule& snapshots = {});
+std::vector<std::pair<std::string, std::string>> policy_text(
+    const meta::VolumePolicy& policy, meta::Redundancy redundancy, const meta::TierPolicy& tier,
+    const meta::CachePolicy& cache = {}, const meta::Schedule& snapshots = {}, u64 feed_seconds = 0);
 
 }  // namespace claudefs::app

@@ -183,6 +183,8 @@ class FileSystem {
   // its beginning may be in the file. `mapped`: the kernel writes back whole pages of a memory map.
   Task<Result<void>> write(HandleId handle, u64 offset, Buffer data, bool append = false,
                            bool mapped = false);
+  // For gateways whose users share a handle: whom the change feed names for its next writes.
+  void set_writer(HandleId handle, u32 uid);
   Task<Result<void>> flush(HandleId handle);  // at every close(2) of a descriptor
   Task<Result<void>> fsync(HandleId handle);
   // Closes the handle, even if it returns an error. Every other call with this handle must have ended.

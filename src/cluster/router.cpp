@@ -73,7 +73,7 @@ class RouterImpl final : public Router {
 
   Task<Result<ShardReply>> call_for_leases(ShardId shard, u16 kind, RequestId id, Buffer body) override {
     const Instant called = env_.now();
-    Buffer request = wire::encode(ShardRequest{shard, kind, id, body});
+    Buffer request = wire::encode(ShardRequest{shard, kind, id, body, seen_hlc()});
     Attempts attempts;
     while (env_.now() - called < options_.give_up_after) {
       const Instant deadline = called + options_.give_up_after;
@@ -110,12 +110,13 @@ class RouterImpl final : public Router {
         CFS_PROBE(cluster_asked_another_node, "a request is sent to another node after a failure");
         note_failure(shard, node, began, raw.error(), attempts);
         if (CFS_MUTANT(cluster_retry_is_a_new_request, "cluster: a request that is sent again is a new one"))
-          request = wire::encode(ShardRequest{shard, kind, {}, body});
+          request = wire::encode(ShardRequest{shard, kind, {}, body, seen_hlc()});
         if (raw.error().code == Errc::overloaded) co_await pause(attempts, deadline);
         continue;
       }
       health_.good(node);
       ShardReply reply = co_await wire::decode<ShardReply>(raw->body);
+      observe_hlc(reply.hlc);
       if (reply.code == Errc::ok) {
         leaders_[shard.value] = node;
         co_return std::move(reply);

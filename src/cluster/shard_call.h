@@ -43,8 +43,9 @@ struct ShardReply {
   NodeId leader_hint{};  // with not_leader
   Buffer body;
   LeaseGrants grants;
+  u64 hlc = 0;  // of a shard that has a change feed
   static auto fields(auto& self) {
-    return std::tie(self.code, self.text, self.leader_hint, self.body, self.grants);
+    return std::tie(self.code, self.text, self.leader_hint, self.body, self.grants, self.hlc);
   }
 };
 struct ShardRequest {
@@ -54,7 +55,10 @@ struct ShardRequest {
   u16 kind = 0;  // an operation's kKind
   RequestId id;
   Buffer body;  // the encoded operation
-  static auto fields(auto& self) { return std::tie(self.shard, self.kind, self.id, self.body); }
+  u64 seen_hlc = 0;
+  static auto fields(auto& self) {
+    return std::tie(self.shard, self.kind, self.id, self.body, self.seen_hlc);
+  }
 };
 
 struct RouterOptions {
@@ -97,6 +101,13 @@ class Router {
     Buffer reply = co_await call_raw(shard, Op::kKind, id, std::move(body));
     co_return wire::decode<typename Op::Reply>(reply);
   }
+
+  // The highest clock in any reply. Requests carry it, so that change feeds order effects after their causes.
+  u64 seen_hlc() const { return seen_hlc_; }
+  void observe_hlc(u64 hlc) { seen_hlc_ = std::max(seen_hlc_, hlc); }
+
+ private:
+  u64 seen_hlc_ = 0;
 };
 
 }  // namespace claudefs::cluster

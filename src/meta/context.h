@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "cluster/shard_call.h"
+#include "meta/feed_event.h"
 #include "meta/quota.h"
 #include "meta/types.h"
 
@@ -56,6 +57,13 @@ class ApplyContext : public ReadContext {
   virtual u64 next(std::string_view counter) = 0;
   // Says that a directory was made, so that nobody searches for entries that it cannot have yet.
   virtual void note_new_directory(InodeId /*directory*/) {}
+  // Where a command notes its changes for the change feed; nullptr if nobody wants them.
+  virtual std::vector<FeedEvent>* events() const { return nullptr; }
+  // Ignores files without a name.
+  void note_change(EventKind kind, const Inode& inode, std::optional<u32> uid) const {
+    if (events() != nullptr && inode.nlink != 0) events()->push_back(inode_event(kind, inode, uid));
+  }
+
   virtual Time now() const;  // from hlc()
 
   template <class T>

@@ -47,6 +47,7 @@ class ShardMachine : public raft::StateMachine {
   // The recorded outcome of a request that was applied before.
   virtual std::optional<Outcome> recorded(const cluster::RequestId& id) const = 0;
   virtual Hlc last_hlc() const = 0;
+  virtual bool may_have_feed() const { return false; }
   virtual void set_leadership_listener(std::function<void(bool leader, Term term)> listener) = 0;
   // Called after each applied batch that has put something into the outbox. `soon`: somebody waits for it.
   virtual void set_outbox_listener(std::function<void(bool soon)> listener) = 0;

@@ -78,6 +78,7 @@ class ShardService {
   }
   virtual runtime::Env& env() = 0;
   virtual u16 shard_count() const = 0;
+  virtual Hlc seen_hlc() const { return {}; }  // as in cluster::Router
 
   virtual ShardMachine* machine(ShardId shard) = 0;  // nullptr if not here
   virtual bool leads(ShardId shard) const = 0;

@@ -38,9 +38,11 @@ struct Snapshot {
   u32 clones = 0;            // that still read from it
   u32 shards_left = 0;       // to finish its deletion
   u64 token = 0;             // random; tells a repeated request from another with the same name
+  Hlc feed_position{};       // it has just the changes up to this stamp, if its volume had a feed
   static auto fields(auto& self) {
     return std::tie(self.ref, self.name, self.directory, self.path, self.created, self.state, self.held,
-                    self.temporary, self.interval_seconds, self.clones, self.shards_left, self.token);
+                    self.temporary, self.interval_seconds, self.clones, self.shards_left, self.token,
+                    self.feed_position);
   }
 };
 

@@ -5,6 +5,7 @@
 
 #include <vector>
 
+#include "meta/feed_event.h"
 #include "meta/operations.h"
 
 namespace claudefs::meta {
@@ -41,7 +42,8 @@ struct PrepareSteps {
   static constexpr u16 kKind = 0x01f4;
   struct Reply {
     std::vector<NewPayer> payers;  // if there are any, nothing is promised: all shards must hear of them
-    static auto fields(auto& self) { return std::tie(self.payers); }
+    StepEvents events = {};
+    static auto fields(auto& self) { return std::tie(self.payers, self.events); }
   };
   TxnId txn{};
   ShardId coordinator{};

@@ -11,8 +11,9 @@ struct TimedWrite : CommitWrite {
   std::optional<Time> changed;
   // The client has set aside quota for these bytes (TakeAllowance), so they are not refused.
   bool set_aside = false;
+  std::optional<u32> writer = {};  // the last user who wrote, for the change feed
   static auto fields(auto& self) {
-    return std::tuple_cat(CommitWrite::fields(self), std::tie(self.changed, self.set_aside));
+    return std::tuple_cat(CommitWrite::fields(self), std::tie(self.changed, self.set_aside, self.writer));
   }
 };
 

@@ -65,7 +65,9 @@ struct TreeChanger {
     const std::string path = "/" + pick(choice >= 7 && random.between(0, 2) == 0);
     const client::Inode inode = co_await files.resolve(path);
     const InodeId parent = (co_await files.resolve(path.substr(0, path.rfind('/')))).id;
-    const client::RenameRequest move{parent, path.substr(path.rfind('/') + 1), node.parent, node.name};
+    client::RenameRequest move{parent, path.substr(path.rfind('/') + 1), node.parent, node.name};
+    if (tree.contains(directory.empty() ? node.name : directory + "/" + node.name) && random.coin())
+      move.mode = meta::RenameMode::exchange;
     client::AttributeChange change;
     if (choice < 7 && inode.type != FileType::regular) co_return Result<void>();
     if (choice < 6) co_await write((co_await files.open(inode.id, client::OpenFlags(true, true))).handle);

@@ -52,7 +52,9 @@ auto SnapshotJob::work() -> Task<void> {
   admin_.emplace(*machine_.node, admin->router(), admin->files());
   for (client::FileSystem*& writer : writers_) writer = &(co_await mount(name_, false))->files();
 
+  const u64 feed_turn = random_.coin() ? 0 : random_.between(1, kSnapshotTurns + 4);
   for (u64 turn = 0; turn < kSnapshotTurns; ++turn) {
+    if (turn == feed_turn) co_await start_feed();
     const u64 choice = snapshots_.size() < 2 ? 0 : random_.between(0, 8);
     if (choice < 3) co_await take();
     if (choice == 3) co_await take_under_load();
@@ -62,7 +64,9 @@ auto SnapshotJob::work() -> Task<void> {
     if (choice == 7) co_await machine_.node->executor().sleep(random_.between_times(1s, 40s));  // for purges
     const std::string one = any_snapshot(), other = any_snapshot();
     co_await (random_.coin() ? verify(one) : diff(one, other));
+    if (feed_) co_await replay_feed(one, other);
   }
+  if (feed_) co_await end_feed();
   while (!snapshots_.empty()) {
     const std::string next = any_snapshot();
     co_await verify(next);
@@ -253,6 +257,31 @@ auto SnapshotJob::diff(std::string from, std::string to) -> Task<void> {
     for (auto& [path, entry] : *tree) entry.first_name.clear();
   expect_equal(target, patched, fmt::format("the diff of {} and {}", from, to));
   co_return Result<void>();
+}
+
+auto SnapshotJob::start_feed() -> Task<void> {
+  return feed_.emplace(admin_->env, admin_->router, admin_->files.volume())
+      .set_retention(meta::kMaxFeedSeconds);
+}
+
+auto SnapshotJob::replay_feed(std::string one, std::string other) -> Task<void> {
+  FeedPoint from{(co_await admin_->find(one)).feed_position, snapshots_.at(one)};
+  FeedPoint to{(co_await admin_->find(other)).feed_position, snapshots_.at(other)};
+  if (to.position < from.position) std::swap(from, to);
+  if (from.position < (co_await feed_->describe()).start) co_return Result<void>();
+  const std::string wrong = co_await check_feed(&*feed_, from, to, sim::RandomStream(random_.next(), "feed"));
+  if (!wrong.empty()) complain_(fmt::format("between {} and {}, {}", one, other, wrong));
+  co_return Result<void>();
+}
+
+// A reader of expired changes gets all of them, or is told.
+auto SnapshotJob::end_feed() -> Task<void> {
+  co_await feed_->set_retention(1);
+  co_await machine_.node->executor().sleep(random_.between_times(0s, 10s));
+  const std::string one = any_snapshot(), other = any_snapshot();
+  const Result<void> replayed = co_await replay_feed(one, other).result();
+  if (!replayed && replayed.error().code != Errc::stale) co_return replayed;
+  co_return co_await feed_->set_retention(0).result();
 }
 
 auto SnapshotJob::remove(std::string snapshot) -> Task<void> {

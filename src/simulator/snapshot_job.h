@@ -2,11 +2,12 @@
 //  - A snapshot has all that living clients had written, and is one moment even while they write.
 //  - It never changes, whatever happens to the volume, to other snapshots or to clones.
 //  - A clone begins as its snapshot and does not affect its source. A restore keeps what it replaces.
-//  - A diff names every path that differs.
+//  - A diff names every path that differs. So does the change feed, if the job has one: feed_oracle.h.
 #pragma once
 
 #include "client/snapshots.h"
 #include "simulator/extra_mount.h"
+#include "simulator/feed_oracle.h"
 #include "simulator/file_tree.h"
 #include "simulator/invariants.h"
 
@@ -34,6 +35,9 @@ class SnapshotJob {
   Task<void> clone(std::string snapshot);
   Task<void> restore(std::string snapshot);
   Task<void> diff(std::string from, std::string to);
+  Task<void> start_feed();
+  Task<void> replay_feed(std::string one, std::string other);
+  Task<void> end_feed();
   Task<void> remove(std::string snapshot);
   Task<void> verify(std::string snapshot);
   Task<FileTree> read_snapshot(std::string snapshot);
@@ -51,6 +55,7 @@ class SnapshotJob {
   std::array<client::FileSystem*, 2> writers_{};
   std::optional<client::SnapshotAdmin> admin_;
   std::map<std::string, FileTree> snapshots_;
+  std::optional<feed::Source> feed_;
   u64 serial_ = 0;
   std::optional<Result<void>> outcome_;
 };

@@ -35,7 +35,7 @@ TEST(VolumePolicy, what_is_shown_can_be_given_again) {
   EXPECT_EQ(shown("tier-after"), "");
   tier = {meta::TierUse::tiered, 7 * 86400};
   EXPECT_EQ(shown("tier-after"), "7");
-  for (const auto& [key, value] : policy_text(policy, {}, tier, {1_GiB + 1, 90}, {{900, 4}}))
+  for (const auto& [key, value] : policy_text(policy, {}, tier, {1_GiB + 1, 90}, {{900, 4}}, 7200))
     EXPECT_TRUE(parse_policy({key + "=" + value}).has_value()) << key << "=" << value;
 }
 

@@ -54,6 +54,7 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
   meta::TimedWrite commit = write_of(file.id(), part, stored, file.flushing.appended_from(), file.written_at);
   commit.then = then;
   if (!then.empty()) commit.changed = std::max(file.written_at, file.changes.made_at);
+  commit.writer = file.writer;
   commit.set_aside = file.quota.taken && !file.write_back.is_one_write;
   return commit;
 }

@@ -72,6 +72,7 @@ struct OpenFile {
   DirtySet flushing;      // being committed now; older than `dirty`
   u64 counted_dirty = 0;  // its share of OpenFiles::dirty_bytes()
   meta::Time written_at;
+  std::optional<u32> writer;  // of the handle that last wrote
   KeptChanges changes;
   Failures failures;
   // While this is not 0, the kernel's pages are from before an outage during which another client wrote or
@@ -130,6 +131,7 @@ struct Handle {
   // The locks of this handle ended with the session, so the content that they protected is not safe to use.
   bool locks_lost = false;
   bool conflicted = false;  // its earlier writes could not be replayed, so it may write no more
+  std::optional<u32> writer = flags.caller.uid;
 };
 
 }  // namespace claudefs::client

@@ -20,6 +20,10 @@ class OpenFiles {
   FilePtr find(InodeId inode) const;  // null: not open
   const std::map<InodeId, FilePtr>& all() const { return files_; }
   HandleId add_handle(const Inode& inode, OpenFlags flags);
+  std::optional<u32> writer_of(HandleId handle) const {
+    const auto found = handles_.find(handle);
+    return found == handles_.end() ? std::nullopt : found->second.writer;
+  }
   HandleId next_handle() { return HandleId{++last_handle_}; }
   u64 last_handle() const { return last_handle_; }
   // Of another process, which has handed over.

@@ -24,6 +24,7 @@ Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
     co_await state.write_back.flush_locked(file);
   meta::TimedWrite commit;
   commit.inode = file->id();
+  commit.writer = state.files.writer_of(handle);
   if (punch) commit.punch.push_back(*punch);
   commit.size_at_least = size_at_least;
   commit.modified = commit.changed = state.session.stamp();

@@ -53,6 +53,7 @@ Task<Result<u64>> refer(State& state, FilePtr source, FilePtr target, u64 from, 
   if (got.truncated) end = got.extents.back().offset + got.extents.back().length;
   meta::TimedWrite commit;
   commit.inode = target->id();
+  commit.writer = state.files.writer_of(handle);
   for (const meta::Extent& extent : got.extents)
     commit.extents.push_back(moved_part(extent, from, end, from, to));
   const std::optional<meta::Hlc> until = co_await pin_chunks(&state.session, commit.extents);

@@ -90,6 +90,7 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.keep_access_time = std::ranges::binary_search(from.keep_access_time, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
     handle.locks_lost = file.locks_lost;
+    handle.writer.reset();
     for (const Handover::LockOwner& lock : file.locks)
       note_lock_owner(file.handle, handle, lock.owner, lock.flock);
     handle.file->locks.taken |= !file.locks.empty();

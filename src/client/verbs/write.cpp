@@ -38,6 +38,10 @@ Task<Result<void>> drop_capability(FileSystem& fs, InodeId file, Caller caller) 
 
 }  // namespace
 
+void FileSystem::set_writer(HandleId handle, u32 uid) {
+  if (const Result<Handle*> found = state_->files.find_usable_handle(handle)) (*found)->writer = uid;
+}
+
 Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append, bool mapped) {
   State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
@@ -46,6 +50,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   Handle* const found = co_await state.files.find_usable_handle(handle);
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
   const bool past_cache = found->flags.past_cache;
+  file->writer = found->writer;
   if (past_cache && !state.leases.knows_no_capability(file->id()))
     co_await drop_capability(*this, file->id(), found->flags.caller);
   // Before the lease is taken, because this may wait for the trash for longer than a recall may.

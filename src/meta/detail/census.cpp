@@ -94,6 +94,7 @@ void count(const ReadContext& shard, Census& census, std::string_view key, std::
     }
     case Table::version_index:
     case Table::clone:
+    case Table::feed:
       ++census.history;
       break;
     case Table::extent: {

@@ -31,6 +31,7 @@ class ContextAround : public ApplyContext {
   InodeId given_inode() const override { return inner_.given_inode(); }
   void note_new_directory(InodeId directory) override { inner_.note_new_directory(directory); }
   u64 next(std::string_view counter) override { return inner_.next(counter); }
+  std::vector<FeedEvent>* events() const override { return inner_.events(); }
 
  private:
   ApplyContext& inner_;

@@ -26,10 +26,13 @@ class DryRun final : public ApplyContext {
   void emit(ShardId, u16, Buffer) override {}
   bool lacks(const QuotaSubject&, const QuotaUse&) override { return false; }
   u64 next(std::string_view) override { return 0; }
+  std::vector<FeedEvent>* events() const override { return events_; }
+  void note_events_in(std::vector<FeedEvent>& events) { events_ = &events; }
 
  private:
   const ReadContext& state_;
   Hlc now_;
+  std::vector<FeedEvent>* events_ = nullptr;
   cluster::RequestId request_;
   std::map<std::string, std::optional<std::string>, std::less<>> written_;  // nothing: removed
 };

@@ -53,6 +53,7 @@ enum class Table : u8 {
   version = 0x31,
   version_index = 0x32,
   clone = 0x33,
+  feed = 0x34,
   link = 0x36,
 };
 

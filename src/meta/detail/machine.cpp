@@ -9,6 +9,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/restoring.h"
 #include "meta/detail/shard_cut.h"
+#include "meta/feed/log.h"
 #include "meta/history/recorder.h"
 #include "meta/hlc.h"
 
@@ -36,6 +37,7 @@ class Machine::Context final : public ApplyContext {
   u16 shard_count() const override { return machine_.stored_.shard_count(); }
   void put(std::string key, std::string value) override {
     machine_.may_have_snapshots_ |= history::table_of(key) == Table::snapshot;
+    machine_.may_have_feed_ |= history::table_of(key) == Table::feed;
     batch_.overlay.put(std::move(key), std::move(value));
   }
   void remove(std::string key) override { batch_.overlay.remove(std::move(key)); }
@@ -70,10 +72,17 @@ class Machine::Context final : public ApplyContext {
     return record.value;
   }
   void note_new_directory(InodeId directory) override { batch_.new_directories.push_back(directory); }
+  // Messages only complete what the decision of their transaction has recorded.
+  std::vector<FeedEvent>* events() const override {
+    return machine_.may_have_feed_ && may_refuse_ ? &events_ : nullptr;
+  }
+  void record_events() { feed::append_events(*this, batch_.committed, std::move(events_)); }
+
   void record_changes() {
     if (!machine_.may_have_snapshots_ || machine_.restoring_ || recording_) return;
     recording_ = true;
-    changes_frozen_volume |= history::record_changes(*this, batch_.overlay, recorded_);
+    changes_frozen_volume |= history::record_changes(*this, batch_.overlay, recorded_,
+                                                     machine_.may_have_feed_ ? batch_.committed : Hlc{});
     recorded_ = batch_.overlay.mark();
     recording_ = false;
   }
@@ -95,6 +104,7 @@ class Machine::Context final : public ApplyContext {
   const cluster::RequestId& request_;
   bool may_refuse_;
   std::size_t recorded_;
+  mutable std::vector<FeedEvent> events_;
   bool recording_ = false;
 };
 
@@ -157,6 +167,7 @@ Outcome Machine::apply_entry(Batch& batch, const Buffer& command) {
   if (!entry) return {entry.error().code, entry.error().text, {}};
   // Proposals that were under way at the same time may have equal stamps. Then the order of the log decides.
   hlc_ = std::max(entry->hlc, Hlc{hlc_.value + 1});
+  batch.committed = hlc_;
   Outcome outcome = apply_once(batch, *entry);
   run_to_self(batch);
   return outcome;
@@ -188,6 +199,7 @@ Outcome Machine::execute(Batch& batch, const CommandEntry& entry, bool may_refus
   if (may_run_while_restoring(entry.kind)) restoring_ = batch.overlay.get(restoring_key()).has_value();
   if (result && may_have_snapshots_) {
     context.record_changes();
+    context.record_events();
     // A decision changes other shards. A Prepare that waited here would hold up their cuts.
     const bool frozen = entry.kind == Decide::kKind
                             ? history::is_frozen_for(context, entry.id.session)
@@ -243,6 +255,7 @@ Outcome Machine::deliver(Batch& batch, const CommandEntry& entry) {
     }
     const CommandEntry& message = op->messages[i];
     hlc_ = std::max(hlc_, Hlc{message.hlc.value + 1});  // an effect is later than its cause
+    batch.committed = message.hlc;
     CommandEntry inner{message.kind, hlc_, {}, message.body};
     const Outcome outcome = execute(batch, inner, false);
     if (outcome.code != Errc::ok)

@@ -35,6 +35,7 @@ class Machine final : public ShardMachine {
   Result<Buffer> query(u16 kind, const Buffer& body) override;
   std::optional<Outcome> recorded(const cluster::RequestId& id) const override;
   Hlc last_hlc() const override { return hlc_; }
+  bool may_have_feed() const override { return may_have_feed_; }
   void set_leadership_listener(std::function<void(bool, Term)> listener) override {
     leadership_listener_ = std::move(listener);
   }
@@ -52,6 +53,7 @@ class Machine final : public ShardMachine {
     Overlay overlay;
     std::deque<CommandEntry> to_self;  // messages that commands of this batch send to this same shard
     std::vector<InodeId> new_directories;
+    Hlc committed{};  // of the running command; for a message, of the command that sent it
     bool emitted = false;
     bool emitted_urgent = false;
   };
@@ -80,6 +82,7 @@ class Machine final : public ShardMachine {
   Hlc hlc_{};
   bool restoring_ = false;           // see meta/restore.h
   bool may_have_snapshots_ = false;  // if not, commands skip the copy-on-write
+  bool may_have_feed_ = false;
   std::optional<std::pair<CutOrder, Cut>> cut_;
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;

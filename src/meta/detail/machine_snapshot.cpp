@@ -98,6 +98,7 @@ Result<void> Machine::load() {
   TRY_ASSIGN(const auto restoring, kv_.get(stored_.prefix() + restoring_key()));
   restoring_ = restoring.has_value();
   may_have_snapshots_ = history::is_used(stored_, Table::snapshot);
+  may_have_feed_ = history::is_used(stored_, Table::feed);
   TRY_ASSIGN(const auto hlc, kv_.get(stored_.prefix() + hlc_key()));
   if (hlc) {
     TRY_ASSIGN(const HlcRecord record, wire::decode<HlcRecord>(as_bytes(*hlc)));

@@ -333,11 +333,29 @@ struct ExpectUnchanged {
   Checked check(const ReadContext& context) const;
   void perform(ApplyContext&) const {}
 };
+// Puts all events of a transaction into the feed, with its decision; from level 3. Prepared, it only keeps
+// them for a repeated request.
+struct RecordEvents {
+  ShardId at{};
+  StepEvents events;
+  static auto fields(auto& self) { return std::tie(self.at, self.events); }
+
+  ShardId shard() const { return at; }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext&) const { return std::nullopt; }
+  void perform(ApplyContext& context) const {
+    if (context.events() == nullptr) return;
+    for (const auto& [step, its] : events)
+      context.events()->insert(context.events()->end(), its.begin(), its.end());
+  }
+};
+
 // The order is part of the wire format.
 using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
                           KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
                           TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
-                          SetNames, Unused, PromiseSteps, ExpectUnchanged>;
+                          SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -151,6 +151,7 @@ Result<Nothing> apply_finish_snapshot(ApplyContext& context, const FinishSnapsho
   }
   snapshot->state = SnapshotState::ready;
   snapshot->created = context.now();
+  snapshot->feed_position = op.feed_position;
   save(context, *snapshot);
   return Nothing{};
 }

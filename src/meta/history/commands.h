@@ -48,7 +48,8 @@ struct FinishSnapshot {  // to shard 0
   using Reply = Nothing;
   SnapshotRef ref;
   std::string error;  // empty: it is ready
-  static auto fields(auto& self) { return std::tie(self.ref, self.error); }
+  Hlc feed_position{};
+  static auto fields(auto& self) { return std::tie(self.ref, self.error, self.feed_position); }
 };
 
 // --- deletion and indexing ---

@@ -59,12 +59,15 @@ Task<Result<void>> flush_all_clients(ShardService* service, SnapshotRef ref) {
   }
 }
 
-Task<Result<void>> cut_all_shards(ShardService* service, SnapshotRef ref) {
+Task<Result<void>> cut_all_shards(ShardService* service, SnapshotRef ref, Hlc* feed_position) {
   co_await call_all(service, ShardUsage());  // slow no client down unless all shards are there
   const runtime::Instant began = service->env().now();
   co_await flush_all_clients(service, ref);
   const runtime::Instant flushed = service->env().now();
+  const Hlc before = service->machine(ShardId{0})->last_hlc();
   co_await call_all(service, FreezeVolume(ref));
+  // With a feed, the next round takes every shard past this. Without one it only tells the time.
+  *feed_position = std::max(service->seen_hlc(), before);
   if (service->env().now() - began > kWriteThroughTimeout * 3 / 4)
     co_return fail(Errc::timed_out, "the cluster was too slow; see `claudefs why`");
   co_await call_all(service, CutSnapshot(ref));
@@ -80,8 +83,8 @@ Task<Result<void>> cut_all_shards(ShardService* service, SnapshotRef ref) {
 }  // namespace
 
 Task<Result<void>> take_snapshot(ShardService* service, SnapshotRef ref) {
-  const Result<void> cut = co_await cut_all_shards(service, ref).result();
   FinishSnapshot finish{ref, {}};
+  const Result<void> cut = co_await cut_all_shards(service, ref, &finish.feed_position).result();
   if (!cut) finish.error = cut.error().text.empty() ? cut.error().to_string() : cut.error().text;
   co_await service->propose_op(ShardId{0}, finish);
   if (cut) co_return cut;

@@ -3,6 +3,7 @@
 #include "base/probe.h"
 #include "meta/detail/extents.h"
 #include "meta/history/commands.h"
+#include "meta/history/recorder.h"
 #include "meta/history/versions.h"
 #include "meta/ops/propose_if_known.h"
 
@@ -168,6 +169,9 @@ Result<Nothing> apply_index_links(ApplyContext& context, const IndexLinks& op) {
 }
 
 }  // namespace
+
+void track_volume(ApplyContext& context, VolumeId volume) { update_head(context, {volume, {}}); }
+
 }  // namespace history
 
 void register_snapshot_cuts(OperationTable& table) {

@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "meta/detail/extents.h"
 #include "meta/detail/volumes.h"
+#include "meta/feed/log.h"
 #include "meta/history/versions.h"
 #include "meta/session_volume.h"
 
@@ -11,21 +12,25 @@ namespace {
 
 class Recorder {
  public:
-  Recorder(ApplyContext& context, const Overlay& overlay, std::size_t mark)
-      : context_(context), overlay_(overlay), changes_(overlay.changes_since(mark)) {}
+  Recorder(ApplyContext& context, const Overlay& overlay, std::size_t mark, Hlc committed)
+      : context_(context), overlay_(overlay), changes_(overlay.changes_since(mark)), committed_(committed) {}
 
   // In the order of keys, so an inode's version is there before its extents ask for it.
   bool run() {
     for (const auto& [row, position] : changes_)
       if (is_versioned(row) || table_of(row) == Table::purge) record(row, position);
-    for (const auto& [id, volume] : volumes_) emit_deltas(context_, volume.references, id);
+    for (const auto& [id, volume] : volumes_) {
+      emit_deltas(context_, volume.references, id);
+      feed::save_past_names(context_, id, committed_, volume.past_names);
+    }
     return touched_frozen_;
   }
 
  private:
   struct Tracked {
     std::optional<Head> head;
-    bool frozen = false;
+    bool frozen = false, has_feed = false;
+    std::vector<feed::PastName> past_names;
     std::map<codec::ChunkHash, ChunkDeltas::Delta> references;
   };
 
@@ -42,6 +47,7 @@ class Recorder {
     touched_frozen_ |= volume.frozen;
     index_link(context_, row, before, kLive, false);
     index_link(context_, row, after, kLive, true);
+    if (volume.has_feed && table_of(row) == Table::dentry) note_past_names(volume, row, before, after);
 
     VersionKey key{{id, volume.head->newest}, std::string(row)};
     if (key.ref.id != SnapshotId{} && table_of(row) == Table::extent) key.ref.id = reader_of(key);
@@ -55,6 +61,15 @@ class Recorder {
     if (CFS_MUTANT(snapshot_without_references, "meta: a snapshot does not keep its chunks")) return;
     if (const std::optional<ChunkRef> chunk = chunk_of(row, before))
       add_reference(volume.references, *chunk, 1);
+  }
+
+  void note_past_names(Tracked& volume, std::string_view row, const Value& before, const Value& after) const {
+    if (const Dentry old = before ? decode_row<Dentry>(*before) : Dentry{}; old.inode != InodeId{}) {
+      const auto parent = decode_row<Inode>(now_or_before(inode_key(inode_in(row))).value());
+      volume.past_names.push_back({old.inode, std::string(row), {directory_of(parent), old.name}});
+    }
+    if (const InodeId named = after ? decode_row<Dentry>(*after).inode : InodeId{}; named != InodeId{})
+      volume.past_names.push_back({named, std::string(row), {}});
   }
 
   // Avoids the scan in the common case, where only the newest snapshot can have the version.
@@ -95,13 +110,17 @@ class Recorder {
     if (is_new) volume.head = context_.load<Head>(row_key(Section::head, id));
     if (!is_new || !volume.head) return volume;
     volume.frozen = context_.get(row_key(Section::frozen, id)).has_value();
-    if (is_deleted(context_, id)) volume.head->newest = {};
+    if (is_deleted(context_, id))
+      volume.head->newest = {};
+    else
+      volume.has_feed = committed_ != Hlc{} && feed::active_head(context_, id);
     return volume;
   }
 
   ApplyContext& context_;
   const Overlay& overlay_;
   const Overlay::Changes changes_;
+  const Hlc committed_;
   std::map<InodeId, VolumeId> owners_;
   std::map<VolumeId, Tracked> volumes_;
   std::map<std::pair<InodeId, u64>, SnapshotId> readers_;
@@ -110,8 +129,8 @@ class Recorder {
 
 }  // namespace
 
-bool record_changes(ApplyContext& context, const Overlay& overlay, std::size_t mark) {
-  return Recorder(context, overlay, mark).run();
+bool record_changes(ApplyContext& context, const Overlay& overlay, std::size_t mark, Hlc committed) {
+  return Recorder(context, overlay, mark, committed).run();
 }
 
 bool is_frozen_for(const ReadContext& state, SessionId session) {

@@ -166,6 +166,10 @@ Result<Nothing> apply_repair_dentry(ApplyContext& context, const RepairDentry& o
   }
   directory.changed = std::max(directory.changed, context.now());
   store_inode(context, directory);
+  if (context.events() != nullptr)
+    context.events()->push_back(
+        op.add ? entry_event(EventKind::linked, directory, {op.name, op.leads_to, op.type}, 0)
+               : entry_event(EventKind::removed, directory, slot->dentry, 0));
   return Nothing{};
 }
 

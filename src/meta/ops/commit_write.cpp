@@ -54,7 +54,8 @@ CommitWrite at_the_end(const CommitWrite& asked, u64 end) {
   return op;
 }
 
-Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::optional<Time> changed) {
+Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::optional<Time> changed,
+                          std::optional<u32> writer = {}) {
   TRY(check_free(context, inode_lock(asked.inode), false));
   TRY_ASSIGN(const Inode before, load_inode(context, asked.inode));
   Inode inode = before;
@@ -88,6 +89,7 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
     inode.changed = now;
   }
   store_inode(context, before, inode);
+  if (!op.keep_data_version) context.note_change(EventKind::written, inode, writer);
   if (op.then.empty()) return InodeReply{std::move(inode)};
   for (SetAttributes change : op.then) {
     // Replicas of earlier releases do not squash these, and all must come to the same result.
@@ -118,9 +120,11 @@ Result<InodeReply> apply_timed_write(ApplyContext& context, const TimedWrite& op
       CFS_MUTANT(meta_write_changes_when_applied,
                  "meta: a file's time of change moves when what was written is committed");
   const std::optional<Time> changed = stamps_anew ? std::nullopt : op.changed;
-  if (!op.set_aside) return commit(context, op, changed);
+  const std::optional<u32> writer =
+      op.writer == 0 && is_squashed(context.request().session) ? kNobody : op.writer;
+  if (!op.set_aside) return commit(context, op, changed, writer);
   SetAsideContext set_aside(context);
-  return commit(set_aside, op, changed);
+  return commit(set_aside, op, changed, writer);
 }
 
 Result<RewriteContents::Reply> apply_rewrite_contents(ApplyContext& context, const RewriteContents& op) {

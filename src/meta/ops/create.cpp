@@ -54,6 +54,9 @@ Result<InodeReply> apply_create(ApplyContext& context, const Create& op) {
   TRY(run_parts(context, {ChangeDentry{op.parent, op.name, {}, inode.id, op.type}}));
   TRY(check_access(context, parent, op.caller, kMayWrite));
   store_newborn(context, made);
+  if (context.events() != nullptr)
+    context.events()->push_back(
+        entry_event(EventKind::created, parent, {op.name, inode.id, op.type}, op.caller.uid));
   return InodeReply{inode};
 }
 

@@ -25,7 +25,10 @@ Result<Plan<InodeReply>> plan_new_name(const ReadContext& context, const NewName
   parts.push_back(std::move(of_inode));
   parts.push_back(ChangeDentry{name.parent, name.name, {}, inode.id, inode.type});
   return Plan<InodeReply>{
-      std::move(parts), [id = inode.id](const After& after) { return InodeReply{after.at(id)}; }, {}};
+      std::move(parts),
+      [id = inode.id](const After& after) { return InodeReply{after.at(id)}; },
+      {},
+      entry_event(EventKind::linked, parent, {name.name, inode.id, inode.type}, name.caller.uid)};
 }
 
 Result<Plan<InodeReply>> plan_link(const ReadContext& context, const Link& op, const Inode& inode, Time now) {

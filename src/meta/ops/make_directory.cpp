@@ -32,7 +32,8 @@ Result<Plan<InodeReply>> plan_make_directory(const ReadContext& context, const M
       {MakeInode{made}, ChangeDentry{op.parent, op.name, {}, inode.id, FileType::directory},
        ExpectCharged{op.parent, parent.quota_directory}},
       [inode](const After&) { return InodeReply{inode}; },
-      {}};
+      {},
+      entry_event(EventKind::created, parent, {op.name, inode.id, inode.type}, op.caller.uid)};
 }
 
 Result<InodeReply> apply_make_directory(ApplyContext& context, const MakeDirectory& op) {

@@ -29,12 +29,14 @@ struct Plan {
     InodeId below{};
   };
   std::vector<Move> moves;
+  std::optional<FeedEvent> event = {};
 };
 // Performs a plan in the command that made it. Errc::cross_device if it spans shards: then use a transaction.
 template <class Reply>
 Result<Reply> run_plan(ApplyContext& context, const Plan<Reply>& plan) {
   if (!all_local(context, plan.parts)) return fail(Errc::cross_device, "it spans shards");
   TRY_ASSIGN(const After after, run_parts(context, plan.parts));
+  if (context.events() != nullptr && plan.event) context.events()->push_back(*plan.event);
   return plan.answer(after);
 }
 

@@ -41,10 +41,12 @@ void follow_trash_policy(const NamespaceService& leader, const ReadContext& stat
 
 // Only this session can change the inodes until they are locked. So one try by the leader is enough. Steps
 // that span shards become this shard's shares on the way.
-Result<void> try_out(const NamespaceService& leader, const ShardMachine& machine, PrepareSteps& op) {
+Result<StepEvents> try_out(const NamespaceService& leader, const ShardMachine& machine, PrepareSteps& op) {
   DryRun dry(machine.reader(), machine.last_hlc(), op.session);
   const bool limited = dry.get(limited_key()).has_value();
-  for (Step& step : op.steps) {
+  StepEvents events;
+  for (u32 index = 0; Step & step : op.steps) {
+    if (machine.may_have_feed()) dry.note_events_in(events[index++]);
     if (step.kind == SpanningStep::kKind) {
       TRY_ASSIGN(StepShare share, share_of(dry, step, op.payers));
       follow_trash_policy(leader, dry, share);
@@ -56,7 +58,15 @@ Result<void> try_out(const NamespaceService& leader, const ShardMachine& machine
                                                  dry.shard(), done.error().text));
     (void)dry.tick();
   }
-  return {};
+  std::erase_if(events, [](const auto& step) { return step.second.empty(); });
+  return events;
+}
+
+Buffer reply_for(const Prepare& prepare) {
+  PrepareSteps::Reply reply;
+  for (const Part& part : prepare.parts)
+    if (const auto* record = std::get_if<RecordEvents>(&part)) reply.events = record->events;
+  return wire::encode(reply);
 }
 
 // Who pays for a directory changes without a recall, but not under a lock. It must not change before that,
@@ -82,9 +92,10 @@ Result<std::vector<Part>> promise_of(const NamespaceService& leader, const Shard
   if (std::ranges::find(op.steps, SpanningStep::kKind, &Step::kind) != op.steps.end())
     expect_payers(state, claims.changes, parts);
   TRY_ASSIGN(promise.valid_until, take_time_limits(op.steps));
-  TRY(try_out(leader, machine, op));
+  TRY_ASSIGN(StepEvents events, try_out(leader, machine, op));
   promise.commit = wire::encode(CommitSteps{op.session, std::move(op.steps)});
   parts.emplace_back(std::move(promise));
+  if (!events.empty()) parts.emplace_back(RecordEvents{state.shard(), std::move(events)});
   return parts;
 }
 
@@ -127,16 +138,17 @@ runtime::Task<Result<Buffer>> prepare_steps(NamespaceService* leader, ShardId sh
                                             Claims claims) {
   ShardService& service = leader->service();
   // A copy of this request would meet the locks of the first.
-  if (leader->state(shard).get(txn_key(Table::prepared, op.txn)))
-    co_return wire::encode(PrepareSteps::Reply());
+  if (const auto first = leader->state(shard).load<Prepare>(txn_key(Table::prepared, op.txn)))
+    co_return reply_for(*first);
   Prepare prepare{op.txn, op.coordinator, {}, 1, {}, op.session};
   const std::ptrdiff_t known = std::ssize(op.payers);
   prepare.parts = co_await promise_of(*leader, *service.machine(shard), op, claims);
   if (std::ssize(op.payers) != known)
     co_return wire::encode(PrepareSteps::Reply{{op.payers.begin() + known, op.payers.end()}});
+  Buffer promised = reply_for(prepare);
   PrepareReply reply = co_await service.propose_op(shard, std::move(prepare));
   if (reply.code != Errc::ok) co_return fail(reply.code, std::move(reply.text));
-  co_return wire::encode(PrepareSteps::Reply());
+  co_return promised;
 }
 
 }  // namespace claudefs::meta

@@ -8,7 +8,8 @@
   X(nfs_locks) X(nodes) X(outbox) X(preconditions) X(purge) X(quota) X(quota_home) X(quota_part) X(read_directory) X(read_extents) \
   X(recovery_directories) X(redundancy) X(remove_directory) X(rename) X(restore) X(sessions) X(set_attributes) X(steps) X(tier) X(tier_policy) X(transactions) X(trash) X(unlink) \
   X(usage) X(volumes) X(xattrs) \
-  X(clones) X(snapshot_catalog) X(snapshot_cuts) X(snapshot_queries)
+  X(clones) X(snapshot_catalog) X(snapshot_cuts) X(snapshot_queries) \
+  X(feed_catalog) X(feed_log) X(feed_reads)
 // clang-format on
 
 namespace claudefs::meta {

@@ -15,6 +15,7 @@ Result<Plan<UnlinkReply>> plan_remove_directory(const ReadContext& context, cons
   if (slot->dentry.type != FileType::directory) return fail(Errc::not_directory);
   const InodeId inode = slot->dentry.inode;
   Plan<UnlinkReply> plan;
+  plan.event = entry_event(EventKind::removed, parent, slot->dentry, op.caller.uid);
   if (op.if_unchanged_since && checks_preconditions(context))
     plan.parts.push_back(ExpectUnchanged{inode, *op.if_unchanged_since});
   if (op.to_trash) plan.parts.push_back(KeepInTrash{inode, directory_of(parent), op.name});

@@ -105,6 +105,10 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
     TRY(check_same_quota(old_parent.quota_directory, new_parent.quota_directory));
   const InodeId there = target ? target->inode : InodeId{};
   if (target && !exchange) leave(plan.parts, *target, new_parent, op, now);
+  plan.event = entry_event(exchange ? EventKind::exchanged : EventKind::renamed, new_parent,
+                           {op.new_name, moved.inode, moved.type}, op.caller.uid);
+  plan.event->from = {directory_of(old_parent), op.old_name};
+  plan.event->replaced = there;
   ChangeDentry old_name{op.old_parent, op.old_name, moved.inode, {}, FileType::none};
   if (exchange) {
     old_name.inode = there;
@@ -112,7 +116,7 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
   } else if (op.whiteout) {
     TRY(check_volume_lives(context, old_parent.volume));
     Newborn left = whiteout(context, old_parent, op, now);
-    old_name.inode = left.inode.id;
+    plan.event->whiteout = old_name.inode = left.inode.id;
     old_name.type = left.inode.type;
     plan.parts.push_back(MakeInode{std::move(left)});
   }

@@ -73,6 +73,12 @@ std::optional<std::string> set_mode(const ReadContext& context, Inode& inode, co
   return acl->format();
 }
 
+void note_attribute_events(const ApplyContext& context, const SetAttributes& op, const Inode& inode) {
+  if (op.size) context.note_change(EventKind::written, inode, op.caller.uid);
+  if (!op.size || op.mode || op.uid || op.gid)
+    context.note_change(EventKind::attributes, inode, op.caller.uid);
+}
+
 Result<void> resize(ApplyContext& context, Inode& inode, u64 size) {
   if (inode.type == FileType::directory) return fail(Errc::is_directory);
   if (inode.type != FileType::regular)
@@ -122,6 +128,7 @@ Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, con
   if (op.modified) inode.modified = *op.modified;
   inode.changed = std::max(inode.changed, context.now());
   store_inode(context, before, inode);
+  note_attribute_events(context, op, inode);
   return inode;
 }
 

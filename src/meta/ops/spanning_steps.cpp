@@ -119,6 +119,7 @@ Result<SpanningStep> as_found_here(const ApplyContext& context, SpanningStep ste
   }
   if (!is_local(context, ends.first)) return step;
   TRY_ASSIGN(Coordinator::Work work, plan_step(context, op, step, at));
+  if (context.events() != nullptr && work.event) context.events()->push_back(*work.event);
   step.parts = std::move(work.parts);
   return step;
 }

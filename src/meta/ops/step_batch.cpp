@@ -177,7 +177,10 @@ class DecodedSteps final : public DecodedRequest {
     for (std::size_t i = 0; i < steps_.size(); ++i) {
       std::set<ShardId> shards{op_.shards[i]};
       for (const InodeId inode : steps_[i].spans) shards.insert(inode.shard());
-      for (const ShardId shard : shards) out[shard].push_back(op_.steps[i]);
+      for (const ShardId shard : shards) {
+        out[shard].steps.push_back(op_.steps[i]);
+        out[shard].indexes.push_back(static_cast<u32>(i));
+      }
     }
     return out;
   }

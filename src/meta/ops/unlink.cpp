@@ -17,6 +17,7 @@ Result<Plan<UnlinkReply>> plan_unlink(const ReadContext& context, const Unlink& 
   if (op.if_inode != InodeId{} && op.if_inode != inode && checks_preconditions(context))
     return unmet_precondition();
   Plan<UnlinkReply> plan;
+  plan.event = entry_event(EventKind::removed, parent, slot->dentry, op.caller.uid);
   plan.parts = {ChangeDentry{op.parent, op.name, inode, {}, FileType::none},
                 AdjustLinks{inode, -1, std::nullopt, op.held_open_by, now, sticky_owner(parent, op.caller)}};
   if (op.to_trash) plan.parts.push_back(KeepInTrash{inode, directory_of(parent), op.name});

@@ -130,6 +130,7 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
   TRY(check_xattr_name(op.name));
   if (op.value.size() > kValueMax) return fail(Errc::too_big);
   TRY_ASSIGN(Inode inode, load_to_change(context, op.inode));
+  context.note_change(EventKind::attributes, inode, op.caller.uid);
   TRY(check_xattr_change(context, inode, op.caller, op.name));
   if (is_handed_on(context, op.name) && is_split(inode))
     return fail(Errc::cross_device, "its fragments follow");
@@ -159,6 +160,7 @@ Result<Nothing> apply_set_xattr(ApplyContext& context, const SetXattr& op) {
 
 Result<Nothing> apply_remove_xattr(ApplyContext& context, const RemoveXattr& op) {
   TRY_ASSIGN(Inode inode, load_to_change(context, op.inode));
+  context.note_change(EventKind::attributes, inode, op.caller.uid);
   TRY(check_xattr_removal(context, inode, op.caller, op.name));
   if (is_handed_on(context, op.name) && is_split(inode))
     return fail(Errc::cross_device, "its fragments follow");

@@ -32,6 +32,7 @@ struct Coordinator::Transaction {
   std::set<ShardId> participants;  // shards that may have prepared
   After after;
   FragmentContent cut;
+  StepEvents events = {};
 };
 
 TxnId Coordinator::next_txn(ShardId shard) {
@@ -72,6 +73,9 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
   }
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
+  if (work.event && service_.machine(shard)->may_have_feed() &&
+      !CFS_MUTANT(feed_misses_transactions, "feed: a change that spans shards is not recorded"))
+    txn.events[0] = {*work.event};
   Result<Buffer> done = co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
   if (ended != nullptr) ended->set();
   co_return done;
@@ -96,13 +100,17 @@ runtime::Task<Result<void>> Coordinator::ask_for_promises(Transaction* txn, cons
   std::vector<runtime::Task<Result<PrepareSteps::Reply>>> asked;
   for (const auto& [shard, its] : *steps) {
     txn->participants.insert(shard);
-    asked.push_back(service_.call_op(shard, PrepareSteps{txn->id, txn->shard, txn->session, its, *payers}));
+    asked.push_back(
+        service_.call_op(shard, PrepareSteps{txn->id, txn->shard, txn->session, its.steps, *payers}));
   }
   const std::vector<Result<PrepareSteps::Reply>> replies =
       co_await runtime::join_all(service_.env().executor(), std::move(asked));
   const std::size_t known = payers->size();
+  auto sent = steps->begin();
   for (const Result<PrepareSteps::Reply>& reply : replies) {
     if (!reply) co_return fail(reply.error());
+    const std::vector<u32>& indexes = (sent++)->second.indexes;
+    for (const auto& [step, events] : reply->events) txn->events[indexes.at(step)] = events;
     payers->insert(payers->end(), reply->payers.begin(), reply->payers.end());
   }
   if (payers->size() != known) co_return fail(Errc::busy, "directories are being counted for a new quota");
@@ -138,6 +146,7 @@ runtime::Task<Result<Buffer>> Coordinator::finish(Transaction& txn, cluster::Req
                                                   Result<void> prepared) {
   Result<Buffer> outcome = prepared ? Result<Buffer>(Buffer()) : fail(prepared.error());
   if (prepared) {
+    if (!txn.events.empty()) decide.parts.emplace_back(RecordEvents{txn.shard, std::move(txn.events)});
     decide.participants.assign(txn.participants.begin(), txn.participants.end());
     outcome = co_await service_.propose(txn.shard, Decide::kKind, id, wire::encode(decide)).result();
     if (outcome || is_ambiguous(outcome.error().code)) co_return std::move(outcome);

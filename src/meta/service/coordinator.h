@@ -18,6 +18,7 @@ class Coordinator {
     // A directory that moves, and its new parent, which must not be in it.
     std::vector<std::pair<InodeId, InodeId>> moves;
     std::function<Buffer(const After&)> answer;
+    std::optional<FeedEvent> event = {};
   };
   template <class Reply>
   static Work work_of(Plan<Reply> plan) {
@@ -25,13 +26,18 @@ class Coordinator {
                 return wire::encode(answer(after));
               }};
     for (const auto& move : plan.moves) work.moves.emplace_back(move.directory, move.below);
+    work.event = std::move(plan.event);
     return work;
   }
   // Performs all parts or none, and returns the answer, which is recorded under `id`. `shard` must be led
   // here; it coordinates. Errors: busy (another transaction was in the way: plan again).
   runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, Work work);
   // The same for a batch with steps for several shards.
-  using StepsByShard = std::map<ShardId, std::vector<Step>>;
+  struct ShardSteps {
+    std::vector<Step> steps;
+    std::vector<u32> indexes;  // of each in the batch
+  };
+  using StepsByShard = std::map<ShardId, ShardSteps>;
   runtime::Task<Result<Buffer>> run(ShardId shard, cluster::RequestId id, StepsByShard steps);
 
   // Moves entries out of a directory or fragment. First prepares `source`, whose parts are all in one shard.

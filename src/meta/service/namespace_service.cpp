@@ -3,6 +3,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/volumes.h"
 #include "meta/exports.h"
+#include "meta/feed/tasks.h"
 #include "meta/history/tasks.h"
 #include "meta/service/cache_evictor.h"
 #include "meta/service/directory_keeper.h"
@@ -80,6 +81,7 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
     return history::run_catalog(&own->service(), shard, &own->snapshot_queued());
   });
   service.add_alert_source(std::bind_front(history::add_snapshot_alerts, &service));
+  feed::add_tasks(service);
 }
 
 }  // namespace claudefs::meta

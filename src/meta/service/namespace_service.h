@@ -5,6 +5,7 @@
 #include <map>
 
 #include "meta/addresses.h"
+#include "meta/detail/namespace.h"
 #include "meta/gateways.h"
 #include "meta/history/clones.h"
 #include "meta/hlc.h"
@@ -162,6 +163,8 @@ runtime::Task<Result<Buffer>> NamespaceService::change_directory(Asked<Op> asked
   if (done || done.error().code != Errc::cross_device) co_return std::move(done);
   co_await service_.barrier(shard);
   auto plan = co_await make_plan(state(shard), asked.op, now());
+  plan.event = inode_event(EventKind::attributes, co_await load_inode(state(shard), asked.op.inode),
+                           asked.op.caller.uid);
   co_return co_await coordinator_.run(shard, asked.id, Coordinator::work_of(std::move(plan))).result();
 }
 

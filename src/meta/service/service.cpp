@@ -8,6 +8,7 @@
 #include "meta/commands.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/unknown.h"
+#include "meta/feed.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
 #include "meta/service/client_guard.h"
@@ -23,7 +24,8 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kBusyPatience = 1s;  // how long a request waits for a transaction to end
 constexpr runtime::Duration kCheckpointEvery = 10s;
 constexpr runtime::Duration kFirstPause = 2ms;
-constexpr int kQuotaAttempts = 4;  // others may take the quota that was asked for
+constexpr u64 kMaxClientLeadMs = 2000;  // so that no client can set the shards' clocks
+constexpr int kQuotaAttempts = 4;       // others may take the quota that was asked for
 
 cluster::ShardReply reply_of(Result<Buffer> result) {
   if (result) return {Errc::ok, {}, {}, std::move(*result)};
@@ -83,8 +85,14 @@ Service::Service(Parts parts, u16 shard_count)
     if (allowed) allowed = check_rights(*asked.from, self->parts_.table, message);
     if (!allowed)
       allowed.error().text += explain_refused_mount(*asked.from, message, self->machine(ShardId{0}));
-    const cluster::ShardReply reply =
+    if (message.seen_hlc != 0 && !asked.from->knows_secret())
+      message.seen_hlc =
+          std::min(message.seen_hlc, hlc_after(hlc_of(self->env().wall_now()), kMaxClientLeadMs).value);
+    self->parts_.router.observe_hlc(message.seen_hlc);
+    const ShardId shard = message.shard;
+    cluster::ShardReply reply =
         allowed ? co_await self->execute(std::move(message)) : reply_of(fail(allowed.error()));
+    reply.hlc = self->feed_clock(shard).value;
     co_return net::Reply{wire::encode(reply), {}};
   };
   parts_.methods.add(
@@ -140,6 +148,11 @@ runtime::Task<void> Service::supervise(HostedShard* shard) {
 ShardMachine* Service::machine(ShardId shard) {
   const auto at = shards_.find(shard);
   return at == shards_.end() ? nullptr : at->second->machine.get();
+}
+
+Hlc Service::feed_clock(ShardId shard) {
+  const ShardMachine* const found = machine(shard);
+  return found != nullptr && found->may_have_feed() ? found->last_hlc() : Hlc{};
 }
 
 bool Service::leads(ShardId shard) const { return shards_.contains(shard) && parts_.raft.leads(shard); }
@@ -334,7 +347,11 @@ runtime::Task<Result<Buffer>> Service::propose(ShardId shard, u16 kind, cluster:
     if (in_flight != in_flight_.end() && in_flight->second->admitted != Term{} &&
         in_flight->second->admitted != at->second->leading)
       co_return fail(Errc::not_leader, fmt::format("shard {} has another leader", shard));
-    const Hlc stamp = std::max(hlc_of(parts_.env.wall_now()), Hlc{machine.last_hlc().value + 1});
+    Hlc cause = std::max(machine.last_hlc(), seen_hlc());
+    if (CFS_MUTANT(feed_ignores_causes, "feed: changes in different shards are ordered by their clocks") &&
+        kind != TrimFeed::kKind)
+      cause = machine.last_hlc();
+    const Hlc stamp = std::max(hlc_of(parts_.env.wall_now()), Hlc{cause.value + 1});
     const ProposedCommand entry{{kind, stamp, id, body}, true};
     const Buffer reply = co_await parts_.raft.propose(shard, wire::encode(entry));
     Outcome outcome = co_await wire::decode<Outcome>(reply);
@@ -353,6 +370,7 @@ runtime::Task<Result<Buffer>> Service::call(ShardId shard, u16 kind, Buffer body
     request.kind = kind;
     request.body = body;
     cluster::ShardReply reply = co_await execute(std::move(request));
+    parts_.router.observe_hlc(feed_clock(shard).value);
     if (reply.code != Errc::not_leader) co_return result_of(std::move(reply));
   }
   co_return co_await parts_.router.call_raw(shard, kind, {}, std::move(body)).result();

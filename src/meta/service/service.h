@@ -48,6 +48,7 @@ class Service final : public ShardService {
   u16 shard_count() const override { return shard_count_; }
   ShardMachine* machine(ShardId shard) override;
   bool leads(ShardId shard) const override;
+  Hlc seen_hlc() const override { return Hlc{parts_.router.seen_hlc()}; }
   std::vector<ShardId> led() const override;
   std::vector<NodeId> lagging(ShardId shard) const override;
   runtime::Task<Result<void>> checkpoint() override;
@@ -71,6 +72,7 @@ class Service final : public ShardService {
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
   cluster::ShardReply not_leader(ShardId shard) const;
+  Hlc feed_clock(ShardId shard);  // 0 without a change feed
   runtime::Task<void> supervise(HostedShard* shard);
   runtime::Task<void> checkpoint_now_and_then();
 

@@ -15,6 +15,7 @@
 #include "meta/detail/suspension.h"
 #include "meta/detail/unknown.h"
 #include "meta/exports.h"
+#include "meta/feed/log.h"
 #include "meta/gateways.h"
 #include "meta/get_files.h"
 #include "meta/history/commands.h"
@@ -43,6 +44,7 @@
 
 // clang-format off
 #define CFS_META_ROWS(X) \
+  X(Feed) X(FeedCommit) X(EntryName) X(feed::Head) \
   X(Snapshot) X(AttachReply) X(history::Head) X(history::Cut) X(history::Version) X(history::Catalog) X(history::CloneState) X(history::Stub) \
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
@@ -52,6 +54,7 @@
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
+  X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
   X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \

@@ -40,6 +40,7 @@ Told write(Context& context, Asked<Write> asked) {
   // Content that is lost from now on must show in the verifier of the commit.
   const u64 verifier = context.write_verifier(target.files());
   co_await detail::drop_privileges(target);
+  target.files().set_writer(open.handle(), target.caller.uid);
   if (length != 0)
     co_await target.files().write(open.handle(), asked.args.offset, asked.args.data.slice(0, length));
   context.open.traffic.written += length;

@@ -45,6 +45,7 @@ Done change_room(Compound& c, client::AllocateMode mode) {
     co_return c.refuse(Status::invalid);
   const Used file = co_await use(&c, c.handle, id, true);
   co_await detail::drop_privileges(file.target);
+  file.target.files().set_writer(file.handle(), file.target.caller.uid);
   co_await file.target.files().allocate(file.handle(), request);
   co_return Result<void>();
 }
@@ -75,6 +76,7 @@ Task<Result<u64>> copy_range(Compound* c, Ranges args) {
     copy.from_offset = args.from_offset + copied;
     copy.to_offset = args.to_offset + copied;
     copy.length = left;
+    to.target.files().set_writer(to.handle(), to.target.caller.uid);
     const u64 done = co_await to.target.files().copy_range(copy);
     if (done == 0) break;
     copied += done;
@@ -110,6 +112,7 @@ Done write(Compound& c) {
   const Used file = co_await use(&c, c.handle, id, true);
   const u64 verifier = c.context.write_verifier(file.target.files());
   co_await detail::drop_privileges(file.target);
+  file.target.files().set_writer(file.handle(), file.target.caller.uid);
   if (!data.empty()) co_await file.target.files().write(file.handle(), offset, data);
   c.context.open.traffic.written += data.size();
   if (stable != kUnstable) co_await file.target.files().fsync(file.handle());

@@ -1,0 +1,266 @@
+// `claudefs changes`: docs/changes.md.
+#include <cstdio>
+
+#include "app/admin_access.h"
+#include "app/change_records.h"
+#include "app/cli.h"
+#include "app/text.h"
+#include "bootstrap/host.h"
+#include "client/cluster_mount.h"
+#include "feed/webhook.h"
+#include "meta/level.h"
+
+namespace claudefs::app {
+namespace changes_command {
+namespace {
+
+using namespace std::chrono_literals;
+using feed::Task;
+using nlohmann::json;
+using Action = meta::UpdateConsumer::Action;
+
+constexpr std::size_t kChangesPerPost = 100;
+constexpr int kPostsBeforeAlert = 4;
+
+struct Flags {
+  std::string file = kClusterFile;
+  std::string target, since, consumer, delete_consumer, webhook, secret_file;
+  std::vector<std::string> kinds;
+  bool json = false, follow = false, resync = false, list_consumers = false;
+};
+
+std::string compact(const json& value) { return value.dump(-1, ' ', false, json::error_handler_t::replace); }
+
+Task<void> list_consumers(const feed::Source* source, bool as_json) {
+  const json all = co_await consumers_json(source);
+  std::vector<std::vector<std::string>> rows{{"consumer", "pending", "oldest", "state"}};
+  for (const json& each : all)
+    rows.push_back({each["name"], each["pending"].dump(), each.value("oldest", "-"),
+                    each["gap"] ? "missed changes" : each.value("error", "ok")});
+  fmt::print("{}", as_json ? compact(all) + "\n" : format_table(rows));
+  co_return Result<void>();
+}
+
+class Delivery {
+ public:
+  Delivery(const cluster::ClusterSpec& spec, const feed::Source& source, const Flags& flags)
+      : spec_(spec), source_(source), flags_(flags) {}
+
+  Task<void> run(std::string path) {
+    filter_.top = co_await client::normalize_volume_path(path);
+    filter_.kinds = flags_.kinds;
+    if (!flags_.webhook.empty()) co_await open_webhook();
+    co_await find_cursor();
+    for (;;) {
+      Result<void> done = co_await read().result();
+      if (done) co_return done;
+      if (done.error().code == Errc::stale && flags_.resync) done = co_await resync().result();
+      if (done) continue;
+      if (!flags_.follow || !is_retryable(done.error().code)) co_return done;
+      fmt::print(stderr, "claudefs: {}; retrying\n", done.error().text);
+      co_await source_.env.executor().sleep(1s);
+    }
+  }
+
+ private:
+  Result<void> open_webhook() {
+    if (!flags_.webhook.starts_with("https://") && !flags_.webhook.starts_with("http://"))
+      return fail(Errc::invalid_argument, "--webhook needs a URL that begins with https:// or http://");
+    TRY_ASSIGN(const std::string text, bootstrap::read_file(flags_.secret_file));
+    TRY_ASSIGN(secret_, feed::parse_webhook_secret(text));
+    TRY_ASSIGN(http_, runtime::Http::create(source_.env));
+    return {};
+  }
+
+  Task<feed::Cursor> given_cursor() {
+    if (flags_.since.empty()) co_return co_await source_.oldest();
+    if (flags_.since == "now") co_return co_await source_.now();
+    if (!flags_.since.starts_with('@')) co_return feed::parse_cursor(source_.volume.id, flags_.since);
+    const meta::FindSnapshot find{{source_.volume.id, {}}, flags_.since.substr(1)};
+    co_return feed::Cursor::after((co_await source_.router.call(ShardId{0}, find)).feed_position);
+  }
+
+  Task<void> find_cursor() {
+    Result<meta::Feed> found = co_await source_.describe().result();
+    if (!found && found.error().code == Errc::not_configured && (flags_.follow || !flags_.consumer.empty())) {
+      co_await source_.set_retention(meta::kDefaultFeedSeconds);
+      fmt::print(stderr, "claudefs: set changes=1d for the volume '{}'; the feed begins now\n",
+                 source_.volume.name);
+      found = co_await source_.describe();
+    }
+    if (!found) co_return fail(found.error());
+    start_ = found->start;
+    if (flags_.since.empty() && found->consumers.contains(flags_.consumer)) {
+      cursor_ = found->consumers.at(flags_.consumer).cursor;
+      co_return Result<void>();
+    }
+    cursor_ = co_await given_cursor();
+    is_saved_ = false;
+    co_return Result<void>();
+  }
+
+  Task<void> save(std::string error = {}) {
+    if (flags_.consumer.empty()) co_return Result<void>();
+    const meta::FeedConsumer state{cursor_, std::move(error)};
+    co_await source_.update_consumer(flags_.consumer, is_saved_ ? Action::advance : Action::reset, state);
+    is_saved_ = true;
+    co_return Result<void>();
+  }
+
+  Task<void> read() {
+    if (cursor_.at <= start_) co_return fail(Errc::stale, "the feed began after this cursor");
+    feed::Reader reader(source_, cursor_);
+    for (;;) {
+      const runtime::Instant next_poll = source_.env.now() + 1s;
+      co_await reader.refresh();
+      if (!is_saved_) co_await save();  // only now, so that a wrong --since does not move a consumer
+      for (auto page = co_await reader.next(); !page.empty(); page = co_await reader.next()) {
+        json records = json::array();
+        for (const feed::Change& change : page) records.push_back(feed_record(source_.volume.id, change));
+        co_await deliver(std::move(records), page.back().next);
+      }
+      if (!flags_.follow) co_return Result<void>();
+      co_await source_.env.executor().sleep_until(next_poll);
+    }
+  }
+
+  Task<void> resync() {
+    client::ClusterMount::Settings settings;
+    settings.identity = identity_of(spec_, NodeId{});
+    settings.seeds = addresses_of(spec_);
+    settings.files = {.client_name = "claudefs changes", .volume = source_.volume.name};
+    client::ClusterMount mount(source_.env, std::move(settings));
+    const Result<void> started = co_await mount.start().result();
+    Result<Resync> bridged;
+    if (started)
+      bridged =
+          co_await bridge_gap(client::SnapshotAdmin(source_.env, source_.router, mount.files()), cursor_)
+              .result();
+    (void)co_await mount.stop().result();
+    if (!started) co_return started;
+    if (!bridged) co_return fail(bridged.error());
+    co_return co_await deliver(std::move(bridged->records), bridged->next).result();
+  }
+
+  Task<void> deliver(json records, feed::Cursor next) {
+    json batch = json::array();
+    for (json& record : records) {
+      if (!filter_.matches(record)) continue;
+      if (http_ == nullptr)
+        std::puts((flags_.json ? compact(record) : feed_line(record)).c_str());
+      else
+        batch.push_back(std::move(record));
+      if (batch.size() == kChangesPerPost) co_await post(std::exchange(batch, json::array()));
+    }
+    if (!batch.empty()) co_await post(std::move(batch));
+    if (std::fflush(stdout) != 0 || std::ferror(stdout) != 0)
+      co_return fail(Errc::io_error, "cannot write to standard output");
+    cursor_ = next;
+    co_return co_await save().result();
+  }
+
+  Task<void> post(json changes) {
+    const std::string body = compact(
+        {{"type", "claudefs.changes"}, {"volume", source_.volume.name}, {"data", std::move(changes)}});
+    runtime::Duration pause = 1s;
+    for (int attempt = 1;; ++attempt, pause = std::min<runtime::Duration>(pause * 2, 60s)) {
+      const auto reply =
+          co_await http_->send(feed::webhook_request(flags_.webhook, secret_, body, source_.env.wall_now()))
+              .result();
+      if (reply && reply->status / 100 == 2) co_return Result<void>();
+      if (!reply && reply.error().code == Errc::invalid_argument) co_return fail(reply.error());
+      // The URL may hold a token, so the error's text stays out of the alert.
+      const std::string error = reply ? fmt::format("the webhook answers with status {}", reply->status)
+                                      : "the webhook cannot be reached";
+      const bool is_gone = reply && reply->status == 410;
+      if (attempt >= kPostsBeforeAlert || is_gone) co_await save(error);
+      if (is_gone || (attempt == kPostsBeforeAlert && !flags_.follow)) co_return fail(Errc::io_error, error);
+      fmt::print(stderr, "claudefs: {}; retrying in {} s\n", reply ? error : reply.error().text, pause / 1s);
+      co_await source_.env.executor().sleep(pause);
+    }
+  }
+
+  const cluster::ClusterSpec& spec_;
+  const feed::Source& source_;
+  const Flags& flags_;
+  ChangeFilter filter_;
+  std::unique_ptr<runtime::Http> http_;
+  std::string secret_;
+  meta::Hlc start_{};
+  feed::Cursor cursor_;
+  bool is_saved_ = true;
+};
+
+Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::ClusterSpec* spec,
+                    const Flags* flags) {
+  const meta::FindVolume find{flags->target.substr(0, flags->target.find('/'))};
+  const feed::Source source{*env, *router, co_await router->call(ShardId{0}, find)};
+  Delivery delivery(*spec, source, *flags);
+  Result<void> done;
+  if (flags->list_consumers)
+    done = co_await list_consumers(&source, flags->json).result();
+  else if (!flags->delete_consumer.empty())
+    done = co_await source.update_consumer(flags->delete_consumer, Action::remove).result();
+  else
+    done = co_await delivery.run(flags->target.substr(find.name.size())).result();
+  if (done) co_return done;
+  if (done.error().code == Errc::unsupported) co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  if (done.error().code != Errc::not_configured) co_return done;
+  co_await router->call(ShardId{0}, find);  // it may have been deleted
+  co_return fail(Errc::not_found,
+                 fmt::format("the volume has no change feed; `claudefs volume set {} changes=on` starts one",
+                             find.name));
+}
+
+Task<void> connected(const cluster::ClusterSpec* spec, const Flags* flags, runtime::Reactor& reactor) {
+  const ClusterClient cluster = connect_cluster(reactor.env(), *spec, {}, 60s);
+  const Result<void> done = co_await dispatch(&reactor.env(), cluster.router.get(), spec, flags).result();
+  co_await cluster.rpc->stop();
+  co_return done;
+}
+
+Result<void> execute(Cli& cli, const Flags& flags) {
+  log::set_level(log::Level::error);
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
+  Result<void> done = run_on_reactor(std::bind_front(connected, &spec, &flags));
+  if (done || done.error().code != Errc::stale) return done;
+  fmt::print(stderr, "claudefs: {}; add --resync to go on from a snapshot, or --since now to skip ahead\n",
+             done.error().text);
+  cli.exit_code = kLeftWrong;
+  return {};
+}
+
+void add_command(Cli& cli) {
+  const auto flags = std::make_shared<Flags>();
+  CLI::App* verb =
+      cli.root.add_subcommand("changes", "print a volume's changes in order, or post them to a webhook");
+  verb->final_callback([&cli, flags] { cli.run = [&cli, flags] { return execute(cli, *flags); }; });
+  verb->add_option("target", flags->target, "VOLUME[/PATH]")->required();
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "one object per line");
+  CLI::Option* follow = verb->add_flag("--follow", flags->follow, "wait for further changes");
+  verb->add_option("--since", flags->since, "a cursor, @SNAPSHOT or now; default: the oldest change");
+  verb->add_option("--kind", flags->kinds, "only these, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->check(CLI::IsMember(std::vector<std::string>(feed::kKindNames.begin(), feed::kKindNames.end()))
+                  .description(""));
+  CLI::Option* consumer =
+      verb->add_option("--consumer", flags->consumer, "keep the cursor in the cluster, under this name");
+  verb->add_flag("--resync", flags->resync, "if unread changes have expired, go on with a snapshot diff");
+  CLI::Option* secret = verb->add_option("--secret-file", flags->secret_file,
+                                         "the key that signs the webhook's requests, in base64");
+  secret->needs(
+      verb->add_option("--webhook", flags->webhook, "post the changes to this URL")->needs(consumer, secret));
+  CLI::Option* list = verb->add_flag("--list-consumers", flags->list_consumers, "show how far behind each is")
+                          ->excludes(consumer, follow);
+  verb->add_option("--delete-consumer", flags->delete_consumer, "forget its cursor")
+      ->excludes(consumer, follow, list);
+}
+
+}  // namespace
+}  // namespace changes_command
+
+void add_changes(Cli& cli) { changes_command::add_command(cli); }
+
+}  // namespace claudefs::app

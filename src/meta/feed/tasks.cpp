@@ -1,0 +1,96 @@
+#include "meta/feed/tasks.h"
+
+#include "meta/detail/volumes.h"
+#include "meta/feed/catalog.h"
+#include "meta/feed/log.h"
+#include "meta/hlc.h"
+
+namespace claudefs::meta::feed {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr u32 kRowsPerTrim = 2048;
+constexpr ShardId kCatalogShard{0};
+
+Hlc time_at(ShardService& service, ShardId shard) {
+  return std::max(hlc_of(service.env().wall_now()), service.machine(shard)->last_hlc());
+}
+
+Task<void> trim_feeds(ShardService* service, ShardId shard, Term) {
+  runtime::Env& env = service->env();
+  const ShardMachine& machine = *service->machine(shard);
+  for (;;) {
+    co_await env.executor().sleep_until(runtime::next_round(env.now(), 5s));
+    if (!machine.may_have_feed()) continue;
+    const Hlc now = time_at(*service, shard);
+    for (const history::KeyValue& head :
+         history::read_rows(machine.reader(), key_of(Section::head).take(), history::kAllRows)) {
+      const TrimFeed trim{history::volume_in(head.key), kRowsPerTrim};
+      while (machine.reader().get(head.key) && needs_trim(machine.reader(), trim.volume, now)) {
+        const runtime::Instant began = env.now();
+        if (!co_await service->propose_op(shard, trim)) break;
+        co_await env.executor().sleep(env.now() - began + 1ms);  // clients come first
+      }
+    }
+  }
+}
+
+Task<Result<void>> measure_consumers(ShardService* service, Feed feed) {
+  for (const auto& [name, consumer] : feed.consumers) {
+    UpdateConsumer update{feed.volume, name, UpdateConsumer::Action::note_lag};
+    const FeedStatus status{feed.volume, consumer.cursor.at};
+    for (u16 shard = 0; shard < service->shard_count(); ++shard)
+      update.state.lag.add((co_await service->call_op(ShardId{shard}, status)).lag);
+    if (update.state.lag != consumer.lag) co_await service->propose_op(kCatalogShard, std::move(update));
+  }
+  co_return Result<void>();
+}
+
+Task<void> watch_consumers(ShardService* service, ShardId shard, Term) {
+  if (shard != kCatalogShard) co_return;
+  const ShardMachine& machine = *service->machine(shard);
+  for (;;) {
+    co_await service->env().executor().sleep_until(runtime::next_round(service->env().now(), 15s));
+    if (!machine.may_have_feed()) continue;
+    for (const Feed& feed : all_feeds(machine.reader())) {
+      if (is_deleted(machine.reader(), feed.volume))
+        (void)co_await service->propose_op(shard, SetFeed(feed.volume, 0));
+      else
+        (void)co_await measure_consumers(service, feed);
+    }
+  }
+}
+
+std::string problem_of(const Feed& feed, const FeedConsumer& consumer, Hlc now) {
+  if (consumer.lag.gap) return "has missed changes; run it with --resync, or delete it";
+  if (!consumer.error.empty()) return "fails: " + consumer.error;
+  if (consumer.lag.pending != 0 && hlc_after(consumer.lag.oldest, feed.retention_seconds * 500) < now)
+    return "is behind by more than half the retention; run it, or delete it";
+  return {};
+}
+
+void add_alerts(ShardService* service, std::vector<cluster::Alert>& alerts) {
+  if (!service->leads(kCatalogShard)) return;
+  const ReadContext& state = service->machine(kCatalogShard)->reader();
+  for (const Feed& feed : all_feeds(state)) {
+    const std::optional<Volume> volume = load_volume(state, feed.volume);
+    if (!volume || volume->state != VolumeState::active) continue;
+    for (const auto& [name, consumer] : feed.consumers)
+      if (const std::string problem = problem_of(feed, consumer, time_at(*service, kCatalogShard));
+          !problem.empty())
+        alerts.push_back({"feed_consumer", fmt::format("the consumer '{}' of changes in the volume '{}' {}",
+                                                       name, volume->name, problem)});
+  }
+}
+
+}  // namespace
+
+void add_tasks(ShardService& service) {
+  service.add_leader_task(std::bind_front(trim_feeds, &service));
+  service.add_leader_task(std::bind_front(watch_consumers, &service));
+  service.add_alert_source(std::bind_front(add_alerts, &service));
+}
+
+}  // namespace claudefs::meta::feed
