@@ -59,6 +59,31 @@ TEST(SegmentIndex, AnIdleLeaderReadsNoMoreRowsAtTenTimesTheSize) {
   EXPECT_LT(large, 12'000u) << "less than one scan of the table in five minutes";
 }
 
+TEST(SegmentIndex, TheLeadersOfANodeShareOneRateForTheirScans) {
+  ServiceRig rig(3);
+  rig.world.run_for(5s);
+  for (u16 i = 0; i < rig.shards.count(); ++i)
+    for (int n = 0; n < 3000; ++n) {
+      MiniShard& shard = rig.shards.shard(ShardId{i});
+      SegmentRecord record = full_segment(shard, {});
+      leave_flash(record);
+      put_segment(shard, record);
+    }
+  const auto take_rows = [&] {
+    u64 sum = 0;
+    for (u16 i = 0; i < rig.shards.count(); ++i)
+      sum += std::exchange(rig.shards.shard(ShardId{i}).rows_read, 0);
+    return sum;
+  };
+  take_rows();
+  int busy = 0;
+  for (int step = 0; step < 3000; ++step) {  // includes the second check after the start
+    rig.world.run_for(10ms);
+    if (take_rows() > 900) ++busy;
+  }
+  EXPECT_GT(busy, 2 * rig.shards.count()) << "only the first of three pages is read at once";
+}
+
 // Changes a random segment in one of the ways that commands do.
 void change_at_random(MiniShard& shard, std::mt19937_64& random) {
   const std::vector<SegmentRecord> all = load_segments(shard, {}, 1000);

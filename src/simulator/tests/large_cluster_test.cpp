@@ -5,8 +5,7 @@
 #include "base/log.h"
 #include "base/tests/noise.h"
 #include "data/operations.h"
-#include "meta/detail/keys.h"
-#include "meta/detail/records.h"
+#include "meta/session_volume.h"
 #include "sim/run.h"
 #include "simulator/extra_mount.h"
 
@@ -41,13 +40,15 @@ struct LargeCluster : ::testing::Test {
       if (server->machine->is_up() && server->node->service().leads(shard)) return server.get();
     return nullptr;
   }
+  // A leader accepts an empty reclaim only for an attached session.
   int sessions_in(ShardId shard) {
     int count = 0;
-    const std::string table = meta::key_of_table(meta::Table::session);
-    cluster.machine(*leader_of(shard), shard)->reader().scan(table, table, [&](auto, std::string_view row) {
-      count += wire::decode<meta::SessionRecord>(as_bytes(row))->attached ? 1 : 0;
-      return true;
-    });
+    Server& leader = *leader_of(shard);
+    for (u64 number = 1; number <= 32; ++number) {
+      const meta::ReclaimLeases probe{SessionId{number | meta::session_bits_of(meta::kDefaultVolume)},
+                                      leader.node->raft().status(shard).term};
+      if (sim::run(world, *leader.machine, leader.node->service().call_op(shard, probe)).value()) ++count;
+    }
     return count;
   }
   // Its replicas are on other nodes than the leader of shard 0.

@@ -7,6 +7,7 @@
 
 namespace claudefs::data {
 
+// Of all walks together. After a start every leader walks, and a saturated event loop would lose elections.
 constexpr runtime::Duration kBetweenSteps = std::chrono::milliseconds(20);
 constexpr std::size_t kSegmentsAStep = 1024;
 
@@ -65,7 +66,11 @@ bool Background::any_node_fuller_than(u64 percent) const {
 
 runtime::Task<bool> SegmentWalk::next() {
   if (saw_all_) co_return false;
-  if (last_ != SegmentId{}) co_await background_.env.executor().sleep(kBetweenSteps);
+  if (last_ != SegmentId{}) {
+    runtime::Instant& turn = background_.last_walk_step;
+    turn = std::max(turn, background_.env.now()) + kBetweenSteps;
+    co_await background_.env.executor().sleep_until(turn);
+  }
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
   segments = load_segments(*state, last_, kSegmentsAStep);

@@ -67,7 +67,8 @@ struct Background {
   std::function<std::vector<NodeId>(ShardId)> lagging;  // as meta::ShardService::lagging
   const ColdStore& cold;
 
-  bool stopping = false;  // leader tasks end at their next round
+  bool stopping = false;              // leader tasks end at their next round
+  runtime::Instant last_walk_step{};  // scheduled by any SegmentWalk of this node
 
   Hlc wall() const;
   u32 next_generation(u32 generation) const;     // different from that of every other attempt
