@@ -12,7 +12,10 @@ from lib import HERE, IS_ROOT, ROOT, Done, Skip, call, check, claudefs, clean_en
 PASSWORD = "not-to-be-seen"
 USER = "daemon"  # an unprivileged account that every system has
 CLONE_NEWNET = 0x40000000
-MODULE = Path(ROOT, "build/samba/claudefs.so")
+# Runs smbd with the directory $0 laid over its modules, so that nothing has to be installed.
+WITH_MODULE = """vfs=$(echo /usr/lib/*/samba/vfs)
+mount -t overlay -o "lowerdir=$0:$vfs" modules "$vfs" && exec /usr/sbin/smbd "$@"
+"""
 
 
 def prepare() -> None:
@@ -45,13 +48,11 @@ class Samba:
   multicast dns register = no
   load printers = no
   printcap name = /dev/null
-  log file = {self.directory}/log
-  preload modules = {MODULE}
 """ + "".join(f"  {place} = {self.directory}\n" for place in places))
         for user in ("root", USER):
             must(["pdbedit", "-s", self.config, "-a", "-t", "-u", user], data=f"{PASSWORD}\n".encode() * 2)
-        self.process = subprocess.Popen(["/usr/sbin/smbd", "-F", "-s", self.config, "-l", self.directory],
-                                        stdin=subprocess.DEVNULL)
+        self.process = subprocess.Popen(["unshare", "--mount", "sh", "-c", WITH_MODULE, f"{ROOT}/build/samba",
+                                         "-F", "-s", self.config, "-l", self.directory], stdin=subprocess.DEVNULL)
         wait_for(self.is_listening, 60, "smbd")
 
     def is_listening(self) -> bool:
@@ -99,4 +100,4 @@ class Samba:
     def stop(self) -> None:
         self.process.terminate()
         self.process.wait(60)
-        check("PANIC" not in (self.directory / "log").read_text(errors="replace"), "smbd has crashed")
+        check("PANIC" not in (self.directory / "log.smbd").read_text(errors="replace"), "smbd has crashed")

@@ -10,7 +10,7 @@ enum { CLAUDEFS_SHARE_READ = 1, CLAUDEFS_SHARE_WRITE = 2 };
 struct claudefs_share_mode {
   unsigned char access, deny;
 };
-// Replaces the share reservation of an open file. Only for root. EAGAIN: it conflicts with another.
+// Replaces the share reservation of an open file. Only root may deny. EAGAIN: it conflicts with another.
 #define CLAUDEFS_IOC_SHARE_MODE _IOW(0xcf, 0x80, struct claudefs_share_mode)
 
 struct claudefs_name {

@@ -11,11 +11,11 @@ static_assert(CLAUDEFS_SHARE_READ == meta::kShareRead && CLAUDEFS_SHARE_WRITE ==
 
 Task<Result<Reply>> ioctl_share_mode(Context& context, Request request) {
   claudefs_share_mode mode{};
-  if (request.header.uid != 0) co_return Reply::with_error(EPERM);
   if (request.data.size() != sizeof(mode)) co_return Reply::with_error(EINVAL);
   std::memcpy(&mode, request.data.data(), sizeof(mode));
   if ((mode.access | mode.deny) > (CLAUDEFS_SHARE_READ | CLAUDEFS_SHARE_WRITE))
     co_return Reply::with_error(EINVAL);
+  if (mode.deny != 0 && caller_of(context, request).uid != 0) co_return Reply::with_error(EPERM);
   const client::HandleId handle{request.as<fuse_ioctl_in>().fh};
   if (!co_await context.fs.set_share_mode(handle, mode.access, mode.deny))
     co_return Reply::with_error(EAGAIN);

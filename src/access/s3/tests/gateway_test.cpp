@@ -76,7 +76,7 @@ TEST_F(S3Gateway, ListsLikeASortedMap) {
     }
     http::Fields query = random_query(random);
     query["marker"] = random_text(random, "aa-0/", 3);
-    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << testing::PrintToString(query);
+    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << ::testing::PrintToString(query);
   }
   EXPECT_GT(model.size(), 20u);
 }
@@ -106,7 +106,7 @@ TEST_F(S3Gateway, KeepsVersionsLikeAStackForEachKey) {
     ASSERT_EQ(latest.status == 404 ? "" : latest.body, rows.empty() ? "" : bodies[rows.front()]) << round;
     http::Fields query = random_query(random);
     query["versions"] = "";
-    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << testing::PrintToString(query);
+    ASSERT_EQ(list_all(*this, query), expected_listing(model, query)) << ::testing::PrintToString(query);
   }
 }
 
