@@ -4,6 +4,7 @@
 #include "meta/feed/catalog.h"
 #include "meta/feed/log.h"
 #include "meta/hlc.h"
+#include "runtime/rounds.h"
 
 namespace claudefs::meta::feed {
 namespace {
