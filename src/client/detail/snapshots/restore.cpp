@@ -46,7 +46,7 @@ class Restorer {
   static bool exists(const Inode& inode) { return inode.type != FileType::none; }
   static bool is_directory(const Inode& inode) { return inode.type == FileType::directory; }
   static NewNode node_like(const Inode& inode, InodeId parent, std::string name) {
-    const u16 mode = inode.type == FileType::symlink ? 0777 : 0700;  // private until it is complete
+    const u16 mode = inode.type == FileType::symlink ? inode.mode : 0700;  // private until it is complete
     return {parent, std::move(name), inode.type, mode, 0, inode.rdev, inode.target, {}};
   }
   InodeId original(const Inode& inode) {
