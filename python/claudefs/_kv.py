@@ -69,7 +69,7 @@ class KVCache:
         if handle is None or handle.session is not session:
             handle = self._handle = _Handle(session, self._path)
         encoded = [key.encode() if isinstance(key, str) else key for key in keys]
-        entries = (KvEntry * len(keys))(*((key, len(key)) for key in encoded))
+        entries = (KvEntry * len(keys))(*(KvEntry(key, len(key)) for key in encoded))
         with contextlib.ExitStack() as pins:
             for i, buffer in enumerate(() if buffers is None else buffers):
                 entries[i].buffer, entries[i].length = pins.enter_context(Pinned(buffer, function == "kv_get"))

@@ -147,7 +147,9 @@ def release_and_full(work: str) -> None:
     check(buffer.raw == bytes(BLOCK), "a released get has written its buffer")
     fails(errno.ENOSPC, lambda: [cache.put([str(i)], [bytes(8 * BLOCK)]) for i in range(64)])
     volume(pg, "set", "kv", "cache=16MiB")
-    wait_for(lambda: pg.status()["space"]["stored"] < 64 * BLOCK, 120, "the space of evicted values", 2)
+    wait_for(lambda: cache._client.stat("model").st_size <= 2, 60, "eviction on a full cluster")
+    wait_for(lambda: 0 < pg.status()["space"]["stored"] <= 17 * BLOCK, 120, "the space of evicted values", 2)
+    wait_for(lambda: pg.status()["space"]["raw_used"] < 96 * BLOCK, 60, "free space on the node", 2)
     put(cache, ["b"])
 
 

@@ -13,7 +13,7 @@ def run(context: Any) -> None:
     build = os.environ.get("CLAUDEFS_NIXL_BUILD", "")
     if not build or not os.path.exists(build + "/agent_test"):
         raise Skip("build nixl/ with NIXL installed (docs/kv-cache.md), and set CLAUDEFS_NIXL_BUILD to that directory")
-    pg = Playground(context.work, nodes=1, size="256MiB", mount=False).up()
+    pg = Playground(context.work, nodes=1, size="256MiB").up()
     pg.wait_level()
     volume(pg, "create", "kv", "cache=1TiB")
     done = must([build + "/agent_test", str(pg.node_pid(1))], 240, env=dict(environment(pg), NIXL_PLUGIN_DIR=build))
