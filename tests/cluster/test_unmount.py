@@ -101,6 +101,7 @@ def idle(pg):
     where, server = pg.mount_again("idle"), pg.node_pid(1)
     os.kill(server, signal.SIGSTOP)
     try:
+        time.sleep(9)  # until the kernel's attributes of the mount point have expired
         must(["umount", where], 30)
     finally:
         os.kill(server, signal.SIGCONT)

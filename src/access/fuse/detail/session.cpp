@@ -275,6 +275,17 @@ Task<void> Session::interrupt(Request request) {
   co_await answer_error(target, EINTR);
 }
 
+// umount(8) calls stat(2) on the mount point, and goes on if that fails. With nothing to commit, it need not
+// wait for a cluster that is down.
+static bool delays_idle_unmount(Context& context, u32 thread, runtime::Duration waited) {
+  constexpr runtime::Duration kIdleUnmountWait = std::chrono::seconds(5);  // longer than a failover
+  const client::ChangeCounts changes = context.fs.changes();
+  if (waited < kIdleUnmountWait || context.fs.dirty_bytes() != 0 || changes.durable < changes.made)
+    return false;
+  const std::optional<ThreadIdentity> identity = context.callers.identity_of(thread);
+  return identity && identity->program == "umount";
+}
+
 // Linux keeps a killed program until its request is answered. It sends no interrupt for a second signal, or
 // for the flush of a program that ends. So this looks for such programs regularly.
 Task<void> Session::let_killed_programs_go() {
@@ -285,7 +296,9 @@ Task<void> Session::let_killed_programs_go() {
     for (const auto& [unique, pending] : pending_) {
       const bool waits_long = env_.now() - pending->started >= context_.options.interrupt_after;
       if (!waits_long || !pending->may_be_given_up || pending->answered || pending->thread == 0) continue;
-      if (!is_being_killed(pending->thread)) continue;
+      if (!is_being_killed(pending->thread) &&
+          !delays_idle_unmount(context_, pending->thread, env_.now() - pending->started))
+        continue;
       pending->answered = true;
       given_up.push_back(unique);
     }

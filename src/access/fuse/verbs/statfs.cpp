@@ -8,11 +8,9 @@ Task<Result<Reply>> statfs(Context& context, Request request) {
   // statfs(2), which says only "fuse". Then this is the last request before the unmount, and the only one to
   // delay it.
   const std::optional<ThreadIdentity> thread = context.callers.identity_of(request.header.pid);
-  client::FileSystemUsage usage;  // umount(8) ignores it, and must not wait for a cluster that is down
   if (thread && thread->program == "umount" && context.options.before_unmount)
     co_await context.options.before_unmount();
-  else
-    usage = co_await context.fs.usage(request.node());
+  const client::FileSystemUsage usage = co_await context.fs.usage(request.node());
   fuse_statfs_out out{};
   out.st.blocks = usage.total_bytes / kBlock;
   out.st.bfree = usage.free_bytes / kBlock;
