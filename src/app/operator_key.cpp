@@ -33,8 +33,8 @@ Result<std::vector<std::string>> OperatorKey::read(node::KeySource source) const
   const bool is_file = source == node::KeySource::key_file;
   if ((is_file ? file : command).empty())
     return fail(Errc::not_configured,
-                fmt::format("the server needs the option {}", node::key_source_name(source)));
-  const std::string name = is_file ? "key-file " + file : "key-command";
+                fmt::format("the server needs the option {}", is_file ? "operator-key-file" : "key-command"));
+  const std::string name = is_file ? "key file " + file : "key-command";
   const Result<std::string> text = is_file ? read_file(file) : run_key_command(command);
   if (!text) return fail(Errc::not_configured, fmt::format("{}: {}", name, text.error().text));
   std::vector<std::string> keys;

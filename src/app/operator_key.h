@@ -1,4 +1,4 @@
-// The options `key-file` and `key-command`, from which a server gets the operator's key. docs/keys.md
+// A server's options `operator-key-file` and `key-command`. docs/keys.md
 #pragma once
 
 #include "node/keyring.h"

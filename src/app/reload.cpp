@@ -10,8 +10,9 @@ namespace claudefs::app {
 namespace {
 
 const std::set<std::string> kTakenWhileRunning = {
-    "log-level",   "scrub-days",         "reduce-minutes", "metrics",  "metrics-tls", "metrics-certificate",
-    "metrics-key", "metrics-token-file", "repair-rate",    "key-file", "key-command"};
+    "log-level",   "scrub-days",          "reduce-minutes", "metrics",
+    "metrics-tls", "metrics-certificate", "metrics-key",    "metrics-token-file",
+    "repair-rate", "operator-key-file",   "key-command"};
 // They serve to join a cluster, which this node has done.
 const std::set<std::string> kOnlyToJoin = {"join", "token", "address", "rack"};
 

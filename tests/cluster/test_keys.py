@@ -43,8 +43,8 @@ class Server:
 def key_file_and_command(pg: Playground, server: Server) -> None:
     file = Path(pg.work, "operator's key")
     old, new = noise("old", 32).hex(), noise("new", 32).hex()
-    one_line(attempt(pg, "keys", "rewrap", "--to", "key-file"), "needs the option key-file", "Nothing was changed")
-    server.config.write_text(f'key-file = "{file}"\nkey-command = "cat /proc/sys/kernel/random/uuid"\n')
+    one_line(attempt(pg, "keys", "rewrap", "--to", "key-file"), "option operator-key-file", "Nothing was changed")
+    server.config.write_text(f'operator-key-file = "{file}"\nkey-command = "cat /proc/sys/kernel/random/uuid"\n')
     one_line(attempt(pg, "keys", "rewrap", "--to", "key-command"), "same key each time")
     file.write_text("short\n")
     one_line(attempt(pg, "keys", "rewrap", "--to", "key-file"), "at least 32")

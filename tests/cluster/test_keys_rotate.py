@@ -50,7 +50,7 @@ def replace_secret(pg: Playground, store: Store) -> None:
     removed = shutil.copy(pg.cluster_file, pg.work + "/removed.toml")
     client, mount = pg.work + "/client.toml", pg.work + "/enrolled.mnt"
     token = admin(pg, "client", "token", "--name", "web", "--root").strip()
-    admin(pg, "enroll", pg.address(1), "--token", token, file=client)
+    must([claudefs(), "enroll", pg.address(1), "--token", token, "--out", client], env=clean_environment(pg.work))
     not_renewed = shutil.copy(client, pg.work + "/not-renewed.toml")
     os.mkdir(mount)
     admin(pg, "mount", pg.address(1), mount, "--log-file", pg.work + "/enrolled.log", file=client)

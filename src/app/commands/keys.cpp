@@ -10,6 +10,7 @@
 #include "app/key_admin.h"
 #include "app/text.h"
 #include "base/log.h"
+#include "bootstrap/host.h"
 #include "data/data_keys.h"
 
 namespace claudefs::app {
@@ -88,6 +89,15 @@ Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
     all["nodes"].push_back(node_keys_json(reply));
     if (!flags.json) print_node_keys(reply);
   }
+  const bool exposed = ::access((bootstrap::parent_of(flags.file) + "/superblock").c_str(), F_OK) == 0 &&
+                       std::ranges::any_of(replies, [](const KeyAdmin::Reply& reply) {
+                         return reply.status && reply.status->source == node::KeySource::cluster_file;
+                       });
+  if (exposed)
+    fmt::print(
+        stderr,
+        "{} is in the data directory that it should protect: run `claudefs keys rewrap --to SOURCE`.\n",
+        flags.file);
   Result<data::DataKeyStatus> data = fail(Errc::unavailable, "the cluster does not answer");
   if (admin.cluster.router->shard_count() != 0)
     data = co_await data::data_key_status(admin.env, *admin.cluster.router).result();

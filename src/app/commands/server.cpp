@@ -339,7 +339,7 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "metrics", options->metrics.address,
              "HOST:PORT of the Prometheus page, or off (default: port + 1000)");
   add_metrics_access(command, options->metrics);
-  add_option(command, "key-file", options->key.file,
+  add_option(command, "operator-key-file", options->key.file,
              "a file outside the data disks with the key that unlocks this node (default: the cluster file's "
              "secret)");
   add_option(command, "key-command", options->key.command,

@@ -44,7 +44,9 @@ TEST(ChunkKeys, ReencryptionGivesWhatAWriterWouldStore) {
 
 TEST(ChunkKeys, Version4StaysAsItIs) {
   const ByteSpan plain = as_bytes("a");
-  EXPECT_EQ(hex_text(seal_chunk({}, kRotated, hash_chunk(kDomain, plain), plain)->span()), "GOLD3");
+  EXPECT_EQ(
+      hex_text(seal_chunk({}, kRotated, hash_chunk(kDomain, plain), plain)->span()),
+      "4346434b04040001010000000100000028687d4f2c0185f28e4b42ab4ac281483fd159c211e941f6502cf1834609713155");
 }
 
 }  // namespace chunk_keys_test

@@ -131,8 +131,8 @@ TEST(Golden, NodeKeys) {
   std::array<std::byte, 20> file{}, record{};
   cipher.apply_to_file({.version = 1}, (u64{1} << 36) + 5, file);
   cipher.seal({.version = 1}, as_bytes("text"), record);
-  EXPECT_EQ(hex_text(file), "GOLD1");
-  EXPECT_EQ(hex_text(record), "GOLD2");
+  EXPECT_EQ(hex_text(file), "f8ef0c71deae907586e8d958fc06e595d2eaf535");
+  EXPECT_EQ(hex_text(record), "467fe5359c3b5d3f271e8db4585d9fc9ee7892bd");
 }
 
 }  // namespace node_keys_test
