@@ -48,11 +48,13 @@ def refused(action: Callable[..., object], *arguments: object) -> None:
 
 
 def take_snapshot(s: Setup, name: str) -> None:
-    """Imitates `claudefs snapshot create default@NAME` for the directory `versions`."""
-    snapshot = s.remote / ".snapshots" / name
-    shutil.copytree(s.remote / "versions", snapshot / "versions")
-    shutil.copy(s.remote / "versioned", snapshot)
-    os.setxattr(snapshot, CREATED, b"%d" % time.time())
+    """Imitates `claudefs snapshot create default@NAME` for the files of previous_versions()."""
+    root, hidden = s.remote / ".snapshots" / name, shutil.ignore_patterns(".snapshots")
+    shutil.copytree(s.remote / "versions", root / "versions", symlinks=True, ignore=hidden)
+    shutil.copy(s.remote / "versioned", root)
+    os.setxattr(root, CREATED, b"%d" % time.time())
+    for directory in ("versions", "versions/deep"):
+        shutil.copytree(root / directory, s.remote / directory / ".snapshots" / name, symlinks=True)
 
 
 def configuration(s: Setup) -> None:
@@ -145,6 +147,9 @@ def server_side_copy(s: Setup) -> None:
         s.smb.client("scopy original copy")
         equal((s.remote / "copy").read_bytes(), content)
 
+    copy()  # may move bytes, because the index does not know the newest chunks yet
+    s.pg.wait_settled()
+    (s.remote / "copy").unlink()
     equal(s.growth("claudefs_chunk_plain_bytes_total", copy), 0)
 
 
@@ -167,22 +172,28 @@ def case_insensitive(s: Setup) -> str:
 
 
 def previous_versions(s: Setup) -> None:
-    deep = s.remote / "versions/gone/deep"
-    deep.mkdir(parents=True)
+    deep = s.remote / "versions/deep"
+    (deep / "gone").mkdir(parents=True)
+    (deep / "gone/file").write_text("deleted")
+    (deep / "outside").symlink_to(s.smb.config)
     (deep.parent / "link").symlink_to("deep/File")
     names = ["before-upgrade", "daily_2", "x.y"]  # probably within one second
     for name in names:
         for file in (deep / "File", s.remote / "versioned"):
             file.write_text(name)
         take_snapshot(s, name)
-    shutil.rmtree(deep.parent)
+    shutil.rmtree(deep / "gone")
+    for file in (deep / "File", deep / "outside"):
+        file.unlink()
     (s.remote / "versioned").write_text("live")
     labels = sorted(set(re.findall(r"^@GMT-\S+", s.smb.client("allinfo versioned"), re.M)))
-    for path in ("versioned", "versions/GONE/deep/file", "versions/gone/link"):
+    for path in ("versioned", "versions/DEEP/File", "versions/link"):
         equal([s.smb.get(f"{label}/{path}").decode() for label in labels], names)
-    for path, row in (("*", r"versioned +\w+ +14 "), ("versions/gone/deep/*", r"File +\w+ +14 ")):
+    for path, row in (("*", r"versioned +\w+ +14 "), ("versions/deep/*", r"File +\w+ +14 ")):
         listing = s.smb.client(f"ls {labels[0]}/{path}")
         check(re.search(row, listing), listing)
+    equal(s.smb.get(".snapshots/x.y/versions/deep/gone/file"), b"deleted")
+    s.smb.client(f"get {labels[0]}/versions/deep/outside transfer", error="*")
     s.smb.client("get @GMT-2001.01.01-00.00.00/versioned transfer", error="OBJECT_")
     for change in ("put transfer {}/versioned", "rename {}/versioned moved", "mkdir {}/moved"):
         s.smb.client(change.format(labels[0]), error="*")
@@ -206,12 +217,12 @@ mount -t cifs //10.0.2.2/data /mnt -o user={USER},pass={PASSWORD},actimeo=0
 cd /mnt/guest
 cp source copy; mv copy renamed; mkdir -p a/b; echo x > a/b/c; rm -r a
 exec 3<>shared
-test "$(cat shared)" = old
+test "$(dd if=shared status=none)" = old
 flock -n 3
 touch locked
 until test -e tried; do sleep 0.2; done
 flock -u 3
-test "$(cat shared)" = new
+test "$(dd if=shared status=none)" = new
 exec 3>&-
 if flock -n taken true; then exit 1; fi
 """

@@ -151,6 +151,19 @@ TEST_F(S3Fencing, PruningADirectory) {
   });
 }
 
+// Some of the directories lie in another shard than their parent.
+TEST_F(S3Fencing, AChangedDirectoryIsNotRemoved) {
+  client::FileSystem& files = *frozen.client.fs;
+  for (const std::string name : {"a", "b", "c", "d", "e", "f"}) {
+    const auto changed = [&] { return frozen.run(files.lookup(meta::kRootInode, name)).value().changed; };
+    other.put(name + "/", "first");
+    const meta::Time before = changed();
+    other.put(name + "/", "later");
+    ASSERT_FALSE(frozen.run(files.remove_directory(meta::kRootInode, name, {}, before)));
+    EXPECT_TRUE(frozen.run(files.remove_directory(meta::kRootInode, name, {}, changed())));
+  }
+}
+
 TEST_F(S3Fencing, CreatingADirectory) {
   at_each_step([&](const std::string& key) {
     interrupt(frozen.send("PUT", key + "/", {}, {{"if-none-match", "*"}}),
