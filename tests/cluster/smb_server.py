@@ -33,6 +33,8 @@ def prepare() -> None:
 
 
 class Samba:
+    """It sees only the mounts that exist when it starts."""
+
     def __init__(self, work: str, host: str = "127.0.0.1") -> None:
         self.directory, self.host = Path(work, "smb" + host[-1]), host
         self.directory.mkdir()

@@ -14,9 +14,11 @@ PYTHON = "import claudefs\nwith claudefs.Client('default') as client, client.ope
 
 def run(context) -> str:
     prepare()
-    s3, smb = S3Cluster(context.work), Samba(context.work)
+    s3 = S3Cluster(context.work)
     pg, file = s3.pg, s3.directory / "file"
-    smb.share("data", Path(pg.mount_again(), "data"))
+    mount = pg.mount_again()
+    smb = Samba(context.work)
+    smb.share("data", Path(mount, "data"))
     export(pg, "add", "default/data", "--to", "127.0.0.1", "--squash", "none")
     nfs = Gateway(pg).start()
     nfs_url, smbclient = nfs.url("/default/data/file"), [*smb.command("smbclient", user="root"), "-c"]
