@@ -68,7 +68,7 @@ void collect_cluster(const ClusterView& view, admin::MetricSet& set) {
     gauge("claudefs_volume_quota_bytes", "The volume's hard limit; 0 if it has none.", usage.limit.bytes,
           labels);
     gauge("claudefs_volume_snapshots", "Snapshots of the volume.", usage.snapshots, labels);
-    gauge("claudefs_volume_last_snapshot_timestamp_seconds", "When its last one was taken; 0 if it has none.",
+    gauge("claudefs_volume_last_snapshot_timestamp_seconds", "When its last one was taken, or 0.",
           usage.last_snapshot, labels);
     gauge("claudefs_volume_pending_changes", "Changes that its slowest consumer has not read.",
           usage.pending_changes, labels);

@@ -16,7 +16,7 @@ void ProgressLine::show(const std::string& phase, u64 done, u64 total) {
     return;
   }
   shown_ = now;
-  std::string line = fmt::format("{} {}", phase, done);
+  std::string line = done == 0 && total == 0 ? phase : fmt::format("{} {}", phase, done);
   if (total != 0) line += fmt::format(" of {}", total);
   if (done != 0 && now > began_) {
     const double rate = static_cast<double>(done) / (now - began_);

@@ -22,7 +22,7 @@ using Action = meta::UpdateConsumer::Action;
 constexpr std::size_t kChangesPerPost = 100;
 constexpr int kPostsBeforeAlert = 4;
 
-struct Flags {
+struct ChangesFlags {
   std::string file = kClusterFile;
   std::string target, since, consumer, delete_consumer, webhook, secret_file;
   std::vector<std::string> kinds;
@@ -43,7 +43,7 @@ Task<void> list_consumers(const feed::Source* source, bool as_json) {
 
 class Delivery {
  public:
-  Delivery(const cluster::ClusterSpec& spec, const feed::Source& source, const Flags& flags)
+  Delivery(const cluster::ClusterSpec& spec, const feed::Source& source, const ChangesFlags& flags)
       : spec_(spec), source_(source), flags_(flags) {}
 
   Task<void> run(std::string path) {
@@ -182,7 +182,7 @@ class Delivery {
 
   const cluster::ClusterSpec& spec_;
   const feed::Source& source_;
-  const Flags& flags_;
+  const ChangesFlags& flags_;
   ChangeFilter filter_;
   std::unique_ptr<runtime::Http> http_;
   std::string secret_;
@@ -192,7 +192,7 @@ class Delivery {
 };
 
 Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::ClusterSpec* spec,
-                    const Flags* flags) {
+                    const ChangesFlags* flags) {
   const meta::FindVolume find{flags->target.substr(0, flags->target.find('/'))};
   const feed::Source source{*env, *router, co_await router->call(ShardId{0}, find)};
   Delivery delivery(*spec, source, *flags);
@@ -212,14 +212,14 @@ Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::C
                              find.name));
 }
 
-Task<void> connected(const cluster::ClusterSpec* spec, const Flags* flags, runtime::Reactor& reactor) {
+Task<void> connected(const cluster::ClusterSpec* spec, const ChangesFlags* flags, runtime::Reactor& reactor) {
   const ClusterClient cluster = connect_cluster(reactor.env(), *spec, {}, 60s);
   const Result<void> done = co_await dispatch(&reactor.env(), cluster.router.get(), spec, flags).result();
   co_await cluster.rpc->stop();
   co_return done;
 }
 
-Result<void> execute(Cli& cli, const Flags& flags) {
+Result<void> execute(Cli& cli, const ChangesFlags& flags) {
   log::set_level(log::Level::error);
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
   Result<void> done = run_on_reactor(std::bind_front(connected, &spec, &flags));
@@ -231,7 +231,7 @@ Result<void> execute(Cli& cli, const Flags& flags) {
 }
 
 void add_command(Cli& cli) {
-  const auto flags = std::make_shared<Flags>();
+  const auto flags = std::make_shared<ChangesFlags>();
   CLI::App* verb =
       cli.root.add_subcommand("changes", "print a volume's changes in order, or post them to a webhook");
   verb->final_callback([&cli, flags] { cli.run = [&cli, flags] { return execute(cli, *flags); }; });

@@ -7,8 +7,10 @@
 
 #include "app/admin_access.h"
 #include "app/cli.h"
+#include "app/process.h"
 #include "app/snapshot_report.h"
 #include "app/text.h"
+#include "base/progress_line.h"
 
 namespace claudefs::app {
 namespace snapshot_command {
@@ -45,34 +47,6 @@ struct Output {
   bool incomplete = false;
 };
 using Work = Task<Result<Output>> (*)(SnapshotAdmin, Target, Flags);
-
-// On standard error, once work has taken a second.
-class ProgressLine {
- public:
-  explicit ProgressLine(runtime::Env& env) : env_(env), next_(env.now() + std::chrono::seconds(1)) {}
-  void show(std::string_view what, u64 done, u64 total) {
-    if (what != phase_) began_ = env_.now();
-    phase_ = what;
-    if (env_.now() < next_) return;
-    next_ = env_.now() + std::chrono::seconds(on_terminal_ ? 1 : 10);
-    std::string line = done == 0 ? phase_ : fmt::format("{}: {}", what, done);
-    const double seconds = std::chrono::duration<double>(env_.now() - began_).count();
-    if (done != 0 && total >= done)
-      line += fmt::format(" of {}, ETA {:.0f} s", total,
-                          seconds * static_cast<double>(total - done) / static_cast<double>(done));
-    clear();
-    fmt::print(stderr, "{}{}", line, on_terminal_ ? "" : "\n");
-  }
-  void clear() const {
-    if (on_terminal_) std::fputs("\r\033[K", stderr);
-  }
-
- private:
-  runtime::Env& env_;
-  const bool on_terminal_ = ::isatty(STDERR_FILENO) == 1;
-  runtime::Instant next_, began_;
-  std::string phase_;
-};
 
 // A further snapshot of the same volume, as NAME, @NAME or VOLUME@NAME.
 Result<std::string> sibling_name(const Target& first, const std::string& text) {
@@ -184,10 +158,13 @@ Task<Result<Output>> clone(SnapshotAdmin admin, Target target, Flags flags) {
 struct Invocation {
   Task<Result<void>> operator()(runtime::Env& env, client::FileSystem& files) {
     const ClusterClient cluster = connect_cluster(env, spec, {}, std::chrono::seconds(60));
-    ProgressLine progress(env);
-    const SnapshotAdmin admin{env, *cluster.router, files, std::bind_front(&ProgressLine::show, &progress)};
+    ProgressLine progress(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
+    const auto show = [&progress](std::string_view what, u64 done, u64 total) {
+      progress.show(std::string(what), done, total);
+    };
+    const SnapshotAdmin admin{env, *cluster.router, files, show};
     output = co_await work(admin, target, flags).result();
-    progress.clear();
+    progress.end();
     co_await cluster.rpc->stop();
     co_return output ? Result<void>() : fail(output.error());
   }
@@ -228,36 +205,46 @@ Result<void> execute(Cli& cli, const Flags& flags, Work work) {
   return {};
 }
 
+CLI::App* add_snapshot_verb(Cli& cli, CLI::App* parent, const std::shared_ptr<Flags>& flags, const char* name,
+                            const char* help, Work work) {
+  CLI::App* verb = parent->add_subcommand(name, help);
+  verb->final_callback(
+      [&cli, flags, work] { cli.run = [&cli, flags, work] { return execute(cli, *flags, work); }; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  return verb;
+}
+
 void add_commands(Cli& cli) {
   const auto flags = std::make_shared<Flags>();
-  const auto add = [&](CLI::App* group, const char* name, const char* help, Work work, const char* target) {
-    CLI::App* verb = group->add_subcommand(name, help);
-    verb->final_callback(
-        [&cli, flags, work] { cli.run = [&cli, flags, work] { return execute(cli, *flags, work); }; });
-    verb->add_option("target", flags->target, target)->required(work != list);
-    add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
-    verb->add_flag("--json", flags->json, "for scripts");
-    return verb;
-  };
-  CLI::App* group = cli.root.add_subcommand("snapshot", "take, compare, restore and delete snapshots");
+  CLI::App* root = &cli.root;
+  CLI::App* group = root->add_subcommand("snapshot", "take, compare, restore and delete snapshots");
   group->require_subcommand(1);
-  add(group, "create", "take a snapshot of a volume or directory", create,
-      "VOLUME[/DIRECTORY][@NAME]; the default name is the time");
-  add(group, "list", "list snapshots, with the space that each alone keeps", list,
-      "VOLUME[/DIRECTORY][@NAME]; default: all volumes")
-      ->add_flag("--no-space", flags->no_space, "do not measure, which takes long after many changes");
   CLI::App* verb =
-      add(group, "delete", "delete snapshots", remove, "VOLUME@NAME, or a range VOLUME@[FIRST]%[LAST]");
+      add_snapshot_verb(cli, group, flags, "create", "take a snapshot of a volume or directory", create);
+  verb->add_option("target", flags->target, "VOLUME[/DIRECTORY][@NAME]; the default name is the time")
+      ->required();
+  verb = add_snapshot_verb(cli, group, flags, "list", "list snapshots, with the space that each alone keeps",
+                           list);
+  verb->add_option("target", flags->target, "VOLUME[/DIRECTORY][@NAME]; default: all volumes");
+  verb->add_flag("--no-space", flags->no_space, "do not measure, which takes long after many changes");
+  verb = add_snapshot_verb(cli, group, flags, "delete", "delete snapshots", remove);
+  verb->add_option("target", flags->target, "VOLUME@NAME, or a range VOLUME@[FIRST]%[LAST]")->required();
   verb->add_option("more", flags->more, "further snapshots of that volume");
   verb->add_flag("--dry-run", flags->dry_run, "only tell how much this would free");
-  add(group, "diff", "list created, changed, renamed and removed files", diff, "VOLUME[/PATH]@NAME")
-      ->add_option("to", flags->other, "the other snapshot; default: the present");
-  add(group, "restore", "restore a file, tree or volume; a new snapshot keeps what is replaced", restore,
-      "VOLUME[/PATH]@NAME");
-  add(group, "hold", "protect a snapshot from deletion and expiry", hold, "VOLUME@NAME")
-      ->add_flag("--release", flags->release, "end the hold");
-  verb = add(&cli.root, "clone", "create a writable volume that shares its data with another", clone,
-             "VOLUME[@SNAPSHOT]");
+  verb =
+      add_snapshot_verb(cli, group, flags, "diff", "list created, changed, renamed and removed files", diff);
+  verb->add_option("target", flags->target, "VOLUME[/PATH]@NAME")->required();
+  verb->add_option("to", flags->other, "the other snapshot; default: the present");
+  verb = add_snapshot_verb(cli, group, flags, "restore",
+                           "restore a file, tree or volume; a new snapshot keeps what is replaced", restore);
+  verb->add_option("target", flags->target, "VOLUME[/PATH]@NAME")->required();
+  verb = add_snapshot_verb(cli, group, flags, "hold", "protect a snapshot from deletion and expiry", hold);
+  verb->add_option("target", flags->target, "VOLUME@NAME")->required();
+  verb->add_flag("--release", flags->release, "end the hold");
+  verb = add_snapshot_verb(cli, root, flags, "clone",
+                           "create a writable volume that shares its data with another", clone);
+  verb->add_option("target", flags->target, "VOLUME[@SNAPSHOT]")->required();
   verb->add_option("name", flags->other, "of the new volume")->required();
   verb->add_flag("--wait", flags->wait, "until it no longer needs the snapshot");
 }

@@ -9,7 +9,9 @@ namespace claudefs::client {
 using namespace std::chrono_literals;
 namespace {
 
-constexpr int kSnapshotAttempts = 3;  // a change of any shard's leader spoils one
+// A change of any shard's leader spoils an attempt, and leaders move for a while after a node has returned.
+constexpr int kSnapshotAttempts = 3;
+constexpr runtime::Duration kSnapshotRetryTime = 90s;
 
 template <class Op>
 SnapshotAdmin::Task<typename Op::Reply> call_catalog(const SnapshotAdmin* admin, Op op) {
@@ -128,13 +130,17 @@ auto SnapshotAdmin::create(std::string name, std::string path, bool temporary) c
     request.directory = top->id;
   }
   co_await wait_until_flattened(request.volume);
+  const runtime::Instant deadline = env.now() + kSnapshotRetryTime;
   for (int attempt = 1;; ++attempt) {
     request.token = env.random().next();
     const meta::Snapshot queued = co_await call_catalog(this, request);
     Result<meta::Snapshot> ready = co_await wait_for_snapshot(this, queued).result();
     if (ready || ready.error().code != Errc::not_found) co_return ready;
-    if (attempt == kSnapshotAttempts)
-      co_return fail(Errc::unavailable, "no snapshot was taken: " + ready.error().text);
+    if (attempt >= kSnapshotAttempts && env.now() > deadline)
+      co_return fail(Errc::unavailable,
+                     "nothing was changed, because no snapshot could be taken: " + ready.error().text);
+    progress(ready.error().text + "; retrying", 0, 0);
+    co_await env.executor().sleep(std::min(attempt - 1, 3) * 1s);
   }
 }
 
