@@ -112,6 +112,7 @@ Task<Result<void>> KeyAdmin::wait_for_reencryption() {
 }
 
 Task<Result<void>> KeyAdmin::check_client_releases() {
+  co_await check_key_replies(co_await status(false), "Nothing was changed: all nodes must be up");
   for (const std::string& address : addresses_) {
     const auto reply = co_await net::call(*cluster.rpc, address, net::ListConnections(), 5s);
     for (const net::ConnectionInfo& peer : reply.message.connections)

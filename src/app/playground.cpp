@@ -12,6 +12,7 @@
 
 #include "access/fuse/mount.h"
 #include "app/cluster_access.h"
+#include "app/key_admin.h"
 #include "app/mount_table.h"
 #include "app/playground_web.h"
 #include "app/process.h"
@@ -75,6 +76,17 @@ void stop(const std::vector<pid_t>& processes) {
     ::kill(pid, SIGKILL);
     wait_gone(pid, kStopSeconds);
   }
+}
+
+runtime::Task<Result<void>> check_none_locked(const cluster::ClusterSpec* spec, runtime::Reactor& reactor) {
+  KeyAdmin admin(reactor.env(), *spec);
+  const std::vector<KeyAdmin::Reply> replies = co_await admin.status(false);
+  co_await admin.cluster.rpc->stop();
+  const auto is_locked = [](const KeyAdmin::Reply& reply) { return reply.status && reply.status->locked; };
+  if (std::ranges::none_of(replies, is_locked)) co_return Result<void>();
+  co_return fail(Errc::locked,
+                 "the nodes wait for their passphrase: run `claudefs unlock` with the playground's cluster "
+                 "file, and then this command again");
 }
 
 // stop() kills a mount process that still waits to commit, so this comes first.
@@ -235,6 +247,7 @@ Result<void> Playground::wait_until_serving() {
         [this](runtime::Reactor& reactor) { return ask_every_shard(reactor, spec_, is_new_); });
     if (told && last) std::fputs("\n", stderr);
     if (last) return {};
+    if (!is_new_) TRY(run_on_reactor(std::bind_front(check_none_locked, &spec_)));
     if (monotonic_seconds() > start + 2 && ::isatty(2) != 0) {
       told = true;
       std::fprintf(stderr, "\rwaiting for the cluster to serve: %.0f s", monotonic_seconds() - start);

@@ -68,6 +68,11 @@ void judge_space(StatusReport& report, std::size_t at) {
 
 void judge_node(StatusReport& report, std::size_t at) {
   const cluster::NodeView& node = report.map.nodes[at];
+  if (std::ranges::count(report.locked, node.id) != 0) {
+    report.alerts.push_back(
+        fmt::format("node {} at {} is locked: run `claudefs unlock`", node.id, node.address));
+    return;
+  }
   if (node.state != cluster::NodeState::up) {
     if (std::ranges::count(report.map.maintained, node.id) != 0)
       report.alerts.push_back(

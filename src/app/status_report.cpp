@@ -11,6 +11,7 @@
 #include "meta/quota.h"
 #include "meta/redundancy.h"
 #include "meta/volumes.h"
+#include "node/key_messages.h"
 #include "runtime/scope.h"
 
 namespace claudefs::app {
@@ -107,6 +108,11 @@ runtime::Task<Result<admin::NodeDescription>> ask_description(net::Client& rpc, 
   co_return (co_await net::call(rpc, std::move(node.address), admin::DescribeNode(), 2s)).message;
 }
 
+runtime::Task<void> note_if_locked(net::Client& rpc, cluster::NodeView view, StatusReport& report) {
+  const auto keys = co_await net::call(rpc, view.address, node::GetNodeKeys(), 300ms).result();
+  if (keys && keys->message.locked) report.locked.push_back(view.id);
+}
+
 void add_scrub_state(data::ScrubReply& sum, const data::ScrubReply& more, bool first) {
   sum.running = sum.running || more.running;
   sum.pass_bytes += more.running ? more.pass_bytes : 0;
@@ -168,6 +174,10 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     if (all[i] && report.features.empty()) report.features = all[i]->features;
     if (all[i]) std::ranges::copy(all[i]->alerts, std::back_inserter(report.node_alerts));
   }
+  std::vector<runtime::Task<void>> silent;
+  for (std::size_t i = 0; i < all.size(); ++i)
+    if (!all[i]) silent.push_back(note_if_locked(rpc, report.map.nodes[i], report));
+  co_await runtime::join_all(env.executor(), std::move(silent));
 }
 
 runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& rpc, cluster::Router& router) {

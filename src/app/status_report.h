@@ -43,6 +43,7 @@ struct StatusReport {
   std::vector<admin::Feature> features;
   // Of each node that answers: "required", "offered", "off", or "unknown" if its release does not say.
   std::map<NodeId, std::string> tls;
+  std::vector<NodeId> locked;               // they wait for their passphrase
   std::vector<cluster::Alert> node_alerts;  // as the nodes report them; judge() adds them to `alerts`
   std::vector<std::string> alerts;
 };

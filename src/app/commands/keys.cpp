@@ -140,12 +140,16 @@ Task<Result<void>> reencrypt_data(KeyAdmin& admin, const KeyFlags& flags) {
 
 Task<Result<void>> unlock_nodes(KeyAdmin& admin, const KeyFlags& flags) {
   const node::ChangeNodeKeys request{.action = KeyAction::unlock, .passphrase = flags.passphrase};
+  std::set<std::string> running;
+  for (const auto& [address, before] : co_await admin.status(false))
+    if (before && !before->locked) running.insert(address);
   const std::vector<KeyAdmin::Reply> replies = co_await admin.send(request);
   nlohmann::json all;
   for (const KeyAdmin::Reply& reply : replies) {
     all["nodes"].push_back(node_keys_json(reply));
     if (reply.status && !flags.json)
-      fmt::print("node {} ({}): unlocked\n", reply.status->node, reply.address);
+      fmt::print("node {} ({}): {}\n", reply.status->node, reply.address,
+                 running.contains(reply.address) ? "was not locked" : "unlocked");
   }
   if (flags.json) fmt::print("{}\n", all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
   co_return check_key_replies(replies, "That node was not unlocked");
