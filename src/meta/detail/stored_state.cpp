@@ -35,7 +35,9 @@ void state_unusable(ShardId shard, const Error& error) {
 }
 
 StoredState::StoredState(store::Kv& kv, ShardId shard, u16 shard_count)
-    : kv_(kv), shard_(shard), shard_count_(shard_count), prefix_(shard_prefix(shard)) {}
+    : kv_(kv), shard_(shard), shard_count_(shard_count), prefix_(shard_prefix(shard)) {
+  (void)change_log_.record({});  // loads its head; after an error, the first write tries again
+}
 
 std::optional<std::string> StoredState::get(std::string_view key) const {
   if (lacks(key)) return std::nullopt;
