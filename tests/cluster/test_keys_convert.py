@@ -1,6 +1,7 @@
 """A cluster of the previous release is encrypted online, although a node crashes meanwhile."""
 import os
 import shutil
+from pathlib import Path
 from typing import Any
 
 from bad_cluster import one_line
@@ -27,8 +28,12 @@ def run(context: Any) -> str:
     pg = Playground(context.work, size="600MiB").up()
     write_sample(pg.mount, "old")
     pg.down()
+    # A busy node has spare log files with old records. One is reused at the next start, and one stays.
+    spare = Path(pg.data(1), "raft", "00000001.log").read_bytes()
     pg.up()
     os.environ["CLAUDEFS_BIN"] = current
+    for name in ("spare.000000fe", "spare.000000ff"):
+        Path(pg.data(1), "raft", name).write_bytes(spare)
     for node in (1, 2, 3):
         restart(pg, node, current)
     replace_disk(pg, "plaintext")

@@ -11,6 +11,7 @@
 
 #include "data/detail/index/promises.h"
 #include "data/detail/index/segment_index.h"
+#include "data/detail/keys/records.h"
 #include "data/ops/ops.h"
 #include "meta/operations.h"
 
@@ -160,6 +161,7 @@ class MiniShards {
  private:
   Result<Buffer> from_table(MiniShard& shard, u16 kind, const Buffer& body) {
     if (const auto* run = more == nullptr ? nullptr : more->find_command(kind)) return (*run)(shard, body);
+    if (kind == GetKeyEpochs::kKind) return wire::encode(GetKeyEpochs::Reply());  // never rotated
     return fail(Errc::unsupported, fmt::format("kind {:#x}", kind));
   }
   template <class Op>

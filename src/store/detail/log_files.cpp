@@ -131,9 +131,7 @@ runtime::Task<Result<void>> LogFiles::resume_reuse() {
   spares_.clear();
   const std::vector<std::string> names = co_await env_.disk().list(directory_);
   for (const std::string& name : names)
-    if (name.starts_with("spare.") &&
-        !CFS_MUTANT(store_spares_keep_plaintext, "store: spare log files outlive a key change"))
-      co_await env_.disk().remove(directory_ + "/" + name);
+    if (name.starts_with("spare.")) co_await env_.disk().remove(directory_ + "/" + name);
   co_await env_.disk().sync_directory(directory_);
   reuses_ = true;
   co_return Result<void>();
