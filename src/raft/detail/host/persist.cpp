@@ -101,6 +101,7 @@ LogIndex HostImpl::spare_for_catch_up(Group& group, LogIndex upto) {
   const Core& core = group.core;
   std::erase_if(group.catching_up, [&](const auto& follower) {
     const auto& [peer, snapshot] = follower;
+    if (!core.configuration().is_member(peer)) return true;
     // A broken transfer ends the entry by itself, so only a follower that has the snapshot is given up here.
     const bool is_installed = core.match_of(peer) >= snapshot;
     return !core.is_leader() || core.log().start() > std::max(snapshot, core.match_of(peer)) ||
