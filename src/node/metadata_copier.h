@@ -16,7 +16,10 @@ struct AskCopiesReply {
   CopiesRecord copies;
   u64 keep = 0;       // seconds
   std::string error;  // why the last try failed; empty: it did not, or there was none
-  static auto fields(auto& self) { return std::tie(self.copies, self.keep, self.error); }
+  // A nested struct cannot grow, so this has only the record's fields of format 2.
+  static auto fields(auto& self) {
+    return std::tie(self.copies.begun, self.copies.kept, self.copies.going, self.keep, self.error);
+  }
 };
 struct AskCopies {
   static constexpr u16 kKind = 0x01e2;
