@@ -11,7 +11,7 @@ from lib import IS_ROOT, Failure, Playground, Skip, call, check, claudefs, livin
 from snapshot_tools import admin, new_volume, refused, snapshot
 from test_nfs import Gateway, export
 
-SCENARIO = {"area": "space", "limit": 900, "gate": ["round_trip", "reading", "differences"]}
+SCENARIO = {"area": "space", "limit": 3000, "gate": ["round_trip", "reading", "differences"]}
 MIB = 1 << 20
 
 
@@ -181,11 +181,7 @@ def schedule(pg):
     admin(pg, "volume", "set", "timed", "snapshots=off")
 
 
-def full_cluster(pg):
-    """Files that three snapshots share are removed on a full cluster. Only deleting all three frees them."""
-    top = Path(new_volume(pg, "full"))
-    for number in range(2000):
-        (top / f"small{number}").touch()
+def fill(top):
     try:
         for number in range(1000):
             with open(top / str(number), "wb", buffering=0) as file:
@@ -194,9 +190,17 @@ def full_cluster(pg):
         raise Failure("the cluster does not fill up")
     except OSError as error:
         check(error.errno == errno.ENOSPC, f"writing ends with {error}")
+    return sum(file.stat().st_size for file in top.iterdir())
+
+
+def full_cluster(pg):
+    """Files that three snapshots share are removed on a full cluster. Only deleting all three frees them."""
+    top = Path(new_volume(pg, "full"))
+    for number in range(2000):
+        (top / f"small{number}").touch()
+    size = fill(top)
     for name in "abc":
         snapshot(pg, "create", f"full@{name}")
-    size = sum(file.stat().st_size for file in top.iterdir())
     for file in top.iterdir():
         file.unlink()
     wait_for(lambda: snapshot(pg, "delete", "--dry-run", "full@a%c")["freed_bytes"] == size, 120, "the purge", 2)
@@ -208,6 +212,23 @@ def full_cluster(pg):
     pg.fsck()
     snapshot(pg, "delete", "full@b")
     wait_for(lambda: shutil.disk_usage(top).free > size / 2, 240, "free space", 2)
+
+
+def restored_when_full(pg):
+    """A restore pins its chunks for ten minutes. Then they go, also while re-encryption waits for space."""
+    top = Path(new_volume(pg, "pinned"))
+    size = fill(top)
+    snapshot(pg, "create", "pinned@s")
+    admin(pg, "keys", "rotate")
+    admin(pg, "keys", "reencrypt", "--no-wait")
+    for file in top.iterdir():
+        file.unlink()
+    snapshot(pg, "restore", "pinned@s")
+    check((top / "0").read_bytes() == noise(0, 4 * MIB), "the restored file differs")
+    for file in top.iterdir():
+        file.unlink()
+    snapshot(pg, "delete", "pinned@%")
+    wait_for(lambda: shutil.disk_usage(top).free > size / 2, 900, "free space", 5)
 
 
 def rotated_keys(pg):
@@ -227,7 +248,7 @@ def run(context):
     pg = Playground(context.work, size="400MiB", mount=False).up()
     pg.wait_level()
     for step in (round_trip, reading, differences, permissions, handover, older_client, dead_client, schedule,
-                 rotated_keys, full_cluster):
+                 rotated_keys, full_cluster, restored_when_full):
         if not context.only or step.__name__ in context.only:
-            context.steps.run(step.__name__, step, pg, limit=400)
+            context.steps.run(step.__name__, step, pg, limit=1100)
     pg.fsck()
