@@ -152,6 +152,8 @@ def older_client(pg):
         unsynced.write(b"buffered")
         snapshot(pg, "create", "mixed@s")
     check((top / ".snapshots/s/f").read_text() == "buffered", "the snapshot lacks what an older mount buffered")
+    refused(pg, "upgrade it first", "keys", "rotate")
+    pg.umount(older)
 
 
 def dead_client(pg):
