@@ -9,6 +9,12 @@ namespace {
 constexpr u64 kSnapshotTurns = 12;
 constexpr u64 kCounters = 4;
 
+runtime::Task<Result<void>> then_set(runtime::Task<Result<void>> work, bool* flag) {
+  const Result<void> done = co_await std::move(work).result();
+  *flag = true;
+  co_return done;
+}
+
 bool is_under(const std::string& path, const std::string& top) {
   return path == top || path.starts_with(top + "/");
 }
@@ -136,6 +142,8 @@ auto SnapshotJob::count_up(std::string directory, u64* done, const bool* stop) -
     client::NewNode node{files.volume().root, fmt::format("{}.{}", directory, i), client::FileType::directory,
                          0755};
     node.parent = places[i] = (co_await files.make_directory(node)).id;
+    // Until another client looks it up, only its creator may know of it.
+    co_await writers_[0]->lookup(files.volume().root, node.name);
     node.name = "counter";
     counters[i] = (co_await files.create_file(node, client::OpenFlags(true, true))).handle;
   }
@@ -156,7 +164,7 @@ auto SnapshotJob::count_up(std::string directory, u64* done, const bool* stop) -
 
 auto SnapshotJob::take_while_counting(std::string name, const u64* done, u64* before, bool* stop)
     -> Task<void> {
-  for (runtime::Duration pause = 1ms; *done < kCounters;
+  for (runtime::Duration pause = 1ms; *done < kCounters && !*stop;
        pause = std::min<runtime::Duration>(pause * 5 / 4, 1s))
     co_await machine_.node->executor().sleep(pause);
   *before = *done;
@@ -171,7 +179,7 @@ auto SnapshotJob::take_under_load() -> Task<void> {
   u64 done = 0, before = 0;
   bool stop = false;
   std::vector<Task<void>> both;
-  both.push_back(count_up(name, &done, &stop));
+  both.push_back(then_set(count_up(name, &done, &stop), &stop));
   both.push_back(take_while_counting(name, &done, &before, &stop));
   for (auto& result : co_await runtime::join_all(machine_.node->executor(), std::move(both)))
     co_await std::move(result);

@@ -186,7 +186,6 @@ def lose_an_object(pg, store, lost):
     check(done.code == 3, "fsck: exit %d\n%s%s" % (done.code, done.out, done.err))
     findings = json.loads(done.out)["findings"]
     check([one for one in findings if one["kind"] == "object" and "is lost" in one["text"]], "fsck does not find the lost object: %s" % findings)
-    check([one for one in findings if one["kind"] == "snapshot_content"], "fsck does not say that a snapshot is damaged")
     named = {one["text"].split(" has lost ")[0].replace("default/", "", 1) for one in findings if one["kind"] == "lost_content"}
     tried = sorted(named)[:5]  # each takes a while
     damaged, whole = [], 0
@@ -202,6 +201,11 @@ def lose_an_object(pg, store, lost):
             except OSError:
                 damaged.append(name)
     check(tried and whole and sorted(damaged) == tried, "these files cannot be read: %s; fsck names %s" % (damaged, tried))
+    snapshot(pg, "create", "default@damaged")
+    os.truncate(os.path.join(pg.mount, tried[0]), 1)  # now only snapshots have the rest
+    snapshot(pg, "create", "default@truncated")
+    findings = json.loads(admin(pg, "fsck", "--store", "--json", code=3).out)["findings"]
+    check([one for one in findings if one["kind"] == "snapshot_content"], "fsck does not say that a snapshot is damaged")
     return len(named), whole
 
 

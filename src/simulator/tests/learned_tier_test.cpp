@@ -44,10 +44,10 @@ TEST(LearnedTier, a_working_set_outlasts_a_scan_and_new_data_and_another_one_get
   rig.write_files(16, 44);
   EXPECT_EQ(rig.evicted(0, 4), 0);
   ASSERT_EQ(rig.evicted(4, 16), 12);
-  rig.read_files(4, 14, 3);  // more than fits into the free space
-  EXPECT_EQ(rig.evicted(0, 14), 0);
+  rig.read_files(4, 9, 3);  // more than the free space, but eviction leaves ten files
+  EXPECT_EQ(rig.evicted(0, 9), 0);
   const data::ReadTrace trace = rig.call({}, data::GetReadTrace()).value();
-  EXPECT_NEAR(trace.reads.size(), 4 * 3 + 16 + 10 * 3, 6);  // a few files have two segments
+  EXPECT_NEAR(trace.reads.size(), 4 * 3 + 16 + 5 * 3, 6);  // a few files have two segments
 }
 
 TEST(LearnedTier, a_cold_directory_is_prefetched) {
