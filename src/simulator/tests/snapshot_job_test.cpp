@@ -9,12 +9,22 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "meta/census.h"
+#include "meta/hlc.h"
 #include "sim/run.h"
 #include "simulator/stage.h"
 
 namespace claudefs::simulator {
 namespace {
 using namespace std::chrono_literals;
+
+// As a leader with a fast clock would leave it.
+runtime::Task<void> put_clock_ahead(node::Node* node, ShardId shard) {
+  const meta::CommandEntry nothing{meta::TrimFeed::kKind,
+                                   meta::hlc_after(meta::hlc_of(node->env().wall_now()), 300),
+                                   {},
+                                   wire::encode(meta::TrimFeed())};
+  (void)co_await node->raft().propose(shard, wire::encode(nothing));
+}
 
 // Returns the first violation.
 std::string run_snapshot_job(u64 seed) {
@@ -36,6 +46,8 @@ std::string run_snapshot_job(u64 seed) {
   for (int turn = 1; !job.outcome() && report.violations.empty(); ++turn) {
     if (turn == 36'000) return "the job does not end";
     cluster.world().run_for(100ms);
+    if (Server& first = *cluster.servers()[0]; seed % 4 == 3 && first.serves())
+      first.scope->spawn(put_clock_ahead(first.node.get(), ShardId{static_cast<u16>(turn / 7 % 4)}));
     if (random.between(0, 100) == 0 && cluster.all_serve())
       cluster.restart_server(*cluster.servers()[random.between(0, cluster.servers().size() - 1)]);
   }
