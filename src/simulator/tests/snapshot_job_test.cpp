@@ -9,9 +9,11 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "meta/census.h"
+#include "meta/commands.h"
 #include "meta/hlc.h"
 #include "sim/run.h"
 #include "simulator/stage.h"
+#include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
 namespace {
@@ -36,6 +38,7 @@ std::string run_snapshot_job(u64 seed) {
                               .trash = seed % 5 == 0,
                               .split_at = seed % 3 == 0 ? 4u : 0u}};
   Cluster cluster(plan.cluster);
+  if (seed % 2 == 0) cluster.world().faults().slow_segment = 50'000;  // commits arrive after a freeze
   Report report;
   const Trace trace;
   Workload workload(cluster, plan, report, trace);
@@ -64,6 +67,50 @@ std::string run_snapshot_job(u64 seed) {
   sim::Node* const auditor = cluster.add_client().machine;
   (void)sim::run(cluster.world(), *auditor, check_with_fsck(&cluster, &workload, auditor));
   return report.violations.empty() ? "" : report.violations.front();
+}
+
+TEST(ManySnapshots, ten_thousand_are_listed_read_compared_and_deleted) {
+  constexpr std::size_t kCount = 10'000;
+  FileRig rig({.servers = 1, .clients = 0, .shards = 2});
+  const client::SnapshotAdmin admin{*rig.machines.back().node, rig.machines.back().mount->router(),
+                                    rig.files()};
+  std::vector<meta::SnapshotId> ids;
+  for (std::size_t i = 0; i < kCount; ++i) {
+    if (i % 100 == 0) rig.write(std::to_string(i), Buffer::copy_of("content"));
+    ids.push_back(rig.run(admin.create(std::to_string(i))).value().ref.id);
+  }
+  EXPECT_EQ(rig.run(admin.list()).value().size(), kCount);
+  EXPECT_TRUE(rig.run(rig.files().resolve(".snapshots/5000/5000")));
+  EXPECT_FALSE(rig.run(rig.files().resolve(".snapshots/4999/5000")));
+  EXPECT_EQ(rig.run(admin.diff("0", "9999")).value().size(), 99u);
+  ASSERT_TRUE(rig.run(admin.remove(ids)));
+  rig.world.run_for(60s);
+  EXPECT_TRUE(rig.run(admin.list()).value().empty());
+}
+
+// The test is the coordinator, and its commit is slow to arrive.
+TEST(SnapshotJobs, include_a_decided_transaction) {
+  FileRig rig({.servers = 1, .clients = 0, .shards = 2});
+  const InodeId file = rig.write("file", Buffer::copy_of("content"));
+  ExtraMachine& machine = rig.machines.back();
+  const meta::Prepare link{
+      .txn = TxnId{1},
+      .coordinator = ShardId{1},
+      .step = 1,
+      .parts = {meta::AdjustLinks{file, 1},
+                meta::ChangeDentry{rig.root(), "late", {}, file, meta::FileType::regular}}};
+  ASSERT_EQ(rig.call({}, link).value().code, Errc::ok);
+  const auto commit = [](ExtraMachine* from, TxnId txn) -> runtime::Task<void> {
+    co_await from->node->executor().sleep(500ms);
+    const meta::CommandEntry message{
+        meta::CommitTransaction::kKind, {}, {}, wire::encode(meta::CommitTransaction{txn})};
+    const meta::Deliver deliver{.source = ShardId{1}, .first = 1, .messages = {message}};
+    EXPECT_TRUE(co_await from->mount->router().call(ShardId{0}, deliver));
+  };
+  machine.scope->spawn(commit(&machine, link.txn));
+  ASSERT_TRUE(rig.call({}, meta::CreateSnapshot{.volume = meta::kDefaultVolume, .name = "s"}));
+  rig.world.run_for(2s);
+  EXPECT_TRUE(rig.run(rig.files().resolve(".snapshots/s/late")));
 }
 
 TEST(SnapshotJobs, keep_their_promises) {
