@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "base/probe.h"
+
 namespace claudefs::simulator {
 namespace {
 
