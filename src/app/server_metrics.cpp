@@ -15,8 +15,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   };
   admin::add_process_metrics(set, "server", resident_bytes(), cpu_seconds());
   const node::NodeKeyStatus keys = node.keys().status();
-  gauge("claudefs_node_key_version",
-        "Version of the key of metadata and Raft log; 0 if they are not encrypted.", keys.version);
+  gauge("claudefs_node_key_version", "Version of the key of metadata and Raft log; 0 if unencrypted.",
+        keys.version);
   gauge("claudefs_node_key_stale_bytes", "Metadata and Raft log that wait to be rewritten under that key.",
         keys.stale_bytes);
   gauge("claudefs_raw_total_bytes", "Bytes of data this node may hold.", stats.raw_total);
