@@ -3,6 +3,7 @@
 
 #include "codec/detail/blake3.h"
 #include "codec/detail/chunk_layout.h"
+#include "codec/naming_key.h"
 
 namespace claudefs::codec {
 
@@ -29,8 +30,13 @@ std::optional<ChunkHash> ChunkHash::from_hex(std::string_view hex) {
   return out;
 }
 
+SecretKey naming_key(const DomainKey& domain) { return detail::derive_key(domain, detail::kHashPurpose); }
+
 ChunkHash hash_chunk(const DomainKey& domain, ByteSpan content) {
-  const SecretKey key = detail::derive_key(domain, detail::kHashPurpose);
+  return hash_with(naming_key(domain), content);
+}
+
+ChunkHash hash_with(const SecretKey& key, ByteSpan content) {
   ChunkHash out;
   detail::keyed_hash(key, {content}, out.bytes);
   return out;

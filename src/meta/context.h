@@ -57,6 +57,8 @@ class ApplyContext : public ReadContext {
   virtual u64 next(std::string_view counter) = 0;
   // Says that a directory was made, so that nobody searches for entries that it cannot have yet.
   virtual void note_new_directory(InodeId /*directory*/) {}
+  // For paired volumes: the inode's row need not show that its name has changed.
+  virtual void note_renamed(InodeId /*inode*/) {}
   // Where a command notes its changes for the change feed; nullptr if nobody wants them.
   virtual std::vector<FeedEvent>* events() const { return nullptr; }
   // Ignores files without a name.

@@ -30,6 +30,7 @@ class ContextAround : public ApplyContext {
   bool keeps_accounts() const override { return inner_.keeps_accounts(); }
   InodeId given_inode() const override { return inner_.given_inode(); }
   void note_new_directory(InodeId directory) override { inner_.note_new_directory(directory); }
+  void note_renamed(InodeId inode) override { inner_.note_renamed(inode); }
   u64 next(std::string_view counter) override { return inner_.next(counter); }
   std::vector<FeedEvent>* events() const override { return inner_.events(); }
 

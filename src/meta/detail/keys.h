@@ -55,6 +55,7 @@ enum class Table : u8 {
   clone = 0x33,
   feed = 0x34,
   link = 0x36,
+  replica = 0x37,
 };
 
 class Key {

@@ -12,6 +12,7 @@
 #include "meta/feed/log.h"
 #include "meta/history/recorder.h"
 #include "meta/hlc.h"
+#include "meta/replica/tracker.h"
 
 namespace claudefs::meta {
 
@@ -37,7 +38,8 @@ class Machine::Context final : public ApplyContext {
   u16 shard_count() const override { return machine_.stored_.shard_count(); }
   void put(std::string key, std::string value) override {
     machine_.may_have_snapshots_ |= history::table_of(key) == Table::snapshot;
-    machine_.may_have_feed_ |= history::table_of(key) == Table::feed;
+    machine_.may_have_feed_ |=
+        history::table_of(key) == Table::feed || history::table_of(key) == Table::replica;
     batch_.overlay.put(std::move(key), std::move(value));
   }
   void remove(std::string key) override { batch_.overlay.remove(std::move(key)); }
@@ -72,11 +74,16 @@ class Machine::Context final : public ApplyContext {
     return record.value;
   }
   void note_new_directory(InodeId directory) override { batch_.new_directories.push_back(directory); }
-  // Messages only complete what the decision of their transaction has recorded.
-  std::vector<FeedEvent>* events() const override {
-    return machine_.may_have_feed_ && may_refuse_ ? &events_ : nullptr;
+  void note_renamed(InodeId inode) override {
+    if (machine_.may_have_feed_) renamed_.push_back(inode);
   }
-  void record_events() { feed::append_events(*this, batch_.committed, std::move(events_)); }
+  std::vector<FeedEvent>* events() const override { return machine_.may_have_feed_ ? &events_ : nullptr; }
+  void record_events(std::size_t mark) {
+    if (machine_.may_have_feed_ && !machine_.restoring_)
+      replica::track_changes(*this, batch_.overlay, mark, std::move(renamed_));
+    // Messages only complete what the decision of their transaction has recorded.
+    if (may_refuse_) feed::append_events(*this, batch_.committed, std::move(events_));
+  }
 
   void record_changes() {
     if (!machine_.may_have_snapshots_ || machine_.restoring_ || recording_) return;
@@ -105,6 +112,7 @@ class Machine::Context final : public ApplyContext {
   bool may_refuse_;
   std::size_t recorded_;
   mutable std::vector<FeedEvent> events_;
+  std::vector<InodeId> renamed_;
   bool recording_ = false;
 };
 
@@ -199,7 +207,7 @@ Outcome Machine::execute(Batch& batch, const CommandEntry& entry, bool may_refus
   if (may_run_while_restoring(entry.kind)) restoring_ = batch.overlay.get(restoring_key()).has_value();
   if (result && may_have_snapshots_) {
     context.record_changes();
-    context.record_events();
+    context.record_events(mark);
     // A decision changes other shards. A Prepare that waited here would hold up their cuts.
     const bool frozen = entry.kind == Decide::kKind
                             ? history::is_frozen_for(context, entry.id.session)

@@ -98,7 +98,8 @@ Result<void> Machine::load() {
   TRY_ASSIGN(const auto restoring, kv_.get(stored_.prefix() + restoring_key()));
   restoring_ = restoring.has_value();
   may_have_snapshots_ = history::is_used(stored_, Table::snapshot);
-  may_have_feed_ = history::is_used(stored_, Table::feed);
+  // Paired volumes need what feeds need: the user of each change, and stamps in causal order.
+  may_have_feed_ = history::is_used(stored_, Table::feed) || history::is_used(stored_, Table::replica);
   TRY_ASSIGN(const auto hlc, kv_.get(stored_.prefix() + hlc_key()));
   if (hlc) {
     TRY_ASSIGN(const HlcRecord record, wire::decode<HlcRecord>(as_bytes(*hlc)));

@@ -83,6 +83,7 @@ Checked AdjustLinks::check(const ReadContext& context) const {
 }
 
 void AdjustLinks::perform(ApplyContext& context) const {
+  context.note_renamed(inode);
   const Inode after = **check(context);
   store_inode(context, after);
   if (delta > 0 && after.nlink == 1) context.remove(orphan_key(after.id));
@@ -138,6 +139,7 @@ Checked SetParent::check(const ReadContext& context) const {
 }
 
 void SetParent::perform(ApplyContext& context) const {
+  context.note_renamed(inode);
   Inode after = *load_directory(context, inode);
   after.parent = parent;
   after.changed = std::max(after.changed, at);

@@ -351,11 +351,27 @@ struct RecordEvents {
   }
 };
 
+// For a change from another site: checks that the inode is as the agent saw it, and charges it to its new
+// directory. Must come before a part that locks the inode; from level 3.
+struct ExpectReplica {
+  InodeId inode{};
+  Time born;
+  std::optional<u64> data_version;
+  std::optional<InodeId> payer;
+  static auto fields(auto& self) { return std::tie(self.inode, self.born, self.data_version, self.payer); }
+
+  ShardId shard() const { return inode.shard(); }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext& context) const;
+  void perform(ApplyContext& context) const;
+};
+
 // The order is part of the wire format.
 using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
                           KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
                           TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
-                          SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents>;
+                          SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents, ExpectReplica>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -4,6 +4,7 @@
 #include "meta/history/commands.h"
 #include "meta/ops/propose_if_known.h"
 #include "meta/redundancy.h"
+#include "meta/replica.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
 #include "meta/tier_policy.h"
@@ -290,6 +291,11 @@ std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume) {
 }
 
 Result<void> check_volume_deletable(const ReadContext& state, const Volume& volume, bool purge) {
+  if (queue_end(state, volume.id))
+    return fail(
+        Errc::not_permitted,
+        fmt::format("the volume is paired with another site; first run `claudefs site unpair --volume {}`",
+                    volume.name));
   for (const Snapshot& snapshot : all_snapshots(state, volume.id)) {
     if (snapshot.state != SnapshotState::ready) continue;
     TRY(check_deletable(snapshot));

@@ -9,7 +9,8 @@
   X(recovery_directories) X(redundancy) X(remove_directory) X(rename) X(restore) X(sessions) X(set_attributes) X(steps) X(tier) X(tier_policy) X(transactions) X(trash) X(unlink) \
   X(usage) X(volumes) X(xattrs) \
   X(clones) X(snapshot_catalog) X(snapshot_cuts) X(snapshot_queries) \
-  X(feed_catalog) X(feed_log) X(feed_reads)
+  X(feed_catalog) X(feed_log) X(feed_reads) \
+  X(replica_inodes) X(replica_lifecycle) X(replica_names) X(replica_reads)
 // clang-format on
 
 namespace claudefs::meta {

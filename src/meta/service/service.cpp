@@ -11,6 +11,7 @@
 #include "meta/feed.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
+#include "meta/replica/tracker.h"
 #include "meta/service/client_guard.h"
 #include "meta/service/namespace_service.h"
 #include "meta/service/quota_service.h"
@@ -212,6 +213,11 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
   runtime::Duration pause = kFirstPause;
   const ShardId shard = request.shard;
   HostedShard& hosted = *shards_.at(shard);
+  if (hosted.machine->may_have_feed())
+    if (const Result<void> writable =
+            replica::check_writable(hosted.machine->reader(), parts_.table, request);
+        !writable)
+      co_return reply_of(fail(writable.error()));
   for (;;) {
     cluster::LeaseGrants grants;
     const u64 deliveries = hosted.deliveries;

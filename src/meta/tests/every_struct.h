@@ -32,6 +32,7 @@
 #include "meta/redundancy.h"
 #include "meta/remove_node.h"
 #include "meta/replay.h"
+#include "meta/replica.h"
 #include "meta/restore.h"
 #include "meta/service/trash_eviction.h"
 #include "meta/session_routes.h"
@@ -54,6 +55,8 @@
   X(RecountRecord) X(FragmentRecord) X(DecisionRecord) X(TokenRecord) X(EnrolledClient) X(Tier) X(Exports) X(CommandEntry) X(ProposedCommand) X(Outcome) X(QuotaNeeds)
 
 #define CFS_META_OPERATIONS(X) \
+  X(SetSiteCatalog) X(GetSiteCatalog) X(StartReplica) X(DropReplica) X(StoreRecords) X(StageContent) X(WriteInodes) \
+  X(ChangeNames) X(ReadQueue) X(ReadRecords) X(ReadInodeStates) X(ReadLinks) X(ReadEntries) \
   X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
   X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \

@@ -9,6 +9,7 @@
 #include "net/detail/frame_reader.h"
 #include "net/detail/handshake.h"
 #include "net/detail/send_queue.h"
+#include "net/link.h"
 #include "net/rpc.h"
 #include "net/server_control.h"
 #include "net/stats.h"
@@ -33,6 +34,7 @@ struct Context {
   Stats stats;
   Result<std::shared_ptr<const TlsSettings>> tls;
   ClientRights rights;  // see override_rights()
+  LinkAcceptor accept_link;
 };
 
 // Returns never() for a time-out that is so long that it means none.

@@ -12,6 +12,14 @@ using namespace std::chrono_literals;
 namespace {
 constexpr runtime::Duration kHelloLimit = 5s;
 constexpr std::size_t kHelloBytesMax = 4096;
+
+// Takes the place of a stream that was handed over.
+struct DivertedStream final : runtime::Stream {
+  Task<Result<std::size_t>> read(MutableByteSpan) override { co_return fail(Errc::connection_lost); }
+  Task<Result<void>> write(std::vector<Buffer>) override { co_return fail(Errc::connection_lost); }
+  void close() override {}
+  std::string peer() const override { return "another site"; }
+};
 }  // namespace
 
 Task<Result<void>> Connection::open(Dialled dialled) {
@@ -144,6 +152,11 @@ Task<Result<bool>> Connection::comes_with_tls() {
   if (got == 0) co_return fail(Errc::connection_lost, stream_->peer() + ": closed before it said anything");
   context_->stats.bytes_received += got;
   reader_.filled(got);
+  if (into.front() == kLinkFirstByte && context_->accept_link) {
+    context_->accept_link(std::exchange(stream_, std::make_unique<DivertedStream>()), reader_.take_unread());
+    close({Errc::connection_lost, "handed over"});
+    co_return fail(why_);
+  }
   co_return into.front() == kHandshakeRecord;
 }
 

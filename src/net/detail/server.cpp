@@ -29,6 +29,7 @@ class ServerImpl final : public Server {
   std::size_t connections() const override { return context_->stats.connections_open; }
   Stats stats() const override { return context_->stats; }
   std::shared_ptr<detail::OwnChannel> own_channel() override { return own_; }
+  void set_link_acceptor(LinkAcceptor accept) { context_->accept_link = std::move(accept); }
   void set_rights(ClientRights rights) { context_->rights = std::move(rights); }
   std::vector<std::string> outdated_peers() const {
     std::vector<std::string> out;
@@ -94,6 +95,10 @@ Result<std::unique_ptr<Server>> Server::start(runtime::Env& env, std::string add
 
 std::vector<ConnectionInfo> connections_of(const Server& server) {
   return dynamic_cast<const ServerImpl&>(server).list_connections();
+}
+
+void divert_links(Server& server, LinkAcceptor accept) {
+  dynamic_cast<ServerImpl&>(server).set_link_acceptor(std::move(accept));
 }
 
 void override_rights(Server& server, ClientRights rights) {
