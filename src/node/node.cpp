@@ -291,6 +291,9 @@ runtime::Task<Result<void>> Node::start_services() {
   enroller_ = std::make_unique<Enroller>(
       Enroller::Parts{env_, *service_, options_.spec, [this] { return nodes_->map(); }});
   enroller_->answer(methods_);
+  sites_ = site::Service::create({*service_, *client_, *router_, [this] { return membership_->map(); },
+                                  [this] { return static_cast<u64>(nodes_->birth()); }},
+                                 methods_);
   keys_.serve(methods_);
   serve_secret_state(*this, methods_, server_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
@@ -319,6 +322,7 @@ runtime::Task<Result<void>> Node::start_serving() {
   background_.emplace(env_.executor());
   background_->spawn(alert_of_data_loss(*this));
   background_->spawn(keys_.run(*kv_));
+  background_->spawn(sites_->run(server_.get()));
   background_->spawn(checkpoint_new_log_files(*this, nodes_));
   background_->spawn(follow_client_rights(*this, *nodes_, *kv_, *server_));
   co_return Result<void>();

@@ -18,6 +18,7 @@
 #include "node/metadata_copier.h"
 #include "node/object_store_keeper.h"
 #include "raft/host.h"
+#include "site/service.h"
 #include "store/devices.h"
 #include "store/kv.h"
 
@@ -164,6 +165,7 @@ class Node {
   std::shared_ptr<ShardCopier> shard_copier_;  // nullptr: this node uses no object store
   std::shared_ptr<MetadataCopier> copier_;     // the same
   std::unique_ptr<Enroller> enroller_;
+  std::unique_ptr<site::Service> sites_;
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;

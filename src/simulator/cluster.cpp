@@ -34,16 +34,20 @@ std::string rack_of(const ClusterOptions& options, u32 server) {
   return options.racks == 0 ? "" : fmt::format("rack{}", server % options.racks);
 }
 
+std::string host_prefix(const ClusterOptions& options) {
+  return options.site == 0 ? "" : fmt::format("site{}-", options.site);
+}
+
 cluster::ClusterSpec make_spec(const ClusterOptions& options) {
   cluster::ClusterSpec spec;
   spec.name = "simulated";
   spec.secret = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
-  for (std::size_t i = 0; i < spec.id.size(); ++i) spec.id[i] = static_cast<std::byte>(i + 1);
+  for (std::size_t i = 0; i < spec.id.size(); ++i) spec.id[i] = static_cast<std::byte>(i + 1 + options.site);
   spec.shards = options.shards;
   spec.trash_hours = options.trash ? 24 : 0;
   for (u32 i = 0; i < options.servers; ++i)
-    spec.nodes.push_back(
-        {NodeId{static_cast<u16>(i + 1)}, fmt::format("server{}:7000", i + 1), rack_of(options, i)});
+    spec.nodes.push_back({NodeId{static_cast<u16>(i + 1)},
+                          fmt::format("{}server{}:7000", host_prefix(options), i + 1), rack_of(options, i)});
   return spec;
 }
 
@@ -55,8 +59,11 @@ sim::FaultOptions clocks_of(const ClusterOptions& options) {
 }
 }  // namespace
 
-Cluster::Cluster(ClusterOptions options)
-    : options_(options), spec_(make_spec(options)), world_(options.seed, clocks_of(options)) {
+Cluster::Cluster(ClusterOptions options, const Cluster* neighbour)
+    : options_(options),
+      spec_(make_spec(options)),
+      shared_world_(neighbour != nullptr ? neighbour->shared_world_
+                                         : std::make_shared<sim::World>(options.seed, clocks_of(options))) {
   world_.faults().disk_bytes = options.server_bytes * 2;
   if (options_.tier) store_ = std::make_unique<SimulatedStore>(world_);
   for (u32 i = 0; i < options_.servers; ++i) add_machine();
@@ -67,7 +74,7 @@ Server& Cluster::add_machine() {
   servers_.push_back(std::make_unique<Server>());
   Server& server = *servers_.back();
   server.number = static_cast<u32>(servers_.size() - 1);
-  server.machine = &world_.add_node(fmt::format("server{}", servers_.size()));
+  server.machine = &world_.add_node(fmt::format("{}server{}", host_prefix(options_), servers_.size()));
   if (has_bit(options_.older_servers, server.number)) server.reads = 1;
   return server;
 }
@@ -83,7 +90,7 @@ Client& Cluster::add_client() {
   clients_.push_back(std::make_unique<Client>());
   Client& client = *clients_.back();
   client.number = static_cast<u32>(clients_.size() - 1);
-  client.machine = &world_.add_node(fmt::format("client{}", clients_.size()));
+  client.machine = &world_.add_node(fmt::format("{}client{}", host_prefix(options_), clients_.size()));
   return client;
 }
 

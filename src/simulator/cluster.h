@@ -48,6 +48,7 @@ struct ClusterOptions {
   bool enrolled = false;  // clients have certificates, and not the secret
   std::optional<data::TierPace> tier;  // there is an object store, which gets cold segments at this pace
   bool encrypted = false;              // empty servers encrypt their Raft logs from the start
+  u8 site = 0;                         // tells clusters of one world apart
 };
 
 inline constexpr const char* kSecondVolume = "second";
@@ -88,7 +89,8 @@ struct Client {
 
 class Cluster {
  public:
-  explicit Cluster(ClusterOptions options);
+  // With a `neighbour`, this is another site in its world.
+  explicit Cluster(ClusterOptions options, const Cluster* neighbour = nullptr);
   ~Cluster();
   Cluster(const Cluster&) = delete;
   Cluster& operator=(const Cluster&) = delete;
@@ -156,7 +158,8 @@ class Cluster {
 
   ClusterOptions options_;
   cluster::ClusterSpec spec_;
-  sim::World world_;
+  std::shared_ptr<sim::World> shared_world_;
+  sim::World& world_ = *shared_world_;
   std::unique_ptr<SimulatedStore> store_;
   std::function<void()> on_serving_;
   std::set<InodeId> evicted_;

@@ -136,6 +136,8 @@ Result<meta::Hlc> destroy_and_restore(Cluster& cluster) {
 
 }  // namespace
 
+Result<meta::Hlc> lose_all_now(Cluster& cluster) { return destroy_and_restore(cluster); }
+
 void lose_all_servers(Cluster& cluster, const Complain& complain) {
   sim::World& world = cluster.world();
   // To look through all tables takes longer than most events.

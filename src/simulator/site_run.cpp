@@ -1,0 +1,173 @@
+// One seed of run_sites().
+#include <fmt/format.h>
+
+#include "simulator/lost_cluster.h"
+#include "simulator/site_users.h"
+#include "site/conflict.h"
+
+namespace claudefs::simulator {
+namespace {
+
+using namespace std::chrono_literals;
+
+class SiteRun {
+ public:
+  explicit SiteRun(u64 seed)
+      : random_(seed, "sites"),
+        one_way_(seed % 3 == 0),
+        restores_(!one_way_ && seed % 5 == 0),
+        sites_(draw_clusters(seed)) {
+    for (const auto& site : sites_.all)
+      users_.push_back({*site, ledger_, sim::RandomStream(random_.next(), "user"), complain_});
+  }
+
+  Result<void> run() {
+    (void)sites_[0].run(users_[0].change_anything());
+    TRY(sites_.pair({}, random_.between(0, 3) == 0));
+    if (restores_) sites_.world().run_for(45s);  // until a backup has the pair
+    for (int round = 0; round < 3; ++round) {
+      TRY(work());
+      TRY(check());
+      if (round == 1 && restores_) TRY(restore(sites_[1]));
+    }
+    Site& first = sites_[0];
+    TRY_ASSIGN(const auto pairs, first.run(first.admin->select("", "")));
+    TRY_ASSIGN(const site::Verified verified,
+               first.run(first.admin->verify(pairs.begin()->first, true, [](const auto&) {})));
+    for (const auto& [path, what] : verified.differences) complain_(fmt::format("verify: {} {}", path, what));
+    sites_.check_clusters(complain_);
+    return verdict_;
+  }
+
+ private:
+  using Program = SiteUser::Task<void> (SiteUser::*)();
+
+  std::vector<ClusterOptions> draw_clusters(u64 seed) {
+    std::vector<ClusterOptions> all(seed % 4 == 1 ? 3 : 2);
+    for (ClusterOptions& each : all)
+      each = {.seed = seed,
+              .servers = random_.between(0, 2) == 0 ? 3U : 1U,
+              .shards = static_cast<u16>(random_.between(1, 4)),
+              .clock_skew_max = 300ms,
+              .trash = random_.coin(),
+              .split_at = random_.between(0, 3) == 0 ? 4U : 0U,
+              .fast_names = random_.between(0, 2) == 0 ? 1U : 0U};
+    if (restores_) all[1].tier = data::TierPace{.store_after = 2s};
+    return all;
+  }
+
+  runtime::Task<void> repeat(SiteUser* user, Program program, runtime::Duration max_pause) {
+    ++running_;
+    while (sites_.world().now() < round_ends_) {
+      (void)co_await (user->*program)();
+      co_await user->site.user.node->executor().sleep(random_.between_times(1ms, max_pause));
+    }
+    (void)co_await user->site.files().sync_all();
+    --running_;
+  }
+
+  void strike() {
+    sim::World& world = sites_.world();
+    Site& site = sites_[random_.between(0, sites_.all.size() - 1)];
+    Server& server = *site.cluster.servers()[random_.between(0, site.cluster.servers().size() - 1)];
+    std::vector<std::string> others{"conduit"};
+    for (const auto& other : sites_.all)
+      if (other.get() != &site) std::ranges::copy(other->hosts(), std::back_inserter(others));
+    const u64 choice = random_.between(0, 9);
+    // Most harm is done in the middle of a batch.
+    if (choice < 4 && server.serves()) {
+      const meta::ShardMachine* shard = site.cluster.machine(server, ShardId{0});
+      const u64 until = shard->applied().value + random_.between(1, 10);
+      world.run_until([&] { return shard->applied().value >= until; }, 1s);
+    }
+    if (choice < 2 && site.cluster.all_serve()) site.cluster.restart_server(server);
+    if (choice == 2) server.machine->pause(random_.between_times(1ms, 4s));
+    for (const std::string& other : others) {
+      if (choice == 3) world.reset_connections(server.machine->name(), other);
+      if (choice == 4 || choice == 5)
+        world.clog(server.machine->name(), other, random_.between_times(1ms, 2s));
+    }
+    if (choice == 6) world.partition(site.hosts(), others);
+    if (choice > 6) world.heal();
+  }
+
+  Result<void> work() {
+    sim::World& world = sites_.world();
+    round_ends_ = world.now() + random_.between_times(5s, 20s);
+    world.faults().slow_segment = random_.coin() ? 100'000 : 0;
+    for (SiteUser& user : users_) {
+      runtime::Scope& scope = *user.site.user.scope;
+      const bool writes = !one_way_ || &user == &users_.front();
+      if (writes) scope.spawn(repeat(&user, &SiteUser::change_anything, 3s));
+      if (writes) scope.spawn(repeat(&user, &SiteUser::keep_ledger, 200ms));
+      if (one_way_)
+        scope.spawn(writes ? repeat(&user, &SiteUser::publish, 500ms) : repeat(&user, &SiteUser::watch, 2ms));
+    }
+    for (; world.now() < round_ends_; strike()) world.run_for(random_.between_times(0s, 4s));
+    world.heal();
+    world.faults().slow_segment = 0;
+    if (world.run_until([&] { return running_ == 0; }, 5min)) return verdict_;
+    return fail(Errc::timed_out, "programs do not end");
+  }
+
+  Result<void> check() {
+    Site& first = sites_[0];
+    Result<FileTree> written;
+    if (one_way_) {
+      (void)first.run(first.files().unlink(meta::kRootInode, "ends", {}));
+      (void)first.run(first.files().sync_all());
+      written = first.run(read_tree(&first.files(), meta::kRootInode));
+    }
+    TRY_ASSIGN(const FileTree tree, sites_.converge());
+    if (one_way_ && tree.contains(site::kConflictDirectory))
+      complain_("there is a conflict, although only one site writes");
+    if (one_way_ && written && tree != *written)
+      complain_("replication has changed the tree of the only site that writes");
+    if (one_way_ && first.run(first.admin->status()).value().at(0).applied != 0)
+      complain_("a replica sends changes of its own");
+    std::string kept = ledger_.deleted;
+    for (const auto& [path, entry] : tree) {
+      kept += entry.content;
+      const bool is_loser = path.starts_with(site::kConflictDirectory) &&
+                            std::ranges::count(path, '/') == 1 && !path.ends_with(site::kInfoSuffix);
+      if (is_loser && !tree.contains(path + site::kInfoSuffix)) complain_(path + " is not listed");
+    }
+    for (const std::string& line : ledger_.written)
+      if (!kept.contains(line)) complain_(line + " is lost, and no conflict has it");
+    return verdict_;
+  }
+
+  Result<void> restore(Site& site) {
+    TRY(lose_all_now(site.cluster));
+    site.mount();
+    sites_.world().run_for(5s);
+    TRY_ASSIGN(const std::vector<site::PairStatus> pairs, site.run(site.admin->status()));
+    for (const site::PairStatus& pair : pairs) {
+      if (pair.state != "restored" && pair.state != "starting")
+        complain_("a restored cluster replicates unasked");
+      TRY(site.run(site.admin->set_paused(pair.link, false)));
+    }
+    return verdict_;
+  }
+
+  sim::RandomStream random_;
+  const bool one_way_, restores_;
+  Result<void> verdict_;
+  const Complain complain_ = [this](std::string why) {
+    if (verdict_) verdict_ = fail(Errc::corrupt, std::move(why));
+  };
+  SiteUser::Ledger ledger_;
+  std::deque<SiteUser> users_;
+  runtime::Instant round_ends_{};
+  int running_ = 0;
+  Sites sites_;
+};
+
+}  // namespace
+
+std::string run_sites(u64 seed) {
+  const Result<void> done = SiteRun(seed).run();
+  return done ? "" : done.error().to_string();
+}
+
+}  // namespace claudefs::simulator

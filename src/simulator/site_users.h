@@ -1,0 +1,34 @@
+// What programs do at a site, and what they may expect: simulator/sites.h.
+#pragma once
+
+#include "simulator/sites.h"
+
+namespace claudefs::simulator {
+
+struct SiteUser {
+  template <class T>
+  using Task = runtime::Task<Result<T>>;
+  struct Ledger {
+    std::set<std::string> written;
+    std::string deleted;
+    u64 serial = 0;
+  };
+
+  Task<void> change_anything();
+  Task<void> keep_ledger();  // appends unique lines to shared files, and moves and deletes them
+  Task<void> publish();      // replaces one file by rename, and rewrites both ends of another
+  Task<void> watch();        // reads these two
+
+  Site& site;
+  Ledger& ledger;
+  sim::RandomStream random;
+  Complain complain;
+  FileTree tree{{"", {client::FileType::directory}}};
+  bool has_seen_name = false;
+};
+
+// Creates the file if it is missing.
+runtime::Task<Result<void>> write_file(client::FileSystem* files, std::string path, u64 offset,
+                                       std::string content);
+
+}  // namespace claudefs::simulator

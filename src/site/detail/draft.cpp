@@ -1,0 +1,51 @@
+#include "site/detail/draft.h"
+
+#include "meta/hlc.h"
+
+namespace claudefs::site {
+namespace {
+
+constexpr std::size_t kMaxDeltaBytes = 128 << 10;
+constexpr u64 kPinMarginMs = 120'000;
+
+}  // namespace
+
+Task<void> Draft::copy(Replica* replica, meta::Inode source) {
+  if (source.id != InodeId{}) shard = source.id.shard();
+  if (base.id == InodeId{}) {
+    const meta::WriteInodes create{{{.inode = {.type = FileType::regular, .volume = replica->volume.id}}}};
+    base = (co_await replica->command(shard, create)).inodes.at(0);
+  }
+  for (std::optional<u64> offset = 0; offset;) {
+    const auto reply = co_await replica->command(
+        shard, meta::StageContent(base.id, generation, source.id, source.data_version, *offset));
+    generation = reply.generation;
+    offset = reply.next;
+    if (offset) co_await replica->hold(std::vector(1, base.id));
+  }
+  co_return Result<void>();
+}
+
+Task<void> Draft::add(Replica* replica, meta::ContentDelta more) {
+  std::ranges::move(more.holes, std::back_inserter(delta.holes));
+  std::ranges::move(more.extents, std::back_inserter(delta.extents));
+  delta.valid_until = std::min(delta.valid_until, more.valid_until);
+  if (generation == 0) {
+    if (wire::encode(delta).size() < kMaxDeltaBytes &&
+        meta::hlc_after(replica->now(), kPinMarginMs) < delta.valid_until)
+      co_return Result<void>();
+    co_await copy(replica, base);
+  }
+  const meta::StageContent stage{
+      .inode = base.id, .generation = generation, .delta = std::exchange(delta, {})};
+  co_await replica->command(shard, stage);
+  co_return Result<void>();
+}
+
+Task<void> Draft::abandon(Replica* replica) const {
+  const meta::StageContent stage{.inode = base.id, .generation = generation, .abandon = true};
+  if (generation != 0) co_await replica->command(shard, stage);
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::site

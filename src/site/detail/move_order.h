@@ -1,0 +1,50 @@
+// Orders the name changes of a batch so that each is valid when it runs. Pure.
+#pragma once
+
+#include <deque>
+
+#include "site/object.h"
+
+namespace claudefs::site {
+
+class MoveOrder {
+ public:
+  struct Step {
+    ObjectId id;
+    std::optional<Place> from, to;
+    std::optional<ObjectId> replaces;
+    std::size_t move = 0;
+  };
+
+  // For each object that matters, also those that stay. One that is not `ready` holds up what depends on it.
+  void add(ObjectId id, bool is_directory, const std::set<Place>& now, const std::set<Place>& wanted,
+           bool ready);
+  // Steps that can run together. Report each before the next call.
+  std::vector<Step> next();
+  void report(const Step& step, bool succeeded);
+  std::set<ObjectId> unfinished() const;
+
+ private:
+  struct Move {
+    ObjectId id;
+    bool is_directory = false, failed = false;
+    std::optional<Place> from, to;
+    bool is_done() const { return from == to; }
+  };
+  struct Occupant {
+    ObjectId id;
+    Move* leaves = nullptr;
+  };
+  // nullptr: nothing; the move itself: something that will not change.
+  const Move* blocker_of(const Move& move) const;
+  bool replaces(const Move& arriving, const Move* leaving) const;
+  std::vector<Step> park() const;
+
+  std::deque<Move> moves_;
+  std::map<Place, Occupant> occupants_;
+  std::map<Place, const Move*> arrivals_;
+  std::map<ObjectId, ObjectId> parents_{{kRootObject, kRootObject}};  // of existing directories
+  std::map<ObjectId, const Move*> directory_moves_;
+};
+
+}  // namespace claudefs::site

@@ -1,0 +1,34 @@
+// What an agent stores about an object, and how it tells local changes from its own. Pure.
+#pragma once
+
+#include "site/object.h"
+
+namespace claudefs::site {
+
+struct Record {
+  Object object;  // as the file system had it when it was last observed
+  meta::LocalId local;
+  u64 data_version = 0;
+  u64 source = 0;  // the peer that sent exactly this, and needs no echo
+  // Stored before the agent changes the file system, so that after a crash its changes are not taken for a
+  // user's.
+  Object intended;
+  u64 intent = 0, intent_source = 0;
+  bool operator==(const Record&) const = default;
+  static auto fields(auto& self) {
+    return std::tie(self.object, self.local, self.data_version, self.source, self.intended, self.intent,
+                    self.intent_source);
+  }
+};
+
+// The start of the name under which an object waits while names are swapped.
+inline std::string parked_prefix(ObjectId id) { return ".claudefs-moving-" + id_text(id); }
+
+// All but the names and the content's version.
+std::map<std::string, std::string> values_of(const meta::InodeState& state);
+
+// Brings the record up to the inode's state. No stamp is later than `now`.
+void capture(ObjectId id, Record& record, const meta::InodeState& state, const std::set<Place>& places,
+             const Author& author, Hlc now);
+
+}  // namespace claudefs::site

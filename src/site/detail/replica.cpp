@@ -1,0 +1,170 @@
+#include "site/detail/replica.h"
+
+#include "codec/naming_key.h"
+#include "data/space_reservation.h"
+#include "meta/hlc.h"
+
+namespace claudefs::site {
+
+Task<void> run_all(runtime::Env* env, std::vector<Task<void>> tasks) {
+  for (Result<void>& done : co_await runtime::join_all(env->executor(), std::move(tasks)))
+    co_await std::move(done);
+  co_return Result<void>();
+}
+
+InodeId holder_of(InodeId directory, const meta::FragmentMap& fragments, u64 cookie) {
+  const auto after = std::ranges::upper_bound(fragments, cookie, {}, &meta::Fragment::first);
+  return after == fragments.begin() ? directory : std::prev(after)->inode;
+}
+
+Replica::Replica(const Service::Parts& parts, PairedVolume paired)
+    : node(parts),
+      env(parts.shards.env()),
+      router(parts.router),
+      shard_count(parts.shards.shard_count()),
+      settings(std::move(paired)),
+      mutex(env.executor()) {}
+
+Hlc Replica::now() const { return meta::hlc_of(env.wall_now()); }
+
+Task<void> Replica::open() {
+  volume = co_await router.call(ShardId{0}, meta::FindVolume(settings.name));
+  session_ = co_await router.call(ShardId{0}, meta::OpenSession("site replication", false, volume.id));
+  author = {static_cast<u32>(env.random().between(1, UINT32_MAX)), site_name(router.map())};
+  chunks = data::ChunkIo::create({env, node.client, router, session_.session, session_.domain_key},
+                                 {.cache_bytes = 64 << 20});
+  co_return co_await follow_policy().result();
+}
+
+Task<void> Replica::follow_policy() {
+  volume.policy = (co_await router.call(ShardId{0}, meta::FindVolume(settings.name))).policy;
+  chunks->set_codec({volume.policy.compression, volume.policy.data.encrypt});
+  naming_key = codec::naming_key(volume.policy.data.encrypt ? session_.domain_key
+                                                            : codec::unencrypted_domain(session_.domain_key));
+  co_return Result<void>();
+}
+
+Task<Buffer> Replica::send(ShardId shard, u16 kind, Buffer body) {
+  struct Request {
+    ~Request() {
+      replica.in_flight_.erase(sequence);
+      if (unknown) replica.failure = unknown;
+    }
+    Replica& replica;
+    u64 sequence;
+    std::optional<Error> unknown;
+  };
+  if (failure) co_return fail(*failure);
+  Request request{*this, ++sequence_};
+  // Transfers are cancelled at any time, and what they stage is invisible.
+  if (kind != meta::StageContent::kKind) request.unknown = {Errc::cancelled, "a request was interrupted"};
+  in_flight_.insert(request.sequence);
+  const cluster::RequestId id{session_.session, request.sequence, *in_flight_.begin()};
+  Result<Buffer> reply = co_await router.call_raw(shard, kind, id, std::move(body)).result();
+  const Errc code = reply ? Errc::ok : reply.error().code;
+  request.unknown.reset();
+  if (code >= Errc::unavailable && code != Errc::conflict && code != Errc::moved)
+    request.unknown = reply.error();
+  co_return reply;
+}
+
+Task<void> Replica::repeat_until_done(ShardId shard, u16 kind, Buffer body) {
+  for (;;) {
+    const runtime::Instant began = env.now();
+    const Buffer reply = co_await send(shard, kind, body);
+    if ((co_await wire::decode<meta::ReplicaProgress>(reply)).done) co_return Result<void>();
+    co_await env.executor().sleep(env.now() - began + 200ms);  // clients come first
+  }
+}
+
+Task<void> Replica::in_all_shards(u16 kind, Buffer body) {
+  // Shard 0 keeps the volume from being deleted, so it is the first to start and the last to end.
+  const bool ends = kind == meta::DropReplica::kKind;
+  if (!ends) co_await send(ShardId{0}, kind, body);
+  std::vector<Task<void>> calls;
+  for (u16 shard = ends ? 1 : 0; shard < shard_count; ++shard)
+    calls.push_back(repeat_until_done(ShardId{shard}, kind, body));
+  co_await run_all(&env, std::move(calls));
+  if (ends) co_await repeat_until_done(ShardId{0}, kind, body);
+  co_return Result<void>();
+}
+
+Task<void> Replica::store_in(ShardId shard, meta::StoreRecords changes) {
+  constexpr std::size_t kMaxBytes = 1 << 20;
+  auto rest = std::exchange(changes.records, {});
+  do {
+    for (std::size_t bytes = 0; !rest.empty() && bytes < kMaxBytes;)
+      bytes += changes.records.insert(rest.extract(rest.begin())).position->second.size();
+    co_await command(shard, std::exchange(changes, meta::StoreRecords()));
+  } while (!rest.empty());
+  co_return Result<void>();
+}
+
+Task<void> Replica::store(std::map<ShardId, meta::StoreRecords> changes) {
+  std::vector<Task<void>> calls;
+  for (auto& [shard, its] : changes) calls.push_back(store_in(shard, std::move(its)));
+  return run_all(&env, std::move(calls));
+}
+
+Task<std::vector<u64>> Replica::queue_ends() {
+  std::vector<Task<net::TypedReply<QueueEnds::Reply>>> calls;
+  for (const cluster::NodeView& each : node.map().nodes)
+    if (each.state == cluster::NodeState::up)
+      calls.push_back(net::call(node.client, each.address, QueueEnds{volume.id}, 1s));
+  std::map<ShardId, u64> known;
+  for (const auto& reply : co_await runtime::join_all(env.executor(), std::move(calls)))
+    if (reply)
+      for (const auto& [shard, end] : reply->message.ends) known[shard] = std::max(known[shard], end);
+  std::vector<u64> ends;
+  for (ShardId shard{}; shard.value < shard_count; ++shard) {
+    if (!known.contains(shard))
+      known[shard] = (co_await router.call(shard, meta::ReadQueue(volume.id, UINT64_MAX))).end;
+    ends.push_back(known[shard]);
+  }
+  co_return ends;
+}
+
+Task<meta::FragmentMap> Replica::fragments(InodeId directory) {
+  auto reply = co_await router.call(directory.shard(), meta::ReadFragments(directory));
+  if (reply.inode.volume != volume.id) co_return fail(Errc::stale);
+  co_return std::move(reply.fragments);
+}
+
+Task<Replica::Listing> Replica::list(InodeId directory, u64 cookie, u32 max) {
+  const meta::FragmentMap map = co_await fragments(directory);
+  Listing listing{{}, cookie};
+  do {
+    const InodeId holder = holder_of(directory, map, listing.next + 1);
+    meta::ReadDirectoryReply page =
+        co_await router.call(holder.shard(), meta::ReadDirectory(holder, listing.next, max));
+    listing.next = !page.end ? page.entries.back().cookie : page.range_end == 0 ? 0 : page.range_end - 1;
+    for (auto& entry : page.entries) listing.entries.push_back(std::move(entry.dentry));
+  } while (listing.next != 0 && listing.entries.size() < max);
+  co_return listing;
+}
+
+Task<std::shared_ptr<void>> Replica::reserve(u64 bytes) {
+  using Outcome = data::SpaceReservation::Outcome;
+  data::SpaceReservation* const space = chunks->reservation();
+  const auto nothing_buffered = [] { return u64{0}; };
+  if (bytes != 0 && !space->covers(bytes)) {
+    Outcome outcome = co_await space->extend(bytes, nothing_buffered, false);
+    if (outcome == Outcome::full) outcome = co_await space->extend(bytes, nothing_buffered, true);
+    space->keep_renewed(renewals_, stopping_, nothing_buffered);
+    if (outcome == Outcome::full || outcome == Outcome::contended)
+      co_return fail(Errc::no_space, "the cluster is full; delete files or add a node");
+  }
+  if (bytes == 0) co_return nullptr;
+  space->begin_write(bytes, 0);
+  co_return std::shared_ptr<void>(nullptr, [space, bytes](void*) { space->end_write(bytes); });
+}
+
+Task<void> Replica::hold(std::vector<InodeId> inodes) {
+  std::map<ShardId, std::vector<InodeId>> by_shard;
+  for (const InodeId inode : inodes) by_shard[inode.shard()].push_back(inode);
+  for (auto& [shard, its] : by_shard)
+    co_await router.call(shard, meta::HoldOpen(session_.session, std::move(its)));
+  co_return Result<void>();
+}
+
+}  // namespace claudefs::site

@@ -1,0 +1,115 @@
+// An agent's session with its own cluster. It takes no leases, so no local program ever waits for it.
+#pragma once
+
+#include "data/chunk_io.h"
+#include "meta/volumes.h"
+#include "runtime/scope.h"
+#include "site/catalog.h"
+#include "site/messages.h"
+#include "site/service.h"
+
+namespace claudefs::site {
+
+using namespace std::chrono_literals;
+
+// Runs all to their end, and returns the first error.
+Task<void> run_all(runtime::Env* env, std::vector<Task<void>> tasks);
+
+// To a node: the ends of the queues in the shards that it leads. It wakes no idle shard.
+struct QueueEnds {
+  static constexpr u16 kMethod = 0x0360;
+  struct Reply {
+    std::map<ShardId, u64> ends;
+    static auto fields(auto& self) { return std::tie(self.ends); }
+  };
+  VolumeId volume{};
+  static auto fields(auto& self) { return std::tie(self.volume); }
+};
+
+class Replica {
+ public:
+  Replica(const Service::Parts& node, PairedVolume settings);
+  Task<void> open();
+  Task<void> in_all_shards(u16 kind, Buffer body);  // until each is done
+  Task<void> follow_policy();
+
+  // If its outcome stays unknown, the agent must start over: only that fences the request.
+  template <class Op>
+  Task<typename Op::Reply> command(ShardId shard, Op op) {
+    co_return wire::decode<typename Op::Reply>(co_await send(shard, Op::kKind, wire::encode(op)));
+  }
+  template <class Op>
+  using Answers = std::map<typename Op::Key, typename Op::Value>;
+  template <class Op>
+  Task<Answers<Op>> query(std::set<typename Op::Key> keys, bool with_data = false);
+  template <class Op>
+  Task<void> query_shard(ShardId shard, Op op, Answers<Op>* answers);
+  Task<void> store(std::map<ShardId, meta::StoreRecords> changes);
+
+  Task<std::vector<u64>> queue_ends();
+  Task<meta::FragmentMap> fragments(InodeId directory);
+  struct Listing {
+    std::vector<meta::Dentry> entries;
+    u64 next = 0;  // 0: the end
+  };
+  Task<Listing> list(InodeId directory, u64 cookie, u32 max);
+  // As a mount does, for bytes that are stored while the result lives. Errors: no_space.
+  Task<std::shared_ptr<void>> reserve(u64 bytes);
+  // Keeps files from being purged for some seconds.
+  Task<void> hold(std::vector<InodeId> inodes);
+
+  ShardId shard_of(ObjectId id) const { return ShardId{static_cast<u16>(id.low % shard_count)}; }
+  static ShardId shard_of(const meta::LocalId& local) { return local.inode.shard(); }
+  static ShardId shard_of(const meta::LocalName& name) { return name.holder.shard(); }
+  Hlc now() const;
+
+  const Service::Parts& node;
+  runtime::Env& env;
+  cluster::Router& router;
+  const u16 shard_count;
+  const PairedVolume settings;
+  meta::Volume volume;
+  Author author;
+  std::unique_ptr<data::ChunkIo> chunks;
+  codec::SecretKey naming_key;
+  runtime::Mutex mutex;  // for reading and changing records; never held while the other site is asked
+  std::optional<Error> failure;
+
+ private:
+  Task<Buffer> send(ShardId shard, u16 kind, Buffer body);
+  Task<void> repeat_until_done(ShardId shard, u16 kind, Buffer body);
+  Task<void> store_in(ShardId shard, meta::StoreRecords changes);
+
+  meta::OpenSessionReply session_;
+  u64 sequence_ = 0;
+  std::set<u64> in_flight_;
+  runtime::Event stopping_{env.executor()};
+  runtime::Scope renewals_{env.executor()};
+};
+
+InodeId holder_of(InodeId directory, const meta::FragmentMap& fragments, u64 cookie);
+
+template <class Op>
+Task<Replica::Answers<Op>> Replica::query(std::set<typename Op::Key> keys, bool with_data) {
+  std::map<ShardId, std::vector<typename Op::Key>> by_shard;
+  for (const auto& key : keys) by_shard[shard_of(key)].push_back(key);
+  Answers<Op> answers;
+  std::vector<Task<void>> calls;
+  for (auto& [shard, its] : by_shard)
+    calls.push_back(query_shard(shard, Op{volume.id, std::move(its), with_data}, &answers));
+  co_await run_all(&env, std::move(calls));
+  co_return answers;
+}
+
+template <class Op>
+Task<void> Replica::query_shard(ShardId shard, Op op, Answers<Op>* answers) {
+  while (!op.keys.empty()) {
+    typename Op::Reply reply = co_await router.call(shard, op);
+    for (std::size_t i = 0; i < reply.values.size(); ++i)
+      (*answers)[op.keys.at(i)] = std::move(reply.values[i]);
+    op.keys.erase(op.keys.begin(), op.keys.begin() + std::ssize(reply.values));
+  }
+  co_return failure ? fail(*failure) : Result<void>();
+}
+
+}  // namespace claudefs::site

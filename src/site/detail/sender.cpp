@@ -1,0 +1,228 @@
+#include "site/detail/sender.h"
+
+#include <fmt/format.h>
+
+#include "codec/naming_key.h"
+#include "meta/hlc.h"
+#include "site/detail/window.h"
+
+namespace claudefs::site {
+namespace {
+
+constexpr u64 kMaxClockSkewMs = 60'000, kSettleMs = 2500, kSettlingSize = 256 << 10;
+constexpr std::size_t kMaxOfferBytes = 16 << 20;
+
+u64 milliseconds_between(Hlc from, Hlc to) {
+  return to > from ? (to.value - from.value) >> meta::kHlcCounterBits : 0;
+}
+
+}  // namespace
+
+Task<void> Sender::requeue(std::vector<ObjectId> ids) {
+  const std::set<ObjectId> wanted(ids.begin(), ids.end());
+  std::map<ShardId, meta::StoreRecords> changes;
+  for (const auto& [id, row] : co_await replica_.query<meta::ReadRecords>(wanted))
+    if (const meta::LocalId local = parse_value<Record>(row).local; local != meta::LocalId{})
+      changes[local.inode.shard()].bindings.push_back({local, std::nullopt, true});
+  co_return co_await replica_.store(std::move(changes)).result();
+}
+
+Task<std::set<meta::LocalId>> Sender::read_queues(Pull::Reply* reply, runtime::Duration wait) {
+  std::vector<u64>& cursor = reply->next.shards;
+  std::vector<ShardId> behind;
+  for (const runtime::Instant deadline = replica_.env.now() + wait;;
+       co_await replica_.env.executor().sleep(replica_.env.now() - last_change_ < 10s ? 200ms : 1000ms)) {
+    const std::vector<u64> ends = co_await replica_.queue_ends();
+    for (u16 shard = 0; shard < replica_.shard_count; ++shard)
+      if (ends[shard] != cursor[shard]) behind.emplace_back(shard);
+    if (!behind.empty() || replica_.env.now() >= deadline) break;
+  }
+  std::vector<Task<meta::ReadQueue::Reply>> calls;
+  for (const ShardId shard : behind) {
+    const auto share = static_cast<u32>(std::max<std::size_t>(1, kMaxBatch / behind.size()));
+    calls.push_back(
+        replica_.router.call(shard, meta::ReadQueue{replica_.volume.id, cursor[shard.value], share}));
+  }
+  std::set<meta::LocalId> queued;
+  auto shard = behind.begin();
+  for (auto& result : co_await runtime::join_all(replica_.env.executor(), std::move(calls))) {
+    const meta::ReadQueue::Reply page = co_await std::move(result);
+    u64& position = cursor[(shard++)->value];
+    position = position > page.end ? 0 : page.through;  // the shard has lost the end of its log
+    reply->rest.pending += page.end - position;
+    last_change_ = replica_.env.now();
+    for (const meta::QueueEntry& entry : page.entries) {
+      queued.insert(entry.local);
+      reply->rest.lag_ms = std::max(reply->rest.lag_ms, milliseconds_between(entry.at, replica_.now()));
+    }
+  }
+  co_return queued;
+}
+
+Offer Sender::offer_of(const View::Node& node) const {
+  const meta::Inode& inode = node.state.inode;
+  Offer offer{node.record.object, {inode.id, inode.data_version}, node.state.data};
+  state_.pair.ids.translate(offer.object, IdMap::To::remote);
+  // A small file is committed whole when it is closed. A rename or utimes after the last write ends a copy.
+  const bool may_grow = inode.size == 0 || (inode.size >= kSettlingSize && inode.changed <= inode.modified);
+  offer.unsettled = may_grow && milliseconds_between(field_of(offer.object, kContent).stamp.time,
+                                                     replica_.now()) < kSettleMs;
+  return offer;
+}
+
+Task<meta::SnapshotId> Sender::take_snapshot() {
+  const u64 token = replica_.env.random().next();
+  const meta::CreateSnapshot create{.volume = replica_.volume.id,
+                                    .name = fmt::format("{}{:016x}", kSnapshotPrefix, token),
+                                    .temporary = true,
+                                    .token = token};
+  meta::Snapshot snapshot = co_await replica_.router.call(ShardId{0}, create);
+  do {
+    snapshots_[snapshot.ref.id] = replica_.env.now();
+    co_await replica_.env.executor().sleep(20ms);
+    snapshot = co_await replica_.router.call(ShardId{0}, meta::FindSnapshot(snapshot.ref));
+  } while (snapshot.state == meta::SnapshotState::creating);
+  co_return snapshot.ref.id;
+}
+
+Task<void> Sender::make_offers(Pull request, std::set<meta::LocalId> queued, Pull::Reply* reply) {
+  const auto alone = co_await replica_.mutex.lock();
+  meta::SnapshotId snapshot;
+  if (request.from_snapshot) snapshot = co_await take_snapshot();
+  View view(replica_, true, snapshot);
+  co_await view.add_objects(std::set(request.ids.begin(), request.ids.end()));
+  const std::set<Place> unstable =
+      co_await view.add_occupants(std::set(request.places.begin(), request.places.end()));
+  reply->unstable_places.assign(unstable.begin(), unstable.end());
+  reply->unstable.assign(view.unstable.begin(), view.unstable.end());
+  for (const auto& [id, node] : view.nodes) reply->offers[id] = offer_of(node);
+  co_await view.add_inodes(queued);
+  std::map<ShardId, meta::StoreRecords> again;
+  std::size_t bytes = 0;
+  for (const meta::LocalId local : queued) {
+    if (view.skipped.contains(local) || bytes > kMaxOfferBytes) {
+      again[local.inode.shard()].bindings.push_back({local, std::nullopt, true});
+      ++reply->rest.pending;
+    } else if (const auto id = view.ids.find(local); id != view.ids.end()) {
+      const View::Node& node = view.nodes.at(id->second);
+      if (node.record.source != state_.source(request.birth))
+        bytes += wire::encode(reply->offers[id->second] = offer_of(node)).size();
+    }
+  }
+  co_await replica_.store(std::move(again));
+  std::vector<InodeId> to_be_read;  // even if they are replaced meanwhile
+  for (auto& [id, offer] : reply->offers) {
+    if (!offer.data && content_of(offer.object).size != 0) to_be_read.push_back(offer.file.inode);
+    if (!view.from_snapshot.contains(id)) continue;
+    offer.file.snapshot = snapshot;
+    offer.unsettled = false;
+  }
+  co_return co_await replica_.hold(std::move(to_be_read)).result();
+}
+
+Task<Pull::Reply> Sender::pull(Pull request) {
+  // Before any change gets a stamp from a wrong clock.
+  const Hlc now = replica_.now();
+  if (const u64 skew = milliseconds_between(std::min(now, request.now), std::max(now, request.now));
+      skew > kMaxClockSkewMs)
+    co_return fail(Errc::out_of_range,
+                   fmt::format("the clock of {} is {} min {} the other site's; correct it with NTP",
+                               replica_.author.site, (skew + 30'000) / 60'000,
+                               now > request.now ? "ahead of" : "behind"));
+  Pull::Reply reply{replica_.node.birth()};
+  std::set<meta::LocalId> queued;
+  if (request.cursor) {
+    const u64 births = derive_id(fmt::format("{} {}", reply.birth, request.birth)).low;
+    reply.next = request.cursor->births == births ? *request.cursor : Cursor{births};
+    reply.next.shards.resize(replica_.shard_count);
+    co_await requeue(request.requeue);
+    state_.cursors.sent = reply.next;
+    reported_ = request.progress;
+    // A receiver that has just connected or failed learns at once whether it is up to date.
+    queued = co_await read_queues(&reply, request.ids.empty() && request.progress.lag_ms == 0 ? 2s : 0s);
+    if (!state_.pair.initiates && state_.pair.addresses.empty())
+      reply.addresses = node_addresses(replica_.node.map());
+  }
+  if (state_.pair.paused) co_return fail(Errc::unavailable, kPausedThere);
+  if (!queued.empty() || !request.ids.empty() || !request.places.empty())
+    co_await make_offers(std::move(request), std::move(queued), &reply);
+  co_return reply;
+}
+
+Task<ListFiles::Reply> Sender::list_files(ListFiles request, bool is_remote) {
+  Replica::Listing listing{{{"", replica_.volume.root}}};
+  if (request.directory != InodeId{})
+    listing = co_await replica_.list(request.directory, request.cookie, 512);
+  std::set<meta::LocalId> locals;
+  for (const meta::Dentry& entry : listing.entries) locals.insert({entry.inode});
+  const auto states = co_await replica_.query<meta::ReadInodeStates>(std::move(locals), true);
+  ListFiles::Reply reply{{}, listing.next};
+  for (const meta::Dentry& each : listing.entries) {
+    const meta::InodeState& state = states.at({each.inode});
+    ListFiles::Entry& entry =
+        reply.entries[each.name] = {{each.inode, state.inode.data_version}, {}, state.inode.nlink};
+    if (state.inode.nlink == 0) continue;
+    for (auto& [key, value] : values_of(state)) entry.object[key].value = std::move(value);
+    if (is_remote) state_.pair.ids.translate(entry.object, IdMap::To::remote);
+    if (state.data) entry.checksum = codec::hash_with({}, *state.data);
+  }
+  co_return reply;
+}
+
+template <class M>
+Task<Buffer> Sender::read_content(Buffer body) {
+  const M request = co_await wire::decode<M>(body);
+  if (request.file.snapshot != meta::SnapshotId{}) {
+    if (!snapshots_.contains(request.file.snapshot))
+      co_return fail(Errc::conflict, "its snapshot has expired");
+    snapshots_[request.file.snapshot] = replica_.env.now();
+  }
+  const typename M::Reply reply = co_await answer(&replica_, request);
+  being_read_.insert(request.file.inode);
+  co_return wire::encode(reply);
+}
+
+Task<Buffer> Sender::serve(u16 method, Buffer body, bool is_remote) {
+  if (method == GetBacklog::kMethod) co_return wire::encode(co_await progress());
+  if (method == Checksum::kMethod) co_return co_await read_content<Checksum>(body).result();
+  if (method == ListFiles::kMethod)
+    co_return wire::encode(co_await list_files(co_await wire::decode<ListFiles>(body), is_remote));
+  if (state_.pair.paused) co_return fail(Errc::unavailable, kPausedThere);
+  if (method == ListPieces::kMethod) co_return co_await read_content<ListPieces>(body).result();
+  if (method == ReadPieces::kMethod) co_return co_await read_content<ReadPieces>(body).result();
+  co_return wire::encode(co_await pull(co_await wire::decode<Pull>(body)));
+}
+
+Task<void> Sender::maintain() {
+  const std::set<InodeId> read = std::exchange(being_read_, {});
+  co_await replica_.hold(std::vector(read.begin(), read.end()));
+  meta::DeleteSnapshots unused{replica_.volume.id};
+  for (const auto& [id, used] : snapshots_)
+    if (replica_.env.now() - used > 2min) unused.ids.push_back(id);
+  if (!unused.ids.empty()) co_await replica_.router.call(ShardId{0}, unused);
+  for (const meta::SnapshotId id : unused.ids) snapshots_.erase(id);
+  co_return Result<void>();
+}
+
+Task<Progress> Sender::progress() {
+  const std::vector<u64> ends = co_await replica_.queue_ends();
+  std::vector<u64> sent = state_.cursors.sent.shards;
+  sent.resize(ends.size());
+  Progress out;
+  std::vector<Task<meta::ReadQueue::Reply>> calls;
+  for (u16 shard = 0; shard < replica_.shard_count; ++shard)
+    if (ends[shard] > sent[shard])
+      calls.push_back(
+          replica_.router.call(ShardId{shard}, meta::ReadQueue{replica_.volume.id, sent[shard], 1}));
+  for (auto& result : co_await runtime::join_all(replica_.env.executor(), std::move(calls))) {
+    const meta::ReadQueue::Reply page = co_await std::move(result);
+    if (page.entries.empty()) continue;
+    out.pending += page.end - page.entries[0].sequence + 1;
+    out.lag_ms = std::max({out.lag_ms, reported_.pending == 0 ? 0 : reported_.lag_ms,
+                           milliseconds_between(page.entries[0].at, replica_.now())});
+    if (reported_.error != kPausedThere) out.error = printable(reported_.error);
+  }
+  co_return out;
+}
+
+}  // namespace claudefs::site

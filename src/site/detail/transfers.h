@@ -1,0 +1,60 @@
+// Fetches content in the background, so that a large file holds up no other change.
+#pragma once
+
+#include "site/detail/draft.h"
+#include "site/detail/transport.h"
+
+namespace claudefs::site {
+
+class Transfers {
+ public:
+  using Layouts = std::map<u64, codec::ChunkHash>;  // by the offset of their window
+  struct Transfer {
+    explicit Transfer(runtime::Executor& executor) : adding(executor), scope(executor) {}
+    Offer offer;
+    FileVersion base;  // inode 0: the file is new here
+    Draft draft;
+    std::optional<Result<void>> outcome;
+    runtime::Instant ended{};
+    u64 size = 0, next = 0, done = 0;
+    Layouts known, layouts;
+    runtime::Mutex adding;
+    runtime::Scope scope;
+  };
+
+  Transfers(Replica& replica, const Remote& remote, const Traffic& traffic);
+  Transfer* find(ObjectId id);
+  // Does nothing if too many are under way. `base_content` is the value that `base` has.
+  void start(ObjectId id, const Offer& offer, const meta::Inode& base, const std::string& base_content,
+             ShardId shard);
+  void remove(ObjectId id, bool applied);
+  runtime::Task<void> wait(std::set<ObjectId> ids, runtime::Instant deadline);
+  std::vector<ObjectId> finished() const;
+  u64 bytes_left() const;
+  Task<void> maintain();  // every few seconds
+
+ private:
+  runtime::Task<void> run(Transfer* transfer);
+  Task<void> run_lane(Transfer* transfer);
+  Task<void> fetch_window(Transfer* transfer, u64 offset);
+  Task<std::vector<Piece>> drop_unchanged(FileVersion base, u64 offset, std::vector<Piece> pieces);
+  Task<std::vector<Piece>> refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta);
+  Task<void> fetch_pieces(FileVersion file, std::vector<Piece> pieces, meta::ContentDelta* delta);
+  template <class M>
+  Task<typename M::Reply> ask(M request);
+
+  Replica& replica_;
+  const Remote& remote_;
+  const Traffic& traffic_;
+  runtime::Semaphore memory_, large_;
+  runtime::Condition progress_;
+  runtime::Mutex admission_{replica_.env.executor()};
+  u64 budget_ = kWindowBytes;
+  // Of large files, with their content's value: the sender need not read windows that have not changed.
+  std::map<ObjectId, std::pair<std::string, Layouts>> remembered_;
+  std::size_t remembered_windows_ = 0;
+  std::vector<Draft> abandoned_;
+  std::map<ObjectId, Transfer> all_;
+};
+
+}  // namespace claudefs::site

@@ -1,0 +1,60 @@
+// A part of the local volume, with its records brought up to date. Valid while Replica::mutex is held.
+#pragma once
+
+#include "site/detail/record.h"
+#include "site/detail/replica.h"
+
+namespace claudefs::site {
+
+class View {
+ public:
+  struct Node {
+    Record record;
+    meta::InodeState state;
+    std::map<Place, meta::LocalName> names;
+    bool is_linked() const { return state.inode.nlink != 0; }
+  };
+
+  // With a snapshot, files have the content that they have there. It must be newer than all records.
+  explicit View(Replica& replica, bool with_data = false, meta::SnapshotId snapshot = {})
+      : replica_(replica), with_data_(with_data), snapshot_(snapshot) {}
+
+  // Each also adds the directories above, and stores the records that have changed.
+  Task<void> add_inodes(std::set<meta::LocalId> locals);
+  Task<void> add_objects(std::set<ObjectId> ids);
+  // Returns the places that changed while they were read.
+  Task<std::set<Place>> add_occupants(std::set<Place> places);
+
+  const Node* find_linked(ObjectId id) const;
+  Task<meta::LocalName> locate(meta::Inode directory, std::string name);
+
+  std::map<ObjectId, Node> nodes;
+  std::map<meta::LocalId, ObjectId> ids;
+  // These changed while they were read, so nothing is known of them.
+  std::set<ObjectId> unstable;
+  std::set<meta::LocalId> skipped;
+  std::set<ObjectId> from_snapshot;
+
+ private:
+  using States = std::map<meta::LocalId, meta::InodeState>;
+  Task<States> read_states(std::set<meta::LocalId> locals);
+  Task<void> find_other_names(States* states, bool everywhere);
+  Task<States> read_with_ancestors(std::set<meta::LocalId> locals);
+  std::optional<Node> place_node(const meta::InodeState& state) const;
+  ObjectId candidate_id(const Node& node, u32 attempt) const;
+  Task<void> load_records(std::set<ObjectId> wanted);
+  Task<std::optional<ObjectId>> identify(const Node* node);
+  Task<void> use_snapshot(ObjectId id, Node* node);
+  void admit(ObjectId id, Node node);
+  Task<void> save();
+
+  Replica& replica_;
+  bool with_data_;
+  meta::SnapshotId snapshot_;
+  std::map<ObjectId, Record> stored_;
+  std::map<InodeId, ObjectId> linked_;
+  std::map<InodeId, meta::FragmentMap> fragments_;
+  std::map<ShardId, meta::StoreRecords> bindings_, records_;
+};
+
+}  // namespace claudefs::site

@@ -1,0 +1,23 @@
+// The merge, a pure function. Its rules are the table in docs/sites.md.
+#pragma once
+
+#include "site/conflict.h"
+
+namespace claudefs::site {
+
+struct Merged {
+  Tree tree;
+  // New files for conflicts, each with the local file whose content it keeps.
+  std::map<ObjectId, ObjectId> copies;
+  std::set<ObjectId> first;   // these record conflicts, and must be applied before
+  std::set<ObjectId> losers;  // these
+  // Objects that do not fit together. The result holds only if `remote` has all that its site knows of them.
+  std::vector<std::set<ObjectId>> disputes;
+  std::set<ObjectId> torn;  // one site alone seems to contradict itself, so it changed while it was read
+  std::vector<Conflict> conflicts;
+};
+
+// Both may be parts of their volumes. Nothing is concluded from an object that neither has.
+Merged merge(const Tree& local, const Tree& remote, const Author& author);
+
+}  // namespace claudefs::site

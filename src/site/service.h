@@ -1,0 +1,24 @@
+// Replication between sites, as a part of every node. The leader of shard 0 runs an agent for each paired
+// volume; other nodes pass connections on to it. docs/architecture/sites.md
+#pragma once
+
+#include "meta/shard_service.h"
+
+namespace claudefs::site {
+
+class Service {
+ public:
+  struct Parts {  // all outlive it
+    meta::ShardService& shards;
+    net::Client& client;
+    cluster::Router& router;
+    std::function<cluster::ClusterMap()> map;
+    std::function<u64()> birth;
+  };
+  static std::unique_ptr<Service> create(Parts parts, net::MethodTable& methods);
+  virtual ~Service() = default;
+  // Takes the connections of other sites from the server, until it is destroyed.
+  virtual runtime::Task<void> run(net::Server* server) = 0;
+};
+
+}  // namespace claudefs::site
