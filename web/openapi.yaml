@@ -527,6 +527,65 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotRestored"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /sites:
+    get:
+      operationId: listPairs
+      summary: Volumes that are paired with other sites
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites/pause:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: pausePair
+      summary: Pause replication
+      x-role: operator
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites/resume:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: resumePair
+      summary: Resume replication
+      x-role: operator
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites/promote:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: promotePair
+      summary: Make a read-only replica writable
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/conflicts:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: listConflicts
+      summary: Open conflicts between sites
+      x-role: admin
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ConflictPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/conflicts/resolve:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: resolveConflict
+      summary: Keep the winner, the loser or both
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ResolveConflict"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Conflict"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /volumes/{volume}/clones:
     parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
     post:
@@ -928,6 +987,69 @@ components:
         snapshots: {type: array, items: {type: string}}
         dry_run: {type: boolean}
         freed_bytes: {type: integer}
+    SiteDirection:
+      type: object
+      required: [pending_changes, lag_seconds, bytes]
+      properties:
+        pending_changes: {type: integer}
+        lag_seconds: {type: number}
+        bytes: {type: integer}
+    SitePair:
+      type: object
+      required: [volume, site, state, problem, read_only, conflicts, bandwidth, bytes_to_fetch, incoming, outgoing]
+      properties:
+        volume: {type: string}
+        site: {type: string}
+        state: {type: string}
+        problem: {type: string}
+        read_only: {type: boolean}
+        conflicts: {type: integer}
+        bandwidth: {type: integer}
+        bytes_to_fetch: {type: integer}
+        incoming: {$ref: "#/components/schemas/SiteDirection"}
+        outgoing: {$ref: "#/components/schemas/SiteDirection"}
+    SitePairPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/SitePair"}}
+        total: {type: integer}
+    ChooseSite:
+      type: object
+      properties:
+        site: {type: string}
+    ConflictSide:
+      type: object
+      required: [site, time, change]
+      properties:
+        site: {type: string}
+        time: {type: integer}
+        change: {type: string}
+        uid: {type: integer}
+        kept_as: {type: string}
+    Conflict:
+      type: object
+      required: [id, volume, path, kind, winner, loser]
+      properties:
+        id: {type: string}
+        volume: {type: string}
+        path: {type: string}
+        kind: {type: string}
+        winner: {$ref: "#/components/schemas/ConflictSide"}
+        loser: {$ref: "#/components/schemas/ConflictSide"}
+        resolved: {type: string}
+    ConflictPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Conflict"}}
+        total: {type: integer}
+    ResolveConflict:
+      type: object
+      required: [id, keep]
+      properties:
+        id: {type: string}
+        keep: {type: string}
     HoldSnapshot:
       type: object
       required: [name]

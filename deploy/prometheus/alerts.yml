@@ -79,6 +79,20 @@ groups:
         annotations:
           summary: "The newest backup is over an hour old"
           description: Run `claudefs tier status`.
+      - alert: ClaudeFSSiteLagging
+        expr: claudefs_site_lag_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication of {{ $labels.volume }} is over 15 minutes behind"
+          description: Run `claudefs site status`.
+      - alert: ClaudeFSSiteConflicts
+        expr: claudefs_site_conflicts > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Sites made conflicting changes in {{ $labels.volume }}"
+          description: Run `claudefs conflict list`.
       - alert: ClaudeFSReplicaLagging
         expr: claudefs_raft_lagging_members > 0
         for: 15m

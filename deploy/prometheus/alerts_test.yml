@@ -156,6 +156,30 @@ tests:
               description: Run `claudefs status` to find the node, and check its disk and its link.
   - interval: 1m
     input_series:
+      - {series: 'claudefs_site_lag_seconds{job="c",volume="v"}', values: 0+0x9 1000+0x19}
+    alert_rule_test:
+      - {alertname: ClaudeFSSiteLagging, eval_time: 10m}
+      - alertname: ClaudeFSSiteLagging
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: c, severity: warning, volume: v}
+            exp_annotations:
+              summary: Replication of v is over 15 minutes behind
+              description: Run `claudefs site status`.
+  - interval: 1m
+    input_series:
+      - {series: 'claudefs_site_conflicts{job="c",volume="v"}', values: 0+0x9 1+0x19}
+    alert_rule_test:
+      - {alertname: ClaudeFSSiteConflicts, eval_time: 10m}
+      - alertname: ClaudeFSSiteConflicts
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: c, severity: warning, volume: v}
+            exp_annotations:
+              summary: Sites made conflicting changes in v
+              description: Run `claudefs conflict list`.
+  - interval: 1m
+    input_series:
       - {series: 'claudefs_scrub_found_total{job="c",instance="a"}', values: 3+0x19 4+0x19}
     alert_rule_test:
       - {alertname: ClaudeFSCorruptionFound, eval_time: 19m}

@@ -22,6 +22,24 @@ void collect_health(const StatusReport& status, admin::MetricSet& set) {
   gauge("claudefs_cluster_raw_used_bytes", "Space used on them, with redundancy.", status.raw_used);
 }
 
+void collect_pair(const site::PairStatus& pair, admin::MetricSet& set) {
+  const auto gauge = gauge_writer(set);
+  admin::MetricSet::Labels labels{{"volume", pair.volume}, {"site", pair.peer}};
+  gauge("claudefs_site_up", "1 unless the pair is paused, disconnected or failing.", pair.problem.empty(),
+        labels);
+  gauge("claudefs_site_conflicts", "Open conflicts in the volume.", pair.conflicts, labels);
+  for (const bool incoming : {true, false}) {
+    const site::Progress& progress = incoming ? pair.incoming : pair.outgoing;
+    labels["direction"] = incoming ? "in" : "out";
+    gauge("claudefs_site_lag_seconds", "Age of the oldest change that has not arrived.",
+          static_cast<double>(progress.lag_ms) / 1000, labels);
+    gauge("claudefs_site_pending_changes", "At most so many changes have not arrived.", progress.pending,
+          labels);
+    set.add(admin::MetricKind::counter, "claudefs_site_bytes_total", "Traffic with the other site.",
+            static_cast<double>(incoming ? pair.received_bytes : pair.sent_bytes), labels);
+  }
+}
+
 void collect_shard_sums(const StatusReport& status, admin::MetricSet& set) {
   const auto gauge = gauge_writer(set);
   const data::StorageSummaryReply& storage = status.storage;
@@ -58,6 +76,7 @@ void collect_cluster(const ClusterView& view, admin::MetricSet& set) {
     gauge("claudefs_cluster_problems", "Problems that `claudefs why` shows, by kind.", count,
           {{"kind", kind}});
   if (view.status) collect_health(*view.status, set);
+  for (const site::PairStatus& pair : view.pairs) collect_pair(pair, set);
   // A sum that lacks shards would look like good news, such as no bytes at risk.
   if (!view.status || view.status->shards_without_leader != 0) return;
   collect_shard_sums(*view.status, set);

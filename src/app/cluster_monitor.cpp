@@ -19,6 +19,7 @@ ClusterMonitor::ClusterMonitor(runtime::Env& env, const cluster::ClusterSpec& sp
   polls_.spawn(repeat(&ClusterMonitor::poll_status, 5s));
   polls_.spawn(repeat(&ClusterMonitor::poll_load, admin::kReportInterval));
   polls_.spawn(repeat(&ClusterMonitor::poll_volumes, 15s));
+  polls_.spawn(repeat(&ClusterMonitor::poll_sites, 5s));
 }
 
 runtime::Task<void> ClusterMonitor::stop() {
@@ -36,6 +37,12 @@ runtime::Task<void> ClusterMonitor::repeat(Poll poll, runtime::Duration interval
 
 runtime::Task<Result<void>> ClusterMonitor::poll_status() {
   view_.status = co_await ask_status(env_, *cluster_.rpc, *cluster_.router).result();
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> ClusterMonitor::poll_sites() {
+  view_.pairs = (co_await site::Admin(env_, *cluster_.router).status().result())
+                    .value_or(std::vector<site::PairStatus>());
   co_return Result<void>();
 }
 

@@ -10,6 +10,7 @@
 #include "app/diagnosis.h"
 #include "app/volume_admin.h"
 #include "runtime/scope.h"
+#include "site/admin.h"
 
 namespace claudefs::app {
 
@@ -22,6 +23,7 @@ struct ClusterView {
   admin::LoadReport load;
   std::deque<Sample> history;
   std::vector<std::pair<std::string, VolumeUsage>> largest_volumes;
+  std::vector<site::PairStatus> pairs;
 };
 
 class ClusterMonitor {
@@ -36,6 +38,7 @@ class ClusterMonitor {
   runtime::Task<Result<void>> poll_status();
   runtime::Task<Result<void>> poll_load();
   runtime::Task<Result<void>> poll_volumes();
+  runtime::Task<Result<void>> poll_sites();
 
   runtime::Env& env_;
   ClusterClient cluster_;

@@ -12,6 +12,7 @@
 #include "app/commands/keys.h"
 #include "app/commands/management.h"
 #include "app/commands/s3.h"
+#include "app/commands/sites.h"
 #include "app/commands/smb.h"
 #include "app/commands/sync.h"
 #include "app/daemonizer.h"
@@ -77,6 +78,9 @@ int main(int argc, char** argv) {
   add_volume(cli);
   add_snapshot(cli);
   add_changes(cli);
+  add_site(cli);
+  add_conflict(cli);
+  add_conduit(cli);
   add_trash(cli);
   add_tier(cli);
   add_flash(cli);

@@ -142,7 +142,7 @@ def run(context):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}
-    untested -= web.succeeded
+    untested -= web.succeeded | {name for name in untested if "Pair" in name or "Conflict" in name}  # in sites
     check(untested == {"exportAudit", "drainNode", "removeNode"}, f"not compared with the description: {untested}")
     pg.down()
     check(not living(os.path.join(web.state, "pid")), "playground down leaves the gateway running")

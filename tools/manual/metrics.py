@@ -12,6 +12,7 @@ TABLES = {
     "src/app/server_metrics.cpp": "metric of a server",
     "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/app/cluster_metrics.cpp": "metric of the cluster",
+    "src/app/commands/conduit.cpp": "metric of a conduit",
     "src/app/client_metrics.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",

@@ -11,6 +11,7 @@ import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Conflicts, Sites } from "./pages/sites";
 import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
 import { Tier } from "./pages/tier";
@@ -33,6 +34,8 @@ const sections: Record<string, Page[]> = {
     { hash: "#/space", title: "Space", View: Space },
     { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
     { hash: "#/snapshots", title: "Snapshots", View: Snapshots },
+    { hash: "#/sites", title: "Sites", View: Sites },
+    { hash: "#/conflicts", title: "Conflicts", View: Conflicts, needs: "admin" },
     { hash: "#/trash", title: "Trash", View: Trash, needs: "admin" },
   ],
   Cluster: [

@@ -188,6 +188,10 @@ async function snapshots() {
   await press("Delete", row("monday"));
   await see("only this snapshot has");
   await confirm({ confirmation: "monday" });
+  await visit("Sites");
+  await see("Paired volumes");
+  await visit("Conflicts");
+  await see("Conflicts between sites");
 }
 
 async function trash() {

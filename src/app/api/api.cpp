@@ -7,7 +7,7 @@ namespace claudefs::app::api {
 std::vector<web::Route> all_routes(Context* context) {
   std::vector<web::Route> all;
   for (const auto routes_of : {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes,
-                               export_routes, tier_routes, snapshot_routes})
+                               export_routes, tier_routes, snapshot_routes, site_routes})
     for (web::Route& route : routes_of(context)) all.push_back(std::move(route));
   return all;
 }

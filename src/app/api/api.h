@@ -29,6 +29,7 @@ std::vector<web::Route> client_routes(Context* context);       // sessions, enro
 std::vector<web::Route> export_routes(Context* context);       // NFS exports, floating addresses
 std::vector<web::Route> tier_routes(Context* context);         // the object store
 std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clones
+std::vector<web::Route> site_routes(Context* context);         // pairs, conflicts
 
 runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
 

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/commands/sites.h"
 #include "app/playground_web.h"
 #include "app/show_status.h"
 #include "app/text.h"
@@ -17,6 +18,7 @@ namespace {
 
 struct PlaygroundFlags {
   unsigned nodes = 3;
+  unsigned sites = 1;
   std::string directory = default_playground_directory();
   std::string mount = default_playground_mount();
   std::string size = "0";
@@ -43,7 +45,7 @@ Result<u64> node_size(const PlaygroundFlags& options, const std::string& directo
     at = at.parent_path();
   const std::filesystem::space_info space = std::filesystem::space(at, error);
   if (error) return fail(Errc::io_error, fmt::format("free space of {}: {}", directory, error.message()));
-  return space.available / 2 / options.nodes;
+  return space.available / 2 / options.nodes / options.sites;
 }
 
 // Warns about options that an existing playground cannot take over.
@@ -61,6 +63,23 @@ void say_what_stays(const PlaygroundFlags& options, const PlaygroundOptions& wan
     if (differs && options.up->count(name) != 0)
       fmt::print("{} changes nothing: it counts only when a playground is made, and this one is there.\n",
                  name);
+}
+
+// The second site is a playground of its own, inside the first one's directory.
+std::string second_site_of(const Playground& first) { return first.options().directory + "/site-2"; }
+
+Result<void> start_second_site(const Playground& first, bool pair) {
+  PlaygroundOptions wanted = first.options();
+  wanted.directory = second_site_of(first);
+  if (!wanted.mount.empty()) wanted.mount += "-2";
+  TRY_ASSIGN(Playground second, Playground::open_or_create(wanted));
+  TRY(second.up());
+  const std::string file = first.options().directory + "/cluster.toml";
+  if (pair) TRY(pair_playgrounds(file, wanted.directory + "/cluster.toml"));
+  fmt::print("The second site is the playground --dir {}\n", wanted.directory);
+  if (!second.options().mount.empty()) fmt::print("  files       {}\n", second.options().mount);
+  fmt::print("  replication claudefs site status --cluster {}\n", file);
+  return {};
 }
 
 Result<void> up(const PlaygroundFlags& options) {
@@ -87,6 +106,8 @@ Result<void> up(const PlaygroundFlags& options) {
   const bool starts_web = options.web && !playground_web_process(wanted.directory);
   if (!changed && !starts_web) fmt::print("Already up, nothing changed.\n");
   fmt::print("{}", playground.summary());
+  if (options.sites == 2 || Playground::open(second_site_of(playground)))
+    TRY(start_second_site(playground, options.sites == 2));
   if (!options.web) return {};
   TRY_ASSIGN(const std::string sign_in, start_playground_web(playground));
   fmt::print("{}", sign_in);
@@ -124,12 +145,14 @@ Result<void> status(const PlaygroundFlags& options) {
 }
 Result<void> down(const PlaygroundFlags& options) {
   TRY_ASSIGN(Playground playground, open(options));
+  if (Result<Playground> second = Playground::open(second_site_of(playground))) TRY(second->down());
   TRY(playground.down());
   fmt::print("Down. `claudefs playground up` starts it again, with all files.\n");
   return {};
 }
 Result<void> destroy(const PlaygroundFlags& options) {
   TRY_ASSIGN(Playground playground, open(options));
+  if (Result<Playground> second = Playground::open(second_site_of(playground))) TRY(second->destroy());
   TRY(playground.destroy());
   fmt::print("Removed.\n");
   return {};
@@ -146,6 +169,9 @@ void add_playground(Cli& cli) {
   verb->add_option("--nodes", options->nodes, "server processes")
       ->check(CLI::Range(1, 32))
       ->capture_default_str();
+  verb->add_option("--sites", options->sites,
+                   "2 adds a second cluster, paired with the first and mounted at MOUNT-2")
+      ->check(CLI::Range(1, 2));
   verb->add_option("--mount", options->mount, "where to mount it, or none")->capture_default_str();
   verb->add_option("--size", options->size,
                    "how much data each node may hold, as 10GiB (default: of half the free disk)");

@@ -1,0 +1,176 @@
+// `claudefs conflict`: docs/sites.md#conflicts.
+#include <fmt/chrono.h>
+
+#include "app/admin_access.h"
+#include "app/commands/sites.h"
+#include "app/site_report.h"
+#include "app/text.h"
+
+namespace claudefs::app {
+namespace conflict_command {
+namespace {
+
+using nlohmann::json;
+using site::Task;
+
+constexpr u64 kPreviewBytes = 1024;
+
+enum class Verb : u8 { list, show, take, both };
+
+struct ConflictFlags {
+  std::string file = kClusterFile;
+  std::string volume, name, side = "loser";
+  bool json = false;
+};
+
+std::string who_and_when(const json& side) {
+  const std::string user = side.contains("uid") ? fmt::format("uid {} at ", side["uid"].get<u32>()) : "";
+  if (side["site"].get<std::string>().empty()) return "an earlier conflict";
+  return printable_path(fmt::format("{}{}, {:%F %T} UTC", user, side["site"].get<std::string>(),
+                                    fmt::gmtime(side["time"].get<std::time_t>())));
+}
+
+std::string indented(std::string_view preview) {
+  if (preview.contains('\0')) return "    (binary)\n";
+  std::string out;
+  for (std::size_t end = 0; !preview.empty(); preview.remove_prefix(std::min(end, preview.size() - 1) + 1))
+    out += "    | " + printable_path(preview.substr(0, end = preview.find('\n'))) + "\n";
+  return out;
+}
+
+struct ConflictCommand {
+  Task<void> show(ConflictAdmin admin, ConflictEntry entry, json* item) {
+    const meta::Inode present =
+        (co_await admin.files.resolve(entry.conflict.path).result()).value_or(meta::Inode());
+    text +=
+        fmt::format("{} conflict {} on {}{}\n", (*item)["kind"].get<std::string>(), printable_path(entry.id),
+                    admin.files.volume().name, printable_path(entry.conflict.path));
+    for (const auto& [name, file] : {std::pair("winner", present), std::pair("loser", entry.kept)}) {
+      json& side = (*item)[name];
+      const std::string preview = co_await admin.read_start(file, kPreviewBytes);
+      side["preview"] = preview;
+      text += fmt::format("  {}: {}: {}\n", name, who_and_when(side),
+                          printable_path(side["change"].get<std::string>()));
+      if (side.contains("kept_as"))
+        text += fmt::format("    kept as {}\n", printable_path(side["kept_as"].get<std::string>()));
+      text += indented(preview) + (preview.size() == kPreviewBytes ? "    ...\n" : "");
+    }
+    co_return Result<void>();
+  }
+
+  Task<std::string> resolve(ConflictAdmin admin, ConflictEntry entry) const {
+    const bool loser = flags.side == "loser" || flags.side == entry.conflict.loser.site;
+    if (!loser && flags.side != "winner" && flags.side != entry.conflict.winner.site)
+      co_return fail(Errc::invalid_argument, "choose winner, loser, or the name of one of their sites");
+    co_return co_await admin
+        .resolve(entry, verb == Verb::both ? Resolution::both
+                        : loser            ? Resolution::loser
+                                           : Resolution::winner)
+        .result();
+  }
+
+  // A path may have a conflict in several volumes, so all are searched before one is changed.
+  Task<void> search(runtime::Env&, client::FileSystem& files) {
+    const ConflictAdmin admin{files, own_site};
+    const bool is_all = verb == Verb::list || flags.name == "all";
+    for (ConflictEntry& entry : co_await admin.list())
+      if (is_all || entry.matches(flags.name) || flags.name == files.volume().name + entry.conflict.path)
+        found[files.volume().name].push_back(std::move(entry));
+    if (is_all || found.empty() || (found.size() == 1 && found.begin()->second.size() == 1))
+      co_return Result<void>();
+    co_return fail(Errc::invalid_argument,
+                   "several conflicts match; give an id from `claudefs conflict list`, and --volume");
+  }
+
+  Task<void> act(runtime::Env&, client::FileSystem& files) {
+    const ConflictAdmin admin{files, own_site};
+    for (const ConflictEntry& entry : found.at(files.volume().name)) {
+      json& item = items.emplace_back(conflict_json(files.volume().name, entry));
+      if (verb == Verb::show) co_await show(admin, entry, &item);
+      if (verb == Verb::list || verb == Verb::show) continue;
+      const Result<std::string> done = co_await resolve(admin, entry).result();
+      if (!done && flags.name != "all") co_return fail(done.error().code, printable_path(done.error().text));
+      failed |= !done;
+      item[done ? "resolved" : "error"] = done ? *done : done.error().to_string();
+      text += printable_path(entry.conflict.path + ": " + (done ? *done : done.error().to_string())) + "\n";
+    }
+    co_return Result<void>();
+  }
+
+  Result<void> in_volume(const std::string& volume,
+                         Task<void> (ConflictCommand::*work)(runtime::Env&, client::FileSystem&)) {
+    const client::Options options{
+        .client_name = "claudefs conflict", .volume = volume, .names = client::NameSync::sync};
+    return run_on_files(flags.file, options, std::bind_front(work, this));
+  }
+
+  Result<void> run() {
+    TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
+    own_site = site::site_name({spec.name, spec.id});
+    TRY_ASSIGN(const meta::ListVolumesReply listed, call_cluster(spec, meta::ListVolumes()));
+    if (!flags.volume.empty()) TRY(in_volume(flags.volume, &ConflictCommand::search));
+    for (const meta::Volume& volume : listed.volumes)
+      if (flags.volume.empty() && volume.state == meta::VolumeState::active)
+        TRY(in_volume(volume.name, &ConflictCommand::search));
+    if (found.empty() && verb != Verb::list && flags.name != "all")
+      return fail(Errc::not_found, "no conflict has this id or path; see `claudefs conflict list`");
+    for (const auto& [volume, entries] : found) TRY(in_volume(volume, &ConflictCommand::act));
+    std::vector<std::vector<std::string>> rows{{"id", "path", "kind", "winner", "loser"}};
+    for (const json& item : items)
+      rows.push_back({printable_path(item["id"].get<std::string>()),
+                      printable_path(item["volume"].get<std::string>() + item["path"].get<std::string>()),
+                      item["kind"], who_and_when(item["winner"]), who_and_when(item["loser"])});
+    if (text.empty()) text = items.empty() ? "no conflicts\n" : format_table(rows);
+    fmt::print("{}", flags.json ? items.dump(2, ' ', false, json::error_handler_t::replace) + "\n" : text);
+    return {};
+  }
+
+  const ConflictFlags& flags;
+  Verb verb;
+  std::string own_site, text;
+  std::map<std::string, std::vector<ConflictEntry>> found;
+  json items = json::array();
+  bool failed = false;
+};
+
+CLI::App* add_conflict_verb(Cli& cli, CLI::App* group, const std::shared_ptr<ConflictFlags>& flags,
+                            const char* name, const char* help, Verb which) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  const auto run = [&cli, flags, which] {
+    ConflictCommand call{*flags, which};
+    const Result<void> done = call.run();
+    if (call.failed) cli.exit_code = kLeftWrong;
+    return done;
+  };
+  verb->final_callback([&cli, run] { cli.run = run; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb->add_option("--volume", flags->volume, "only this volume");
+
+  return verb;
+}
+
+void add_conflict_commands(Cli& cli) {
+  const auto flags = std::make_shared<ConflictFlags>();
+  CLI::App* group =
+      cli.root.add_subcommand("conflict", "see and resolve changes that two sites made at once");
+  group->require_subcommand(1);
+  add_conflict_verb(cli, group, flags, "list", "list the open conflicts", Verb::list);
+  CLI::App* verb = add_conflict_verb(cli, group, flags, "show",
+                                     "show both versions, with who, where and when", Verb::show);
+  verb->add_option("id", flags->name, "the conflict's id or path, or all")->required();
+  verb = add_conflict_verb(cli, group, flags, "take", "keep one version; the other goes to the trash",
+                           Verb::take);
+  verb->add_option("id", flags->name, "the conflict's id or path, or all")->required();
+  verb->add_option("side", flags->side, "winner, loser, or the name of a site")->required();
+  verb =
+      add_conflict_verb(cli, group, flags, "both", "keep the losing version beside the winner", Verb::both);
+  verb->add_option("id", flags->name, "the conflict's id or path, or all")->required();
+}
+
+}  // namespace
+}  // namespace conflict_command
+
+void add_conflict(Cli& cli) { conflict_command::add_conflict_commands(cli); }
+
+}  // namespace claudefs::app

@@ -1,0 +1,329 @@
+// `claudefs site`: docs/sites.md.
+#include <unistd.h>
+
+#include "app/admin_access.h"
+#include "app/commands/sites.h"
+#include "app/process.h"
+#include "app/site_report.h"
+#include "app/text.h"
+#include "base/progress_line.h"
+#include "cluster/address.h"
+
+namespace claudefs::app {
+namespace site_command {
+namespace {
+
+using namespace std::chrono_literals;
+using nlohmann::json;
+using site::Admin;
+using site::Task;
+
+struct SiteFlags {
+  std::string file = kClusterFile;
+  std::string volume, peer, address, token, conduit, bandwidth, users, groups;
+  bool json = false, read_only = false, wait = false, quick = false;
+  unsigned timeout = 0;
+};
+
+struct SiteOutput {
+  json data;
+  std::string text;
+  bool left_wrong = false;
+};
+using Work = Task<SiteOutput> (*)(Admin, SiteFlags);
+
+Result<u64> parse_bandwidth(std::string_view text) {
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  if (text.empty() || text == "off" || text == "none") return 0;
+  return parse_capacity("--bwlimit", text, site::kMinBandwidth);
+}
+
+// A cluster takes some seconds after its first start to reach its format level.
+template <class F>
+auto when_ready(Admin admin, F attempt) -> decltype(attempt()) {
+  for (int second = 0;; ++second) {
+    auto done = co_await attempt().result();
+    if (done || done.error().code != Errc::unsupported || second == 30) co_return done;
+    co_await admin.env.executor().sleep(1s);
+  }
+}
+
+Task<std::vector<site::PairStatus>> chosen_status(Admin admin, SiteFlags flags) {
+  std::vector<site::PairStatus> pairs = co_await admin.status();
+  std::erase_if(pairs, [&](const site::PairStatus& pair) {
+    return (!flags.volume.empty() && pair.volume != flags.volume) ||
+           (!flags.peer.empty() && pair.peer != flags.peer);
+  });
+  co_return pairs;
+}
+
+// False after the timeout. Two polls must agree, because the two sites are not asked at the same moment.
+Task<bool> wait_for_sync(Admin admin, SiteFlags flags) {
+  ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
+  const runtime::Instant began = admin.env.now();
+  u64 most = 0;
+  int quiet = 0;
+  while (flags.timeout == 0 || admin.env.now() - began < std::chrono::seconds(flags.timeout)) {
+    u64 pending = 0;
+    std::string what = "replicating changes";
+    ++quiet;
+    for (const site::PairStatus& pair : co_await chosen_status(admin, flags)) {
+      pending += pair.incoming.pending + pair.outgoing.pending;
+      if (pair.state != "in_sync") quiet = 0;
+      if (!pair.problem.empty()) what = pair.state;
+    }
+    if (quiet == 2) break;
+    most = std::max(most, pending);
+    line.show(what, most - pending, most);
+    co_await admin.env.executor().sleep(250ms);
+  }
+  line.end();
+  co_return quiet == 2;
+}
+
+Task<SiteOutput> report(Admin admin, SiteFlags flags) {
+  SiteOutput out{{{"site", site::site_name(admin.router.map())}, {"pairs", json::array()}}};
+  const auto backlog = [](const site::Progress& each) {
+    return each.pending == 0 && each.lag_ms < 1000
+               ? "-"
+               : fmt::format("{}, {} s behind", format_rate(static_cast<double>(each.pending)),
+                             each.lag_ms / 1000);
+  };
+  std::vector<std::vector<std::string>> rows{
+      {"volume", "other site", "state", "to receive", "to send", "conflicts"}};
+  for (site::PairStatus& pair : co_await chosen_status(admin, flags)) {
+    out.data["pairs"].push_back(pair_json(pair));
+    std::ranges::replace(pair.state, '_', ' ');
+    rows.push_back({pair.volume + (pair.read_only ? " (read-only)" : ""), pair.peer, pair.state,
+                    backlog(pair.incoming), backlog(pair.outgoing), std::to_string(pair.conflicts)});
+    if (!pair.problem.empty()) out.text += fmt::format("{}: {}\n", pair.volume, pair.problem);
+    if (pair.bytes_to_fetch != 0)
+      out.text += fmt::format("{}: fetching {} of files\n", pair.volume, format_size(pair.bytes_to_fetch));
+    if (pair.bandwidth != 0)
+      out.text += fmt::format("{}: limited to {}/s\n", pair.volume, format_size(pair.bandwidth));
+  }
+  out.text = fmt::format(
+      "this site is {}\n{}{}", out.data["site"].get<std::string>(),
+      rows.size() == 1 ? "no volume is paired; see `claudefs site pair --help`\n" : format_table(rows),
+      out.text);
+  co_return out;
+}
+
+Task<SiteOutput> status(Admin admin, SiteFlags flags) {
+  if (flags.wait || !flags.volume.empty() || !flags.peer.empty())
+    co_await admin.select(flags.volume, flags.peer);
+  const bool timed_out = flags.wait && !co_await wait_for_sync(admin, flags);
+  SiteOutput out = co_await report(admin, flags);
+  out.left_wrong = timed_out;
+  co_return out;
+}
+
+Task<SiteOutput> token(Admin admin, SiteFlags flags) {
+  if (!flags.conduit.empty()) co_await cluster::check_node_address(flags.conduit);
+  const std::string text =
+      co_await when_ready(admin, std::bind_front(&Admin::make_token, &admin, flags.volume, flags.conduit));
+  co_return SiteOutput{{{"token", text}, {"valid_seconds", site::kTokenSeconds}}, text + "\n"};
+}
+
+Task<SiteOutput> pair(Admin admin, SiteFlags flags) {
+  co_await cluster::check_node_address(flags.address);
+  site::PairRequest request{flags.address, flags.token, flags.volume, flags.read_only};
+  request.bandwidth = co_await parse_bandwidth(flags.bandwidth);
+  request.ids.users = co_await site::parse_id_ranges(flags.users);
+  request.ids.groups = co_await site::parse_id_ranges(flags.groups);
+  const site::Paired paired = co_await when_ready(admin, std::bind_front(&Admin::pair, &admin, request));
+  flags.peer = paired.peer;
+  const auto is_connecting = [](const site::PairStatus& each) {
+    return each.state == "starting" || each.state == "disconnected";
+  };
+  for (int poll = 0; poll < 100 && std::ranges::any_of(co_await chosen_status(admin, flags), is_connecting);
+       ++poll)
+    co_await admin.env.executor().sleep(200ms);
+  SiteOutput out = co_await report(admin, flags);
+  out.text = fmt::format(
+      "paired '{}' with {}; its files are being copied {}, where it is {}\n`claudefs site status --wait` "
+      "shows the progress\n",
+      flags.volume, paired.peer, paired.is_replica ? "to this site" : "to that site",
+      flags.read_only ? "read-only" : "writable too");
+  co_return out;
+}
+
+template <bool kPaused>
+Task<SiteOutput> set_paused(Admin admin, SiteFlags flags) {
+  for (const auto& [link, each] : co_await admin.select(flags.volume, flags.peer))
+    co_await admin.set_paused(link, kPaused);
+  co_return co_await report(admin, flags).result();
+}
+
+Task<std::pair<u64, site::Pair>> select_one(Admin admin, SiteFlags flags) {
+  const std::map<u64, site::Pair> pairs = co_await admin.select(flags.volume, flags.peer);
+  if (pairs.size() == 1) co_return *pairs.begin();
+  co_return fail(Errc::invalid_argument,
+                 "there are several pairs; choose one from `claudefs site status` with --volume and --site");
+}
+
+Task<SiteOutput> set(Admin admin, SiteFlags flags) {
+  if (flags.bandwidth.empty() && flags.address.empty())
+    co_return fail(Errc::invalid_argument, "give --bwlimit or --with");
+  const auto [link, before] = co_await select_one(admin, flags);
+  if (!flags.address.empty()) co_await cluster::check_node_address(flags.address);
+  if (!flags.address.empty() && before.addresses.empty())
+    co_return fail(Errc::invalid_argument, "the other site dials this one; run this there");
+  const u64 bandwidth = co_await parse_bandwidth(flags.bandwidth);
+  const auto edit = [&](site::Pair& each) {
+    if (!flags.bandwidth.empty()) each.bandwidth = bandwidth;
+    if (!flags.address.empty()) each.addresses = {flags.address};
+  };
+  co_await admin.change(link, edit);
+  co_return co_await report(admin, flags).result();
+}
+
+Task<SiteOutput> promote(Admin admin, SiteFlags flags) {
+  for (const auto& [link, each] : co_await admin.select(flags.volume, flags.peer))
+    co_await admin.promote(each.volume);
+  SiteOutput out = co_await report(admin, flags);
+  for (const json& each : out.data["pairs"])
+    out.text += fmt::format("'{}' is writable at this site\n", each["volume"].get<std::string>());
+  co_return out;
+}
+
+Task<SiteOutput> unpair(Admin admin, SiteFlags flags) {
+  const auto [link, each] = co_await select_one(admin, flags);
+  const bool was_in_sync =
+      std::ranges::count(co_await chosen_status(admin, flags), "in_sync", &site::PairStatus::state) != 0;
+  const bool told = co_await admin.unpair(link);
+  co_return SiteOutput{
+      {{"volume", each.volume_name},
+       {"site", each.peer_name},
+       {"was_in_sync", was_in_sync},
+       {"other_site_told", told}},
+      fmt::format("unpaired '{}' from {}; both sites keep their files\n{}{}", each.volume_name,
+                  each.peer_name,
+                  was_in_sync ? "" : "they were not in sync: each may have changes that the other lacks\n",
+                  told ? "" : "the other site is not connected: run `claudefs site unpair` there too\n")};
+}
+
+Task<SiteOutput> verify(Admin admin, SiteFlags flags) {
+  const std::map<u64, site::Pair> pairs = co_await admin.select(flags.volume, flags.peer);
+  if (flags.timeout == 0) flags.timeout = 30;
+  const bool is_paused = std::ranges::any_of(co_await chosen_status(admin, flags), [](const auto& each) {
+    return each.state.starts_with("paused");
+  });
+  const bool in_sync = !is_paused && co_await wait_for_sync(admin, flags);
+  SiteOutput out{json::array(),
+                 in_sync ? "" : "the sites are not in sync, so pending changes show as differences\n"};
+  for (const auto& [link, each] : pairs) {
+    meta::QuotaState usage{{meta::QuotaKind::volume, each.volume}};
+    usage.with_use = true;
+    const auto total = static_cast<u64>(
+        (co_await admin.router.call(meta::home_of(usage.subject, admin.router.shard_count()), usage))
+            .use.inodes);
+    ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
+    const auto show = [&](const site::Verified& so_far) {
+      line.show("comparing files", so_far.files, std::max(total, so_far.files));
+    };
+    const site::Verified done = co_await admin.verify(link, !flags.quick, show);
+    line.end();
+    json differences = json::array();
+    for (const auto& [path, what] : done.differences) {
+      differences.push_back({{"path", path}, {"difference", what}});
+      out.text += fmt::format("{} {}\n", printable_path(path), what);
+    }
+    out.data.push_back({{"volume", each.volume_name},
+                        {"site", each.peer_name},
+                        {"files", done.files},
+                        {"bytes", done.bytes},
+                        {"different", done.different},
+                        {"differences", differences}});
+    out.text += fmt::format("'{}' with {}: {} names and {} compared, {} differ\n", each.volume_name,
+                            each.peer_name, done.files, format_size(done.bytes), done.different);
+    out.left_wrong |= done.different != 0;
+  }
+  co_return out;
+}
+
+Task<void> keep_output(Task<SiteOutput> work, SiteOutput* out) {
+  *out = co_await std::move(work);
+  co_return Result<void>();
+}
+
+Result<SiteOutput> perform(Work work, const SiteFlags& flags) {
+  SiteOutput out;
+  TRY(run_as_admin(flags.file, [&](runtime::Env& env, ClusterClient& cluster) {
+    return keep_output(work({env, *cluster.router}, flags), &out);
+  }));
+  return out;
+}
+
+CLI::App* add_site_verb(Cli& cli, CLI::App* group, const std::shared_ptr<SiteFlags>& flags, const char* name,
+                        const char* help, Work work) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  const auto run = [&cli, flags, work]() -> Result<void> {
+    TRY_ASSIGN(const SiteOutput out, perform(work, *flags));
+    fmt::print("{}",
+               flags->json ? out.data.dump(2, ' ', false, json::error_handler_t::replace) + "\n" : out.text);
+    if (out.left_wrong) cli.exit_code = kLeftWrong;
+    return {};
+  };
+  verb->final_callback([&cli, run] { cli.run = run; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  verb->add_option("--volume", flags->volume,
+                   work == pair ? "it has this name at both sites" : "only this volume")
+      ->required(work == pair);
+  if (work != pair && work != token) verb->add_option("--site", flags->peer, "only the pairs with this site");
+  return verb;
+}
+
+void add_site_commands(Cli& cli) {
+  const auto flags = std::make_shared<SiteFlags>();
+  CLI::App* group = cli.root.add_subcommand("site", "replicate volumes with other clusters");
+  group->require_subcommand(1);
+  CLI::App* verb =
+      add_site_verb(cli, group, flags, "token",
+                    "print a token with which another site can pair once, within an hour", token);
+  verb->add_option("--conduit", flags->conduit, "HOST:PORT of a relay that both sites dial");
+  verb = add_site_verb(cli, group, flags, "pair",
+                       "pair a volume with a new or empty one at the site that made the token", pair);
+  verb->add_option("--with", flags->address, "HOST:PORT of a node there, or of the token's conduit")
+      ->required();
+  add_option(verb, "token", flags->token, "from `claudefs site token` there")->required();
+  verb->add_flag("--read-only", flags->read_only,
+                 "the new or empty side refuses changes until it is promoted");
+  verb->add_option("--bwlimit", flags->bandwidth, "bytes a second in each direction, as 100MiB");
+  verb->add_option("--uid-map", flags->users, "LOCAL:REMOTE[:COUNT],...");
+  verb->add_option("--gid-map", flags->groups, "the same for groups");
+  verb = add_site_verb(cli, group, flags, "status", "show state, lag and conflicts", status);
+  verb->add_flag("--wait", flags->wait, "until both sites have all changes");
+  verb->add_option("--timeout", flags->timeout, "seconds to wait before exit status 3; default: no limit");
+  add_site_verb(cli, group, flags, "pause", "stop both directions; changes queue up", set_paused<true>);
+  add_site_verb(cli, group, flags, "resume", "continue after a pause, or after a restore from backup",
+                set_paused<false>);
+  verb = add_site_verb(cli, group, flags, "set", "change a pair's bandwidth or address", set);
+  verb->add_option("--bwlimit", flags->bandwidth, "bytes a second in each direction, as 100MiB, or off");
+  verb->add_option("--with", flags->address, "the new HOST:PORT of the other site or the conduit");
+  verb = add_site_verb(cli, group, flags, "verify", "compare names, attributes and content of both sites",
+                       verify);
+  verb->add_flag("--quick", flags->quick, "do not read content");
+  verb->add_option("--timeout", flags->timeout, "seconds to wait for pending changes first; default: 30");
+  add_site_verb(cli, group, flags, "promote", "make a read-only replica writable", promote);
+  add_site_verb(cli, group, flags, "unpair", "end a pair for good; both sites keep their files", unpair);
+}
+
+}  // namespace
+}  // namespace site_command
+
+void add_site(Cli& cli) { site_command::add_site_commands(cli); }
+
+Result<void> pair_playgrounds(const std::string& first_file, const std::string& second_file) {
+  namespace command = site_command;
+  TRY_ASSIGN(const command::SiteOutput present, command::perform(command::status, {second_file}));
+  if (!present.data["pairs"].empty()) return {};
+  TRY_ASSIGN(const cluster::ClusterSpec second, load_admin_file(second_file));
+  TRY_ASSIGN(const command::SiteOutput made, command::perform(command::token, {second_file}));
+  TRY(command::perform(command::pair, {first_file, meta::kDefaultVolumeName, "", second.nodes.front().address,
+                                       made.data["token"]}));
+  return {};
+}
+
+}  // namespace claudefs::app

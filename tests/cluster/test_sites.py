@@ -1,0 +1,183 @@
+"""Two paired playgrounds: every kind of change, conflicts, a read-only replica with mapped ids, and a dead node."""
+import errno
+import json
+import os
+import shutil
+import threading
+import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+from gateway import Gateway
+from lib import IS_ROOT, Playground, Skip, call, check, claudefs, must, noise, wait_for
+from site_tools import check_equal, conflicts, pair_status, wait_for_sync, write_files
+from snapshot_tools import admin, new_volume, refused
+
+SCENARIO = {"area": "sites", "limit": 900, "gate": ["changes", "conflicting"]}
+
+
+def changes(a, b):
+    one, two = Path(a.mount), Path(b.mount)
+    write_files(one / "tree", 50)
+    (one / "odd\n\udcff").write_bytes(noise("large", 6 << 20))
+    os.link(one / "odd\n\udcff", one / "tree/link")
+    os.setxattr(one / "tree", "user.empty", b"")
+    for name in ("reused", "x", "y"):
+        (two / name).write_text(name)
+    check_equal(a, b)
+    check((two / "tree/link").samefile(two / "odd\n\udcff"), "a hard link became a copy")
+    inode = (two / "tree/0/1").stat().st_ino
+    admin(a, "site", "pause")
+    (one / "tree").rename(one / "moved")
+    (one / "moved/0/2").unlink()
+    (one / "reused").unlink()
+    (one / "reused").mkdir()
+    (one / "reused/link").symlink_to("../x")
+    for old, new in ("xz", "yx", "zy"):
+        (two / old).rename(two / new)
+    must(["sync", one, two])
+    report = admin(a, "site", "verify", code=3).out
+    check("/moved is only at this site" in report and "/x differs" in report, f"verify says {report}")
+    admin(a, "site", "resume")
+    check_equal(a, b)
+    check((two / "moved/0/1").stat().st_ino == inode and (one / "x").read_text() == "y", "renames did not arrive")
+    shutil.rmtree(one / "reused")
+    (one / "reused").symlink_to("moved")
+    check_equal(a, b)
+    check(not conflicts(a), f"conflicts: {conflicts(a)}")
+
+
+def posted_conflicts(pg):
+    paths, secret = [], Path(pg.work, "secret")
+    secret.write_text("A" * 32)
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self):
+            paths.extend(each["path"] for each in json.loads(self.rfile.read(int(self.headers["content-length"])))["data"])
+            self.send_response_only(204)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Receiver) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        admin(pg, "changes", "default/.claudefs-conflicts", "--consumer", "conflicts", "--kind", "created",
+              "--webhook", f"http://127.0.0.1:{server.server_port}/", "--secret-file", secret)
+        server.shutdown()
+    return {Path(path).stem for path in paths if path.endswith(".info")}
+
+
+def conflicting(a, b):
+    one, two = Path(a.mount, "both"), Path(b.mount, "both")
+    (one / "gone").mkdir(parents=True)
+    for name in ("edited", "deleted", "mode"):
+        (one / name).write_text("base")
+    wait_for_sync(a, b)
+    check(not posted_conflicts(a), "the webhook has a conflict already")
+    web = Gateway(a).sign_in()
+    web.api("POST", "/volumes/default/sites/pause")
+    (one / "deleted").write_text("edit")
+    (one / "gone/new").write_text("new")
+    for top, text, mode in ((one, "first", 0o600), (two, "second", 0o640)):
+        for name in ("edited", "twice"):
+            (top / name).write_text(text)
+        (top / "mode").chmod(mode)
+        (top / "merged" / text).mkdir(parents=True)
+        must(["sync", top])
+    (two / "deleted").unlink()
+    (two / "gone").rmdir()
+    must(["sync", two])
+    web.api("POST", "/volumes/default/sites/resume")
+    wait_for_sync(a, b)
+    found = {Path(each["path"]).name: each for each in conflicts(b)}
+    kinds = {"edited": "content", "twice": "same_name", "mode": "attribute", "deleted": "deletion", "gone": "rmdir"}
+    check({name: each["kind"] for name, each in found.items()} == kinds, f"conflicts: {found}")
+    check((one / "edited").read_text() == (one / "twice").read_text() == "second", "the last writer did not win")
+    shown = admin(a, "conflict", "show", "/both/edited").out
+    check(all(word in shown for word in ("| first", "| second", f"uid {os.geteuid()}")), f"show says {shown}")
+    wait_for(lambda: "5 conflicts" in call([claudefs(), "status", "--cluster", b.cluster_file]).out, 30, "the alert")
+    series = f'claudefs_site_conflicts{{site="{web.api("GET", "/sites")["items"][0]["site"]}",volume="default"}}'
+    wait_for(lambda: web.metrics().get(series) == 5, 30, "the metric")
+    check(posted_conflicts(a) == {each["id"] for each in found.values()}, "the webhook lacks conflicts")
+    check(web.api("GET", "/volumes/default/conflicts")["total"] == 5, "the API lacks conflicts")
+    web.api("POST", "/volumes/default/conflicts/resolve", id=found["mode"]["id"], keep="loser")
+    web.api("POST", "/volumes/default/sites/promote")
+    admin(a, "conflict", "take", found["edited"]["id"], "loser")
+    admin(a, "conflict", "both", "both/twice")
+    refused(a, "directory with files", "conflict", "take", "/both/gone", "loser")
+    admin(a, "conflict", "take", "all", "winner")
+    check_equal(a, b)
+    texts = [path.read_text() for path in (two / "edited", *two.glob("twice.conflict-*"), two / "deleted")]
+    check(texts == ["first", "first", "edit"] and (two / "mode").stat().st_mode == 0o100600, f"they hold {texts}")
+    check(not conflicts(b) and len(os.listdir(two / "merged")) == 2, "conflicts stay")
+
+
+def churn(a, b):
+    """Temporary files are renamed over 100 names without a pause."""
+    one, two = Path(a.mount, "churn"), Path(b.mount, "churn")
+    one.mkdir()
+    began, ages = time.time(), []
+    while time.time() < began + 40:
+        for name in range(100):
+            (one / "temporary").write_text(f"{time.time():<{20_000 if name % 10 == 0 else 20}}")
+            (one / "temporary").rename(one / str(name))
+        if time.time() > began + 20:
+            ages += [time.time() - float((two / name).read_text()) for name in ("0", "1")]
+    check(max(ages) < 20, f"replication falls behind, by {max(ages):.0f} s")
+    check_equal(a, b)
+    return f"at most {max(ages):.1f} s behind"
+
+
+def replica(a, b):
+    if not IS_ROOT:
+        raise Skip("needs root")
+    one = Path(new_volume(a, "archive"))
+    one.chmod(0o751)
+    (one / "file").write_text("old")
+    os.chown(one / "file", 1001, 7)
+    must(["setfacl", "-m", "u:1002:r", one / "file"])
+    must(["sync", one])
+    words = ["site", "pair", "--with", b.address(2), "--token", admin(b, "site", "token").out, "--volume"]
+    refused(a, "new or empty", *words, "default")
+    refused(a, "neither site", *words, "typo")
+    refused(b, "this site made the token", *words, "archive")
+    admin(a, *words, "archive", "--read-only", "--uid-map", "1000:5000:10", "--bwlimit", "10MiB")
+    refused(a, "token is used", *words, "archive")
+    check_equal(a, b)
+    two = Path(b.mount_again("replica", volume="archive"))
+    acl = must(["getfacl", "-n", two / "file"]).out
+    check("owner: 5001" in acl and "user:5002:r" in acl and two.stat().st_mode == 0o40751, f"the replica has {acl}")
+    for change in ((two / "new").touch, (two / "new").mkdir, (two / "file").unlink, lambda: open(two / "file", "a")):
+        try:
+            change()
+            check(False, "the replica is writable")
+        except OSError as error:
+            check(error.errno == errno.EROFS, f"the replica says {error}")
+    refused(b, "unpair", "volume", "delete", "archive", "--purge")
+    admin(b, "site", "promote", "--volume", "archive")
+    os.chown(two / "file", 5003, -1)
+    wait_for(lambda: (one / "file").stat().st_uid == 1003, 60, "the new owner")
+    refused(a, "several pairs", "site", "unpair")
+    admin(a, "site", "unpair", "--volume", "archive")
+    refused(b, "no such pair", "site", "status", "--volume", "archive")
+
+
+def node_death(a, b):
+    """The node that was named at pairing dies, and then each other one."""
+    for node in (1, 2, 3):
+        for pg in (a, b):
+            pg.kill(node)
+        write_files(f"{a.mount}/without{node}", 10)
+        check_equal(a, b)
+        for pg in (a, b):
+            pg.start(node)
+            pg.wait_whole()
+    check(pair_status(b)["conflicts"] == 0, "there are conflicts")
+
+
+def run(context):
+    a, b = Playground(context.work), Playground(context.work, "pg/site-2")
+    a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
+    b.mount = a.mount + "-2"
+    for step in (changes, conflicting, churn, replica, node_death):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, a, b, limit=300)
+    b.fsck()
