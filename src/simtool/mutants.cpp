@@ -37,6 +37,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_cache_", "test_simulator", "CacheVolume.*", true},
     {"kv_partial_hit", "test_simulator", "CacheVolume.a_lost_value*", true},
     {"data_eviction_ignores_reads", "test_simulator", "LearnedTier.*", true},
+    {"data_promotes_on_old_figures", "test_simulator", "LearnedTier.a_burst*", true},
     {"client_no_cold_prefetch", "test_simulator", "LearnedTier.a_cold_directory*", true},
     {"data_outage_ignores_", "test_data", "Background.AnUnavailableShard*", true},
     {"client_keeps_old_routes", "test_simulator", "LargeCluster.keep_alives_follow*", true},

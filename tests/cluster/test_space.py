@@ -60,7 +60,8 @@ def fill_and_free(pg):
     for name in saved:
         check(pathlib.Path(pg.mount, name).read_bytes() == noise(name, FILE), f"{name} was closed and is incomplete")
     wait_for(lambda: os.statvfs(pg.mount).f_bavail == 0, 30, "df shows no free space")
-    wait_for(lambda: any("cluster is full" in text for text in pg.status()["alerts"]), 30, "an alert")
+    wait_for(lambda: any("cluster is full" in text and "pinned for up to ten minutes" in text
+                         for text in pg.status()["alerts"]), 30, "an alert")
     check(pg.status()["cluster"]["state"] != "healthy", "a full cluster counts as healthy")
     must(["rm", "-r", "a", "b"], cwd=pg.mount)
     must(["dd", "if=/dev/urandom", "of=again", "bs=1M", "count=10", "conv=fsync"], 200, cwd=pg.mount)

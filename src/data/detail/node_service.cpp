@@ -309,8 +309,9 @@ class NodeServiceImpl final : public NodeService {
   }
   void alert_if_full(std::vector<cluster::Alert>& out) const {
     if (refuses_writes())
-      out.push_back(
-          {"cluster_full", "the cluster is full, and writes wait or fail: delete data or add a node"});
+      out.push_back({"cluster_full",
+                     "the cluster is full, and writes wait or fail: delete data or add a node. Deleted data "
+                     "stays pinned for up to ten minutes if it was just copied, restored or deduplicated"});
   }
 
   // Returns false when the service stops.

@@ -50,6 +50,33 @@ TEST(LearnedTier, a_working_set_outlasts_a_scan_and_new_data_and_another_one_get
   EXPECT_NEAR(trace.reads.size(), 4 * 3 + 16 + 5 * 3, 6);  // a few files have two segments
 }
 
+TEST(LearnedTier, a_burst_of_promotions_evicts_nothing_hotter) {
+  Rig rig({.store_after = 5s, .evict_above = 0.4, .evict_to = 0.3});
+  rig.write_files(0, 4);
+  rig.read_files(0, 4, 5);
+  rig.write_files(4, 36);
+  ASSERT_EQ(rig.evicted(0, 4), 0);
+  int end = 36;
+  for (const int before = rig.evicted(4, end); rig.evicted(4, end) == before; ++end)
+    rig.write_files(end, end + 1);  // until an eviction has made room
+  ASSERT_EQ(rig.evicted(4, 20), 16);
+  const int newest = rig.evicted(20, end);
+  std::set<SegmentId> cold;
+  for (int i = 4; i < 20; ++i) {
+    const meta::GetExtents whole{rig.find(Rig::name(i)).value().id, 0, kFile, 1024};
+    const meta::GetExtentsReply file = rig.call({}, whole).value();
+    for (const meta::Extent& extent : file.extents)
+      cold.insert(std::get<meta::ChunkRef>(extent.content).hint.segment);
+  }
+  data::ReportReads burst;
+  for (const SegmentId segment : cold) burst.segments.insert(burst.segments.end(), 2, segment);
+  ASSERT_TRUE(rig.call({}, burst));
+  rig.world.run_for(1min);
+  EXPECT_LT(rig.evicted(4, 20), 16);
+  EXPECT_EQ(rig.evicted(0, 4), 0);
+  EXPECT_EQ(rig.evicted(20, end), newest);  // two reads earn only free space
+}
+
 TEST(LearnedTier, a_cold_directory_is_prefetched) {
   constexpr int kFiles = 32;
   Rig rig({.store_after = 5s, .evict_above = 0.001, .evict_to = 0});

@@ -1,5 +1,7 @@
 #include "data/detail/chunks/chunk_io_impl.h"
 
+#include "meta/session_volume.h"
+
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -38,6 +40,8 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       fetching_(scope_),
       fetching_bases_(scope_),
       scope_(parts.env.executor()) {
+  // Each put has its own segments, and the blocks of a prefix are read in the order of their puts.
+  if (meta::is_cache_volume(meta::volume_of(parts.session))) directory_.enable_prefetch();
   reader_.use_direct(direct_reader_);
   reader_.use_joined(joined_reads_);
   reader_.on_bad_copy([this](const ReportBadCopy& bad) { report(bad); });

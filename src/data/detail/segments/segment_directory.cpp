@@ -7,6 +7,7 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 
 constexpr runtime::Duration kAskAgain = 30s;
+constexpr u64 kPrefetchedRecords = 16;  // a power of two, so that an aligned run is in one shard
 
 // If a holder is away, its shards are made anew elsewhere before long. The old record still gives the bytes,
 // but only by a rebuild from other shards, which costs more.
@@ -19,6 +20,11 @@ bool SegmentDirectory::is_outdated(const Known& known) const {
 
 runtime::Task<Result<SegmentPtr>> SegmentDirectory::find(SegmentId segment) {
   const Known* known = known_.find(segment);
+  if (known == nullptr && prefetch_enabled_) {
+    const SegmentId first{segment.value / kPrefetchedRecords * kPrefetchedRecords};
+    co_await prefetches_.get(first, [this, first] { return prefetch(this, first); });
+    known = known_.find(segment);
+  }
   if (known != nullptr && !is_outdated(*known)) co_return known->record;
   co_return co_await fetch(segment).result();
 }
@@ -37,6 +43,16 @@ runtime::Task<Result<SegmentPtr>> SegmentDirectory::ask(SegmentDirectory* self, 
   auto record = std::make_shared<const SegmentRecord>(std::move(reply.records.front()));
   self->known_.put(segment, {record, self->env_.now()}, 1);
   co_return SegmentPtr(std::move(record));
+}
+
+// Keeps only sealed records: an id that is not granted yet is reported as dead.
+runtime::Task<Result<meta::Nothing>> SegmentDirectory::prefetch(SegmentDirectory* self, SegmentId first) {
+  FindSegments op;
+  for (u64 i = 0; i < kPrefetchedRecords; ++i) op.segments.push_back(SegmentId{first.value + i});
+  SegmentsReply reply = co_await self->router_.call(shard_of(first), std::move(op));
+  for (SegmentRecord& record : reply.records)
+    if (record.state == SegmentState::sealed) self->put(std::move(record));
+  co_return meta::Nothing();
 }
 
 void SegmentDirectory::put(SegmentRecord record) {

@@ -16,7 +16,9 @@ using SegmentPtr = std::shared_ptr<const SegmentRecord>;
 class SegmentDirectory {
  public:
   SegmentDirectory(runtime::Env& env, const Nodes& nodes, cluster::Router& router, runtime::Scope& scope)
-      : env_(env), nodes_(nodes), router_(router), flights_(scope) {}
+      : env_(env), nodes_(nodes), router_(router), flights_(scope), prefetches_(scope) {}
+  // From now on, find() also fetches the records with adjacent ids, which one writer has filled in a row.
+  void enable_prefetch() { prefetch_enabled_ = true; }
   // Takes the record from memory, or asks the segment's shard. It may be old: if a read fails, ask again with
   // fetch().
   runtime::Task<Result<SegmentPtr>> find(SegmentId segment);
@@ -30,6 +32,7 @@ class SegmentDirectory {
     runtime::Instant at{};
   };
   static runtime::Task<Result<SegmentPtr>> ask(SegmentDirectory* self, SegmentId segment);
+  static runtime::Task<Result<meta::Nothing>> prefetch(SegmentDirectory* self, SegmentId first);
   bool is_outdated(const Known& known) const;
   static constexpr u64 kRecordsMax = 8192;
 
@@ -38,6 +41,8 @@ class SegmentDirectory {
   cluster::Router& router_;
   Lru<SegmentId, Known> known_{kRecordsMax};
   runtime::Flights<SegmentId, SegmentPtr> flights_;
+  runtime::Flights<SegmentId, meta::Nothing> prefetches_;
+  bool prefetch_enabled_ = false;
 };
 
 }  // namespace claudefs::data

@@ -122,6 +122,8 @@ Task<Result<Buffer>> SegmentReader::read_stored(SegmentId segment, SegmentRange 
                  : std::move(reply.error());
     if (is_lost(last) || last.code == Errc::stale) break;
   }
+  if (is_retryable(last.code))
+    last.text.insert(0, "cannot read from the object store (see `claudefs tier status`): ");
   co_return fail(std::move(last));
 }
 

@@ -17,8 +17,6 @@ using runtime::Task;
 
 constexpr runtime::Duration kEvictRound = 1s;
 constexpr runtime::Duration kUnusedRound = 1min;  // while there is room
-// What was freed is in the nodes' figures after that time.
-constexpr runtime::Duration kFiguresFollow = 5s;
 // Pinned segments stay at the head of the queue. These pauses limit the rate at which they are read again.
 constexpr runtime::Duration kPausePerSkipped = 100ms, kPausePerSkippedWhenFull = 1ms;
 constexpr std::size_t kEvictionsPerRound = 4096;      // of a volume

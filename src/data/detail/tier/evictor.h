@@ -8,6 +8,9 @@
 
 namespace claudefs::data {
 
+// What was freed or written is in the nodes' figures after that time.
+inline constexpr runtime::Duration kFiguresFollow = std::chrono::seconds(5);
+
 class Evictor {
  public:
   Evictor(Background& background, const ColdStore& store) : background_(background), store_(store) {}

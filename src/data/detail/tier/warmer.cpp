@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
@@ -35,8 +36,7 @@ Task<void> Warmer::run(ShardId shard) {
     co_await keep_wanted(shard);
     for (const auto& [segment, wanted] : std::exchange(asked_[shard], {})) {
       if (background_.stopping) continue;
-      if (!has_room(wanted) && !co_await evictor_.make_room_for(shard, segment)) continue;
-      if (co_await warm(shard, segment) && wanted) wanted_on_flash_[shard].insert(segment);
+      if (co_await promote(shard, segment, wanted) && wanted) wanted_on_flash_[shard].insert(segment);
       co_await keep_wanted(shard);
     }
   }
@@ -44,28 +44,69 @@ Task<void> Warmer::run(ShardId shard) {
 
 // What is only read often ends half-way between where eviction ends and where it begins, so that it does not
 // drive others out. What a user wants may do so, and leaves room for new content.
-bool Warmer::has_room(bool wanted) const {
-  const double most = ((wanted ? 1 : store_.pace.evict_to) + store_.pace.evict_above) / 2;
-  return std::ranges::all_of(background_.router.map().nodes, [most](const cluster::NodeView& node) {
-    return static_cast<double>(node.stats.shard_bytes) <=
-           static_cast<double>(node.stats.shard_bytes_max) * most;
+double Warmer::fill_limit(bool wanted) const {
+  return ((wanted ? 1 : store_.pace.evict_to) + store_.pace.evict_above) / 2;
+}
+
+// Assumes that all nodes promote as much as this one, so that each receives `unreported` bytes.
+bool Warmer::is_below(double limit, u64 unreported) const {
+  return std::ranges::all_of(background_.router.map().nodes, [&](const cluster::NodeView& node) {
+    return node.stats.shard_bytes_max == 0 || static_cast<double>(node.stats.shard_bytes + unreported) <=
+                                                  static_cast<double>(node.stats.shard_bytes_max) * limit;
   });
 }
 
-Task<bool> Warmer::warm(ShardId shard, SegmentId segment) {
+// A burst that trusted old figures would start an eviction, which may take hotter segments than it brought.
+bool Warmer::must_wait_for_figures(bool wanted) {
+  for (; !recent_.empty() && background_.env.now() - recent_.front().first >= kFiguresFollow;
+       recent_.pop_front())
+    unreported_bytes_ -= recent_.front().second;
+  const double limit = has_room(wanted) ? fill_limit(wanted) : store_.pace.evict_above;
+  return is_below(limit) && !is_below(limit, unreported_bytes_) &&
+         !CFS_MUTANT(data_promotes_on_old_figures, "data: a burst of promotions overfills flash");
+}
+
+std::optional<Warmer::Promotion> Warmer::plan(ShardId shard, SegmentId segment) const {
   const meta::ReadContext* state = background_.state(shard);
-  if (state == nullptr) co_return false;
+  if (state == nullptr) return std::nullopt;
   std::optional<SegmentRecord> record = state->load<SegmentRecord>(segment_key(segment));
-  if (!record || record->state != SegmentState::away) co_return false;
+  if (!record || record->state != SegmentState::away) return std::nullopt;
   const Redundancy wanted = wanted_in(load_wants(state, {*record}), segment);
   const Nodes& nodes = background_.nodes;
-  const std::vector<NodeId> candidates = nodes.writable();
-  const std::optional<Layout> layout = widest_layout(wanted, candidates.size(), nodes.total());
-  if (!layout) co_return false;
+  const std::optional<Layout> layout = widest_layout(wanted, nodes.writable().size(), nodes.total());
+  if (!layout) return std::nullopt;
+  return Promotion{std::move(*record), *layout};
+}
+
+Task<bool> Warmer::promote(ShardId shard, SegmentId segment, bool wanted) {
+  const std::optional<Promotion> planned = plan(shard, segment);
+  if (!planned) co_return false;
+  while (must_wait_for_figures(wanted)) {
+    co_await runtime::sleep_until_round(background_.env.executor(), kWarmRound);
+    if (background_.stopping) co_return false;
+  }
+  struct Reservation {  // the frame is destroyed when the node stops leading
+    u64& total;
+    u64 bytes;
+    ~Reservation() { total -= bytes; }
+  };
+  Reservation own{unreported_bytes_,
+                  u64{planned->record.length} * shards_of(planned->layout) / planned->layout.data_shards};
+  unreported_bytes_ += own.bytes;
+  if (!has_room(wanted) && !co_await evictor_.make_room_for(shard, segment)) co_return false;
+  if (!co_await warm(shard, segment)) co_return false;
+  recent_.emplace_back(background_.env.now(), std::exchange(own.bytes, 0));
+  co_return true;
+}
+
+Task<bool> Warmer::warm(ShardId shard, SegmentId segment) {
+  std::optional<Promotion> planned = plan(shard, segment);
+  if (!planned) co_return false;
+  const Nodes& nodes = background_.nodes;
   std::vector<NodeId> chosen =
-      choose_nodes(segment, candidates, shards_of(*layout), nodes.sizes(), nodes.racks());
+      choose_nodes(segment, nodes.writable(), shards_of(planned->layout), nodes.sizes(), nodes.racks());
   const Rebuilder::Outcome outcome =
-      co_await rebuilder_.lay_out(std::move(*record), 0, *layout, std::move(chosen));
+      co_await rebuilder_.lay_out(std::move(planned->record), 0, planned->layout, std::move(chosen));
   if (outcome != Rebuilder::Outcome::done) co_return false;
   CFS_PROBE(data_segment_warmed, "a segment comes back to flash that is read often or wanted");
   co_return true;

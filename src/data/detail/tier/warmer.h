@@ -1,6 +1,7 @@
 // Brings segments back to flash: those that are read repeatedly, and those that users want.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <set>
 
@@ -19,8 +20,17 @@ class Warmer {
   bool ask(ShardId shard, const WarmSegments& op);
 
  private:
-  bool has_room(bool wanted) const;
-  runtime::Task<bool> warm(ShardId shard, SegmentId segment);  // whether it is back
+  struct Promotion {
+    SegmentRecord record;
+    Layout layout;
+  };
+  double fill_limit(bool wanted) const;
+  bool is_below(double limit, u64 unreported = 0) const;
+  bool has_room(bool wanted) const { return is_below(fill_limit(wanted)); }
+  bool must_wait_for_figures(bool wanted);
+  std::optional<Promotion> plan(ShardId shard, SegmentId segment) const;
+  runtime::Task<bool> promote(ShardId shard, SegmentId segment, bool wanted);  // if there is room
+  runtime::Task<bool> warm(ShardId shard, SegmentId segment);                  // whether it is back
   runtime::Task<void> keep_wanted(ShardId shard);
 
   Background& background_;
@@ -29,6 +39,9 @@ class Warmer {
   Evictor& evictor_;
   std::map<ShardId, std::map<SegmentId, bool>> asked_;      // whether it is wanted
   std::map<ShardId, std::set<SegmentId>> wanted_on_flash_;  // not kept yet
+  // Raw bytes of this node's promotions that the cluster map may not show yet: running and recent ones.
+  u64 unreported_bytes_ = 0;
+  std::deque<std::pair<runtime::Instant, u64>> recent_;
 };
 
 }  // namespace claudefs::data
