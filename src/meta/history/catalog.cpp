@@ -130,6 +130,7 @@ void begin_deletion(ApplyContext& context, Snapshot snapshot) {
     --catalog.count;
     if (catalog.changed != Time{}) catalog.changed = context.now();
   });
+  drop_unused_catalog(context, snapshot.ref.volume);
 }
 
 Result<Nothing> apply_finish_snapshot(ApplyContext& context, const FinishSnapshot& op) {
@@ -268,6 +269,9 @@ Result<SummarizeSnapshots::Reply> summarize_snapshots(const ReadContext& state, 
     reply.rows.push_back(
         {volume_in(row.key), catalog.count, catalog.last_taken, catalog.schedule, catalog.key_origin});
   }
+  for (const KeyValue& row : read_rows(state, row_key(Section::shared_key), kAllRows))
+    reply.rows.push_back(
+        {.volume = VolumeId{static_cast<u32>(number_in(row.key, 10))}, .key_origin = volume_in(row.key)});
   return reply;
 }
 
@@ -280,6 +284,21 @@ void add_request(OperationTable& table, OperationTable::Apply<Op> apply) {
 
 Catalog load_catalog(const ReadContext& state, VolumeId volume) {
   return state.load<Catalog>(row_key(Section::catalog, volume)).value_or(Catalog{});
+}
+
+void drop_unused_catalog(ApplyContext& context, VolumeId volume) {
+  const std::string key = row_key(Section::catalog, volume);
+  const std::optional<Catalog> catalog = context.load<Catalog>(key);
+  if (!catalog || catalog->count != 0 || !is_deleted(context, volume) || load_volume(context, volume)) return;
+  context.remove(key);
+  const VolumeId origin = catalog->key_origin;
+  if (origin == VolumeId{}) return;
+  // Its chunks may live on in a clone or source, and re-encryption must still find their key.
+  for (const KeyValue& row : read_rows(context, row_key(Section::catalog), kAllRows))
+    if (row.key != key && decode_row<Catalog>(row.value).key_origin == origin)
+      return context.put(section(Section::shared_key).be64(origin.value).be64(volume.value).take(), {});
+  for (const KeyValue& row : read_rows(context, row_key(Section::shared_key, origin), kAllRows))
+    context.remove(row.key);
 }
 
 std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume) {

@@ -9,5 +9,7 @@ Catalog load_catalog(const ReadContext& state, VolumeId volume);
 std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume);
 // A volume's snapshots go with it, but only with `purge`, and only if none is held or in use.
 Result<void> check_volume_deletable(const ReadContext& state, const Volume& volume, bool purge);
+// Removes the catalog row if the volume and all its snapshots are gone.
+void drop_unused_catalog(ApplyContext& context, VolumeId volume);
 
 }  // namespace claudefs::meta::history

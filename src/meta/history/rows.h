@@ -21,6 +21,7 @@ enum class Section : char {
   name = 'N',
   queued = 'Q',
   flattening = 'F',
+  shared_key = 'K',
 };
 inline Key section(Section which) {
   Key key(Table::snapshot);

@@ -18,7 +18,7 @@ namespace {
 
 constexpr runtime::Duration kFreezeTimeout = 5s;
 constexpr runtime::Duration kScheduleInterval = 5s;
-constexpr runtime::Duration kScheduleRetry = 1min;
+constexpr runtime::Duration kScheduleRetryMin = 2s, kScheduleRetryMax = 1min;
 constexpr runtime::Duration kExpiryInterval = 10min;
 constexpr i64 kTemporarySeconds = 86'400;
 constexpr ShardId kCatalogShard{0};
@@ -56,12 +56,20 @@ class CatalogWorker {
     start_for(Section::flattening);
     if (now() < next_schedule_) return;
     next_schedule_ = now() + kScheduleInterval;
+    std::erase_if(timers_, [this](const auto& each) {
+      return !running_.contains(each.first) && is_deleted(state_, each.first);
+    });
     start_for(Section::catalog);
   }
 
  private:
   struct Timers {
     runtime::Instant schedule{}, expiry{};
+    runtime::Duration retry = kScheduleRetryMin;
+    // Most failures are brief, such as an election. But each attempt slows the volume's clients down.
+    void back_off(runtime::Instant now) {
+      schedule = now + std::exchange(retry, std::min(2 * retry, kScheduleRetryMax));
+    }
   };
   runtime::Instant now() const { return service_.env().now(); }
   // As commands see the time.
@@ -87,9 +95,11 @@ class CatalogWorker {
     if (!deleted && now() >= timers.schedule && co_await queue_due(volume)) timers.expiry = {};
     while (const auto next = first_row(state_, row_key(Section::queued, volume))) {
       const Result<void> taken = co_await take_snapshot(&service_, ref_in(next->key)).result();
-      if (taken) continue;
-      timers.schedule = now() + kScheduleRetry;
-      co_return taken;
+      if (!taken) {
+        timers.back_off(now());
+        co_return taken;
+      }
+      timers.retry = kScheduleRetryMin;
     }
     if (!deleted && now() < timers.expiry) co_return Result<void>();
     DeleteSnapshots expire{volume, expired_snapshots(state_, volume, seconds())};
@@ -114,8 +124,7 @@ class CatalogWorker {
       create.name = fmt::format("auto-{}-{:%Y%m%d-%H%M%S}", format_interval(interval),
                                 fmt::gmtime(static_cast<std::time_t>(at)));
       any = true;
-      if (!co_await service_.propose_op(kCatalogShard, std::move(create)))
-        timers_[volume].schedule = now() + kScheduleRetry;
+      if (!co_await service_.propose_op(kCatalogShard, std::move(create))) timers_[volume].back_off(now());
     }
     co_return any;
   }

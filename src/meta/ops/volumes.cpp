@@ -199,6 +199,7 @@ Result<Nothing> apply_volume_gone(ApplyContext& context, const VolumeGone& op) {
     context.remove(volume_key(op.volume));
   else
     context.store(volume_key(op.volume), *volume);
+  history::drop_unused_catalog(context, op.volume);
   return Nothing{};
 }
 
