@@ -14,6 +14,10 @@ from claudefs._native import KvEntry, Pinned, call, functions
 from claudefs._session import Session, encode
 
 Key = Union[str, bytes]
+_REASONS = {errno.ERANGE: "The value is larger than its buffer",
+            errno.ENAMETOOLONG: "The key is too long; hash it",
+            errno.EFBIG: "A value has at most 256 MiB",
+            errno.ESTALE: "The cache's directory or volume was deleted"}
 
 
 class _Handle:
@@ -82,5 +86,5 @@ def _size_or_miss(key: Key, result: int) -> int | None:
         return result
     if -result in (errno.ENOENT, errno.ETIMEDOUT):
         return None
-    text = "The value is larger than its buffer" if -result == errno.ERANGE else os.strerror(-result)
+    text = _REASONS.get(-result, os.strerror(-result)) if key else "The key is empty"
     raise OSError(-result, text, key)

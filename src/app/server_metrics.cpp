@@ -1,11 +1,31 @@
 #include "app/server_metrics.h"
 
 #include "app/process.h"
+#include "meta/cache_metrics.h"
 #include "store/inspect.h"
 
 namespace claudefs::app {
 
 static double seconds_of(runtime::Duration time) { return std::chrono::duration<double>(time).count(); }
+
+static void collect_cache_volume(VolumeId volume, const meta::CacheMetrics& cache, admin::MetricSet& set) {
+  const auto writer = [&](admin::MetricKind kind) {
+    return [&set, volume, kind](const char* name, const char* help, u64 value) {
+      set.add(kind, name, help, static_cast<double>(value), {{"volume_id", std::to_string(volume.value)}});
+    };
+  };
+  const auto gauge = writer(admin::MetricKind::gauge), counter = writer(admin::MetricKind::counter);
+  gauge("claudefs_kv_capacity_bytes", "Size of a cache volume.", cache.capacity);
+  gauge("claudefs_kv_used_bytes", "What counts toward it, in the shards that this node leads.",
+        cache.usage.bytes);
+  gauge("claudefs_kv_files", "Files of the cache volume in those shards.", cache.usage.files);
+  counter("claudefs_kv_get_hits_total", "Keys that KV gets found.", cache.counters.get_hits);
+  counter("claudefs_kv_get_misses_total", "Keys that KV gets did not find.", cache.counters.get_misses);
+  counter("claudefs_kv_lookup_hits_total", "Keys that KV lookups found.", cache.counters.lookup_hits);
+  counter("claudefs_kv_lookup_misses_total", "Keys that KV lookups did not find.",
+          cache.counters.lookup_misses);
+  counter("claudefs_kv_evictions_total", "Files evicted for size or TTL.", cache.counters.evictions);
+}
 
 void collect_server(node::Node& node, admin::MetricSet& set) {
   using admin::MetricKind;
@@ -69,6 +89,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   if (const auto age = node.copier() != nullptr ? node.copier()->backup_age() : std::nullopt)
     gauge("claudefs_backup_age_seconds", "Age of the newest complete backup. Only one node reports it.",
           static_cast<u64>(*age / std::chrono::seconds(1)));
+  for (const auto& [volume, cache] : meta::cache_metrics(node.service()))
+    collect_cache_volume(volume, cache, set);
   const meta::SplitFigures& directories = *node.options().split.figures;
   counter("claudefs_directory_splits_total", "Directories that this node, as a leader, split.",
           directories.splits);

@@ -102,6 +102,17 @@ def ten_times(pg: Playground, fit: int) -> None:
     cache = connect(pg, "ten")
     wait_for(lambda: cache._client.stat("model").st_size <= fit, 60, "eviction down to the capacity")
     check([hits(cache, keys) for keys in rounds] == [0] * 9 + [fit], "not exactly the newest values are left")
+    cache.lookup([rounds[0][0], *rounds[9]])
+    number = next(each["id"] for each in json.loads(volume(pg, "list", "--json")) if each["name"] == "ten")
+
+    def metric(name: str) -> float:
+        return sum(pg.node_metrics(node).get(f'claudefs_kv_{name}{{volume_id="{number}"}}', 0) for node in (1, 2, 3))
+
+    wait_for(lambda: (metric("files"), metric("used_bytes")) == (fit, fit * BLOCK), 30, "the usage in the metrics")
+    # A retry counts again, and a leader change may hide an eviction.
+    counts = dict(get_hits=fit, get_misses=9 * fit, lookup_hits=fit, lookup_misses=1, evictions=5 * fit)
+    for name, least in counts.items():
+        check(least <= metric(name + "_total") <= 3 * least, f"{name} is {metric(name + '_total')}")
 
 
 def killed_nodes(pg: Playground) -> str:

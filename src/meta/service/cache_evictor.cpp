@@ -8,6 +8,7 @@
 #include "meta/detail/cache_index.h"
 #include "meta/detail/namespace.h"
 #include "meta/hlc.h"
+#include "meta/service/cache_counters.h"
 #include "runtime/deadline.h"
 #include "runtime/rounds.h"
 
@@ -116,8 +117,11 @@ class CacheTrimmer {
         else
           remote.push_back(evict_remote(std::move(name)));
       }
-    if (!local.names.empty()) (void)co_await service_.call_op(shard_, std::move(local));
-    (void)co_await runtime::join_all(env_.executor(), std::move(remote));
+    if (!local.names.empty()) (void)co_await service_.call_op(shard_, local);
+    u64& evictions = CacheCounterTable::of(service_, volume_).evictions;
+    for (const CachedName& name : local.names) evictions += !find_dentry(state(), name.parent, name.name);
+    for (const auto& unlinked : co_await runtime::join_all(env_.executor(), std::move(remote)))
+      evictions += unlinked.has_value();
   }
 
   // A rename or a directory split has moved the entry.

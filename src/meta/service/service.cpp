@@ -286,6 +286,8 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
         machine.reader(), [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
     if (answer.reply || answer.reply.error().code == Errc::not_found)
       leases_.grant(*guard.led(), session, answer.shown, 0, grants);
+    if (request.kind == FindFiles::kKind && answer.reply)
+      count_found_files(session, request.body, *answer.reply);
     co_return std::move(answer.reply);
   }
 }

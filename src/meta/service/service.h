@@ -4,6 +4,7 @@
 #include <map>
 #include <tuple>
 
+#include "meta/service/cache_counters.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/shard_service.h"
 #include "runtime/scope.h"
@@ -30,7 +31,7 @@ struct HostedShard {
   std::unique_ptr<runtime::Scope> tasks;  // exists while leading; only supervise() makes and destroys it
 };
 
-class Service final : public ShardService {
+class Service final : public ShardService, public CacheCounterTable {
  public:
   Service(Parts parts, u16 shard_count);
   Result<void> add_shard(ShardId shard, std::vector<NodeId> members) override;
