@@ -165,6 +165,9 @@ Task<Result<Buffer>> ShardCopier::answer(ShardId shard, Buffer body) {
   if (known == jobs_.end() || known->second->order.copy != op.copy)
     co_return fail(Errc::conflict, fmt::format("shard {} has another leader now", shard));
   const Job& job = *known->second;
+  // The outcome is final. With a retryable code, the router would ask for a minute and then hide the cause.
+  if (job.outcome && !*job.outcome && is_retryable(job.outcome->error().code))
+    co_return fail(Errc::io_error, job.outcome->error().text);
   if (job.outcome && !*job.outcome) co_return fail(job.outcome->error());
   co_return wire::encode(job.reply);
 }
