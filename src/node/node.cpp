@@ -12,6 +12,7 @@
 #include "node/client_rights.h"
 #include "node/log_damage.h"
 #include "node/node_keeper.h"
+#include "node/outdated_clients.h"
 #include "node/secret_state.h"
 #include "node/shard_spreader.h"
 #include "raft/encrypted_log.h"
@@ -293,6 +294,7 @@ runtime::Task<Result<void>> Node::start_services() {
   enroller_->answer(methods_);
   keys_.serve(methods_);
   serve_secret_state(*this, methods_, server_);
+  watch_outdated_clients(*service_, server_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
   co_return Result<void>();
 }

@@ -86,6 +86,8 @@ def run(context: Any) -> None:
     check(of_nodes(keys(pg, "status"), "state") == {"encrypted"}, "a new cluster is not encrypted")
     write_sample(pg.mount, "first")
     pg.down()
+    down = attempt(pg, "keys", "status")
+    check(down.code == 1 and "1 of 1 nodes are unreachable" in down.err, f"keys status without nodes: {down.err}")
     found = leaks(data_directories(pg), "first")
     check(not found, f"plaintext in {found}")
     server = Server(pg)

@@ -6,7 +6,7 @@ from typing import Any
 
 from bad_cluster import one_line
 from key_steps import admin, attempt, check_samples, data_directories, keys, leaks, of_nodes, write_sample
-from lib import Playground, Prober, Skip, check, claudefs
+from lib import Playground, Prober, Skip, check, claudefs, wait_for
 from test_upgrade import restart
 
 SCENARIO = {"area": "admin", "limit": 600, "gate": False}
@@ -18,6 +18,21 @@ def replace_disk(pg: Playground, state: str) -> None:
     pg.start(3)
     pg.wait_whole(200)
     check(of_nodes(keys(pg, "status"), "state") == {state}, f"an empty node is not {state} like its peers")
+
+
+def late_old_client(pg: Playground, previous: str, current: str) -> None:
+    def alerted() -> bool:
+        status = pg.status()
+        return status["cluster"]["state"] == "degraded" and any("rotated key" in text for text in status["alerts"])
+
+    keys(pg, "rotate")
+    check(not alerted(), "an alert without an old client")
+    os.environ["CLAUDEFS_BIN"] = previous
+    mount = pg.mount_again("late")
+    os.environ["CLAUDEFS_BIN"] = current
+    wait_for(alerted, 30, "an alert about the old client", 1)
+    pg.umount(mount)
+    wait_for(lambda: not alerted(), 60, "the end of the alert", 1)
 
 
 def run(context: Any) -> str:
@@ -57,5 +72,6 @@ def run(context: Any) -> str:
     pg.kill_everything()
     pg.up()
     check_samples(pg.mount, "old", "meanwhile")
+    late_old_client(pg, previous, current)
     pg.fsck()
     return f"the longest pause was {probed['longest_gap']:.1f} s"

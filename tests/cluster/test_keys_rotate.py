@@ -59,6 +59,7 @@ def replace_secret(pg: Playground, store: Store) -> None:
     finish = ("keys", "secret", "finish")
     one_line(attempt(pg, *finish), "secret begin")
     admin(pg, "keys", "secret", "begin")
+    check("keys secret finish" in admin(pg, "keys", "status"), "keys status hides the change of the secret")
     one_line(attempt(pg, *finish), "runs with another cluster file")
     restart_all(pg)
     token = json.loads(admin(pg, "node", "token", "--json", file=removed))["token"]
@@ -69,8 +70,11 @@ def replace_secret(pg: Playground, store: Store) -> None:
     admin(pg, "client", "renew", file=client)
     wait_for(lambda: "tier set" in attempt(pg, *finish).err, 60, "only the bucket is outdated", 1)
     set_tier(pg, store)
+    check("newer than this one" in admin(pg, "keys", "status", file=removed), "an old file hides the change")
     admin(pg, *finish)
+    check("restart it" in keys(pg, "status")["secret"]["advice"], "keys status hides that nodes admit the old secret")
     restart_all(pg)
+    check(keys(pg, "status")["secret"]["state"] == "settled", "the change of the secret does not end")
 
     one_line(attempt(pg, "client", "list", file=removed), "not of this cluster")
     one_line(attempt(pg, "client", "renew", file=not_renewed), "not of this cluster")

@@ -9,9 +9,12 @@
 #include "app/ask.h"
 #include "app/key_admin.h"
 #include "app/text.h"
+#include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "bootstrap/host.h"
 #include "data/data_keys.h"
+#include "net/next_authority.h"
+#include "node/secret_state.h"
 
 namespace claudefs::app {
 namespace {
@@ -82,8 +85,39 @@ std::string data_keys_text(const data::DataKeyStatus& data) {
                      data.epoch);
 }
 
-Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
-  const std::vector<KeyAdmin::Reply> replies = co_await admin.status(true);
+struct SecretStatus {
+  std::string state;  // settled, changing or unknown
+  std::string advice;
+};
+
+Task<SecretStatus> secret_status(KeyAdmin& admin, const std::vector<KeyAdmin::Reply>& nodes) {
+  if (!ClusterSecrets(admin.spec.secret).next().empty())
+    co_return SecretStatus{"changing",
+                           "the old secret is still valid: distribute this cluster file, then run `claudefs "
+                           "keys secret finish`"};
+  SecretStatus status{"settled", ""};
+  for (const auto& [address, keys] : nodes) {
+    Result<net::TypedReply<node::GetSecretState::Reply>> reply = fail(Errc::unavailable);
+    if (keys && !keys->locked)
+      reply = co_await net::call(*admin.cluster.rpc, address, node::GetSecretState(), 10s);
+    if (!reply) {
+      status = {"unknown", fmt::format("node {} does not report it; see `claudefs status`", address)};
+    } else if (reply->message.replacing) {
+      const bool has_newest =
+          reply->message.newest_authority == net::newest_authority(admin.spec.id, admin.spec.secret);
+      co_return SecretStatus{
+          "changing",
+          fmt::format(
+              "node {} still admits the old secret: {}", address,
+              has_newest
+                  ? "restart it with this cluster file"
+                  : "run `claudefs keys secret finish` with its cluster file, which is newer than this one")};
+    }
+  }
+  co_return status;
+}
+
+Task<Result<void>> print_keys(KeyAdmin& admin, const KeyFlags& flags, std::vector<KeyAdmin::Reply> replies) {
   nlohmann::json all;
   for (const KeyAdmin::Reply& reply : replies) {
     all["nodes"].push_back(node_keys_json(reply));
@@ -104,8 +138,28 @@ Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
   if (data) all["data"] = data_keys_json(*data);
   if (!flags.json && flags.node.empty())
     fmt::print("file data: {}\n", data ? data_keys_text(*data) : data.error().text);
+  const SecretStatus secret = co_await secret_status(admin, replies);
+  all["secret"] = {{"state", secret.state}, {"advice", secret.advice}};
+  if (!flags.json && secret.state != "settled")
+    fmt::print("cluster secret: {}; {}\n", secret.state, secret.advice);
   if (flags.json) fmt::print("{}\n", all.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
   co_return Result<void>();
+}
+
+Task<Result<void>> show_keys(KeyAdmin& admin, const KeyFlags& flags) {
+  co_return co_await print_keys(admin, flags, co_await admin.status(true)).result();
+}
+
+Task<Result<void>> check_keys(KeyAdmin& admin, const KeyFlags& flags) {
+  const std::vector<KeyAdmin::Reply> replies = co_await admin.status(true);
+  co_await print_keys(admin, flags, replies);
+  const auto down = std::ranges::count_if(
+      replies, [](const KeyAdmin::Reply& reply) { return key_state(reply.status) == "unreachable"; });
+  if (down == 0) co_return Result<void>();
+  co_return fail(
+      Errc::unavailable,
+      fmt::format("{} of {} nodes are unreachable, so their keys were not checked: see `claudefs status`",
+                  down, replies.size()));
 }
 
 template <KeyAction kAction>
@@ -163,7 +217,7 @@ Task<Result<void>> with_key_admin(runtime::Env& env, cluster::ClusterSpec spec, 
     done = co_await admin.find_nodes().result();
   else
     admin.use_only(flags.node);
-  const bool works_while_locked = verb == show_keys || verb == unlock_nodes;
+  const bool works_while_locked = verb == check_keys || verb == unlock_nodes;
   if (!works_while_locked) admin.cluster.router->set_give_up_after(30s);
   if (done || (works_while_locked && is_retryable(done.error().code)))
     done = co_await verb(admin, flags).result();
@@ -222,7 +276,7 @@ void add_keys(Cli& cli) {
   CLI::App* group = root->add_subcommand("keys", "show and change the keys of encryption at rest");
   group->require_subcommand(1);
   add_key_verb(cli, group, flags, "status", "show the keys in use, and check that each node could restart",
-               show_keys);
+               check_keys);
   CLI::App* verb = add_key_verb(cli, group, flags, "encrypt",
                                 "encrypt the metadata and logs of an upgraded cluster, online",
                                 change_node_keys<KeyAction::encrypt>);
