@@ -254,6 +254,36 @@ def no_space(pg):
     same(source, mounted)
 
 
+def wrong_destination(pg: Playground) -> None:
+    source = places(pg, "misdirected")[0]
+    write(source + "/file")
+    for typo in ("claudefs:/default/x", "s3:bucket"):
+        check("claudefs://VOLUME" in sync(pg, "-n", source, typo, code=1), f"{typo} counts as a local path")
+    pg.wait_level()
+    must([claudefs(), "volume", "create", "kv", "cache=1GiB", "--cluster", pg.cluster_file])
+    check("cache volume" in sync(pg, source, "claudefs://kv", code=1)["error"], "a copy into a cache volume")
+
+
+def interrupt_in_outage(pg: Playground) -> None:
+    source, url, mounted = places(pg, "interrupted")
+    write(source + "/file", noise("interrupted", 8 << 20))
+    process = subprocess.Popen(command(pg, "--bwlimit", "200", source + "/", url), env=clean_environment(pg.work),
+                               stdout=subprocess.PIPE)
+    wait_for(lambda: os.path.exists(mounted + "/file"), 60, "the start of the copy")
+    pg.kill(1)
+    pg.kill(2)
+    try:
+        process.terminate()
+        report = json.loads(process.communicate(timeout=40)[0])
+    finally:
+        process.kill()
+        pg.start(1)
+        pg.start(2)
+    check(process.returncode == 1 and "interrupted" in report["error"], str(report))
+    sync(pg, source + "/", url)
+    same(source, mounted)
+
+
 def start_store(work):
     try:
         store = MinioStore(work)
@@ -267,7 +297,7 @@ def run(context):
     pg = Playground(context.work).up()
     files = context.pick(300, 2000, 20000)
     steps = [(round_trip, files), (unreadable_source,), (deletion,), (verification,), (resume,), (vanishing,),
-             (shards, files), (no_space,)]
+             (shards, files), (no_space,), (wrong_destination,), (interrupt_in_outage,)]
     if not context.only or "bucket" in context.only:
         steps.append((bucket, start_store(context.work)))
     for function, *arguments in steps:

@@ -63,17 +63,28 @@ Result<migrate::Job> sync_job_of(const SyncFlags& flags) {
   return job;
 }
 
+// Requests to a side that is down take minutes to fail. A run resumes from any point, so it need not wait.
+runtime::Task<void> exit_if_stuck(runtime::Env& env, SyncReport& report, Error why) {
+  co_await env.executor().sleep(std::chrono::seconds(10));
+  why.text += ". Pending requests were abandoned, so the counts may include files that are not durable";
+  report.finish(fail(why));
+  fmt::print(stderr, "claudefs: {}\n", why.text);
+  std::fflush(stdout);
+  ::_exit(1);
+}
+
 runtime::Task<Result<void>> run_sync_job(runtime::Reactor& reactor, migrate::Job job, SyncReport::Style style,
                                          Cli& cli) {
   migrate::JobProgress progress;
   SyncReport report(reactor.env(), progress, style);
-  reactor.on_signal([&progress](int signal) {
+  runtime::Scope background(reactor.env().executor());
+  reactor.on_signal([&](int signal) {
     if (progress.copy.abort && progress.copy.abort->code == Errc::cancelled) ::_exit(128 + signal);
     progress.copy.abort = progress.verify.abort =
         Error{Errc::cancelled, "interrupted; the same command resumes"};
+    background.spawn(exit_if_stuck(reactor.env(), report, *progress.copy.abort));
   });
-  runtime::Scope showing(reactor.env().executor());
-  showing.spawn(report.show_progress());
+  background.spawn(report.show_progress());
   const Result<void> outcome = co_await migrate::run_job(reactor.env(), std::move(job), progress).result();
   reactor.on_signal(nullptr);
   report.finish(outcome);

@@ -25,6 +25,7 @@ struct FlashAdvice {
   meta::TierPrices prices;
   u64 flash = 0;  // raw, of all nodes
   u64 data_bytes = 0, samples = 0, seconds = 0;
+  u64 short_traces = 0;  // shards whose sample covers less than half of `seconds`
   data::ReadRates observed;
   std::map<u64, data::ReadRates> by_size;
 };
@@ -62,6 +63,7 @@ runtime::Task<Result<void>> replay_all_shards(cluster::Router& router, FlashAdvi
     for (auto& [size, rates] : advice.by_size)
       data::replay_reads(trace, static_cast<double>(size) * without_parity * share, rates);
   }
+  for (const data::ReadTrace& trace : traces) advice.short_traces += trace.seconds < advice.seconds / 2;
   if (advice.samples == 0)
     co_return fail(
         Errc::no_data,
@@ -108,14 +110,23 @@ void print_advice(const FlashAdvice& advice, const AdviseFlags& options) {
                                 : fmt::format("{:.2f} {}", row[cost].get<double>(), advice.prices.currency));
   }
   if (options.json) {
-    const nlohmann::json all = {
-        {"flash_bytes", advice.flash},        {"samples", advice.samples},
-        {"seconds", advice.seconds},          {"observed_hit_rate", advice.observed.hit_rate()},
-        {"currency", advice.prices.currency}, {"sizes", sizes}};
+    const nlohmann::json all = {{"flash_bytes", advice.flash},
+                                {"samples", advice.samples},
+                                {"seconds", advice.seconds},
+                                {"observed_hit_rate", advice.observed.hit_rate()},
+                                {"currency", advice.prices.currency},
+                                {"sizes", sizes},
+                                {"shards_with_short_sample", advice.short_traces}};
     return fmt::print("{}\n", all.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   }
   fmt::print("Flash served {:.1f} % of {} sampled reads in {}. Estimates for a month of such reads:\n\n{}",
              100 * advice.observed.hit_rate(), advice.samples, span_text(advice.seconds), format_table(rows));
+  fmt::print("\nSizes include parity, but not the space that nodes reserve for logs and metadata.\n");
+  if (advice.short_traces != 0)
+    fmt::print(
+        "{} shards sampled less than half of that time, as after a leader change. Their earlier reads are "
+        "missing.\n",
+        advice.short_traces);
   if (!store_priced || !flash_priced)
     fmt::print("\nFor all costs, run `claudefs tier prices` and pass --flash-price.\n");
 }

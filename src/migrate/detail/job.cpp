@@ -2,6 +2,7 @@
 
 #include <charconv>
 
+#include "meta/session_volume.h"
 #include "migrate/endpoints.h"
 
 namespace claudefs::migrate {
@@ -43,6 +44,10 @@ Task<Result<void>> open_side(runtime::Env& env, const Job& job, const Location& 
     co_await side.connection->start();
     if (&location == &job.destination && !job.options.dry_run && side.connection->is_read_only())
       co_return fail(Errc::read_only, "this client is enrolled as read-only");
+    if (&location == &job.destination && meta::is_cache_volume(side.connection->files().volume().id))
+      co_return fail(Errc::not_permitted, fmt::format("'{}' is a cache volume, which deletes files: choose "
+                                                      "another volume, or copy into a mount of it",
+                                                      location.container));
     side.endpoint = volume_endpoint(env, *side.connection);
   }
   co_return Result<void>();
@@ -67,6 +72,11 @@ Task<Result<void>> run_pass(runtime::Env& env, const Job& job, Progress& progres
 Result<Location> parse_location(std::string_view text) {
   const std::size_t end = text.find("://");
   if (text.empty()) return fail(Errc::invalid_argument, "a path is empty");
+  if ((text.starts_with("claudefs:") || text.starts_with("s3:")) && end != text.find(':'))
+    return fail(
+        Errc::invalid_argument,
+        fmt::format("'{0}': give claudefs://VOLUME/PATH or s3://BUCKET/PREFIX, or ./{0} for a local path",
+                    text));
   if (end == text.npos || text.find('/') < end) return Location{.path = std::string(text)};
   const std::string_view scheme = text.substr(0, end), rest = text.substr(end + 3);
   const std::size_t slash = std::min(rest.find('/'), rest.size());

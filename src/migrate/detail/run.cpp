@@ -51,6 +51,8 @@ void Run::note(Action action, const std::string& path) {
 void Run::note_failure(const std::string& path, Error error) {
   if (progress.abort && (error == *progress.abort || error.code == Errc::cancelled)) return;
   if (error.text.empty()) error.text = name_of(error.code);
+  if (error.code == Errc::exists)
+    error.text += "; another program or sync writes to the destination: run this again";
   // All other entries would fail too, each after its timeout.
   const bool is_fatal = error.code == Errc::no_space || error.code == Errc::read_only ||
                         error.code == Errc::timed_out || error.code == Errc::unavailable;
