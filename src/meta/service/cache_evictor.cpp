@@ -80,10 +80,11 @@ class CacheTrimmer {
   }
 
   Task<void> report_loop() {
-    for (std::optional<CacheUsage> reported; policy();) {
+    while (policy()) {
       const CacheUsage usage = cache_usage(state(), volume_);
       const CacheUsageChanged op{volume_, shard_};
-      if (usage != reported && co_await ask(coordinator(), op)) reported = usage;
+      const bool has_changed = std::exchange(reported_, usage) != usage;
+      if (has_changed && !co_await ask(coordinator(), op)) reported_.reset();
       co_await runtime::sleep_until_round(env_.executor(), kRound);
     }
   }
@@ -99,6 +100,8 @@ class CacheTrimmer {
         if (files.empty()) break;
         range.after = files.back().position;
         co_await evict(files);
+        // The coordinator may read the lower usage, and puts may restore the reported one within a round.
+        reported_.reset();
       }
       if (cutoff_ == LruPosition())
         (void)co_await trim_wanted_.wait_until(runtime::next_round(env_.now(), kRound));
@@ -193,6 +196,7 @@ class CacheTrimmer {
   const ShardId shard_;
   const VolumeId volume_;
   LruPosition cutoff_;
+  std::optional<CacheUsage> reported_;
   runtime::Condition trim_wanted_;
   // Only the coordinator uses these four.
   std::set<ShardId> changed_;

@@ -43,6 +43,7 @@ TEST(SnapshotCatalog, a_deleted_volume_is_forgotten_once_no_clone_has_its_key) {
 
   const VolumeId source =
       rig.run(rig.files().create_volume("source", {.dedupe = meta::Dedupe::volume})).value().id;
+  call(meta::OpenSession{"test", false, source});  // the first session creates the key
   call(meta::CreateClone{call(meta::CreateSnapshot{.volume = source, .name = "s"}).ref, "clone"});
   call(meta::DeleteVolume{"source", true});
   const auto rows = summary(rig);
