@@ -10,6 +10,7 @@
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
 #include "app/metrics_page.h"
+#include "app/mount_failover.h"
 #include "app/mount_socket.h"
 #include "app/mount_watchdog.h"
 #include "app/path_walker.h"
@@ -36,8 +37,11 @@ struct Mount {
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
   std::unique_ptr<client::ClusterMount> client;
+  std::unique_ptr<client::ClusterMount> standby;  // with --failover; a move swaps it with `client`
+  std::optional<SiteMonitor> sites;
   admin::ActivityMeter activity;
   std::unique_ptr<access::fuse::FuseSession> session;
+  access::fuse::FailoverSession* failover = nullptr;  // `session`, with --failover
   MetricsPage metrics;
   // The kernel's number of the file system that this process serves; empty before and after that. The kernel
   // reuses the number for the next mount as soon as this one is gone.
@@ -51,6 +55,7 @@ struct Mount {
   std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
   runtime::Scope background;
+  std::optional<runtime::Scope> activity_reports;
   // The loop must go on until it has ended: see detach().
   runtime::Scope unmounting;
   runtime::Scope unmount_requests;
@@ -90,6 +95,46 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.files.names = options.names;
   if (options.taken) out.goes_on = options.taken->handover.files;
   return out;
+}
+
+void renew_certificate(Mount& mount, const std::string& cluster_file, client::ClusterMount* client) {
+  mount.background.spawn(
+      keep_certificate(mount.reactor.env(), cluster_file,
+                       [client](const net::Credentials& renewed) { return client->renew(renewed); }));
+}
+
+void add_standby(Mount& mount) {
+  const FailoverOptions& failover = *mount.options.failover;
+  client::ClusterMount::Settings settings = settings_of(mount);
+  settings.identity = identity_of(failover.spec, NodeId{});
+  settings.seeds = addresses_of(failover.spec);
+  settings.chunks.disk = nullptr;  // its chunks are encrypted with the first site's keys
+  mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), std::move(settings));
+  if (failover.spec.enrolled) renew_certificate(mount, failover.cluster_file, mount.standby.get());
+  const SiteMonitor::Site first{.client = mount.client.get(), .cluster_file = mount.options.cluster_file};
+  const SiteMonitor::Site second{.client = mount.standby.get(), .cluster_file = failover.cluster_file};
+  mount.sites.emplace(mount.reactor.env(), std::array{first, second}, failover.after_seconds);
+}
+
+void set_mount_patience(Mount& mount, runtime::Duration patience) {
+  mount.client->set_patience(patience);
+  if (mount.standby) mount.standby->set_patience(patience);
+}
+
+// Includes the changes that wait for a site which the mount has left.
+runtime::Task<Result<void>> sync_mount(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  const client::ClusterMount* first = mount.client.get();
+  Result<void> synced = co_await sync_until_durable(env, mount.client->files(), &mount.abandoned).result();
+  if (!mount.sites || !mount.sites->standby().was_used) co_return synced;
+  if (!mount.sites->standby_has_changes() && !mount.sites->standby_answers() && first == mount.client.get())
+    co_return synced;
+  client::ClusterMount& other = first == mount.client.get() ? *mount.standby : *mount.client;
+  if (mount.sites->standby_has_changes())
+    log::warn("failover",
+              "the unmount waits for the previous site; `claudefs umount --force` discards its changes");
+  co_await sync_until_durable(env, other.files(), &mount.abandoned);
+  co_return synced;
 }
 
 // Unmounts only this process's own mount, because somebody may have unmounted it and mounted again at the
@@ -187,6 +232,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
                    set);
     at->activity.collect(at->options.volume, set);
+    if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
   };
   // Several mounts on one machine are normal.
   return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
@@ -295,11 +341,12 @@ void refuse_handover(int connection, std::string reason) {
 runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   if (asked.question.unmount == UnmountRequest::abandon) {
     mount.abandoned = true;
-    mount.client->set_patience(kLastPatience);
+    set_mount_patience(mount, kLastPatience);
   }
   // If this was the last mount point, the connection stays open, so that the command sees this process exit.
   const int until_exit = ::dup(asked.connection);
-  co_await serve_unmount(mount.reactor.env(), mount.client->files(), &mount.abandoned, asked.connection,
+  const auto sync = [&mount] { return sync_mount(mount); };
+  co_await serve_unmount(mount.reactor.env(), sync, &mount.abandoned, asked.connection,
                          std::exchange(mount.umount8_sync, Result<void>()));
   if (is_mounted(mount)) ::close(until_exit);
 }
@@ -388,8 +435,7 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
 
 // If the statfs of umount(8) fails, it runs our helper, which must report the same error.
 runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
-  mount.umount8_sync =
-      co_await sync_until_durable(mount.reactor.env(), mount.client->files(), &mount.abandoned).result();
+  mount.umount8_sync = co_await sync_mount(mount).result();
   co_return mount.umount8_sync;
 }
 
@@ -409,6 +455,33 @@ void connect_session_options(Mount& mount) {
   session.before_unmount = [&mount] { return sync_for_umount8(mount); };
 }
 
+void report_mount_activity(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  mount.activity_reports.emplace(env.executor());
+  mount.activity_reports->spawn(mount.activity.report(
+      {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
+       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; }}));
+}
+
+void create_fuse_session(Mount& mount, int device) {
+  runtime::Env& env = mount.reactor.env();
+  if (!mount.sites) {
+    mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
+                                                      mount.client->files(), mount.options.session);
+    return;
+  }
+  auto session =
+      access::fuse::FailoverSession::create(env, mount.reactor.packet_device(device), mount.sites->current(),
+                                            mount.client->files(), mount.options.session);
+  mount.failover = session.get();
+  mount.session = std::move(session);
+  mount.sites->watch([&mount] {
+    std::swap(mount.client, mount.standby);
+    mount.failover->move_to(mount.client->files());
+    report_mount_activity(mount);
+  });
+}
+
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
   co_await open_metrics(mount);
@@ -424,13 +497,9 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   else if (const auto here =
                access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
     mount.device = here->device;
-  runtime::Env& env = mount.reactor.env();
   connect_session_options(mount);
-  mount.background.spawn(mount.activity.report(
-      {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
-       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; }}));
-  mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
-                                                    mount.client->files(), mount.options.session);
+  report_mount_activity(mount);
+  create_fuse_session(mount, device);
   if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
@@ -466,13 +535,27 @@ runtime::Task<Result<void>> drain_and_stop(Mount& mount) {
   if (mount.session && !mount.abandoned) {
     runtime::Scope reporting(mount.reactor.env().executor());
     reporting.spawn(report_pending_writes(mount));
-    drained =
-        co_await sync_until_durable(mount.reactor.env(), mount.client->files(), &mount.abandoned).result();
-    mount.client->set_patience(kLastPatience);
+    drained = co_await sync_mount(mount).result();
+    set_mount_patience(mount, kLastPatience);
   }
   co_await mount.unmount_requests.join();
   co_await mount.client->stop();
   co_return drained;
+}
+
+runtime::Task<void> stop_standby_client(Mount& mount, runtime::Event* done) {
+  (void)co_await mount.standby->stop();  // sync_mount() has reported its errors
+  done->set();
+}
+
+// Its changes are durable or abandoned by now, so a site that is down must not delay the exit.
+runtime::Task<void> stop_standby(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  mount.standby->set_patience(1s);
+  runtime::Event done(env.executor());
+  runtime::Scope stopping(env.executor());
+  stopping.spawn(stop_standby_client(mount, &done));
+  (void)co_await done.wait_until(env.now() + 2s);
 }
 }  // namespace
 
@@ -482,22 +565,28 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   mount.signed_gets = objects::open_signed_gets(reactor.env());
   mount.client = std::make_unique<client::ClusterMount>(reactor.env(), settings_of(mount));
   Mount* at = &mount;
-  if (mount.options.spec.enrolled)
-    mount.background.spawn(
-        keep_certificate(reactor.env(), mount.options.cluster_file,
-                         [at](const net::Credentials& renewed) { return at->client->renew(renewed); }));
+  if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
+  if (mount.options.failover) add_standby(mount);
   reactor.on_signal([at](int signal) { request_stop(*at, signal); });
   Result<void> outcome = co_await find_cluster(mount).result();
+  const bool is_down =
+      !outcome && (outcome.error().code == Errc::unavailable || outcome.error().code == Errc::timed_out);
+  if (is_down && mount.sites && mount.sites->begin_at_second()) {
+    std::swap(mount.client, mount.standby);
+    outcome = {};
+  }
   if (outcome)
     outcome = co_await attach_and_serve(mount).result();
   else
     mount.client->set_patience(1s);  // there is nothing to write back, and the user has waited long enough
+  if (mount.sites) mount.sites->stop();
   co_await mount.metrics.stop();
   co_await close_socket(mount);
   if (mount.fuse >= 0) ::close(mount.fuse);
   Result<void> flushed;
   if (mount.owns_session) flushed = co_await drain_and_stop(mount).result();
   co_await mount.unmount_requests.join();
+  if (mount.standby) co_await stop_standby(mount);
   if (mount.disk_cache) co_await mount.disk_cache->stop();
   reactor.on_signal(nullptr);
   co_await mount.unmounting.join();

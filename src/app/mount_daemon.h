@@ -17,11 +17,18 @@
 
 namespace claudefs::app {
 
+struct FailoverOptions {
+  cluster::ClusterSpec spec;
+  std::string cluster_file;
+  unsigned after_seconds = 30;
+};
+
 struct MountDaemonOptions {
   cluster::ClusterSpec spec;
   std::string cluster_file;
   std::vector<std::string> seeds;  // nodes to ask first
   std::string volume;
+  std::optional<FailoverOptions> failover;
   access::fuse::MountOptions mount;
   access::fuse::SessionOptions session;
   MetricsOptions metrics;       // files with absolute paths

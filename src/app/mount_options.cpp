@@ -89,6 +89,8 @@ const Setting kSettings[] = {
     {"uring", [](MountSettings& s, const std::string& value) { s.uring = value; }},
     {"fsname", [](MountSettings& s, const std::string& value) { s.shown_source = value; }},
     {"cluster", [](MountSettings& s, const std::string& value) { s.cluster = value; }},
+    {"failover", [](MountSettings& s, const std::string& value) { s.failover = value; }},
+    {"failover_after", [](MountSettings& s, const std::string& value) { s.failover_after = value; }},
     {"metrics", [](MountSettings& s, const std::string& value) { s.metrics.address = value; }},
     {"metrics_tls", [](MountSettings& s, const std::string&) { s.metrics.tls = true; }},
     {"metrics_certificate",
@@ -166,7 +168,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
   return fail(Errc::invalid_argument,
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
-                          "cache-dir=, cache-size=, log-file=",
+                          "cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));
 }
 

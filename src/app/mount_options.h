@@ -27,6 +27,7 @@ struct MountSettings {
   MetricsOptions metrics;
   std::string cluster, cache, dirty, cache_directory, cache_size, log_file;
   std::string attribute_seconds;
+  std::optional<std::string> failover, failover_after;
   std::string names;  // names=
   std::string uring;  // uring=
 

@@ -84,17 +84,17 @@ runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSy
   }
 }
 
-runtime::Task<void> serve_unmount(runtime::Env& env, client::FileSystem& files, const bool* abandoned,
-                                  int connection, Result<void> earlier) {
+runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
+                                  const bool* abandoned, int connection, Result<void> earlier) {
   send_unmount_reply(connection, {});
-  Result<void> synced = co_await sync_until_durable(env, files, abandoned);
+  Result<void> synced = co_await sync();
   if (synced && !earlier && earlier.error().code != Errc::access_denied) synced = std::move(earlier);
   if (!synced)
     log::error("mount", "some writes could not be written back",
                {log::kv("error", synced.error().to_string())});
   send_unmount_reply(connection, synced);
   while (!*abandoned && !has_socket_input(connection, 0)) co_await env.executor().sleep(5ms);
-  if (!*abandoned) send_unmount_reply(connection, co_await sync_until_durable(env, files, abandoned));
+  if (!*abandoned) send_unmount_reply(connection, co_await sync());
   ::close(connection);
 }
 

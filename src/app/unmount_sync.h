@@ -13,8 +13,8 @@ namespace claudefs::app {
 runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSystem& files,
                                                const bool* abandoned);
 // Replies to an UnmountRequest, and closes `connection`. `earlier`: a sync whose result no user has seen.
-runtime::Task<void> serve_unmount(runtime::Env& env, client::FileSystem& files, const bool* abandoned,
-                                  int connection, Result<void> earlier);
+runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
+                                  const bool* abandoned, int connection, Result<void> earlier);
 
 // In the command. These block.
 class UnmountSync {

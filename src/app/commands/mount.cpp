@@ -3,6 +3,7 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
+#include <charconv>
 #include <cstdio>
 #include <cstdlib>
 
@@ -35,6 +36,8 @@ struct MountFlags {
   std::string dirty = "64MiB";
   std::string cache_directory;
   std::string cache_size;
+  std::string failover;
+  std::string failover_after;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -82,6 +85,10 @@ void take_over_metrics(const MetricsOptions& settings, MetricsOptions& options) 
 // An -o option that has a flag of its own acts like that flag.
 Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   if (!settings.cluster.empty()) options.cluster = settings.cluster;
+  if (settings.failover == "")
+    return fail(Errc::invalid_argument, "-o failover: give the other site's cluster file, as failover=FILE");
+  options.failover = settings.failover.value_or(options.failover);
+  options.failover_after = settings.failover_after.value_or(options.failover_after);
   if (!settings.cache.empty()) options.cache = settings.cache;
   if (!settings.dirty.empty()) options.dirty = settings.dirty;
   if (!settings.cache_directory.empty()) options.cache_directory = settings.cache_directory;
@@ -135,15 +142,42 @@ Result<access::fuse::MountOptions> kernel_options(const MountFlags& options, con
 
 // The servers hold an enrolled client to its rights. The kernel should know them too, so that programs get
 // the errors that they expect.
-Result<void> keep_to_rights(MountDaemonOptions& options) {
-  if (!options.spec.enrolled) return {};
-  TRY_ASSIGN(const net::CertificateFacts facts, net::read_certificate(options.spec.enrolled->certificate));
+Result<void> keep_to_rights(const cluster::ClusterSpec& spec, MountDaemonOptions& options) {
+  if (!spec.enrolled) return {};
+  TRY_ASSIGN(const net::CertificateFacts facts, net::read_certificate(spec.enrolled->certificate));
   TRY_ASSIGN(const meta::Rights rights, meta::parse_rights(facts.subject.rights));
   if (rights.read_only) options.mount.flags |= MS_RDONLY;
   options.squash_root |= rights.squash_root;
   if (!rights.uids.empty())
-    options.session.speaks_for = [rights](u32 uid) { return rights.may_speak_for(uid); };
+    options.session.speaks_for = [rights, other_site = options.session.speaks_for](u32 uid) {
+      return rights.may_speak_for(uid) && (!other_site || other_site(uid));
+    };
   return {};
+}
+
+Result<void> add_failover(const MountFlags& options, const MountSettings& settings, MountDaemonOptions& out) {
+  const std::string& after = options.failover_after;
+  if (options.failover.empty() && after.empty()) return {};
+  if (options.failover.empty())
+    return fail(Errc::invalid_argument, "--failover-after needs --failover: the other site's cluster file");
+  if (settings.kernel_writeback)
+    return fail(Errc::invalid_argument,
+                "--failover cannot track writes that the kernel buffers: remove -o kernel_writeback");
+  FailoverOptions& failover = out.failover.emplace();
+  if (!after.empty()) {
+    const auto [end, error] =
+        std::from_chars(after.data(), after.data() + after.size(), failover.after_seconds);
+    if (error != std::errc() || *end != '\0' || failover.after_seconds < 3 || failover.after_seconds > 86'400)
+      return fail(Errc::invalid_argument,
+                  fmt::format("--failover-after {}: give seconds from 3 to 86400", after));
+  }
+  TRY_ASSIGN(failover.spec, load_cluster_file(options.failover));
+  if (failover.spec.id == out.spec.id)
+    return fail(Errc::invalid_argument,
+                fmt::format("--failover {} is the same cluster: give the other site's cluster file",
+                            options.failover));
+  failover.cluster_file = absolute_path(options.failover);
+  return keep_to_rights(failover.spec, out);
 }
 
 Result<MountDaemonOptions> daemon_options(const MountFlags& options, const MountSettings& settings) {
@@ -161,7 +195,8 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.connect_within = std::chrono::seconds(options.timeout_seconds);
   TRY_ASSIGN(out.mount, kernel_options(options, settings));
   out.squash_root = settings.squash_root;
-  TRY(keep_to_rights(out));
+  TRY(keep_to_rights(out.spec, out));
+  TRY(add_failover(options, settings, out));
   const auto valid = std::chrono::nanoseconds(static_cast<std::int64_t>(options.attribute_seconds * 1e9));
   out.session.entry_valid = out.session.attributes_valid = valid;
   out.session.kernel_writeback = settings.kernel_writeback;
@@ -266,7 +301,7 @@ Result<void> replace(MountFlags options) {
   daemon.session.kernel_writeback = from.kernel_writeback;
   daemon.session.uring = access::fuse::Uring::off;
   daemon.session.allow_idmap = from.allows_idmap;
-  TRY(keep_to_rights(daemon));
+  TRY(keep_to_rights(daemon.spec, daemon));
   options.log_file = from.log_file;
   options.log_level = from.log_level;
   options.pid_file = from.pid_file;
@@ -275,6 +310,8 @@ Result<void> replace(MountFlags options) {
 }
 
 Result<void> run(MountFlags options, bool for_mount8) {
+  if (options.replace && !options.failover.empty())
+    return fail(Errc::invalid_argument, "--replace cannot add --failover: unmount, and mount again");
   if (options.replace) return replace(std::move(options));
   if (options.mount_point.empty())
     return fail(Errc::invalid_argument,
@@ -324,6 +361,10 @@ void add_mount(Cli& cli) {
                    "options as in fstab: ro, nosuid, nonempty, cluster=FILE, metrics=ADDRESS, ...")
       ->allow_extra_args(false);
   add_option(command, "cluster", options->cluster, "the cluster's file")->capture_default_str();
+  add_option(command, "failover", options->failover,
+             "the cluster file of a second site, to which the mount moves if its site is lost");
+  add_option(command, "failover-after", options->failover_after,
+             "seconds without an answer before it moves; 30 by default");
   add_option(command, "timeout", options->timeout_seconds,
              "seconds to wait for the cluster before giving up; 0: try once")
       ->check(CLI::Range(0, 31'536'000))

@@ -9,7 +9,8 @@ struct Row {
   u32 opcode;
   Handler handler;
 };
-// The session itself handles INIT, INTERRUPT and DESTROY.
+// The session itself handles INIT, INTERRUPT and DESTROY. A new opcode with node ids or handles must also be
+// translated in failover/.
 constexpr Row kRows[] = {
     {FUSE_LOOKUP, verbs::lookup},
     {FUSE_FORGET, verbs::forget},

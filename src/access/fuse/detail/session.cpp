@@ -5,6 +5,7 @@
 #include "access/fuse/detail/credentials.h"
 #include "access/fuse/detail/negotiate.h"
 #include "access/fuse/detail/newer.h"
+#include "access/fuse/detail/packet_reader.h"
 #include "access/fuse/detail/sample.h"
 #include "base/log.h"
 #include "base/mutant.h"
@@ -13,10 +14,6 @@ namespace claudefs::access::fuse {
 namespace detail {
 namespace {
 
-constexpr std::size_t kHeaderRoom = 4096;
-// Smaller packets are copied out of the read buffer, which is then used again. A larger packet keeps the
-// buffer. In both cases the data of a write occupies no more memory than its size.
-constexpr std::size_t kCopyBelow = 256 << 10;
 constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500);
 
 bool may_be_given_up(u32 opcode) {
@@ -78,50 +75,48 @@ void Session::start_reading() {
 }
 
 Task<void> Session::read_requests() {
-  const std::size_t room =
-      std::max<std::size_t>(context_.options.io_bytes_max + kHeaderRoom, FUSE_MIN_READ_BUFFER);
-  Buffer block = Buffer::allocate(room, 4096);
+  PacketReader reader(context_.options.io_bytes_max);
   while (!ended_) {
-    Result<std::size_t> got = co_await device_->read(block.mutable_span());
+    Result<std::size_t> got = co_await device_->read(reader.space());
     if (!got && got.error().code == Errc::cancelled) break;  // paused
     if (!got) {
       end(got.error().code == Errc::connection_lost ? Result<void>() : Result<void>(fail(got.error())));
       break;
     }
-    if (*got < kCopyBelow) {
-      take(Buffer::copy_of(block.span().first(*got)));
-    } else {
-      Buffer packet = block.slice(0, *got);
-      block = Buffer::allocate(room, 4096);
-      take(std::move(packet));
-    }
+    take(reader.take(*got));
   }
   --readers_left_;
   changed_.notify_all();
 }
 
 void Session::take(Buffer packet) {
-  ++stats_.requests;
   fuse_in_header header{};
   Result<Request> request = parse_request(packet, header);
   if (!request) {
+    ++stats_.requests;
     ++stats_.malformed;
     log::warn("fuse", "malformed request from the kernel",
               {log::kv("opcode", header.opcode), log::kv("error", request.error().to_string())});
     if (header.unique != 0) scope_.spawn(answer_error(header.unique, EINVAL));
     return;
   }
-  switch (request->opcode()) {
+  submit(std::move(*request), packet);
+}
+
+void Session::submit(Request request, const Buffer& packet) {
+  ++stats_.requests;
+  const u32 opcode = request.opcode();
+  switch (opcode) {
     case FUSE_INIT:
-      init_ = request->fixed;
-      return scope_.spawn(initialise(std::move(*request)));
+      init_ = request.fixed;
+      return scope_.spawn(initialise(std::move(request)));
     case FUSE_INTERRUPT:
-      return scope_.spawn(interrupt(std::move(*request)));
+      return scope_.spawn(interrupt(std::move(request)));
     case FUSE_DESTROY:
-      return scope_.spawn(answer_error(header.unique, 0));
+      return scope_.spawn(answer_error(request.header.unique, 0));
     default:
-      request->inode = context_.inode_of(header.nodeid);
-      return scope_.spawn(serve(std::move(*request), header.opcode == FUSE_SETLKW ? packet : Buffer()));
+      request.inode = context_.inode_of(request.header.nodeid);
+      return scope_.spawn(serve(std::move(request), opcode == FUSE_SETLKW ? packet : Buffer()));
   }
 }
 

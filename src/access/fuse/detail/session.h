@@ -21,6 +21,8 @@ class Session final : public FuseSession, public client::KernelCaches {
   void take_back() override;
   void take_over(const KernelState& from) override;
   SessionStats stats() const override;
+  // Serves a request that is parsed already. Only a handover needs its `packet`.
+  void submit(Request request, const Buffer& packet = {});
   ~Session() override { context_.fs.set_kernel(nullptr); }
 
   // notices.cpp
