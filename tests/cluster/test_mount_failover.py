@@ -87,14 +87,16 @@ def open_files(root: Path) -> dict[str, int]:
 def check_open_files(mount: Mount, files: dict[str, int]) -> None:
     check((mount.path / "job/differs").read_bytes() == noise("west", SIZE), "a new open got the lost site's pages")
     stale = ("differs", "missing", "unlinked", "locked", "dirty")
+    mount.wait("stale_files_total", len(stale))
+    log = mount.log.read_text()
     for name, descriptor in files.items():
         if name not in stale:
             check(os.pread(descriptor, SIZE, 0) == noise(name, SIZE), f"{name} has other content")
             continue
+        check(name == "unlinked" or f'stale" path=/job/{name} ' in log, f"the log does not name {name}")
         check_fails(f"a read of {name}", (errno.ESTALE, errno.EIO), os.pread, descriptor, 10, 0)
         check_fails(f"a write to {name}", (errno.ESTALE, errno.EIO), os.pwrite, descriptor, b"x", 0)
         check_fails(f"an fsync of {name}", (errno.ESTALE, errno.EIO), os.fsync, descriptor)
-    check(mount.metric("stale_files_total") == len(stale), "the count of stale files is wrong")
     check_fails("the close of dirty", (errno.ESTALE, errno.EIO), os.close, files.pop("dirty"))
 
 
@@ -147,7 +149,7 @@ def move_and_return(mount: Mount, east: Playground, west: Playground) -> float:
     check((mount.metric("moves_total"), mount.metric("active")) == (1, 1), "the metrics show no move")
     check_open_files(mount, files)
     check_uncommitted(mount)
-    check(os.fstat(files["same"]).st_ino == (job / "same").stat().st_ino == inode, "an open file's inode number changed")
+    check(os.fstat(files["same"]).st_ino == (job / "same").stat().st_ino == inode, "an open file's st_ino changed")
     check_fails("a listing in progress", (errno.ESTALE,), list, listing)
     check_fails("a directory that did not arrive", (errno.ESTALE,), os.listdir, only_east)
     check(sorted(os.listdir(job)) == sorted(os.listdir(at_west)), "the listing is not the survivor's")
@@ -161,6 +163,8 @@ def move_and_return(mount: Mount, east: Playground, west: Playground) -> float:
     mapping.close()
     os.fsync(files["synced"])
 
+    cwd = os.open(".", os.O_RDONLY)
+    os.chdir("/")  # or the restarted servers would inherit it
     for node in (1, 2):
         east.kill(node)
     for node in (1, 2):
@@ -180,9 +184,8 @@ def move_and_return(mount: Mount, east: Playground, west: Playground) -> float:
     check(os.pread(files["same"], SIZE, 0) == noise("same", SIZE), "an open file did not move back")
     for name in ("synced", "locked"):
         check_fails(f"{name} after the move back", (errno.ESTALE, errno.EIO), os.pread, files[name], 10, 0)
-    check(os.listdir() == [] and "closed" in os.listdir(only_east), "directories did not move back")
-    os.chdir("/")
-    for descriptor in (only_east, *files.values()):
+    check(os.listdir(cwd) == [] and "closed" in os.listdir(only_east), "directories did not move back")
+    for descriptor in (cwd, only_east, *files.values()):
         os.close(descriptor)
     return seconds
 

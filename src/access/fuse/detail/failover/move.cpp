@@ -1,4 +1,5 @@
 // Leaves one site, and finds the kernel's nodes and open files at the other.
+// Paths are logged as info, because repeated warnings are rate-limited.
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -49,8 +50,11 @@ void Proxy::report_uncommitted() {
       make_stale(*node, "it had uncommitted changes");
     paths.insert(std::move(change.path));
   }
+  if (!paths.empty())
+    log::warn("failover", "changes stay in memory until the previous site returns",
+              {log::kv("paths", paths.size())});
   for (const std::string& path : paths) {
-    log::warn("failover", "an uncommitted change waits for the previous site", {log::kv("path", path)});
+    log::info("failover", "an uncommitted change waits for the previous site", {log::kv("path", path)});
     failed_syncs_.insert({path, path.substr(0, path.rfind('/')), "/"});
   }
 }
@@ -64,7 +68,7 @@ void Proxy::abandon_calls() {
       Node& node = call->handle ? *call->handle->node : *call->node;
       const std::string path =
           changes == Changes::names ? nodes_.path_of(Name{node.id, request.names[0]}) : nodes_.path_of(node);
-      log::warn("failover", "a call fails with EIO, but the previous site may still apply it",
+      log::info("failover", "a call fails with EIO, but the previous site may still apply it",
                 {log::kv("call", request.shape->name), log::kv("path", path)});
       if (node.type != S_IFDIR) make_stale(node, "it was being changed");
     }
@@ -148,7 +152,7 @@ Task<int> Proxy::reopen(HandlePtr handle) {
 void Proxy::make_stale(Node& node, std::string_view why) {
   if (std::exchange(node.is_stale, true) || node.handles == 0) return;
   ++stats_.stale_files;
-  log::warn("failover", "an open file is stale",
+  log::info("failover", "an open file is stale",
             {log::kv("path", nodes_.path_of(node)), log::kv("why", why)});
 }
 
