@@ -7,11 +7,6 @@
 #include "base/mutant.h"
 
 namespace claudefs::client {
-namespace {
-
-constexpr std::size_t kEntriesMax = 200'000;
-
-}  // namespace
 
 LeaseCache::Entry* LeaseCache::find(InodeId inode) {
   const auto at = entries_.find(inode);
@@ -75,7 +70,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
     entry.sequence = std::max(entry.sequence, grants.sequence);
   }
   if (in_flight_.empty()) recalled_.clear();
-  if (entries_.size() > kEntriesMax) trim();
+  if (entries_.size() > kMaxLeases) trim();
 }
 
 // Gives back a lease that was not recalled. The leader then drops it without another message. Older answers
@@ -108,8 +103,8 @@ void LeaseCache::doubt_older_answers(InodeId inode) {
 
 // Gives back some idle leases. It goes on where it ended, because leases that are in use may lie together.
 void LeaseCache::trim() {
-  std::size_t left = kEntriesMax / 100;
-  for (auto at = entries_.lower_bound(trimmed_); left != 0 && entries_.size() > kEntriesMax / 2; --left) {
+  std::size_t left = kMaxLeases / 100;
+  for (auto at = entries_.lower_bound(trimmed_); left != 0 && entries_.size() > kMaxLeases / 2; --left) {
     if (at == entries_.end()) at = entries_.begin();
     trimmed_ = at->first;
     const Entry& entry = at->second;

@@ -19,6 +19,8 @@ namespace claudefs::client {
 
 using cluster::LeaseMode;
 
+inline constexpr std::size_t kMaxLeases = 200'000;  // beyond that, idle ones are released
+
 struct LeaseCounts {  // totals
   u64 recalls = 0;
   u64 sessions_lost = 0;

@@ -22,6 +22,8 @@ void NamesAhead::looked_up(InodeId directory, InodeId place, bool found, const C
   if (known == nullptr || known->size > kPagedMost) return;
   const bool at_once = place == directory && !is_split(*known) && known->size <= kListedMost;
   if (!at_once && !found) return;  // pages do not tell that a name is absent
+  const u64 estimated_entries = known->size * (fragments_.of(directory).size() + 1);
+  if (!locality_.counts(directory, place, estimated_entries)) return;
   if (!leases_.is_time_to_list(place, std::max(kLookupsLeast, known->size / kEntriesForALookup))) return;
   meta::ReadDirectory read;
   read.directory = place;

@@ -4,6 +4,7 @@
 
 #include "client/detail/files_ahead.h"
 #include "client/detail/fragments.h"
+#include "client/detail/lookup_locality.h"
 #include "client/detail/open_files.h"
 
 namespace claudefs::client {
@@ -35,6 +36,7 @@ class NamesAhead {
   OpenFiles& files_;
   const Fragments& fragments_;
   FilesAhead& files_ahead_;
+  LookupLocality locality_;
   runtime::Mutex paging_;  // all fragments may be due at once, and programs must still get their answers
 };
 

@@ -1,6 +1,7 @@
 // Goal: a program that looks up many names in a directory causes few questions, and never sees anything old
 // for that. Method: one client of a simulated cluster makes the files, and another one looks for them.
 #include "client/detail/known_names.h"
+#include "client/detail/lookup_locality.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -111,6 +112,20 @@ TEST_F(NamesAheadTest, a_page_that_a_rename_has_overtaken_counts_for_nothing) {
   cluster.world.run_for(200ms);
   EXPECT_EQ(cluster.requests, before) << "the listing goes on";
   EXPECT_FALSE(has(rename.old_name));
+}
+
+TEST(LookupLocality, beyond_the_cache_only_lookups_that_stay_in_a_fragment_count) {
+  const auto counted = [](u64 entries, u64 run_length) {
+    LookupLocality locality;
+    u64 count = 0;
+    for (u64 i = 0; i < 1000; ++i)
+      for (const u64 directory : {1u, 2u})
+        count += locality.counts(InodeId{directory}, InodeId{100 * directory + i / run_length % 64}, entries);
+    return count;
+  };
+  EXPECT_EQ(counted(kMaxLeases, 1), 2000u);
+  EXPECT_EQ(counted(5 * kMaxLeases, 1), 0u);
+  EXPECT_EQ(counted(5 * kMaxLeases, 100), 1980u);
 }
 
 TEST(KnownNames, keeps_all_names_of_a_listing) {

@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 
+#include <algorithm>
+
 #include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 
@@ -54,13 +56,20 @@ Result<void> check_new_key(std::string_view key) {
   return check_key(key);
 }
 
-Task<Result<Location>> locate(const OpenBucket& bucket, std::string key) {
+Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const Location* nearby) {
   Location at{.key = std::move(key)};
   for (const std::string_view name : split(at.key, '/')) at.parents.emplace_back(name);
   at.name = std::move(at.parents.back());
   at.parents.pop_back();
-  at.directories.push_back(co_await bucket.root());
-  for (const std::string& name : at.parents) {
+  if (nearby != nullptr) {
+    const auto shared = std::ranges::mismatch(at.parents, nearby->parents).in1 - at.parents.begin();
+    const std::vector<Inode>& known = nearby->directories;
+    at.directories.assign(known.begin(), known.begin() + std::min(shared + 1, std::ssize(known)));
+  } else {
+    at.directories.push_back(co_await bucket.root());
+  }
+  while (!at.has_parents()) {
+    const std::string& name = at.parents[at.directories.size() - 1];
     std::optional<Inode> found = co_await search(bucket, at.directories.back(), name);
     if (!found) co_return at;
     if (found->type == FileType::symlink)

@@ -38,7 +38,8 @@ Result<void> check_key(std::string_view key);
 // Also applies the limits of S3, which files from a mount may exceed.
 Result<void> check_new_key(std::string_view key);
 // `key` has passed check_key(), or is empty. Checks the caller's right to search the parents.
-Task<Result<Location>> locate(const OpenBucket& bucket, std::string key);
+// Directories that the key shares with `nearby` are taken from there.
+Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const Location* nearby = nullptr);
 
 // An ETag that does not come from the content. Its dash tells clients that it is no MD5.
 std::string synthetic_etag(const Inode& inode);

@@ -81,6 +81,17 @@ TEST_F(S3Gateway, ListsLikeASortedMap) {
   EXPECT_GT(model.size(), 20u);
 }
 
+TEST_F(S3Gateway, AListingLocatesEachDirectoryOnce) {
+  constexpr u64 kKeys = 200;
+  for (u64 i = 0; i < kKeys; ++i) ASSERT_EQ(call("PUT", fmt::format("a/b/{}", i)).status, 200u);
+  world.run_for(std::chrono::seconds(5));
+  ASSERT_EQ(list_all(*this, {}).size(), kKeys);
+  const u64 before = files->lease_stats().answered_here;
+  ASSERT_EQ(list_all(*this, {}).size(), kKeys);
+  // A key's name and its attributes, but not those of its parents.
+  EXPECT_EQ((files->lease_stats().answered_here - before) / kKeys, 2u);
+}
+
 TEST_F(S3Gateway, KeepsVersionsLikeAStackForEachKey) {
   std::mt19937 random(2);
   const Strings names = {"a-", "a/a", "a/-/a", "a0"};

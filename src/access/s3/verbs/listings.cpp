@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <deque>
 
 #include "access/s3/detail/history.h"
 #include "access/s3/detail/key_walk.h"
@@ -74,9 +75,9 @@ Task<Result<void>> add_history_rows(const OpenBucket& bucket, const ListQuery& q
 }
 
 Task<Result<std::vector<ListRow>>> try_rows_of(const OpenBucket& bucket, const ListQuery& query,
-                                               std::string key) {
+                                               std::string key, const Location* directory) {
   std::vector<ListRow> rows;
-  const Location at = co_await locate(bucket, key);
+  const Location at = co_await locate(bucket, key, directory);
   if (std::optional<Object> current = co_await current_object(bucket, at))
     rows.push_back({key, std::move(current)});
   if (query.with_history) co_await add_history_rows(bucket, query, at, rows);
@@ -88,14 +89,37 @@ Task<Result<std::vector<ListRow>>> try_rows_of(const OpenBucket& bucket, const L
   co_return rows;
 }
 
-Task<Result<std::vector<ListRow>>> rows_of(const OpenBucket& bucket, const ListQuery& query,
-                                           ListedKey listed) {
+Task<Result<std::vector<ListRow>>> rows_of(const OpenBucket& bucket, const ListQuery& query, ListedKey listed,
+                                           const Location* directory) {
   if (listed.is_prefix) co_return std::vector<ListRow>(1, ListRow{listed.key});
   for (int attempt = 1;; ++attempt) {
-    Result<std::vector<ListRow>> rows = co_await try_rows_of(bucket, query, listed.key).result();
+    Result<std::vector<ListRow>> rows =
+        co_await try_rows_of(bucket, query, listed.key, std::exchange(directory, nullptr)).result();
     if (failed_with(rows, Errc::access_denied)) co_return std::vector<ListRow>();
     if (!failed_with(rows, Errc::stale) || attempt == 8) co_return rows;
   }
+}
+
+// Locates each directory once. The attributes of a split directory are merged from all its fragments, so
+// fetching them for each key would take quadratic time.
+Task<Result<std::vector<ListRow>>> rows_of_keys(const OpenBucket& bucket, const ListQuery& query,
+                                                std::vector<ListedKey> keys) {
+  std::deque<Location> directories;
+  const Location* directory = nullptr;
+  std::vector<Task<Result<std::vector<ListRow>>>> lookups;
+  for (ListedKey& listed : keys) {
+    const std::string base = listed.key.substr(0, listed.key.rfind('/') + 1);
+    if (!listed.is_prefix && (directory == nullptr || directory->key != base)) {
+      Result<Location> located = co_await locate(bucket, base, directory).result();
+      co_await ignoring(located, Errc::access_denied, Errc::stale);  // rows_of() handles these
+      if (located) directory = &directories.emplace_back(std::move(*located));
+    }
+    lookups.push_back(rows_of(bucket, query, std::move(listed), directory));
+  }
+  std::vector<ListRow> rows;
+  for (auto& found : co_await run_batched(bucket.context.env, std::move(lookups)))
+    for (ListRow& row : co_await std::move(found)) rows.push_back(std::move(row));
+  co_return rows;
 }
 
 Task<Result<ListPage>> read_page(const Call& call, ListQuery query) {
@@ -113,10 +137,7 @@ Task<Result<ListPage>> read_page(const Call& call, ListQuery query) {
         std::clamp<u64>(query.max_keys + 1 - page.rows.size(), 4, query.with_history ? 32 : kMaxPageKeys + 1);
     const std::vector<ListedKey> keys =
         co_await walk_keys(*call.bucket, query.filter, query.freshness, lowest, count, query.with_history);
-    std::vector<Task<Result<std::vector<ListRow>>>> lookups;
-    for (const ListedKey& key : keys) lookups.push_back(rows_of(*call.bucket, query, key));
-    for (auto& found : co_await run_batched(context.env, std::move(lookups)))
-      for (ListRow& row : co_await std::move(found)) page.rows.push_back(std::move(row));
+    for (ListRow& row : co_await rows_of_keys(*call.bucket, query, keys)) page.rows.push_back(std::move(row));
     more = keys.size() == count;
     if (more) lowest = query.filter.successor(keys.back().key);
   }
