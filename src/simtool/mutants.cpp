@@ -286,6 +286,7 @@ constexpr UnitTest kUnitTests[] = {
     {"fuse_directory_in_two_places", "test_access_fuse",
      "FuseSessionTest.ADirectoryThatAnotherHasMovedIsDroppedWhereItWas", true},
     {"fuse_both_renames_win", "test_access_fuse", "RemoteChangeTest.ARenameThatLost*", true},
+    {"fuse_sticky_retry_as_root", "test_access_fuse", "StickyRetryTest.*", true},
     {"fuse_trusts_stale_owner", "test_access_fuse", "RemoteChangeTest.OnlyACheckAgainst*", true},
     {"client_keeps_stale_pages", "test_client", "KernelCacheTest.stale_pages_*", true},
     {"fuse_second_try_at_once", "test_access_fuse", "MovedDirectoryTest.TheSecondTryWaitsForTheWalk", true},

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
+#include <map>
 
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/permission_facts.h"
@@ -55,6 +57,8 @@ class CheckedRequest {
   Task<Result<Reply>> run_as_caller();
   Task<Result<Reply>> run_opendir();
   Task<Result<Reply>> run_privileged(Error denial);
+  Task<Result<Reply>> run_in_sticky_directory();
+  Task<Result<client::Caller>> sticky_substitute();
   Task<Result<void>> check_squashed_search();
   Task<Result<client::Caller>> with_granting_groups();
   client::Caller privileged_caller(const Ownership& cached) const;
@@ -83,6 +87,8 @@ class CheckedRequest {
   Handler handler_;
   Request request_;
   PermissionFacts facts_;
+  // By index of the name: the entries of sticky directories that the kernel has checked. Empty: absent.
+  std::map<std::size_t, std::optional<client::Inode>> sticky_entries_;
 };
 
 Task<Result<Reply>> CheckedRequest::run() {
@@ -144,11 +150,65 @@ Task<Result<Reply>> CheckedRequest::run_opendir() {
 Task<Result<Reply>> CheckedRequest::run_privileged(Error denial) {
   const client::Inode inode = co_await context_.fs.get_attributes(request_.node());
   if (co_await is_kernel_check_current() ||
-      CFS_MUTANT(fuse_trusts_stale_owner, "fuse: a former owner may still change a file"))
+      CFS_MUTANT(fuse_trusts_stale_owner, "fuse: a former owner may still change a file")) {
+    if (!sticky_entries_.empty() &&
+        !CFS_MUTANT(fuse_sticky_retry_as_root, "fuse: a retry removes another user's new file"))
+      co_return co_await run_in_sticky_directory();
     co_return co_await run_as(privileged_caller(Ownership::of(inode)));
+  }
   const std::optional<ThreadIdentity> thread = context_.callers.identity_of(request_.header.pid);
   if (thread && !thread->has_capabilities) co_return fail(std::move(denial));
   co_return Reply::with_error(ESTALE);  // Linux refreshes the path and checks again
+}
+
+// Another mount may put another user's file under a checked name before the request reaches the shard.
+Task<Result<Reply>> CheckedRequest::run_in_sticky_directory() {
+  const bool exchanges =
+      request_.opcode() == FUSE_RENAME2 && (request_.as<fuse_rename2_in>().flags & RENAME_EXCHANGE) != 0;
+  for (const auto& [index, entry] : sticky_entries_) {
+    if (!entry && (index == 0 || exchanges)) co_return fail(Errc::not_found);
+    if (index + 1 == request_.names.size()) request_.checked_victim = entry ? entry->id : InodeId{};
+  }
+  Result<Reply> outcome = co_await run_as(co_await sticky_substitute()).result();
+  if (is_denied(outcome) || (!outcome && outcome.error().code == Errc::exists))
+    co_return Reply::with_error(ESTALE);
+  co_return outcome;
+}
+
+// The owner of an entry, for whom the shard checks the sticky bit atomically. Root only if no such owner may
+// make the change.
+Task<Result<client::Caller>> CheckedRequest::sticky_substitute() {
+  std::vector<InodeAccess> directories, moved;
+  for (const InodeId inode : inodes()) directories.push_back(co_await read_inode_access(context_.fs, inode));
+  // Moving a directory to another parent needs write permission on it.
+  if (directories.front().inode.id != directories.back().inode.id)
+    for (std::size_t i = 0; i < directories.size(); ++i) {
+      const Result<client::Inode> named =
+          co_await context_.fs.lookup(directories[i].inode.id, request_.names[i]).result();
+      const client::Inode* entry = named ? &*named : nullptr;
+      if (const auto checked = sticky_entries_.find(i); checked != sticky_entries_.end())
+        entry = checked->second ? &*checked->second : nullptr;
+      if (entry != nullptr && entry->type == client::FileType::directory)
+        moved.push_back(co_await read_inode_access(context_.fs, entry->id));
+    }
+  const auto is_allowed = [&](const client::Caller& caller) {
+    for (const auto& [index, entry] : sticky_entries_)
+      if (entry && entry->uid != caller.uid && directories[index].inode.uid != caller.uid) return false;
+    return std::ranges::all_of(directories,
+                               [&](const InodeAccess& each) {
+                                 return each.allows(caller, meta::kMayWrite | meta::kMayExecute);
+                               }) &&
+           std::ranges::all_of(moved,
+                               [&](const InodeAccess& each) { return each.allows(caller, meta::kMayWrite); });
+  };
+  for (const auto& [index, entry] : sticky_entries_) {
+    if (!entry) continue;
+    client::Caller owner{entry->uid, entry->gid, {}};
+    if (is_allowed(owner)) co_return owner;
+    for (const InodeAccess& directory : directories) add_groups_of(directory, owner);
+    if (is_allowed(owner)) co_return owner;
+  }
+  co_return client::Caller();
 }
 
 // The kernel does not know that this caller is nobody, and cached names never reach the servers' check.
@@ -228,6 +288,7 @@ Task<Result<bool>> CheckedRequest::is_kernel_check_current() {
     if (!co_await is_current(checked[i], facts_.needs_owner)) co_return false;
     if (!facts_.removes_names || !may_be_sticky(checked[i])) continue;
     const Result<client::Inode> named = co_await context_.fs.lookup(checked[i], request_.names[i]).result();
+    sticky_entries_[i] = named ? std::optional(*named) : std::nullopt;
     if (!named && named.error().code == Errc::not_found) continue;
     const Dentry* cached = context_.dentries.find({checked[i], request_.names[i]});
     if (!named || cached == nullptr || cached->inode != named->id) co_return false;

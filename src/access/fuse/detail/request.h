@@ -36,6 +36,8 @@ struct Request {
   std::vector<std::string> names;
   Buffer data;
   std::optional<meta::Caller> substitute;  // goes to the servers instead of the caller: credentials.h
+  // With a substitute in a sticky directory: what the kernel saw under the last name. 0: nothing.
+  std::optional<InodeId> checked_victim;
 
   u32 opcode() const { return header.opcode; }
   InodeId node() const { return inode; }

@@ -246,6 +246,71 @@ TEST_F(RemoteChangeTest, AnOwnerFromBeforeAHandoverIsNotTrusted) {
   EXPECT_EQ(set_mode(node, 04755), ESTALE);
 }
 
+// The caller's uid is mapped, so the servers deny what the kernel allows.
+class StickyRetryTest : public RemoteChangeTest {
+ protected:
+  static constexpr u32 kOwner = 1000, kStranger = 2000;
+  void SetUp() override {
+    RemoteChangeTest::SetUp();
+    ASSERT_TRUE(sim::run(world_, node_, fs_->set_attributes(meta::kRootInode, {.mode = 01777})).value());
+    begin_path_walk();
+    uid_ = 3000;
+  }
+  void make(const std::string& file, u32 owner, bool directory = false) {
+    const client::NewNode node{
+        .parent = meta::kRootInode, .name = file, .mode = 0700, .caller = {owner, owner, {}}};
+    ASSERT_TRUE(
+        sim::run(world_, node_, directory ? fs_->make_directory(node) : fs_->make_node(node)).value());
+    ASSERT_EQ(lookup(file), 0);
+  }
+  // Gives a stranger's entry the name `raced` while the privileged retry is in flight.
+  void expect_stranger_survives(u32 opcode, u16 kind, const std::string& body, const std::string& raced) {
+    make("theirs", kStranger, opcode == FUSE_RMDIR);
+    auto& router = cluster_.router;
+    const int retry = router.calls[kind] + 3;  // the second attempt only has fresh groups
+    const runtime::Duration usual = std::exchange(router.delay, 100ms);
+    const u64 unique = post(opcode, FUSE_ROOT_ID, body);
+    ASSERT_TRUE(world_.run_until([&] { return router.calls[kind] == retry; }, 10s));
+    router.delay = usual;
+    rename_remotely("theirs", raced);
+    ASSERT_TRUE(answered(unique));
+    EXPECT_EQ(wire_.answers[unique].error, -ESTALE);
+    EXPECT_EQ(sim::run(world_, node_, fs_->lookup(meta::kRootInode, raced))->value_or(client::Inode()).uid,
+              kStranger);
+  }
+  const std::string x_to_y_ = bytes_of(fuse_rename_in{FUSE_ROOT_ID}) + name("x") + name("y");
+};
+
+TEST_F(StickyRetryTest, SucceedsWithoutARace) {
+  make("x", kOwner);
+  EXPECT_EQ(ask(FUSE_RENAME, FUSE_ROOT_ID, x_to_y_).error, 0);
+  make("x", kStranger);
+  EXPECT_EQ(ask(FUSE_RENAME, FUSE_ROOT_ID, x_to_y_).error, 0) << "two owners need root";
+  EXPECT_EQ(ask(FUSE_UNLINK, FUSE_ROOT_ID, name("y")).error, 0);
+  make("d", kOwner, true);
+  EXPECT_EQ(ask(FUSE_RMDIR, FUSE_ROOT_ID, name("d")).error, 0);
+}
+
+TEST_F(StickyRetryTest, UnlinkSparesAReplacement) {
+  make("x", kOwner);
+  expect_stranger_survives(FUSE_UNLINK, meta::Unlink::kKind, name("x"), "x");
+}
+
+TEST_F(StickyRetryTest, RmdirSparesAReplacement) {
+  make("x", kOwner, true);
+  expect_stranger_survives(FUSE_RMDIR, meta::RemoveDirectory::kKind, name("x"), "x");
+}
+
+TEST_F(StickyRetryTest, RenameSparesAReplacedSource) {
+  make("x", kOwner);
+  expect_stranger_survives(FUSE_RENAME, meta::Rename::kKind, x_to_y_, "x");
+}
+
+TEST_F(StickyRetryTest, RenameSparesANewTarget) {
+  make("x", 0);  // so the retry runs as root
+  expect_stranger_survives(FUSE_RENAME, meta::Rename::kKind, x_to_y_, "y");
+}
+
 TEST(FuseNegotiation, AsksForSyncfsAndIdmapOnlyWhereOffered) {
   fuse_init_in in{.major = 7, .minor = 47, .flags = detail::kInitExtended, .flags2 = ~u32{0}};
   const auto flags = [&](const SessionOptions& options) {

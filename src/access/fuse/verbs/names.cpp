@@ -8,6 +8,12 @@ constexpr u32 kNoReplace = 1;
 constexpr u32 kExchange = 2;
 constexpr u32 kWhiteout = 4;
 
+// With names=fast a change is answered before the shard could check its precondition.
+InodeId precondition_of(const Context& context, const Request& request) {
+  const client::NameSync names = context.fs.options().names.value_or(context.fs.volume().policy.names);
+  return names == client::NameSync::sync ? request.checked_victim.value_or(InodeId{}) : InodeId{};
+}
+
 Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_parent, meta::RenameMode mode,
                               bool whiteout = false) {
   client::RenameRequest rename;
@@ -15,7 +21,9 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
   rename.old_name = std::move(request.names[0]);
   rename.new_parent = new_parent;
   rename.new_name = std::move(request.names[1]);
-  rename.mode = mode;
+  const bool expects_no_target = mode == meta::RenameMode::replace && request.checked_victim == InodeId{};
+  rename.mode = expects_no_target ? meta::RenameMode::no_replace : mode;
+  rename.if_target = precondition_of(context, request);
   rename.whiteout = whiteout;
   rename.caller = caller_of(context, request);
   const detail::Place from{rename.old_parent, rename.old_name};
@@ -35,7 +43,7 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
 
 Task<Result<Reply>> unlink(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
-  co_await context.fs.unlink(request.node(), request.names[0], caller);
+  co_await context.fs.unlink(request.node(), request.names[0], caller, precondition_of(context, request));
   context.dentries.remove({request.node(), request.names[0]});
   co_return Reply{};
 }
