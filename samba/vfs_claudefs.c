@@ -7,6 +7,7 @@
 #include <sys/vfs.h>
 
 #include "access/fuse/smb_ioctl.h"
+#include "leases.h"
 
 // Without its mount, a share would store files on the local disk.
 static int cfs_connect(vfs_handle_struct* handle, const char* service, const char* user) {
@@ -142,6 +143,7 @@ static int cfs_linkat(vfs_handle_struct* handle, files_struct* from_directory,
 
 static const struct vfs_fn_pointers functions = {
     .connect_fn = cfs_connect,
+    .create_file_fn = create_with_read_lease,
     .filesystem_sharemode_fn = cfs_share_mode,
     .get_real_filename_at_fn = cfs_find_name,
     .get_shadow_copy_data_fn = list_versions,

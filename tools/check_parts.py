@@ -68,9 +68,13 @@ GATE = [
         '"$CLAUDEFS_RELEASES/opens" tests/keep-trash',
         '"$CLAUDEFS_RELEASES/upgrades" "$CLAUDEFS_BIN"',
     ], needs=["build"]),
+    Part("samba", "package the Samba module", [
+        "tools/setup samba",
+        "samba/build --package || [ $? = 3 ]",  # without a suitable Samba, the scenarios report their skip
+    ], needs=["setup"]),
     Part("cluster", "each capability once, on real servers and mounts", [
         f"env -u CLAUDEFS_LAB {CLUSTER} --gate --jobs 3",
-    ], needs=["build"]),
+    ], needs=["build", "samba"]),
     Part("unit", "unit and property tests", [
         f"{UNIT} sim --exclude '*/CoreSimulationKills.*'",  # the part `mutants` runs these searches
     ], needs=["build-tests"]),
@@ -79,7 +83,6 @@ GATE = [
 
 FULL = [
     Part("lab", "install QEMU and build the guest image", ['"$CLAUDEFS_LAB" setup'], needs=["setup"]),
-    Part("samba", "package the Samba module", ["tools/setup samba && samba/build --package"], needs=["setup"]),
     Part("browser", "install Chromium", ["tools/setup browser"], needs=["setup"]),
     *[Part(area, "all cluster scenarios of this area", [f"{CLUSTER} --area {area}"],
            needs=["build", *needs]) for area, needs in CLUSTER_AREAS.items()],
@@ -87,11 +90,11 @@ FULL = [
         "tools/package",
         f"env -u CLAUDEFS_LAB {CLUSTER} --package build/package/*.deb --gate",
         f"{CLUSTER} --package build/package/*.deb main_job",
-    ], needs=["setup"]),
+    ], needs=["samba"]),
     Part("shards", "the gate's scenarios with 256 metadata shards, as installed; a large simulated cluster", [
         f"CLAUDEFS_PLAYGROUND_SHARDS=256 env -u CLAUDEFS_LAB {CLUSTER} --gate",
         f"{SIM} scale --servers 30 --clients 100",
-    ], needs=["build", "build-tests"]),
+    ], needs=["build", "build-tests", "samba"]),
     Part("seeds", "the simulator and the consensus search, from fresh seeds", [
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",

@@ -84,8 +84,9 @@ std::string format_smb_section(const SmbShare& share) {
   vfs objects = streams_xattr claudefs
   kernel share modes = {}
   posix locking = yes
-  oplocks = no
-  level2 oplocks = no
+  oplocks = yes
+  level2 oplocks = yes
+  kernel oplocks = no
   durable handles = no
   strict sync = yes
   map archive = no

@@ -9,11 +9,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from lib import Failure, Playground, Skip, check, guest_command, must, noise, wait_for
+from lib import HERE, Failure, Playground, Skip, check, guest_command, must, noise, wait_for
 from smb_server import PASSWORD, USER, Samba, prepare
 from snapshot_tools import snapshot
 
-SCENARIO = {"area": "smb", "limit": 1500, "gate": False}
+SCENARIO = {"area": "smb", "limit": 1500, "gate": ["files_and_streams", "locks_and_leases"]}
 SHARING_VIOLATION = "c0000043"
 
 
@@ -25,6 +25,7 @@ class Setup:
         self.pg = Playground(context.work, size="1GiB").up()
         self.local, self.remote = Path(self.pg.mount, "data"), Path(self.pg.mount_again(), "data")
         self.local.mkdir()
+        self.read_only = Path(self.pg.mount_again("read-only", options="ro"), "data")
         self.smb, self.far_smb = Samba(context.work), Samba(context.work, "127.0.0.2")
         self.smb.share("data", self.local)
         self.far_smb.share("data", self.remote)
@@ -114,6 +115,17 @@ def locks_and_leases(s: Setup) -> None:
         check(re.search(r"RDWR +NONE .* locked", status), f"the client may cache the file:\n{status}")
         (s.remote / "locked").write_bytes(b"changed")
         equal(s.smb.get("locked"), b"changed")
+    with s.smb.opened("locked", "r", "r"):
+        status = must(["smbstatus", "-s", s.smb.config, "-L"]).out
+        check(re.search(r"LEVEL_II .* locked", status), f"the client may not cache reads:\n{status}")
+
+
+def read_leases(s: Setup) -> None:
+    s.smb.share("loose", s.local, "--local-share-modes")
+    s.smb.share("read-only-mount", s.read_only)
+    for case in ("granted", "refused", "mixed_opens", "changed_mode", "replaced"):
+        must(["/usr/bin/python3", f"{HERE}/smb_leases.py", s.smb.config, s.smb.host, f"{USER}%{PASSWORD}", s.remote,
+              case], 120)
 
 
 def acls(s: Setup) -> None:
@@ -241,7 +253,7 @@ def run(context) -> None:
     s = Setup(context)
     os.umask(0)
     s.local.chmod(0o777)
-    for step in (configuration, files_and_streams, share_modes, locks_and_leases, acls, server_side_copy,
+    for step in (configuration, files_and_streams, share_modes, locks_and_leases, read_leases, acls, server_side_copy,
                  case_insensitive, previous_versions, many_connections, kernel_client):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, s, limit=900)

@@ -1,4 +1,4 @@
-"""smbtorture passes on ClaudeFS whatever it passes with plain Samba on the local disk, except for oplocks."""
+"""smbtorture passes on ClaudeFS whatever it passes with plain Samba on the local disk, except for batch oplocks."""
 import re
 from pathlib import Path
 
@@ -7,7 +7,7 @@ from smb_server import Samba, prepare
 
 SCENARIO = {"area": "smb", "limit": 1800, "gate": False}
 GROUPS = ["read", "rw", "lock", "rename", "dir", "sharemode", "streams"]
-# They begin by asserting that they got a batch oplock, and shares grant none.
+# They begin by asserting that they got a batch oplock, and shares grant only level II.
 NEED_OPLOCK = {"replay_smb3_specification_durable", "replay_smb3_specification_multi"}
 
 

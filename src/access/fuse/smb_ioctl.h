@@ -12,6 +12,8 @@ struct claudefs_share_mode {
 };
 // Replaces the share reservation of an open file. Only root may deny. EAGAIN: it conflicts with another.
 #define CLAUDEFS_IOC_SHARE_MODE _IOW(0xcf, 0x80, struct claudefs_share_mode)
+// On a file. ENOLCK: no reservation denies writes, for example because the cluster is too old to keep any.
+#define CLAUDEFS_IOC_CHECK_WRITES_DENIED _IO(0xcf, 0x82)
 
 struct claudefs_name {
   char text[256];

@@ -22,6 +22,12 @@ Task<Result<Reply>> ioctl_share_mode(Context& context, Request request) {
   co_return Reply::of(fuse_ioctl_out{});
 }
 
+Task<Result<Reply>> ioctl_check_writes_denied(Context& context, Request request) {
+  const client::Inode inode = co_await context.fs.get_attributes(request.node());
+  if (!meta::may_deny(inode, meta::kShareWrite)) co_return Reply::with_error(ENOLCK);
+  co_return Reply::of(fuse_ioctl_out{});
+}
+
 Task<Result<Reply>> ioctl_find_name(Context& context, Request request) {
   const std::string_view given = request.data.text();
   if (!given.contains('\0')) co_return Reply::with_error(ENAMETOOLONG);
@@ -41,6 +47,8 @@ Task<Result<Reply>> ioctl(Context& context, Request request) {
   const bool is_directory = (in.flags & FUSE_IOCTL_DIR) != 0;
   if (in.cmd == CLAUDEFS_IOC_SHARE_MODE && !is_directory)
     co_return co_await ioctl_share_mode(context, std::move(request));
+  if (in.cmd == CLAUDEFS_IOC_CHECK_WRITES_DENIED && !is_directory)
+    co_return co_await ioctl_check_writes_denied(context, std::move(request));
   if (in.cmd == CLAUDEFS_IOC_FIND_NAME && is_directory)
     co_return co_await ioctl_find_name(context, std::move(request));
   co_return Reply::with_error(ENOTTY);
