@@ -349,6 +349,111 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {type: object}}}}
         default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/search:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: search
+      summary: Query the volume's index
+      x-role: admin
+      parameters:
+        - {name: kind, in: query, required: true, schema: {enum: [sql, find, du, users, directories, stale, growth]}}
+        - {name: sql, in: query, description: One SELECT, schema: {type: string}}
+        - {name: path, in: query, description: A directory, schema: {type: string}}
+        - {name: name, in: query, description: A glob for find, schema: {type: string}}
+        - {name: type, in: query, description: For find, schema: {type: string}}
+        - {name: uid, in: query, description: For find, schema: {type: integer}}
+        - {name: min_size, in: query, description: For find, schema: {type: integer}}
+        - {name: days, in: query, description: A minimum age or the period of growth, schema: {type: integer}}
+        - {name: depth, in: query, description: For du, schema: {type: integer}}
+        - {name: limit, in: query, description: Up to 10000 rows; default 100, schema: {type: integer}}
+        - {name: fresh, in: query, description: Wait for all committed changes, schema: {type: boolean}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SearchResult"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/changes:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: listChanges
+      summary: Up to 100 changes in order, and none at the end
+      x-role: admin
+      parameters:
+        - {name: since, in: query, description: A cursor; default is the oldest change, schema: {type: string}}
+        - {name: seconds, in: query, description: Or begin so long ago, schema: {type: integer}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/FeedPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/consumers:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: listConsumers
+      summary: Consumers of the change feed
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ConsumerPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/consumers/delete:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: deleteConsumer
+      summary: Forget a consumer's cursor
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ConsumerName"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /s3/buckets:
+    get:
+      operationId: listBuckets
+      summary: S3 buckets
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/BucketPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: addBucket
+      summary: Serve a volume or a directory as a bucket
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewBucket"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Bucket"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /s3/buckets/{bucket}:
+    parameters: [{name: bucket, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: removeBucket
+      summary: Stop serving a bucket; its files stay
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /s3/keys:
+    get:
+      operationId: listAccessKeys
+      summary: S3 access keys, without secrets
+      x-role: admin
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AccessKeyPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: createAccessKey
+      summary: Create an access key, and return its secret once
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewAccessKey"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AccessKey"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /s3/keys/{key}:
+    parameters: [{name: key, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: revokeAccessKey
+      summary: Revoke an access key
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
   /exports:
     get:
       operationId: listExports
@@ -812,6 +917,7 @@ components:
         cache: {type: string}
         ttl: {type: string}
         changes: {type: string}
+        index: {type: string}
         snapshots: {type: string}
     NewVolume:
       allOf:
@@ -904,6 +1010,104 @@ components:
         clones: {type: integer}
         schedule: {type: string}
         unique_bytes: {type: integer}
+    SearchResult:
+      type: object
+      required: [columns, rows, truncated, age_seconds]
+      properties:
+        columns: {type: array, items: {type: string}}
+        rows: {type: array, items: {type: object, additionalProperties: true}}
+        truncated: {type: boolean}
+        age_seconds: {type: integer}
+    FeedChange:
+      type: object
+      required: [change, cursor, time, inode, type]
+      properties:
+        change: {type: string}
+        cursor: {type: string}
+        time: {type: string}
+        inode: {type: string}
+        type: {type: string}
+        path: {type: string}
+        path_hex: {type: string}
+        old_path: {type: string}
+        uid: {type: integer}
+        size: {type: integer}
+        replaced: {type: boolean}
+    FeedPage:
+      type: object
+      required: [items, cursor]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/FeedChange"}}
+        cursor: {type: string}
+    Consumer:
+      type: object
+      required: [name, cursor, pending, gap]
+      properties:
+        name: {type: string}
+        cursor: {type: string}
+        pending: {type: integer}
+        gap: {type: boolean}
+        oldest: {type: string}
+        error: {type: string}
+    ConsumerName:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+    Bucket:
+      type: object
+      required: [name, volume, directory, versioning]
+      properties:
+        name: {type: string}
+        volume: {type: string}
+        directory: {type: string}
+        versioning: {type: string}
+    NewBucket:
+      type: object
+      required: [name, place]
+      properties:
+        name: {type: string}
+        place: {type: string}
+        owner: {type: string}
+    AccessKey:
+      type: object
+      required: [access_key, user, uid, gid, read_only, buckets, new_buckets, created]
+      properties:
+        access_key: {type: string}
+        user: {type: string}
+        uid: {type: integer}
+        gid: {type: integer}
+        read_only: {type: boolean}
+        buckets: {type: array, items: {type: string}}
+        new_buckets: {type: string}
+        created: {type: integer}
+        secret_key: {type: string}
+    NewAccessKey:
+      type: object
+      required: [user]
+      properties:
+        user: {type: string}
+        buckets: {type: array, items: {type: string}}
+        read_only: {type: boolean}
+        new_buckets: {type: string}
+    ConsumerPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Consumer"}}
+        total: {type: integer}
+    BucketPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Bucket"}}
+        total: {type: integer}
+    AccessKeyPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/AccessKey"}}
+        total: {type: integer}
     SnapshotPage:
       type: object
       required: [items, total]

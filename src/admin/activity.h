@@ -38,8 +38,10 @@ struct MountActivity {  // in one interval; cannot grow
   u64 interval_ms = 0;
   u64 lease_recalls = 0;
   std::map<u32, Load> users;
+  InodeId last_recalled{};  // a sample of what is contended
   static auto fields(auto& self) {
-    return std::tie(self.mount, self.name, self.volume, self.interval_ms, self.lease_recalls, self.users);
+    return std::tie(self.mount, self.name, self.volume, self.interval_ms, self.lease_recalls, self.users,
+                    self.last_recalled);
   }
 };
 
@@ -75,7 +77,8 @@ class ActivityMeter {
     net::Client& rpc;
     const cluster::Router& router;
     std::string name, volume;
-    std::function<u64()> lease_recalls;  // since the start
+    std::function<u64()> lease_recalls;      // since the start
+    std::function<InodeId()> last_recalled;  // may be empty
   };
   void record(const client::OperationSample& sample);
   void collect(const std::string& volume, MetricSet& set) const;

@@ -12,6 +12,7 @@
 #include "admin/histogram.h"
 #include "net/rpc.h"
 #include "runtime/http.h"
+#include "runtime/trace.h"
 
 namespace claudefs::admin {
 
@@ -45,7 +46,8 @@ class LatencyWindow {
       : executor_(executor), max_age_(max_age) {}
 
   template <class T>
-  runtime::Task<Result<T>> time(runtime::Task<Result<T>> operation) {
+  runtime::Task<Result<T>> time(runtime::Task<Result<T>> operation, std::string_view name = "I/O") {
+    const runtime::Span span(name);
     const runtime::Instant began = executor_.now();
     Pending pending(*this, began);
     Result<T> result = co_await std::move(operation).result();

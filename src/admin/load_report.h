@@ -10,6 +10,8 @@
 
 namespace claudefs::admin {
 
+inline constexpr double kContendedRecallsPerSecond = 10;  // from one client
+
 struct LoadRow {  // rates per second
   std::string name;
   double operations = 0;
@@ -26,6 +28,7 @@ struct LoadReport {
   std::map<NodeId, runtime::Duration> round_trips;  // of the nodes that answered
   std::vector<NodeId> silent_nodes;                 // mounts that report to these are missing
   std::map<NodeId, IoLatency> io;                   // nodes of older releases are missing
+  std::string contended;                            // the directory or file, in words; may be empty
 };
 
 LoadReport summarize_load(const std::vector<MountActivity>& mounts);

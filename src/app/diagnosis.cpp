@@ -18,7 +18,6 @@ constexpr runtime::Duration kSlowDisk = std::chrono::milliseconds(100);  // if f
 constexpr runtime::Duration kSlowRegardless = std::chrono::seconds(1);   // also for the object store
 constexpr runtime::Duration kDiskStall = std::chrono::seconds(3);
 constexpr runtime::Duration kStoreStall = std::chrono::seconds(10);
-constexpr double kContendedRecallsPerSecond = 10;
 
 using Problems = std::vector<Problem>;
 
@@ -137,8 +136,10 @@ void diagnose_store(const admin::LoadReport& load, Problems& out) {
 
 void diagnose_contention(const admin::LoadReport& load, Problems& out) {
   const auto worst = std::ranges::max_element(load.clients, {}, &admin::LoadRow::lease_recalls);
-  if (worst == load.clients.end() || worst->lease_recalls < kContendedRecallsPerSecond) return;
-  out.push_back({"contention", "Clients compete for the same files or directories",
+  if (worst == load.clients.end() || worst->lease_recalls < admin::kContendedRecallsPerSecond) return;
+  out.push_back({"contention",
+                 "Clients compete for " + (load.contended.empty() ? "the same files or directories"
+                                                                  : printable_path(load.contended)),
                  fmt::format("{:.0f} leases a second are recalled, {:.0f} of them from {}.",
                              load.total.lease_recalls, worst->lease_recalls, worst->name),
                  "Give each client its own files and directories to write to."});

@@ -19,6 +19,7 @@
 #include "app/signals.h"
 #include "app/version.h"
 #include "base/heap.h"
+#include "search/service.h"
 
 namespace claudefs::app {
 
@@ -44,6 +45,8 @@ extern "C" const char* malloc_conf =
 
 int main(int argc, char** argv) {
   using namespace claudefs::app;
+  if (argc == 3 && std::string_view(argv[1]) == claudefs::search::kWorkerArgument)
+    return claudefs::search::run_worker(argv[2]);
   claudefs::keep_large_extents();
   prepare_large_blocks();
   ignore_other_signals();
@@ -62,6 +65,8 @@ int main(int argc, char** argv) {
   add_umount(cli);
   add_status(cli);
   add_top(cli);
+  add_trace(cli);
+  add_search(cli);
   add_web(cli);
   add_bench(cli);
   add_sync(cli);

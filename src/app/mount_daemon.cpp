@@ -11,6 +11,7 @@
 #include "app/enrolment.h"
 #include "app/metrics_page.h"
 #include "app/mount_socket.h"
+#include "app/mount_table.h"
 #include "app/mount_watchdog.h"
 #include "app/path_walker.h"
 #include "app/process.h"
@@ -33,6 +34,7 @@ MetricsPage::Parts metrics_parts(Mount& mount);
 struct Mount {
   runtime::Reactor& reactor;
   MountDaemonOptions options;
+  MountTracer tracer{reactor.env()};
   std::unique_ptr<data::DiskCache> disk_cache;
   std::unique_ptr<objects::SignedGets> signed_gets;
   std::unique_ptr<client::ClusterMount> client;
@@ -187,6 +189,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
                    set);
     at->activity.collect(at->options.volume, set);
+    at->tracer.collect(set);
   };
   // Several mounts on one machine are normal.
   return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
@@ -236,6 +239,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.log_file = options.log_file;
   out.log_level = options.log_level;
   out.pid_file = options.pid_file;
+  out.tracing = options.tracing;
   return out;
 }
 
@@ -255,9 +259,29 @@ runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string 
 
 runtime::Task<void> hand_over(Mount& mount, int connection);
 
-runtime::Task<Result<MountAnswer>> answer(runtime::Env& env, client::FileSystem& files, AskedMount asked) {
+search::Task<search::ResultPage> search_for_user(Mount& mount, AskedMount asked) {
+  if (!asked.may_take_over && !admits_others(mount.device))
+    co_return fail(Errc::access_denied, "only the user who mounted this may use it");
+  search::QueryRequest& request = *asked.question.search;
+  request.volume = mount.client->files().volume().id;
+  request.caller = asked.caller;
+  if (mount.options.squash_root) meta::squash(request.caller);
+  co_return co_await search::fetch_page(mount.client->rpc(), mount.client->router(), std::move(request));
+}
+
+runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
+  runtime::Env& env = mount.reactor.env();
+  client::FileSystem& files = mount.client->files();
   MountAnswer out;
-  if (asked.question.quota.asked)
+  if (asked.question.trace != TraceRequest::none) {
+    out.trace = co_await mount.tracer.answer(asked.question.trace, asked.pid, asked.caller.uid);
+    co_return out;
+  }
+  const auto& speaks_for = mount.options.session.speaks_for;
+  if (speaks_for && !speaks_for(asked.caller.uid)) asked.caller = {meta::kNobody, meta::kNobody, {}};
+  if (asked.question.search)
+    out.search = co_await search_for_user(mount, std::move(asked));
+  else if (asked.question.quota.asked)
     out.quota = co_await answer_quota(files, asked.caller, std::move(asked.question.quota));
   else if (!asked.question.flash.paths.empty())
     out.flash = co_await answer_flash(env, files, asked.caller, std::move(asked.question.flash));
@@ -270,10 +294,7 @@ runtime::Task<Result<MountAnswer>> answer(runtime::Env& env, client::FileSystem&
 
 // For a user of this machine who may not read the cluster file.
 runtime::Task<void> answer_user(Mount& mount, AskedMount asked) {
-  const auto& speaks_for = mount.options.session.speaks_for;
-  if (speaks_for && !speaks_for(asked.caller.uid)) asked.caller = {meta::kNobody, meta::kNobody, {}};
-  const Result<MountAnswer> done =
-      co_await answer(mount.reactor.env(), mount.client->files(), asked).result();
+  const Result<MountAnswer> done = co_await answer(mount, asked).result();
   const MountAnswer told = done ? *done : MountAnswer{done.error().code, done.error().text, {}, {}, {}};
   co_await mount.reactor.env().offload().run([&] {
     (void)send_message(asked.connection, wire::encode(told));
@@ -406,12 +427,14 @@ void connect_session_options(Mount& mount) {
     return start_walk(mount.options.mount, mount.device, std::move(names));
   };
   session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
+  session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
   session.before_unmount = [&mount] { return sync_for_umount8(mount); };
 }
 
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
   co_await open_metrics(mount);
+  co_await mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
   if (taken) {
     co_await say_taken(taken->connection);
     ::close(taken->connection);
@@ -428,7 +451,8 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   connect_session_options(mount);
   mount.background.spawn(mount.activity.report(
       {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
-       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; }}));
+       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; },
+       [&mount] { return mount.client->files().lease_stats().last_recalled; }}));
   mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
                                                     mount.client->files(), mount.options.session);
   if (taken) mount.session->take_over(taken->handover.kernel);

@@ -14,6 +14,7 @@
 #include "client/file_system.h"
 #include "cluster/spec.h"
 #include "runtime/reactor.h"
+#include "trace/exporter.h"
 
 namespace claudefs::app {
 
@@ -32,7 +33,8 @@ struct MountDaemonOptions {
   bool squash_root = false;
   bool keep_removed = true;  // in the trash
   client::AccessTimes access_times = client::AccessTimes::relative;
-  std::optional<client::NameSync> names;      // empty: what the volume says
+  std::optional<client::NameSync> names;  // empty: what the volume says
+  trace::ExportOptions tracing;
   std::string log_file, log_level, pid_file;  // for a process that takes the mount over
   std::optional<TakenMount> taken;            // from another process, instead of a new mount
   // Returns false if the process that asked for the mount is gone, so the mount must go too.

@@ -100,6 +100,8 @@ const Setting kSettings[] = {
     {"cache_dir", [](MountSettings& s, const std::string& value) { s.cache_directory = value; }},
     {"cache_size", [](MountSettings& s, const std::string& value) { s.cache_size = value; }},
     {"log_file", [](MountSettings& s, const std::string& value) { s.log_file = value; }},
+    {"otlp_endpoint", [](MountSettings& s, const std::string& value) { s.otlp_endpoint = value; }},
+    {"trace_sample", [](MountSettings& s, const std::string& value) { s.trace_sample = value; }},
     {"attr_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
     {"entry_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
 };

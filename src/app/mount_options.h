@@ -25,7 +25,7 @@ struct MountSettings {
   std::string security;      // for the kernel's security module
   // Same as the flags of `claudefs mount` with these names; empty: not given.
   MetricsOptions metrics;
-  std::string cluster, cache, dirty, cache_directory, cache_size, log_file;
+  std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
   std::string attribute_seconds;
   std::string names;  // names=
   std::string uring;  // uring=

@@ -98,6 +98,7 @@ Result<AskedMount> read_question(int connection) {
   AskedMount out;
   TRY_ASSIGN(out.question, wire::decode<MountQuestion>(body));
   out.connection = connection;
+  out.pid = static_cast<u32>(peer.pid);
   out.caller = {peer.uid, peer.gid, groups_of_other_side(connection)};
   out.may_take_over = peer.uid == 0 || peer.uid == ::geteuid();
   set_patience(connection, kPatienceSeconds);

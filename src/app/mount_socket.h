@@ -10,9 +10,11 @@
 
 #include "access/fuse/mount.h"
 #include "app/flash_report.h"
+#include "app/mount_tracer.h"
 #include "app/quota_report.h"
 #include "app/trash_report.h"
 #include "runtime/executor.h"
+#include "search/query.h"
 
 namespace claudefs::app {
 
@@ -26,9 +28,11 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   UnmountRequest unmount = UnmountRequest::none;  // takes precedence over the rest
   bool supports_idmap = false;     // with `hand_over`: the new process can serve requests without a uid
   std::optional<u64> empty_trash;  // instead of `trash`: delete the entries older than so many milliseconds
+  TraceRequest trace = TraceRequest::none;
+  std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
   static auto fields(auto& self) {
     return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
-                    self.empty_trash);
+                    self.empty_trash, self.trace, self.search);
   }
 };
 struct MountAnswer {  // to a question of a user
@@ -38,8 +42,11 @@ struct MountAnswer {  // to a question of a user
   std::string quota;
   FlashAnswer flash;
   bool unmount_accepted = false;  // an older release ignores MountQuestion::unmount
+  TraceAnswer trace;
+  std::optional<search::ResultPage> search;
   static auto fields(auto& self) {
-    return std::tie(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted);
+    return std::tie(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
+                    self.trace, self.search);
   }
 };
 struct AskedMount {
@@ -47,6 +54,7 @@ struct AskedMount {
   MountQuestion question;
   client::Caller caller;
   bool may_take_over = false;
+  u32 pid = 0;
 };
 
 class MountSocket {

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "app/text.h"
+#include "bootstrap/host.h"
 
 namespace claudefs::app {
 
@@ -17,6 +18,14 @@ bool is_claudefs_mount(const std::string& path) {
     if (path == entry->mnt_dir) found = std::string_view(entry->mnt_type) == "fuse.claudefs";
   ::endmntent(table);
   return found;
+}
+
+bool admits_others(const std::string& device) {
+  const std::string table = bootstrap::read_file("/proc/self/mountinfo").value_or("");
+  const std::size_t at = table.find(" " + device + " /");
+  if (at == table.npos) return false;
+  const std::string line = table.substr(at, table.find('\n', at) - at);
+  return line.substr(line.rfind(' ')).contains(",allow_other");
 }
 
 std::optional<MountedPath> path_in_mount(const std::string& path) {

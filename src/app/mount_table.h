@@ -7,6 +7,8 @@
 namespace claudefs::app {
 // True if a ClaudeFS is mounted at `path` (absolute), even if its daemon is dead.
 bool is_claudefs_mount(const std::string& path);
+// True if the file system with this MAJOR:MINOR is mounted with allow_other.
+bool admits_others(const std::string& device);
 struct MountedPath {
   std::string volume;
   std::string path;  // from the root of the volume

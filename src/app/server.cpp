@@ -21,6 +21,7 @@
 #include "node/log_damage.h"
 #include "node/node.h"
 #include "runtime/rounds.h"
+#include "search/service.h"
 #include "store/inspect.h"
 
 namespace claudefs::app {
@@ -165,9 +166,22 @@ runtime::Task<void> follow_node_map(node::Node& node, const ServerOptions& optio
   } while (!co_await stopping.wait_until(runtime::next_round(node.env().now(), kInterval)));
 }
 
+search::ServiceOptions search_options(const ServerOptions& options, node::Node& node) {
+  const bool is_chosen = !options.index_directory.empty();
+  const auto check = [&node, is_chosen]() -> Result<void> {
+    if (is_chosen || node.keys().status().source == node::KeySource::cluster_file) return {};
+    return fail(Errc::not_configured,
+                "the index would hold names in plaintext beside metadata under your key; give the nodes an "
+                "--index-dir on an encrypted file system");
+  };
+  return {options.node, is_chosen ? options.index_directory : options.directories.home().path + "/index",
+          options.spec.name == "playground", check};
+}
+
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& options, node::Node& node,
                                 const admin::ActivityTable& activity, const admin::IoMonitor& io,
-                                std::optional<MetricsPage>& metrics, runtime::Event& stopping) {
+                                search::Service& search, std::optional<MetricsPage>& metrics,
+                                runtime::Event& stopping) {
   reactor.on_signal([&stopping](int signal) {
     log::info("server", "stopping", {log::kv("signal", signal)});
     stopping.set();
@@ -179,6 +193,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   co_await metrics->apply(options.metrics);
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
+  search.start(node.router());
   warn_if_alone(node, options);
   log::info("server", "serving",
             {log::kv("node", options.node), log::kv("address", node.address()),
@@ -207,17 +222,22 @@ runtime::Task<Result<void>> serve(runtime::Reactor& reactor, ServerOptions optio
     TRY_ASSIGN(std::unique_ptr<runtime::Http> client, runtime::Http::create(env, std::move(http)));
     return io.timed(std::move(client));
   };
-  settings.register_methods = [&activity, &io, others = settings.register_methods](
+  std::unique_ptr<search::Service> search;
+  settings.register_methods = [&activity, &io, &search, others = settings.register_methods](
                                   node::Node& node, net::MethodTable& methods) {
     others(node, methods);
     activity.register_methods(methods);
     io.register_methods(methods);
+    search->register_methods(methods);
   };
   runtime::Event stopping(reactor.env().executor());
   settings.keys.is_stopping = [&stopping] { return stopping.is_set(); };
   node::Node node(io.env(), std::move(settings));
+  search = search::Service::create(reactor.env(), search_options(options, node));
   std::optional<MetricsPage> metrics;
-  Result<void> outcome = co_await run(reactor, options, node, activity, io, metrics, stopping).result();
+  Result<void> outcome =
+      co_await run(reactor, options, node, activity, io, *search, metrics, stopping).result();
+  search->stop();
   if (metrics) co_await metrics->stop();
   co_await node.stop();
   co_return outcome;

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "feed/source.h"
+#include "search/service.h"
 
 namespace claudefs::app {
 namespace {
@@ -32,8 +33,9 @@ struct Told {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
+  bool indexed = false;
   VolumeInfo of(meta::Volume volume) const {
-    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds};
+    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed};
   }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
@@ -68,8 +70,10 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
       out[volume].tier.use = meta::TierUse::off;
     }
   for (const auto& row : co_await read_snapshot_summary(router)) out[row.volume].snapshots = row.schedule;
-  for (const meta::Feed& each : co_await read_feeds(router))
+  for (const meta::Feed& each : co_await read_feeds(router)) {
     out[each.volume].feed_seconds = each.retention_seconds;
+    out[each.volume].indexed = each.consumers.contains(meta::kIndexConsumer);
+  }
   co_return out;
 }
 
@@ -80,7 +84,9 @@ runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std
     co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
   if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume, *policy.snapshots});
   const feed::Source source{env, router, {.id = volume}};
+  if (policy.index == false) co_await search::set_indexed(source, false);
   if (policy.feed_seconds) co_await source.set_retention(*policy.feed_seconds);
+  if (policy.index == true) co_await search::set_indexed(source, true);
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);

@@ -19,7 +19,12 @@ struct VolumeInfo {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
-  auto policy() const { return policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds); }
+  bool indexed = false;
+  auto policy() const {
+    auto all = policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds);
+    all.emplace_back("index", indexed ? "on" : "");
+    return all;
+  }
 };
 nlohmann::json volume_json(const VolumeInfo& info);
 

@@ -128,6 +128,7 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   };
   if (key == "compression") return take(out.change.compression, compression_of(value));
   if (key == "encryption") return take(out.change.encrypt, switch_of(value));
+  if (key == "index") return take(out.index, switch_of(value));
   if (key == "dedupe") return take(out.change.dedupe, dedupe_of(value));
   if (key == "names") return take(out.change.names, name_sync_of(value));
   if (key == "trash") return take(out.change.trash_hours, trash_of(value));
@@ -165,7 +166,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
-                    "changes=on|off|TIME, "
+                    "changes=on|off|TIME, index=on|off, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -197,6 +198,7 @@ std::string policy_help(bool of_a_new_volume) {
       "trash=on|off|HOURSh|DAYSd: how long what is removed is kept\n"
       "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
       "changes=on|off|TIME: how long the change feed keeps changes; on is 1d\n"
+      "index=on|off: keep an index for query, find, du and report; it is not encrypted\n"
       "ec=auto|K+M: of K+M shards any M may be lost\n"
       "cache=SIZE: a cache volume, which DELETES its least recently used files beyond that size\n"
       "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"

@@ -131,6 +131,7 @@ struct LeaseStats {
   u64 recalls = 0;        // received
   u64 answered_here = 0;  // lookups, attributes and opens that needed no message
   u64 sessions_lost = 0;
+  InodeId last_recalled{};
 };
 
 // Changes of names, attributes and content, numbered from 1 in the order in which they were made. With

@@ -10,6 +10,8 @@ inline constexpr u32 kFeedLevel = 3;
 inline constexpr u64 kDefaultFeedSeconds = 86'400;
 inline constexpr u64 kMaxFeedSeconds = 366 * kDefaultFeedSeconds;
 inline constexpr std::size_t kMaxConsumers = 64;  // of a volume
+// A volume has the policy index=on if its feed has this consumer: docs/architecture/search.md.
+inline constexpr const char* kIndexConsumer = "claudefs.index";
 
 // The next change to read.
 struct FeedCursor {

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 
+#include "base/type_name.h"
 #include "meta/claims.h"
 #include "meta/squash.h"
 #include "runtime/task.h"
@@ -107,6 +108,7 @@ class OperationTable {
   void forget_command(u16 kind) { commands_.erase(kind); }  // to stand for an older release in tests
   const Command* find_command(u16 kind) const;
   const Query* find_query(u16 kind) const;
+  std::string_view name_of(u16 kind) const { return names_.contains(kind) ? names_.at(kind) : "operation"; }
   // nullptr if the leader need not know more of such a request than how it is executed.
   Result<std::shared_ptr<const DecodedRequest>> decode(u16 kind, const Buffer& body) const;
 
@@ -130,6 +132,7 @@ class OperationTable {
   }
   template <class Op>
   void command(Apply<Op> apply, ClaimsNothing) {
+    names_[Op::kKind] = type_name<Op>();
     add_command(Op::kKind, [apply](ApplyContext& context, const Buffer& body) -> Result<Buffer> {
       TRY_ASSIGN(Op op, wire::decode<Op>(body));
       if constexpr (requires { op.caller; }) squash_in(context.request().session, op.caller);
@@ -144,6 +147,7 @@ class OperationTable {
   }
   template <class Op>
   void query(Read<Op> read, ClaimsNothing) {
+    names_[Op::kKind] = type_name<Op>();
     add_query(Op::kKind, [read](const ReadContext& context, const Buffer& body) -> Result<Buffer> {
       TRY_ASSIGN(const Op op, wire::decode<Op>(body));
       TRY_ASSIGN(const auto reply, read(context, op));
@@ -183,6 +187,7 @@ class OperationTable {
 
   template <class Op>
   void add_row(Row<Op> row) {
+    names_[Op::kKind] = type_name<Op>();
     decoders_[Op::kKind] = [row](const Buffer& body) -> Result<std::shared_ptr<const DecodedRequest>> {
       TRY_ASSIGN(Op op, wire::decode<Op>(body));
       return std::make_shared<const Decoded<Op>>(row, std::move(op));
@@ -192,6 +197,7 @@ class OperationTable {
   std::map<u16, Command> commands_;
   std::map<u16, Query> queries_;
   std::map<u16, Decode> decoders_;
+  std::map<u16, std::string_view> names_;  // for traces
   std::map<u16, ClientUse> client_uses_;
 };
 

@@ -17,6 +17,7 @@
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "base/type_name.h"
 #include "net/birth.h"
 #include "net/certificates.h"
 #include "net/stats.h"
@@ -94,6 +95,7 @@ class MethodTable {
   struct Row {
     Handler handler;
     Subject::Kind least = Subject::Kind::admin;
+    std::string_view name;  // for traces; may be empty
   };
   const Row* find(u16 method) const;
 
@@ -208,6 +210,7 @@ void MethodTable::on(F handler, Subject::Kind least) {
   add(
       M::kMethod, [kept](Request request) { return detail::answer<M, F>(kept.get(), std::move(request)); },
       least);
+  rows_[M::kMethod].name = type_name<M>();
 }
 
 // A reply without fields.

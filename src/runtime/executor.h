@@ -11,6 +11,7 @@
 #include <functional>
 
 #include "base/check.h"
+#include "runtime/detail/current_span.h"
 
 namespace claudefs::runtime {
 
@@ -39,11 +40,17 @@ struct WaitNode {
   WaitNode* next = nullptr;
   const void* list = nullptr;  // the WaitList that it is in
   std::coroutine_handle<> handle;
+  std::uint64_t span = detail::current_span;
 
   WaitNode() = default;
   WaitNode(const WaitNode&) = delete;
   WaitNode& operator=(const WaitNode&) = delete;
   ~WaitNode() { unlink(); }
+  void resume() const {  // for executors; the node may be gone afterwards
+    detail::current_span = span;
+    handle.resume();
+    detail::current_span = 0;
+  }
   bool linked() const { return previous != nullptr; }
   void unlink() {
     if (previous == nullptr) return;

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "runtime/scope.h"
+#include "runtime/trace.h"
 #include "store/detail/log_group.h"
 #include "store/detail/log_replay.h"
 #include "store/detail/log_verify.h"
@@ -31,6 +32,7 @@ struct Pending {
   u32 length = 0;
   u32 crc = 0;
   LogPosition position;
+  runtime::SpanLink span = runtime::SpanLink::current();
   runtime::Promised<Result<LogPosition>> done;
 };
 using PendingList = std::vector<std::shared_ptr<Pending>>;
@@ -163,9 +165,11 @@ class GroupLog final : public Log {
       taken.push_back(std::move(queue_.front()));
       queue_.pop_front();
     }
+    const runtime::Instant began = env_.now();
     const auto written = co_await commit(std::move(group));
     if (written) marked_ = false;
     for (auto& pending : taken) {
+      if (pending->span) pending->span.add_child("disk write", began);
       pending->content.clear();
       if (written)
         pending->done.set(pending->position);

@@ -106,8 +106,9 @@ def large_writes(lab: Lab) -> contextlib.AbstractContextManager[None]:
 def contention(lab: Lab) -> Fault:
     with lab.pg.fresh_mount(node=2) as other:
         mounts = (lab.pg.mount, other)
-        with repeating(lambda turn: Path(mounts[turn % 2], "shared").write_text(str(turn)), 0.001):
-            yield "contention", "Clients compete for the same files"
+        Path(other, "jobs/output").mkdir(parents=True)
+        with repeating(lambda turn: Path(mounts[turn % 2], f"jobs/output/{turn}").touch(), 0.001):
+            yield "contention", "Clients compete for the directory /jobs/output in the volume default"
 
 
 def slow_link(lab: Lab) -> Fault:

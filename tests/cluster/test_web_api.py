@@ -122,6 +122,32 @@ def nodes(web):
     web.api("POST", "/nodes/3/use")
 
 
+def search_and_changes(web: Gateway) -> None:
+    base = "/volumes/default"
+    web.api("GET", f"{base}/changes", 404)
+    check(web.api("PATCH", base, index="on")["index"] == "on", "the policy is not set")
+    Path(web.pg.mount, "needle").mkdir()
+    page = wait_for(lambda: "/needle" in str(reply := web.api("GET", f"{base}/changes")) and reply, 30, "the change")
+    check("/needle" not in str(web.api("GET", f"{base}/changes?since={page['cursor']}")), "a change repeats")
+    found = web.api("GET", f"{base}/search?kind=find&name=need*&fresh=true")
+    check([row["path"] for row in found["rows"]] == ["/needle"] and not found["truncated"], f"found {found}")
+    web.api("GET", f"{base}/search?kind=sql&sql=DROP", 400)
+    web.api("POST", f"{base}/consumers/delete", name=web.api("GET", f"{base}/consumers")["items"][0]["name"])
+
+
+def buckets(web: Gateway) -> None:
+    web.api("POST", "/s3/buckets", name="photos", place="default/photos", owner="1001:100")
+    web.api("POST", "/s3/buckets", 400, name="other", place="default/../x")
+    listed = json.loads(web.command("s3", "bucket", "list", "--json").out)
+    check(listed and web.api("GET", "/s3/buckets")["items"] == listed, "the command and the API differ")
+    key = web.api("POST", "/s3/keys", user="0", buckets=["photos"])
+    shown = str([web.api("GET", "/s3/keys"), web.api("GET", "/audit")])
+    check(key["access_key"] in shown and key["secret_key"] not in shown, "the key is missing, or its secret is shown")
+    for target in (f"/s3/keys/{key['access_key']}", "/s3/buckets/photos"):
+        web.api("DELETE", target)
+        web.api("DELETE", target, 404)
+
+
 def faults(web):
     web.pg.umount(web.pg.mount)
     for node, kind, state in ((3, "node_down", "degraded"), (2, "no_quorum", "unavailable"),
@@ -138,7 +164,8 @@ def run(context):
     web = Gateway(pg).sign_in()
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
-    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, snapshots, faults):
+    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, search_and_changes, buckets,
+                 snapshots, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}

@@ -5,12 +5,15 @@ import { Action, Input, NewPassword } from "./form";
 import { Activity } from "./pages/activity";
 import { Alerts } from "./pages/alerts";
 import { Audit } from "./pages/audit";
+import { Buckets } from "./pages/buckets";
+import { Changes } from "./pages/changes";
 import { Clients } from "./pages/clients";
 import { Exports } from "./pages/exports";
 import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Search } from "./pages/search";
 import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
 import { Tier } from "./pages/tier";
@@ -31,8 +34,10 @@ const sections: Record<string, Page[]> = {
   Data: [
     { hash: "#/volumes", title: "Volumes", View: Volumes },
     { hash: "#/space", title: "Space", View: Space },
+    { hash: "#/search", title: "Search", View: Search, needs: "admin" },
     { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
     { hash: "#/snapshots", title: "Snapshots", View: Snapshots },
+    { hash: "#/changes", title: "Change feed", View: Changes },
     { hash: "#/trash", title: "Trash", View: Trash, needs: "admin" },
   ],
   Cluster: [
@@ -43,6 +48,7 @@ const sections: Record<string, Page[]> = {
   Access: [
     { hash: "#/clients", title: "Clients", View: Clients },
     { hash: "#/exports", title: "NFS exports", View: Exports },
+    { hash: "#/buckets", title: "S3 buckets", View: Buckets },
     { hash: "#/users", title: "Users", View: Users, needs: "admin" },
     { hash: "#/audit", title: "Audit log", View: Audit, needs: "admin" },
   ],

@@ -190,6 +190,46 @@ async function snapshots() {
   await confirm({ confirmation: "monday" });
 }
 
+async function searchAndChanges() {
+  await visit("Search");
+  await see("as of");
+  await page.getByLabel("Question").selectOption("find");
+  await submit({ name: "<img*" });
+  await see("1 row");
+  await see("<img src=x onerror=alert(1)>");
+  assert.equal(await page.locator("table img").count(), 0);
+  await page.getByRole("combobox", { name: "Volume" }).selectOption("datasets");
+  await page.getByLabel("Question").selectOption("du");
+  await row("/imagenet").getByText("21.0 MiB").first().waitFor();
+  await shoot("search");
+  await page.getByTitle(/^\/speech: /).press("Enter");
+  await row("/speech/raw").waitFor();
+  await page.getByLabel("Question").selectOption("sql");
+  await see("34.0 MiB");
+  await shoot("search-sql");
+  await submit({ sql: "SELECT sise FROM files" });
+  await see("Binder Error");
+  await visit("Change feed");
+  await row("claudefs.index").waitFor();
+  await row("/load-").waitFor();
+  await shoot("changes");
+}
+
+async function buckets() {
+  await visit("S3 buckets");
+  await press("New bucket");
+  await confirm({ name: "images", place: "datasets/imagenet" });
+  await press("New key");
+  await confirm({ user: "1001:100" });
+  await see("AWS_SECRET_ACCESS_KEY=");
+  await press("Close");
+  await row("1001:100").waitFor();
+  await shoot("buckets");
+  await press("Remove", row("datasets/imagenet"));
+  await confirm({ confirmation: "images" });
+  await see("There is no bucket");
+}
+
 async function trash() {
   await visit("Trash");
   await see("<img src=x onerror=alert(1)>");
@@ -298,6 +338,8 @@ const parts: Record<string, (() => Promise<void>)[]> = {
     volumesAndQuotas,
     space,
     trash,
+    searchAndChanges,
+    buckets,
     snapshots,
     clientsAndExports,
     maintenanceAndStore,

@@ -18,6 +18,7 @@
 #include "client/file_system.h"
 #include "client/operation_sample.h"
 #include "runtime/env.h"
+#include "runtime/trace.h"
 
 namespace claudefs::access::fuse {
 
@@ -93,6 +94,8 @@ struct SessionOptions {
   std::function<runtime::Task<Result<void>>()> before_unmount;
   // Told of each operation that a program has waited for. Must be quick. May be empty.
   std::function<void(const client::OperationSample&)> on_operation;
+  // Returns nullptr unless this request is to be traced. Must be quick. May be empty.
+  std::function<std::shared_ptr<runtime::Trace>(u32 thread, u32 uid)> begin_trace;
 };
 
 struct SessionStats {  // totals

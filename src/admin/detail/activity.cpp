@@ -77,6 +77,7 @@ runtime::Task<void> ActivityMeter::report(Source source) {
     report.activity.volume = source.volume;
     report.activity.interval_ms = static_cast<u64>((now - began) / std::chrono::milliseconds(1));
     report.activity.lease_recalls = recalls - std::min(recalls, earlier_recalls);
+    if (source.last_recalled) report.activity.last_recalled = source.last_recalled();
     const std::string address = collector_address(source.router.map(), choice);
     if (!co_await net::send(source.rpc, address, std::move(report), kReportInterval)) ++choice;
   }

@@ -22,15 +22,15 @@ class TimedFile : public runtime::File {
   TimedFile(std::unique_ptr<runtime::File> file, IoMonitor::DiskWindows& disk)
       : file_(std::move(file)), disk_(disk) {}
   Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override {
-    return disk_.read.time(file_->read_at(offset, into));
+    return disk_.read.time(file_->read_at(offset, into), "disk read");
   }
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override {
     return file_->write_at(offset, std::move(pieces));
   }
-  Task<Result<void>> flush() override { return disk_.flush.time(file_->flush()); }
+  Task<Result<void>> flush() override { return disk_.flush.time(file_->flush(), "disk flush"); }
   Task<Result<void>> flush_and_drop_cache() override { return file_->flush_and_drop_cache(); }
   Task<Result<void>> write_durably_at(u64 offset, std::vector<Buffer> pieces) override {
-    return disk_.flush.time(file_->write_durably_at(offset, std::move(pieces)));
+    return disk_.flush.time(file_->write_durably_at(offset, std::move(pieces)), "disk write");
   }
   Task<Result<void>> allocate(u64 size) override { return file_->allocate(size); }
   Task<Result<void>> truncate(u64 size) override { return file_->truncate(size); }
@@ -111,7 +111,7 @@ class TimedHttp final : public runtime::Http {
     std::size_t bytes = 0;
     for (const Buffer& piece : request.body) bytes += piece.size();
     if (std::max(bytes, request.reply_most) > kMaxTimedRequestBytes) return http_->send(std::move(request));
-    return window_.time(http_->send(std::move(request)));
+    return window_.time(http_->send(std::move(request)), "object store");
   }
 
  private:

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "admin/describe.h"
+#include "admin/detail/contention.h"
 #include "runtime/scope.h"
 
 namespace claudefs::admin {
@@ -88,6 +89,7 @@ runtime::Task<Result<LoadReport>> ask_load(runtime::Env& env, net::Client& rpc, 
   for (const Result<NodeLoad>& reply : replies)
     if (reply) mounts.insert(mounts.end(), reply->mounts.begin(), reply->mounts.end());
   LoadReport report = summarize_load(mounts);
+  report.contended = co_await describe_contention(env, router, std::move(mounts));
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     if (replies[i] && replies[i]->io) report.io[nodes[i].id] = *replies[i]->io;
     if (replies[i])

@@ -1,13 +1,15 @@
 #include "app/api/api.h"
 
+#include "access/s3/catalog.h"
 #include "client/cluster_mount.h"
 
 namespace claudefs::app::api {
 
 std::vector<web::Route> all_routes(Context* context) {
   std::vector<web::Route> all;
-  for (const auto routes_of : {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes,
-                               export_routes, tier_routes, snapshot_routes})
+  for (const auto routes_of :
+       {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes, export_routes,
+        s3_routes, search_routes, feed_routes, tier_routes, snapshot_routes})
     for (web::Route& route : routes_of(context)) all.push_back(std::move(route));
   return all;
 }
@@ -24,6 +26,7 @@ web::Reply in_session(Context* context, std::string volume, SessionWork work, we
   for (const cluster::NodeView& node : context->router.map().nodes) settings.seeds.push_back(node.address);
   settings.connect_within = settings.patience = settings.routing.give_up_after = std::chrono::seconds(10);
   settings.files.client_name = "claudefs web";
+  if (volume == access::s3::kCatalogVolume) settings.files.names = client::NameSync::sync;
   settings.files.volume = std::move(volume);
   client::ClusterMount mount(context->env, std::move(settings));
   const Result<void> started = co_await mount.start().result();

@@ -27,6 +27,9 @@ std::vector<web::Route> volume_routes(Context* context);       // volumes, trash
 std::vector<web::Route> quota_routes(Context* context);        // quotas, space
 std::vector<web::Route> client_routes(Context* context);       // sessions, enrolled clients, join tokens
 std::vector<web::Route> export_routes(Context* context);       // NFS exports, floating addresses
+std::vector<web::Route> s3_routes(Context* context);           // buckets, access keys
+std::vector<web::Route> search_routes(Context* context);       // the index
+std::vector<web::Route> feed_routes(Context* context);         // changes, consumers
 std::vector<web::Route> tier_routes(Context* context);         // the object store
 std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clones
 
@@ -34,7 +37,7 @@ runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
 
 // Runs `work` in a session that is bound to `volume`, or to none if that is empty. A session lasts for one
 // request, so that an idle gateway holds no leases.
-using SessionWork = web::Reply (*)(VolumeAdmin, web::Call);
+using SessionWork = std::function<web::Reply(VolumeAdmin, web::Call)>;
 web::Reply in_session(Context* context, std::string volume, SessionWork work, web::Call call);
 // The same for the volume in the route's path.
 web::Reply in_volume(Context* context, SessionWork work, web::Call call);

@@ -14,7 +14,7 @@ using web::Reply;
 namespace {
 
 std::vector<Field> with_policy_fields(std::vector<Field> fields) {
-  for (const auto& [key, value] : policy_text({}, {}, {})) fields.push_back({key});
+  for (const auto& [key, value] : VolumeInfo().policy()) fields.push_back({key});
   return fields;
 }
 

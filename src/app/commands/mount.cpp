@@ -36,6 +36,7 @@ struct MountFlags {
   std::string cache_directory;
   std::string cache_size;
   std::string log_file;
+  trace::ExportOptions tracing;
   std::string log_level = "info";
   std::string pid_file;
   unsigned timeout_seconds = 30;
@@ -88,6 +89,11 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   if (!settings.cache_size.empty()) options.cache_size = settings.cache_size;
   if (!settings.log_file.empty()) options.log_file = settings.log_file;
   take_over_metrics(settings.metrics, options.metrics);
+  if (!settings.otlp_endpoint.empty()) options.tracing.endpoint = settings.otlp_endpoint;
+  if (!settings.trace_sample.empty() &&
+      !CLI::detail::lexical_cast(settings.trace_sample, options.tracing.one_in))
+    options.tracing.one_in = 0;
+  TRY(options.tracing.check());
   if (settings.attribute_seconds.empty()) return {};
   char* end = nullptr;
   options.attribute_seconds = std::strtod(settings.attribute_seconds.c_str(), &end);
@@ -158,6 +164,7 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   TRY_ASSIGN(out.cache_bytes, parse_capacity("--cache", options.cache, kMemoryLeast));
   TRY_ASSIGN(out.dirty_bytes, parse_capacity("--dirty", options.dirty, kMemoryLeast));
   out.metrics = options.metrics;
+  out.tracing = options.tracing;
   out.connect_within = std::chrono::seconds(options.timeout_seconds);
   TRY_ASSIGN(out.mount, kernel_options(options, settings));
   out.squash_root = settings.squash_root;
@@ -256,6 +263,7 @@ Result<void> replace(MountFlags options) {
     daemon.metrics.address = from.metrics_address.empty() ? "off" : from.metrics_address;
   daemon.cache_bytes = from.cache_bytes;
   daemon.dirty_bytes = from.dirty_bytes;
+  daemon.tracing = from.tracing;
   if (from.disk_cache_bytes != 0)
     daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
   daemon.squash_root = from.squash_root;
@@ -332,6 +340,10 @@ void add_mount(Cli& cli) {
              "HOST:PORT of the Prometheus page, or off; another port when taken")
       ->capture_default_str();
   add_metrics_access(command, options->metrics);
+  add_option(command, "otlp-endpoint", options->tracing.endpoint,
+             "send traces to this OpenTelemetry collector, such as http://collector:4318");
+  add_option(command, "trace-sample", options->tracing.one_in, "trace one operation in so many")
+      ->capture_default_str();
   add_option(command, "cache", options->cache, "memory for content that was read or just written")
       ->capture_default_str();
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();

@@ -38,6 +38,7 @@ struct ServerFlags {
   std::string address;
   std::string rack;
   std::string listen;
+  std::string index_directory;
   MetricsOptions metrics;
   OperatorKey key;
   std::string size = "0";
@@ -253,6 +254,7 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   if (!options.listen.empty()) TRY(cluster::check_address(options.listen));
   server.listen = options.listen;
   server.metrics = options.metrics;
+  if (!options.index_directory.empty()) server.index_directory = absolute_path(options.index_directory);
   server.key = options.key;
   server.scrub_days = options.scrub_days;
   server.reduce_minutes = options.reduce_minutes;
@@ -340,6 +342,8 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "metrics", options->metrics.address,
              "HOST:PORT of the Prometheus page, or off (default: port + 1000)");
   add_metrics_access(command, options->metrics);
+  add_option(command, "index-dir", options->index_directory,
+             "directory for the Parquet files of volumes with index=on (default: beside the metadata)");
   add_option(command, "operator-key-file", options->key.file,
              "a file outside the data disks with the key that unlocks this node (default: the cluster file's "
              "secret)");

@@ -50,7 +50,7 @@ std::string state_of(const meta::Volume& volume) {
 runtime::Task<Result<void>> list(VolumeAdmin admin, VolumeFlags options) {
   nlohmann::json all = nlohmann::json::array();
   std::vector<std::vector<std::string>> rows = {{"name", "id", "root", "created (UTC)"}};
-  for (const auto& [key, value] : policy_text({}, {}, {})) rows[0].push_back(key);
+  for (const auto& [key, value] : VolumeInfo().policy()) rows[0].push_back(key);
   rows[0].emplace_back("state");
   for (const VolumeInfo& info : co_await describe_volumes(admin.router)) {
     const meta::Volume& volume = info.volume;

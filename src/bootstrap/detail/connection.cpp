@@ -78,7 +78,8 @@ runtime::Task<Result<void>> Connection::start() {
     }));
   background_->spawn(
       activity_.report({env_, mount_->rpc(), mount_->router(), options_.files.client_name,
-                        options_.files.volume, [this] { return files().lease_stats().recalls; }}));
+                        options_.files.volume, [this] { return files().lease_stats().recalls; },
+                        [this] { return files().lease_stats().last_recalled; }}));
   co_return Result<void>();
 }
 

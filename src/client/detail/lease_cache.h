@@ -21,6 +21,7 @@ using cluster::LeaseMode;
 
 struct LeaseCounts {  // totals
   u64 recalls = 0;
+  InodeId last_recalled{};
   u64 sessions_lost = 0;
   u64 answered_here = 0;  // lookups, attributes and opens without a message
 };

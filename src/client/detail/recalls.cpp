@@ -65,6 +65,7 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
 Task<void> Recalls::obey(meta::Recall recall) {
   if (recall.session != session_.id()) co_return;
   ++leases_.counts().recalls;
+  leases_.counts().last_recalled = recall.inode;
   leases_.void_older_grants(recall);
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   // A split locks this fragment, and then recalls the directory. A program that waits for the fragment would

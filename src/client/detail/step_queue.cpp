@@ -72,6 +72,7 @@ bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
 }
 
 void StepQueue::push(Item item) {
+  item.link_current_span();
   for (const InodeId inode : item.inodes) ++touched_[inode];
   bytes_ += item.bytes;
   content_bytes_ += item.store_again.bytes;
@@ -232,6 +233,10 @@ meta::ApplySteps StepQueue::message_of(const Batch& batch) const {
 }
 
 Task<void> StepQueue::send(ShardId shard, Batch batch) {
+  std::vector<runtime::SpanLink> traced;
+  for (const u64 number : batch)
+    std::ranges::move(std::exchange(at(number).traced, {}), std::back_inserter(traced));
+  const runtime::Span span("commit", traced);
   const u64 era = era_;
   meta::ApplySteps steps = message_of(batch);
   const std::vector<ShardId> shards = steps.shards.empty() ? std::vector{shard} : steps.shards;
@@ -320,6 +325,8 @@ Task<Result<void>> StepQueue::flush_up_to(u64 target, std::optional<ShardId> bef
       CFS_MUTANT(client_fsync_without_steps, "client: fsync returns before the changes of names are durable"))
     co_return Result<void>();
   const u64 era = era_;
+  const runtime::Span span("wait for commit");
+  at(target).link_current_span();
   wanted_ = std::max(wanted_, target);
   hurry();
   grew_.notify_all();

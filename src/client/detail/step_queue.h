@@ -13,6 +13,7 @@
 #include "client/detail/replay/pending.h"
 #include "client/detail/session.h"
 #include "meta/steps.h"
+#include "runtime/trace.h"
 
 namespace claudefs::client {
 
@@ -87,6 +88,10 @@ class StepQueue {
     bool late = false;  // later steps need not wait for its content any more
     StepBasis basis;
     ShardId sent_to{};
+    std::vector<runtime::SpanLink> traced;  // the operations that made it, or wait for it
+    void link_current_span() {
+      if (auto span = runtime::SpanLink::current()) traced.push_back(std::move(span));
+    }
     bool spans() const { return step.kind == meta::kSpanningStep; }
     // True if it changes one of these shards. Then it adds all that it changes: their later steps wait, too.
     bool waits_for(std::set<ShardId>& shards) const;

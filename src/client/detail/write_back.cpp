@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/chunk_store.h"
+#include "runtime/trace.h"
 
 namespace claudefs::client {
 namespace {
@@ -71,6 +72,7 @@ void WriteBack::flush_now(FilePtr file) {
 }
 
 Task<void> WriteBack::run_now(FilePtr file) {
+  const runtime::Span span("write back");
   (void)co_await flush(file, mode_of(*file)).result();
   file->write_back.running = false;
   files_.room().notify_all();
@@ -96,6 +98,7 @@ bool WriteBack::flush_behind(const FilePtr& file) {
 }
 
 Task<void> WriteBack::run_behind(FilePtr file, runtime::Mutex::Guard lock) {
+  const runtime::Span span("write back");
   const u64 failures = file->failures.count, inlined = committer_.inlined();
   (void)co_await flush_locked(file).result();
   // Without its place, the commit was the shard's answer, and steps that were made meanwhile come after it.

@@ -91,7 +91,8 @@ ChangeCounts FileSystem::changes() const {
 }
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
-  return {state_->leases.size(), counts.recalls, counts.answered_here, counts.sessions_lost};
+  return {state_->leases.size(), counts.recalls, counts.answered_here, counts.sessions_lost,
+          counts.last_recalled};
 }
 
 }  // namespace claudefs::client

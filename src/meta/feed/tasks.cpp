@@ -72,6 +72,19 @@ std::string problem_of(const Feed& feed, const FeedConsumer& consumer, Hlc now) 
   return {};
 }
 
+void add_index_alert(const Volume& volume, const FeedConsumer& indexer, Hlc now,
+                     std::vector<cluster::Alert>& alerts) {
+  const bool is_late =
+      indexer.lag.gap || (indexer.lag.pending != 0 && hlc_after(indexer.lag.oldest, 60'000) < now);
+  if (!is_late && indexer.error.empty()) return;
+  alerts.push_back(
+      {"index_stale",
+       fmt::format("the index of the volume '{}' {}", volume.name,
+                   indexer.error.empty()
+                       ? "is more than a minute behind; it catches up while all shards are available"
+                       : "is not updated: " + indexer.error)});
+}
+
 void add_alerts(ShardService* service, std::vector<cluster::Alert>& alerts) {
   if (!service->leads(kCatalogShard)) return;
   const ReadContext& state = service->machine(kCatalogShard)->reader();
@@ -79,8 +92,10 @@ void add_alerts(ShardService* service, std::vector<cluster::Alert>& alerts) {
     const std::optional<Volume> volume = load_volume(state, feed.volume);
     if (!volume || volume->state != VolumeState::active) continue;
     for (const auto& [name, consumer] : feed.consumers)
-      if (const std::string problem = problem_of(feed, consumer, time_at(*service, kCatalogShard));
-          !problem.empty())
+      if (name == kIndexConsumer)
+        add_index_alert(*volume, consumer, time_at(*service, kCatalogShard), alerts);
+      else if (const std::string problem = problem_of(feed, consumer, time_at(*service, kCatalogShard));
+               !problem.empty())
         alerts.push_back({"feed_consumer", fmt::format("the consumer '{}' of changes in the volume '{}' {}",
                                                        name, volume->name, problem)});
   }

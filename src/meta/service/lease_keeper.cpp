@@ -9,6 +9,7 @@
 #include "meta/ops/recovery_directories.h"
 #include "meta/replay.h"
 #include "meta/session_routes.h"
+#include "runtime/trace.h"
 
 namespace claudefs::meta {
 namespace {
@@ -216,6 +217,7 @@ void LeaseKeeper::start_recall(const LedPtr& led, InodeId inode, SessionId holde
 
 runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read,
                                         bool by_servers) {
+  const runtime::Span span("lease recall");
   const runtime::Instant begun = env_.now();
   const LeaseMode to = keep_read ? LeaseMode::read : LeaseMode::none;
   const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read, by_servers});

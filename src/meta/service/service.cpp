@@ -16,6 +16,7 @@
 #include "meta/service/quota_service.h"
 #include "meta/service/refused_mount.h"
 #include "meta/steps.h"
+#include "runtime/trace.h"
 
 namespace claudefs::meta {
 namespace {
@@ -177,6 +178,8 @@ cluster::ShardReply Service::not_leader(ShardId shard) const {
 }
 
 runtime::Task<cluster::ShardReply> Service::execute(cluster::ShardRequest request) {
+  const runtime::Span span(runtime::is_traced() ? parts_.table.name_of(request.kind) : "");
+  if (span) span->detail = fmt::format("shard {}", request.shard);
   const bool stale_query =
       CFS_MUTANT(meta_any_replica_answers, "meta: a query is answered by replicas that do not lead") &&
       shards_.contains(request.shard) && parts_.table.find_query(request.kind) != nullptr;

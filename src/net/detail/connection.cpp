@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "net/detail/traced_call.h"
 #include "net/next_authority.h"
 
 namespace claudefs::net::detail {
@@ -98,6 +99,7 @@ void Connection::abandon() {
 // Reading ------------------------------------------------------------------------------------------------
 
 Task<void> Connection::read_loop() {
+  const runtime::Span untraced("", nullptr);  // a traced call may have opened the connection
   while (state_ == State::open) {
     Result<std::optional<Frame>> frame = reader_.next();
     if (!frame) {
@@ -164,6 +166,13 @@ void Connection::start_handler(Frame frame) {
     if (queue_.waiting_bytes() >= 2 * context_->limits.queued_bytes)
       close({Errc::overloaded, stream_->peer() + ": sends requests but does not read the answers"});
   };
+  const bool traced = header.method == TracedRequest::kMethod;
+  if (traced) {  // unwrapped first, so that all checks apply to the inner method
+    Result<TracedRequest> inner = wire::decode<TracedRequest>(frame.body);
+    if (!inner) return refuse_call(inner.error().code, inner.error().text);
+    frame.header.method = inner->method;
+    frame.body = std::move(inner->body);
+  }
   const MethodTable::Row* row = context_->methods ? context_->methods->find(header.method) : nullptr;
   if (row == nullptr)
     return refuse_call(Errc::unsupported,
@@ -186,13 +195,15 @@ void Connection::start_handler(Frame frame) {
                   .channel = weak_from_this()};
   ++serving_;
   ++context_->stats.calls_served;
-  handlers_->spawn(serve(shared_from_this(), &row->handler, header.call, std::move(request)));
+  handlers_->spawn(serve(shared_from_this(), row, header.call, std::move(request), traced));
 }
 
-Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable::Handler* handler, u64 call,
-                             Request request) {
+Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable::Row* row, u64 call,
+                             Request request, bool traced) {
   const u16 method = request.method;
-  Result<Reply> reply = co_await (*handler)(std::move(request));
+  Task<Result<Reply>> handling =
+      traced ? self->handle_traced(row, std::move(request)) : row->handler(std::move(request));
+  Result<Reply> reply = co_await std::exchange(handling, {});
   if (reply && reply->body.size() + reply->payload.size() > self->context_->limits.frame_bytes_max)
     reply = fail(Errc::too_big,
                  fmt::format("the answer has {} bytes", reply->body.size() + reply->payload.size()));
@@ -243,6 +254,12 @@ Task<Result<Reply>> Connection::call(u16 method, Buffer body, Buffer payload, Du
 
 Task<Result<Reply>> Connection::call_until(std::shared_ptr<Connection> self, u16 method, Buffer body,
                                            Buffer payload, Instant deadline) {
+  return (runtime::is_traced() ? call_traced : exchange)(std::move(self), method, std::move(body),
+                                                         std::move(payload), deadline);
+}
+
+Task<Result<Reply>> Connection::exchange(std::shared_ptr<Connection> self, u16 method, Buffer body,
+                                         Buffer payload, Instant deadline) {
   Connection& at = *self;
   Stats& stats = at.context_->stats;
   const Limits& limits = at.context_->limits;

@@ -111,8 +111,13 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   void dispatch(Frame frame);
   void answer_call(const Frame& frame, Result<Reply> answer);
   void start_handler(Frame frame);
-  static runtime::Task<void> serve(std::shared_ptr<Connection> self, const MethodTable::Handler* handler,
-                                   u64 call, Request request);
+  static runtime::Task<void> serve(std::shared_ptr<Connection> self, const MethodTable::Row* row, u64 call,
+                                   Request request, bool traced);
+  runtime::Task<Result<Reply>> handle_traced(const MethodTable::Row* row, Request request);
+  static runtime::Task<Result<Reply>> exchange(std::shared_ptr<Connection> self, u16 method, Buffer body,
+                                               Buffer payload, runtime::Instant deadline);
+  static runtime::Task<Result<Reply>> call_traced(std::shared_ptr<Connection> self, u16 method, Buffer body,
+                                                  Buffer payload, runtime::Instant deadline);
   void send(FrameType type, u64 call, u16 method, u32 deadline_ms, const Buffer& body, const Buffer& payload);
   void send_error(u64 call, u16 method, const Error& error);
   bool crowded() const { return queue_.waiting_bytes() >= context_->limits.queued_bytes; }
@@ -129,6 +134,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   bool uses_next_authority_ = false;
   std::string peer_release_;
   u32 peer_reads_ = 1;
+  bool peer_traces_ = false;
   Birth said_birth_ = Birth::none;
   Birth peer_birth_ = Birth::none;
   NodeId peer_{};

@@ -104,7 +104,8 @@ Hello Connection::make_hello() {
             .reads = self.reads,
             .tls = context_->speaks_tls(),
             .birth = said_birth_,
-            .release = CLAUDEFS_VERSION};
+            .release = CLAUDEFS_VERSION,
+            .traces = true};
   context_->env.random().fill_secret(out.challenge);
   return out;
 }
@@ -183,6 +184,7 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   // Terminals show this text.
   peer_release_ = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
   peer_reads_ = theirs.reads;
+  peer_traces_ = theirs.traces;
   if (!subject_)
     subject_ = std::make_shared<const Subject>(
         Subject{theirs.node == NodeId{} ? Subject::Kind::admin : Subject::Kind::node, theirs.node, 0, {}});

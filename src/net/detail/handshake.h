@@ -23,9 +23,10 @@ struct Hello {
   bool tls = false;  // it would speak TLS, too
   Birth birth = Birth::first_release;
   std::string release{};  // for people
+  bool traces = false;    // it serves a TracedRequest
   static auto fields(auto& self) {
     return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof, self.reads,
-                    self.tls, self.birth, self.release);
+                    self.tls, self.birth, self.release, self.traces);
   }
 };
 struct ClientProof {

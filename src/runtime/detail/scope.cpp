@@ -54,7 +54,9 @@ void Scope::spawn(Task<void> task) {
   if (!accepting_) return;
   Root root = Root::run(this, std::move(task));
   root.handle.promise().link();
+  const std::uint64_t span = detail::current_span;
   root.handle.resume();
+  detail::current_span = span;
 }
 
 Task<void> Scope::join() {

@@ -242,7 +242,7 @@ void UringLoop::run_ready() {
     while (&ready_.front() != &end) {
       WaitNode& node = ready_.front();
       node.unlink();
-      node.handle.resume();
+      node.resume();
     }
   }
 }

@@ -46,7 +46,7 @@ void SimExecutor::take_turn() {
   WaitNode& node = ready_.front();
   node.unlink();
   running_ = true;
-  node.handle.resume();
+  node.resume();
   running_ = false;
   plan_turn();
 }

@@ -165,6 +165,14 @@ Task<void> Session::serve(Request request, Buffer packet) {
     }
   } registration{*this, unique};
   pending_[unique] = &pending;
+  const auto& begin_trace = context_.options.begin_trace;
+  const runtime::Span span({}, begin_trace && request.shape != nullptr
+                                   ? begin_trace(request.header.pid, request.header.uid)
+                                   : nullptr);
+  if (span) {
+    span->name = request.shape->name;
+    span->detail = request.names.empty() ? fmt::format("inode {}", request.node().value) : request.names[0];
+  }
   context_.rename_races.begin(request);
   context_.threads.end(request.header.pid);  // who asks again is done with the last answer
   if (const std::optional<InodeId> moved = context_.moved.take_second_try(request))
@@ -189,6 +197,7 @@ Task<void> Session::serve(Request request, Buffer packet) {
       co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
   context_.rename_races.finish(request);
+  if (span && !outcome) span->error = Error{outcome.error().code, {}}.to_string();
   if (context_.options.on_operation)
     if (auto sample = sample_of(request, outcome, env_.now() - pending.started)) {
       sample->uid = context_.callers.recent_uid(request.header.pid, request.header.uid);

@@ -9,6 +9,7 @@
 #include "raft/core.h"
 #include "raft/state_machine.h"
 #include "runtime/sync.h"
+#include "runtime/trace.h"
 
 namespace claudefs::raft {
 
@@ -38,7 +39,8 @@ struct HostedGroup {
     std::shared_ptr<runtime::Promised<Result<Buffer>>> reply;
   };
   std::map<LogIndex, Proposal> proposals;
-  std::size_t proposed_bytes = 0;  // by `proposals`
+  std::vector<runtime::SpanLink> traced;  // proposals that wait for the next log append
+  std::size_t proposed_bytes = 0;         // by `proposals`
   using Waiter = std::shared_ptr<runtime::Promised<Result<LogIndex>>>;
   std::map<u64, Waiter> reads;               // not confirmed yet, by read id
   std::multimap<LogIndex, Waiter> to_apply;  // confirmed, waiting for this index

@@ -58,6 +58,7 @@ class HostImpl final : public Host {
   struct ToWrite {
     Group* group;
     Persist batch;
+    std::vector<runtime::SpanLink> traced;
   };
 
   // turn.cpp: does what the cores ask for, once per turn of the event loop

@@ -30,7 +30,8 @@ runtime::Task<void> HostImpl::run_persist() {
       continue;
     }
     std::vector<ToWrite> writes = take_writes();
-    if (!writes.empty()) pace_.write_began(env_.now());
+    const runtime::Instant began = env_.now();
+    if (!writes.empty()) pace_.write_began(began);
     const Result<void> written = co_await write(&writes).result();
     if (!written) {
       disk_failed(written.error());
@@ -38,6 +39,7 @@ runtime::Task<void> HostImpl::run_persist() {
     }
     if (!writes.empty()) pace_.write_ended(env_.now());
     for (ToWrite& one : writes) {
+      for (const runtime::SpanLink& span : one.traced) span.add_child("disk write", began);
       one.group->core.persisted();
       route(std::move(one.batch.messages));
       mark(*one.group);
@@ -56,7 +58,7 @@ std::vector<HostImpl::ToWrite> HostImpl::take_writes() {
   std::vector<ToWrite> writes;
   for (Group* group : groups) {
     group->wants_write = false;
-    writes.push_back(ToWrite{group, group->core.take_persist()});
+    writes.push_back(ToWrite{group, group->core.take_persist(), std::exchange(group->traced, {})});
   }
   return writes;
 }

@@ -47,6 +47,8 @@ runtime::Task<Result<Buffer>> HostImpl::propose(ShardId id, Buffer command) {
   group->proposals.emplace(*index, Group::Proposal{group->core.term(), bytes, reply});
   group->proposed_bytes += bytes;
   proposed_bytes_ += bytes;
+  const runtime::Span span("raft commit");
+  if (span) group->traced.push_back(runtime::SpanLink::current());
   mark(*group);
   co_return co_await reply->wait();
 }

@@ -1,0 +1,55 @@
+// Turns a scan and the change feed into staged rows. For each name and each inode, the last row counts, so
+// changes may be replayed over a scan that already saw them.
+#pragma once
+
+#include <set>
+
+#include "feed/source.h"
+#include "search/detail/job.h"
+
+namespace claudefs::search {
+
+class Collector {
+ public:
+  // `scanned` counts entries, for progress reports.
+  Collector(const feed::Source& source, const std::string& directory, u64& scanned)
+      : source_(source),
+        names_{directory + kStagedNames},
+        inodes_{directory + kStagedInodes},
+        scanned_(scanned) {}
+
+  // Stages all changes after `from`, or the whole volume. Call it once. Errors: those of feed::Reader.
+  Task<Update> collect(std::optional<feed::Cursor> from);
+
+ private:
+  struct StagedFile {
+    std::string path, buffer;
+    std::unique_ptr<runtime::File> file;
+    u64 size = 0;
+  };
+
+  Task<void> scan_queued();
+  Task<void> scan_directory(InodeId directory);
+  void queue_directory(InodeId directory);
+  Task<void> read_feed();
+  void stage_event(const meta::FeedEvent& event);
+  void stage_name(const meta::EntryName& name, InodeId inode, bool present);
+  Task<void> stage_inode(meta::Inode inode);
+  Task<void> fetch_inodes(std::vector<InodeId> inodes);
+  Task<void> fetch_inode(InodeId inode);
+  Task<void> flush();
+  Task<void> flush_if_full();
+  Task<void> await_all(std::vector<Task<void>> tasks);
+
+  const feed::Source& source_;
+  StagedFile names_, inodes_;
+  u64& scanned_;
+  Update update_;
+  u64 sequence_ = 0;
+  std::set<InodeId> touched_;  // their attributes are still to be read
+  std::set<InodeId> seen_;     // directories that the scan has queued
+  std::vector<InodeId> queue_;
+  runtime::Mutex flushing_{source_.env.executor()};
+};
+
+}  // namespace claudefs::search

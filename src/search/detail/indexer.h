@@ -1,0 +1,50 @@
+// Keeps one volume's index up to date, from its construction until stop().
+#pragma once
+
+#include "search/detail/job.h"
+#include "search/service.h"
+
+namespace claudefs::search {
+
+class Indexer {
+ public:
+  // `workers` limits the node's concurrent merges.
+  Indexer(feed::Source source, const ServiceOptions& options, runtime::Semaphore& workers);
+  void stop();
+
+  struct Version {
+    std::shared_ptr<const Manifest> manifest;  // its files stay while this is held
+    i64 as_of_ns = 0;
+  };
+  // Waits for the first version, or with `fresh` for an update that begins after this call.
+  Task<Version> version(bool fresh);
+  const std::string& directory() const { return directory_; }
+  u64 scanned() const { return scanned_; }
+
+ private:
+  runtime::Task<void> run();
+  Task<void> update();
+  Task<void> collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged);
+  Task<void> remove_old_generations();
+
+  const feed::Source source_;
+  const ServiceOptions& options_;
+  runtime::Semaphore& workers_;
+  const std::string directory_;
+  Version current_;
+  struct Retired {
+    std::shared_ptr<const Manifest> manifest;
+    runtime::Instant at;
+  };
+  std::map<std::string, Retired> retired_;  // by the name of its directory
+  bool must_rebuild_ = false;
+  u64 scanned_ = 0;
+  u64 begun_ = 0, ended_ = 0, wanted_ = 0;  // updates
+  Result<void> outcome_;                    // of the last
+  runtime::Condition changed_;
+  std::optional<runtime::Scope> scope_;
+};
+
+inline std::string index_name(VolumeId volume) { return fmt::format("volume-{}", volume.value); }
+
+}  // namespace claudefs::search
