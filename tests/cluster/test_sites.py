@@ -1,4 +1,5 @@
 """Two paired playgrounds: every kind of change, conflicts, a read-only replica with mapped ids, and a dead node."""
+import contextlib
 import errno
 import json
 import os
@@ -173,11 +174,36 @@ def node_death(a, b):
     check(pair_status(b)["conflicts"] == 0, "there are conflicts")
 
 
+def site_loss(a, b):
+    """A mount moves to the survivor. The lost site returns with a change that it had not sent."""
+    top = Path(a.mount_again("mobile", options=f"failover={b.cluster_file},failover-after=3"))
+    with open(top / "arrived", "w+b", 0) as arrived, open(top / "unsent", "w+b", 0) as unsent:
+        arrived.write(b"one")
+        os.fsync(arrived.fileno())
+        wait_for_sync(a, b)
+        admin(b, "site", "pause")
+        unsent.write(b"lost site")
+        os.fsync(unsent.fileno())
+        a.kill_everything()
+        wait_for(lambda: call(["mkdir", "-p", top / "after"]).code == 0 and Path(b.mount, "after").exists(), 60, "the move")
+        arrived.write(b" two")
+        os.fsync(arrived.fileno())
+        check(call(["cat", f"/proc/{os.getpid()}/fd/{unsent.fileno()}"]).code != 0, "a file that did not arrive goes on")
+        with contextlib.suppress(OSError):
+            unsent.close()
+    Path(b.mount, "unsent").write_text("survivor")
+    a.up()
+    admin(b, "site", "resume")
+    check_equal(a, b)
+    check(Path(a.mount, "arrived").read_text() == "one two", "an open file did not go on")
+    check([Path(b.mount + each["loser"]["kept_as"]).read_text() for each in conflicts(b)] == ["lost site"], "no conflict")
+
+
 def run(context):
     a, b = Playground(context.work), Playground(context.work, "pg/site-2")
     a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
     b.mount = a.mount + "-2"
-    for step in (changes, conflicting, churn, replica, node_death):
+    for step in (changes, conflicting, churn, replica, node_death, site_loss):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, a, b, limit=300)
     b.fsck()

@@ -5,12 +5,15 @@ import { Action, Input, NewPassword } from "./form";
 import { Activity } from "./pages/activity";
 import { Alerts } from "./pages/alerts";
 import { Audit } from "./pages/audit";
+import { Buckets } from "./pages/buckets";
+import { Changes } from "./pages/changes";
 import { Clients } from "./pages/clients";
 import { Exports } from "./pages/exports";
 import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Search } from "./pages/search";
 import { Conflicts, Sites } from "./pages/sites";
 import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
@@ -32,10 +35,12 @@ const sections: Record<string, Page[]> = {
   Data: [
     { hash: "#/volumes", title: "Volumes", View: Volumes },
     { hash: "#/space", title: "Space", View: Space },
+    { hash: "#/search", title: "Search", View: Search, needs: "admin" },
     { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
     { hash: "#/snapshots", title: "Snapshots", View: Snapshots },
     { hash: "#/sites", title: "Sites", View: Sites },
     { hash: "#/conflicts", title: "Conflicts", View: Conflicts, needs: "admin" },
+    { hash: "#/changes", title: "Change feed", View: Changes },
     { hash: "#/trash", title: "Trash", View: Trash, needs: "admin" },
   ],
   Cluster: [
@@ -46,6 +51,7 @@ const sections: Record<string, Page[]> = {
   Access: [
     { hash: "#/clients", title: "Clients", View: Clients },
     { hash: "#/exports", title: "NFS exports", View: Exports },
+    { hash: "#/buckets", title: "S3 buckets", View: Buckets },
     { hash: "#/users", title: "Users", View: Users, needs: "admin" },
     { hash: "#/audit", title: "Audit log", View: Audit, needs: "admin" },
   ],

@@ -23,6 +23,7 @@ inline constexpr std::size_t kMaxLeases = 200'000;  // beyond that, idle ones ar
 
 struct LeaseCounts {  // totals
   u64 recalls = 0;
+  InodeId last_recalled{};
   u64 sessions_lost = 0;
   u64 answered_here = 0;  // lookups, attributes and opens without a message
 };
