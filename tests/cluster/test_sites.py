@@ -54,7 +54,8 @@ def posted_conflicts(pg):
 
     class Receiver(BaseHTTPRequestHandler):
         def do_POST(self):
-            paths.extend(each["path"] for each in json.loads(self.rfile.read(int(self.headers["content-length"])))["data"])
+            body = json.loads(self.rfile.read(int(self.headers["content-length"])))
+            paths.extend(each["path"] for each in body["data"])
             self.send_response_only(204)
             self.end_headers()
 
@@ -185,10 +186,11 @@ def site_loss(a, b):
         unsent.write(b"lost site")
         os.fsync(unsent.fileno())
         a.kill_everything()
-        wait_for(lambda: call(["mkdir", "-p", top / "after"]).code == 0 and Path(b.mount, "after").exists(), 60, "the move")
+        wait_for(lambda: call(["mkdir", "-p", top / "after"]).code == 0 and Path(b.mount, "after").exists(),
+                 60, "the move")
         arrived.write(b" two")
         os.fsync(arrived.fileno())
-        check(call(["cat", f"/proc/{os.getpid()}/fd/{unsent.fileno()}"]).code != 0, "a file that did not arrive goes on")
+        check(call(["cat", f"/proc/{os.getpid()}/fd/{unsent.fileno()}"]).code != 0, "an unsent file goes on")
         with contextlib.suppress(OSError):
             unsent.close()
     Path(b.mount, "unsent").write_text("survivor")
@@ -196,7 +198,8 @@ def site_loss(a, b):
     admin(b, "site", "resume")
     check_equal(a, b)
     check(Path(a.mount, "arrived").read_text() == "one two", "an open file did not go on")
-    check([Path(b.mount + each["loser"]["kept_as"]).read_text() for each in conflicts(b)] == ["lost site"], "no conflict")
+    kept = [Path(b.mount + each["loser"]["kept_as"]).read_text() for each in conflicts(b)]
+    check(kept == ["lost site"], f"the conflicts keep {kept}")
 
 
 def run(context):
