@@ -41,14 +41,14 @@ def command(pg: Playground) -> None:
         spans = traced(pg, "for i in 1 2 3 4 5 6 7 8; do dd if=/dev/urandom of=$i bs=64k count=1 conv=fsync status=none; done")
     check("bystander" not in str(spans), "another program was traced")
     chains = "\n".join(lineages(spans))
-    for pattern in ("rpc > .*raft commit > disk write", "FSYNC > .*rpc > JournalAppend > disk write"):
-        check(re.search(pattern, chains, re.I), f"no {pattern} in:\n{chains}")
+    for pattern in ("rpc > .*raft commit > disk write", "fsync > .*rpc > JournalAppend > disk write"):
+        check(re.search(pattern, chains), f"no {pattern} in:\n{chains}")
     spans = traced(pg, "mkdir d; for i in $(seq 100); do : > d/$i; done")
-    creates = {span["spanId"] for span in spans if span["name"] == "CREATE"}
+    creates = {span["spanId"] for span in spans if span["name"] == "create"}
     shared = [creates & {link["spanId"] for link in span["links"]} for span in spans if span["name"] == "commit"]
     check(len(creates) == 100 and max(map(len, shared)) > 1, "no commit links to several creates")
     done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"', f"{pg.mount}/a\nb", "[x,y]", "--json", "--", "du"])
-    check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "LOOKUP a?b" in done.err, done.out + done.err)
+    check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "lookup a?b" in done.err, done.out + done.err)
 
 
 def collector(pg: Playground) -> None:
@@ -56,8 +56,12 @@ def collector(pg: Playground) -> None:
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
+            length = int(self.headers["Content-Length"])
+            body = self.rfile.read(length)
+            if len(body) < length:  # a process does not wait for its request when it exits
+                return
             if (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/json"):
-                received.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+                received.append(body.decode())
             self.send_response_only(200)
             self.end_headers()
 
@@ -66,7 +70,7 @@ def collector(pg: Playground) -> None:
     mount = pg.mount_again(options=f"otlp_endpoint=http://127.0.0.1:{server.server_port},trace_sample=1,names=sync")
     must([claudefs(), "mount", "--replace", mount])
     Path(mount, "caf\udce9").mkdir()
-    wait_for(lambda: any(re.match("MKDIR.*raft commit", each) for each in lineages(spans_of(received))), 30, "spans")
+    wait_for(lambda: any(re.match("mkdir.*raft commit", each) for each in lineages(spans_of(received))), 30, "spans")
     check({span["service"] for span in spans_of(received)} == {"claudefs-client", "claudefs-node"}, "wrong services")
     pg.umount(mount)
 

@@ -13,6 +13,7 @@ TABLES = {
     "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/app/cluster_metrics.cpp": "metric of the cluster",
     "src/app/client_metrics.cpp": "metric of a mount",
+    "src/app/mount_tracer.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",
     "src/admin/detail/activity_metrics.cpp": "metric of file operations",

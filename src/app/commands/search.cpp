@@ -163,18 +163,6 @@ CLI::App* add_search_command(Cli& cli, const std::shared_ptr<SearchFlags>& flags
   flags->query.kind = kind;
   CLI::App* command = cli.root.add_subcommand(name, help);
   command->final_callback([&cli, flags] { cli.run = [flags] { return run_search(*flags); }; });
-  if (kind == QueryKind::sql)
-    command
-        ->add_option("sql", flags->query.sql,
-                     "a SELECT on the table `files`; \"DESCRIBE files\" lists its columns")
-        ->required();
-  if (kind == QueryKind::users)
-    command->add_option("report", flags->report, "which one")
-        ->check(CLI::IsMember({"all", "users", "directories", "stale", "growth"}))
-        ->capture_default_str();
-  command->add_option("path", flags->path,
-                      kind == QueryKind::sql ? "a mount of the volume; default: this directory"
-                                             : "a directory in a mount; default: this one");
   command->add_option("--volume", flags->volume,
                       "search this volume without a mount; the path is then inside it");
   add_option(command, "cluster", flags->cluster, "the cluster's file, if no mount is used")
@@ -189,12 +177,20 @@ CLI::App* add_search_command(Cli& cli, const std::shared_ptr<SearchFlags>& flags
 }  // namespace
 
 void add_search(Cli& cli) {
-  add_search_command(cli, std::make_shared<SearchFlags>(), QueryKind::sql, "query",
-                     "run SQL over the metadata of all files in a volume");
-
+  constexpr const char* kPathHelp = "a directory in a mount; default: this one";
   auto flags = std::make_shared<SearchFlags>();
-  CLI::App* command = add_search_command(cli, flags, QueryKind::find, "find",
-                                         "find files by name, owner, size or age, from the index");
+  CLI::App* command = add_search_command(cli, flags, QueryKind::sql, "query",
+                                         "run SQL over the metadata of all files in a volume");
+  command
+      ->add_option("sql", flags->query.sql,
+                   "a SELECT on the table `files`; \"DESCRIBE files\" lists its columns")
+      ->required();
+  command->add_option("path", flags->path, "a mount of the volume; default: this directory");
+
+  flags = std::make_shared<SearchFlags>();
+  command = add_search_command(cli, flags, QueryKind::find, "find",
+                               "find files by name, owner, size or age, from the index");
+  command->add_option("path", flags->path, kPathHelp);
   command->add_option("--name", flags->query.name, "a pattern such as '*.ckpt'");
   command->add_option("--type", flags->query.type,
                       "file, directory, symlink, fifo, socket, character or block");
@@ -207,12 +203,17 @@ void add_search(Cli& cli) {
   flags = std::make_shared<SearchFlags>();
   command = add_search_command(cli, flags, QueryKind::du, "du",
                                "show the sizes of directory trees, from the index");
+  command->add_option("path", flags->path, kPathHelp);
   command->add_option("--depth", flags->query.depth, "levels of subdirectories to show")
       ->capture_default_str();
 
   flags = std::make_shared<SearchFlags>(SearchFlags{.report = "all", .query = {.limit = 10}});
   command = add_search_command(cli, flags, QueryKind::users, "report",
                                "show the largest users and directories, stale data and growth");
+  command->add_option("report", flags->report, "which one")
+      ->check(CLI::IsMember({"all", "users", "directories", "stale", "growth"}))
+      ->capture_default_str();
+  command->add_option("path", flags->path, kPathHelp);
   command->add_option("--days", flags->query.days,
                       "stale: unused for so long (180); growth: the period (30)");
 }

@@ -156,8 +156,11 @@ void add_trace(Cli& cli) {
   command->add_option("--min-ms", flags->min_ms, "show only operations that took at least this long");
   command->add_option("--output", flags->output, "write to this file instead of standard error");
   command->add_flag("--json", flags->json, "OTLP, one request per line");
-  command->footer(
-      "After the options: COMMAND [ARGUMENT...], as in `claudefs trace cp big.h5 /mnt/claudefs`.");
+  // This never matches, so the words stay unparsed. Without it, CLI11 would leave the subcommand at `--`.
+  command->validate_positionals();
+  command->add_option("command", "the command and its arguments")->check([](const std::string&) {
+    return std::string("unparsed");
+  });
 }
 
 }  // namespace claudefs::app

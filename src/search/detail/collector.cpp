@@ -9,7 +9,8 @@
 namespace claudefs::search {
 namespace {
 
-constexpr std::size_t kParallelRequests = 8;
+constexpr std::size_t kParallelRequests = 4;
+constexpr u64 kEntriesPerTurn = 128;  // the node's clients share this thread
 constexpr std::size_t kMaxTouched = 8192;
 
 // Limited to the years 1 to 9999, which all readers of Parquet accept.
@@ -75,8 +76,8 @@ Task<void> Collector::scan_directory(InodeId directory) {
         co_await stage_inode(std::move(*inode));
       else
         touched_.insert(entry.inode);
+      if (++scanned_ % kEntriesPerTurn == 0) co_await source_.env.executor().yield();
     }
-    scanned_ += page->size();
     co_await flush_if_full();
   }
   co_return Result<void>();

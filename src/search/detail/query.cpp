@@ -50,8 +50,11 @@ Task<ResultPage> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequ
   const auto node = std::ranges::find(router.map().nodes, request.position.node, &cluster::NodeView::id);
   if (node == router.map().nodes.end())
     co_return fail(Errc::unavailable, "no node serves the index; see `claudefs status`");
-  auto reply = co_await net::call(rpc, node->address, std::move(request), std::chrono::seconds(20)).result();
+  auto reply = co_await net::call(rpc, node->address, request, std::chrono::seconds(20)).result();
   if (reply) co_return std::move(reply->message);
+  // A query outlives its connection. If the node is gone, the next call fails.
+  if (reply.error().code == Errc::connection_lost && request.position.job != 0)
+    co_return ResultPage{request.position};
   if (reply.error().code != Errc::unsupported) co_return fail(reply.error());
   co_return fail(Errc::unsupported, "a node's release has no index; finish the upgrade first");
 }
