@@ -141,7 +141,8 @@ def confinement(lab: Lab) -> None:
     outside.write_text("untouched")
     for sql, error in ((f"FROM read_text('{outside}')", "Permission"), (f"FROM glob('{lab.pg.work}/*')", "Permission"),
                        (f"COPY files TO '{outside}'", "SELECT"), ("SET threads = 9", "SELECT"),
-                       ("SELECT 1; SELECT 2", "SELECT"), ("SELECT 1') --", "Parser"), ("SELECT sise FROM files", "size")):
+                       ("SELECT 1; SELECT 2", "SELECT"), ("SELECT 1') --", "Parser"),
+                       ("SELECT sise FROM files", "size")):
         done = lab.run("query", sql)
         check(done.code == 1 and error in done.err, f"{sql}: {done.out}{done.err}")
     check(outside.read_text() == "untouched", "SQL wrote a file")

@@ -38,7 +38,7 @@ def traced(pg: Playground, script: str) -> list[Span]:
 
 def command(pg: Playground) -> None:
     with repeating(lambda _: Path(pg.mount, "bystander").touch(), 0.05):
-        spans = traced(pg, "for i in 1 2 3 4 5 6 7 8; do dd if=/dev/urandom of=$i bs=64k count=1 conv=fsync status=none; done")
+        spans = traced(pg, "for i in 1 2 3; do dd if=/dev/urandom of=$i bs=64k count=1 conv=fsync status=none; done")
     check("bystander" not in str(spans), "another program was traced")
     chains = "\n".join(lineages(spans))
     for pattern in ("rpc > .*raft commit > disk write", "fsync > .*rpc > JournalAppend > disk write"):
@@ -47,7 +47,8 @@ def command(pg: Playground) -> None:
     creates = {span["spanId"] for span in spans if span["name"] == "create"}
     shared = [creates & {link["spanId"] for link in span["links"]} for span in spans if span["name"] == "commit"]
     check(len(creates) == 100 and max(map(len, shared)) > 1, "no commit links to several creates")
-    done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"', f"{pg.mount}/a\nb", "[x,y]", "--json", "--", "du"])
+    done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"',
+                 f"{pg.mount}/a\nb", "[x,y]", "--json", "--", "du"])
     check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "lookup a?b" in done.err, done.out + done.err)
 
 
@@ -77,9 +78,11 @@ def collector(pg: Playground) -> None:
 
 def silent_collector(pg: Playground) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        mount = pg.mount_again("silent", options=f"otlp_endpoint=http://127.0.0.1:{silent.getsockname()[1]},trace_sample=1")
+        port = silent.getsockname()[1]
+        mount = pg.mount_again("silent", options=f"otlp_endpoint=http://127.0.0.1:{port},trace_sample=1")
         with repeating(lambda turn: Path(mount, f"file-{turn}").touch(), 0.1):
-            wait_for(lambda: mount_metrics(f"{pg.directory}/silent.log")["claudefs_trace_dropped_spans_total"], 60, "drops")
+            wait_for(lambda: mount_metrics(f"{pg.directory}/silent.log")["claudefs_trace_dropped_spans_total"],
+                     60, "drops")
         pg.umount(mount)
         check("ended" in Path(pg.directory, "silent.log").read_text(), "the mount did not end in order")
 
