@@ -43,6 +43,11 @@ struct Entry {
 
 struct Resolver {
   Error by_hand(std::string_view why) const {
+    if (entry.kept.type != FileType::none)
+      return {Errc::conflict,
+              fmt::format(
+                  "{0}; the losing version is /{1}/{2}: move it by hand, or run `claudefs conflict both {2}`",
+                  why, site::kConflictDirectory, entry.id)};
     return {Errc::conflict,
             fmt::format("{}; arrange the files through a mount, then run `claudefs conflict take {} winner`",
                         why, entry.id)};
@@ -131,8 +136,20 @@ struct Resolver {
     co_return Result<void>();
   }
 
+  // The path may lead to an unrelated file by now.
+  Task<void> check_occupant(Inode inode) const {
+    const meta::ReadInodeStates read{inode.volume, {{inode.id, inode.born}}};
+    const auto states = co_await router.call(inode.id.shard(), read).result();
+    if (!states)
+      co_return fail(states.error().code == Errc::not_configured ? by_hand("the volume is no longer paired")
+                                                                 : states.error());
+    if (states->values.at(0).tracking.id == entry.conflict.occupant) co_return Result<void>();
+    co_return fail(by_hand(entry.conflict.path + " is another file by now"));
+  }
+
   Task<void> take_loser(Entry there, Entry kept) const {
     const site::Conflict& conflict = entry.conflict;
+    if (there.inode.type != FileType::none) co_await check_occupant(there.inode);
     if (conflict.kind == ConflictKind::content && there.inode.type == FileType::regular &&
         kept.inode.type == FileType::regular) {
       // In place, which keeps hard links and merged attributes. A copy of the winner goes to the trash.
@@ -149,7 +166,7 @@ struct Resolver {
     if (!conflict.losing_path.empty())
       co_return co_await move(there, co_await locate(conflict.losing_path)).result();
     if (conflict.kind == ConflictKind::deletion || conflict.kind == ConflictKind::rmdir ||
-        conflict.kind == ConflictKind::rename)
+        conflict.kind == ConflictKind::rename || conflict.kind == ConflictKind::no_name)
       co_return co_await remove(there).result();
     co_return fail(Errc::not_found, "the losing version is not here; wait for `claudefs site status --wait`");
   }
@@ -178,6 +195,7 @@ struct Resolver {
   }
 
   FileSystem& files;
+  cluster::Router& router;
   const std::string& own_site;
   const ConflictEntry& entry;
 };
@@ -207,7 +225,7 @@ site::Task<std::vector<ConflictEntry>> ConflictAdmin::list() const {
 }
 
 site::Task<std::string> ConflictAdmin::resolve(ConflictEntry entry, Resolution how) const {
-  co_return co_await conflict_admin::Resolver(files, own_site, entry).run(how).result();
+  co_return co_await conflict_admin::Resolver(files, router, own_site, entry).run(how).result();
 }
 
 site::Task<std::string> ConflictAdmin::read_start(meta::Inode file, u64 bytes) const {

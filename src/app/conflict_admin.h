@@ -25,6 +25,7 @@ struct ConflictAdmin {  // must outlive its calls
   site::Task<std::string> read_start(meta::Inode file, u64 bytes) const;
 
   client::FileSystem& files;
+  cluster::Router& router;
   std::string own_site;
 };
 

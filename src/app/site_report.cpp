@@ -19,7 +19,7 @@ std::string describe_change(const site::Conflict& conflict, const site::Field& f
   const bool lost = &field == &conflict.loser;
   if (conflict.kind == content)
     return fmt::format("wrote it, to {} bytes", site::parse_value<site::Content>(field.value).size);
-  if (conflict.kind == same_name) return "created this name";
+  if (conflict.kind == same_name) return "created or wrote it";
   if (conflict.kind == deletion) return lost ? "deleted it" : "wrote or renamed it";
   if (conflict.kind == rmdir) return lost ? "deleted it" : "put something into it";
   if (conflict.kind == no_name) return "removed one of its names";

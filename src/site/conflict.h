@@ -20,9 +20,10 @@ struct Conflict {
   std::string path;
   std::string key;
   Field winner, loser;
-  std::string losing_path;  // of a rename or move
+  std::string losing_path;           // of a rename or move
+  std::optional<ObjectId> occupant;  // of `path` when it was listed
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.path, self.key, self.winner, self.loser, self.losing_path);
+    return std::tie(self.kind, self.path, self.key, self.winner, self.loser, self.losing_path, self.occupant);
   }
 };
 

@@ -15,6 +15,7 @@ TABLES = {
     "src/app/commands/conduit.cpp": "metric of a conduit",
     "src/app/client_metrics.cpp": "metric of a mount",
     "src/app/mount_failover.cpp": "metric of a mount",
+    "src/app/mount_tracer.cpp": "metric of a mount",
     "src/app/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",
     "src/admin/detail/activity_metrics.cpp": "metric of file operations",

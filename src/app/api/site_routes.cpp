@@ -19,7 +19,7 @@ web::Reply post_site_action(Context* context, std::string_view action, web::Call
 }
 
 web::Reply get_conflicts(VolumeAdmin volume, web::Call call) {
-  const ConflictAdmin admin{volume.files};
+  const ConflictAdmin admin{volume.files, volume.router};
   web::Json items = web::Json::array();
   for (const ConflictEntry& entry : co_await admin.list()) items.push_back(conflict_json(call.id, entry));
   co_return web::page_of(call, std::move(items));
@@ -30,7 +30,7 @@ web::Reply post_conflict(VolumeAdmin volume, web::Call call) {
       {"winner", Resolution::winner}, {"loser", Resolution::loser}, {"both", Resolution::both}};
   const auto choice = choices.find(*call.text("keep"));
   if (choice == choices.end()) co_return fail(Errc::invalid_argument, "keep is winner, loser or both");
-  const ConflictAdmin admin{volume.files, site::site_name(volume.router.map())};
+  const ConflictAdmin admin{volume.files, volume.router, site::site_name(volume.router.map())};
   for (const ConflictEntry& entry : co_await admin.list()) {
     if (entry.id != call.text("id")) continue;
     web::Json item = conflict_json(call.id, entry);

@@ -70,8 +70,8 @@ struct ConflictCommand {
   }
 
   // A path may have a conflict in several volumes, so all are searched before one is changed.
-  Task<void> search(runtime::Env&, client::FileSystem& files) {
-    const ConflictAdmin admin{files, own_site};
+  Task<void> search(ConflictAdmin admin) {
+    const client::FileSystem& files = admin.files;
     const bool is_all = verb == Verb::list || flags.name == "all";
     for (ConflictEntry& entry : co_await admin.list())
       if (is_all || entry.matches(flags.name) || flags.name == files.volume().name + entry.conflict.path)
@@ -82,8 +82,8 @@ struct ConflictCommand {
                    "several conflicts match; give an id from `claudefs conflict list`, and --volume");
   }
 
-  Task<void> act(runtime::Env&, client::FileSystem& files) {
-    const ConflictAdmin admin{files, own_site};
+  Task<void> act(ConflictAdmin admin) {
+    const client::FileSystem& files = admin.files;
     for (const ConflictEntry& entry : found.at(files.volume().name)) {
       json& item = items.emplace_back(conflict_json(files.volume().name, entry));
       if (verb == Verb::show) co_await show(admin, entry, &item);
@@ -97,16 +97,23 @@ struct ConflictCommand {
     co_return Result<void>();
   }
 
-  Result<void> in_volume(const std::string& volume,
-                         Task<void> (ConflictCommand::*work)(runtime::Env&, client::FileSystem&)) {
+  using Work = Task<void> (ConflictCommand::*)(ConflictAdmin);
+  Task<void> with_router(Work work, runtime::Env& env, client::FileSystem& files) {
+    const ClusterClient cluster = connect_cluster(env, spec, {}, std::chrono::seconds(60));
+    const ConflictAdmin admin{files, *cluster.router, site::site_name({spec.name, spec.id})};
+    const Result<void> done = co_await (this->*work)(admin).result();
+    co_await cluster.rpc->stop();
+    co_return done;
+  }
+
+  Result<void> in_volume(const std::string& volume, Work work) {
     const client::Options options{
         .client_name = "claudefs conflict", .volume = volume, .names = client::NameSync::sync};
-    return run_on_files(flags.file, options, std::bind_front(work, this));
+    return run_on_files(flags.file, options, std::bind_front(&ConflictCommand::with_router, this, work));
   }
 
   Result<void> run() {
-    TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
-    own_site = site::site_name({spec.name, spec.id});
+    TRY_ASSIGN(spec, load_admin_file(flags.file));
     TRY_ASSIGN(const meta::ListVolumesReply listed, call_cluster(spec, meta::ListVolumes()));
     if (!flags.volume.empty()) TRY(in_volume(flags.volume, &ConflictCommand::search));
     for (const meta::Volume& volume : listed.volumes)
@@ -127,7 +134,8 @@ struct ConflictCommand {
 
   const ConflictFlags& flags;
   Verb verb;
-  std::string own_site, text;
+  cluster::ClusterSpec spec;
+  std::string text;
   std::map<std::string, std::vector<ConflictEntry>> found;
   json items = json::array();
   bool failed = false;

@@ -1,14 +1,12 @@
 #include "site/detail/agent.h"
 
 #include "meta/hlc.h"
-#include "meta/names.h"
 
 namespace claudefs::site {
 namespace {
 
 // A site that is restored from an older backup brings deleted files back.
 constexpr u64 kTombstoneMs = u64{30} * 24 * 3600 * 1000;
-constexpr u32 kMaxCountedEntries = 4096;
 
 runtime::Task<void> note_failure(Task<void> task, Replica* replica) {
   if (const Result<void> done = co_await std::move(task); !done) replica->failure = done.error();
@@ -55,20 +53,6 @@ Task<void> Agent::drop() {
   co_return co_await update_catalog(&replica_.router, remove).result();
 }
 
-Task<void> Agent::count_conflicts() {
-  const InodeId root = replica_.volume.root;
-  const InodeId holder =
-      holder_of(root, co_await replica_.fragments(root), meta::cookie_of(kConflictDirectory));
-  const auto found =
-      co_await replica_.router.call(holder.shard(), meta::Lookup(holder, kConflictDirectory)).result();
-  if (!found && found.error().code != Errc::not_found) co_return fail(found.error());
-  Replica::Listing listing;
-  if (found) listing = co_await replica_.list(found->inode.id, 0, kMaxCountedEntries);
-  conflicts_ = std::ranges::count_if(
-      listing.entries, [](const meta::Dentry& entry) { return entry.name.ends_with(kInfoSuffix); });
-  co_return Result<void>();
-}
-
 // Follows the queue a month behind, so it looks at each entry once.
 Task<bool> Agent::expire_tombstones(ShardId shard) {
   const std::set<ObjectId> position{{4, shard.value}};
@@ -108,7 +92,7 @@ Task<void> Agent::run() {
   co_await remove_old_snapshots();
   for (const auto& [link, pair] : pairs_) peers_.try_emplace(link, replica_, link, pair);
   for (u64 round = 1;; ++round) {
-    (void)co_await count_conflicts().result();
+    (void)co_await replica_.count_conflicts().result();
     co_await replica_.env.executor().sleep(2s);
     if (round % 5 != 0) continue;
     co_await replica_.follow_policy();

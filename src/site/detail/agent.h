@@ -13,19 +13,19 @@ class Agent {
   bool configure(const PairedVolume& settings, std::map<u64, Pair> pairs);
   const std::optional<Error>& failure() const { return replica_.failure; }
   Peer* peer(u64 link) { return peers_.contains(link) ? &peers_.at(link) : nullptr; }
-  u64 conflicts() const { return conflicts_; }
+  u64 conflicts() const { return replica_.conflicts; }
 
  private:
   Task<void> run();
   Task<void> drop();
   Task<void> remove_old_snapshots();
-  Task<void> count_conflicts();
+
   Task<bool> expire_tombstones(ShardId shard);  // true: there may be more
 
   Replica replica_;
   std::map<u64, Pair> pairs_;
   std::map<u64, Peer> peers_;
-  u64 conflicts_ = 0;
+
   runtime::Scope scope_;
 };
 

@@ -23,6 +23,9 @@ class Merger {
     // A repair can cause the next: a directory that returns may find its name taken.
     while (revive_parents() || break_cycle() || settle_names()) {
     }
+    for (const auto& [id, conflict] : deletions_) list(id, conflict);
+    while (settle_names()) {
+    }
     return std::move(out_);
   }
 
@@ -62,14 +65,24 @@ class Merger {
       } else if (exists(own)) {
         keep_copy(id, list(id, {ConflictKind::content, path(id), key, winner, field}));
       } else if (!is_directory(merged)) {
-        list(id, {ConflictKind::deletion, path(id), key, winner, field});
+        deletions_[id] = {ConflictKind::deletion, path(id), key, winner, field};
       }
     }
-    // Each site has removed another of its hard links.
-    if (id != kRootObject && names_of(merged).empty() && !names_of(own).empty()) {
-      const std::string key = names_of(own).begin()->first;
-      displace({id, key}, {ConflictKind::no_name, path_in(own.at(key)), key, merged.at(key), own.at(key)});
-    }
+    if (id != kRootObject && names_of(merged).empty()) undo_unlink(id);
+  }
+
+  // Each site has removed another of its hard links.
+  void undo_unlink(ObjectId id) {
+    Object& merged = out_.tree.at(id);
+    std::map<std::string, Place> names = names_of(local_.at(id));
+    names.merge(names_of(remote_.at(id)));
+    if (names.empty()) return;
+    const auto [earlier, later] =
+        std::ranges::minmax_element(names, {}, [&](const auto& name) { return merged.at(name.first).stamp; });
+    const auto& [key, place] = *earlier;
+    list(id,
+         {ConflictKind::no_name, path_of(out_.tree, place), key, merged.at(later->first), merged.at(key)});
+    move({id, key}, place);
   }
 
   // A deletion holds only for the content and names that its site knew.
@@ -84,8 +97,8 @@ class Merger {
     kept.seen.push_back(deletion.stamp);
     merged[kContent] = kept;
     const std::map<std::string, Place> names = names_of(merged);
-    list(id, {ConflictKind::deletion, path(id), kContent,
-              edited || names.empty() ? own : merged.at(names.begin()->first), deletion});
+    deletions_[id] = {ConflictKind::deletion, path(id), kContent,
+                      edited || names.empty() ? own : merged.at(names.begin()->first), deletion};
   }
 
   // True if it takes changes of both sites to explain the contradiction.
@@ -152,18 +165,28 @@ class Merger {
     list(id, conflict);
   }
 
+  // Ongoing writes must not count, or two sites could each displace another file. The exception is a file
+  // that
+  // one site wrote while the other replaced it by rename.
+  Field cause_of(const Claim& claim) const {
+    const Field& name = out_.tree.at(claim.id).at(claim.key);
+    const Object &own = object_of(local_, claim.id), &theirs = object_of(remote_, claim.id);
+    if (own.empty() || theirs.empty() || exists(own) == exists(theirs)) return name;
+    return std::ranges::max(name, (exists(own) ? own : theirs).at(kContent), {}, &Field::stamp);
+  }
+
   bool settle_names() {
     std::map<Place, std::vector<Claim>> claims;
     for (const auto& [id, object] : out_.tree)
       if (exists(object))
         for (auto& [key, place] : names_of(object)) claims[std::move(place)].push_back({id, key});
-    const auto name = [&](const Claim& claim) { return out_.tree.at(claim.id).at(claim.key); };
+
     bool changed = false;
     for (const auto& [place, all] : claims) {
       if (all.size() == 1) continue;
       const Claim winner = std::ranges::max(all, {}, [&](const Claim& claim) {
-        return std::tuple(claim.id == conflicts_id_, is_directory(out_.tree.at(claim.id)), name(claim).stamp,
-                          claim.id);
+        return std::tuple(claim.id == conflicts_id_, is_directory(out_.tree.at(claim.id)),
+                          cause_of(claim).stamp, claim.id);
       });
       for (const Claim& loser : all) {
         if (loser.id == winner.id || !dispute({winner.id, loser.id})) continue;
@@ -173,8 +196,15 @@ class Merger {
                {place.parent, fmt::format("{}.{}", kConflictDirectory, id_text(loser.id))});
           out_.first.insert(loser.id);
         } else {
-          displace(loser, {ConflictKind::same_name, path_of(out_.tree, place), loser.key, name(winner),
-                           name(loser)});
+          displace(loser, {ConflictKind::same_name,
+                           path_of(out_.tree, place),
+                           loser.key,
+                           cause_of(winner),
+                           cause_of(loser),
+                           {},
+                           winner.id});
+          deletions_.erase(winner.id);
+          deletions_.erase(loser.id);
         }
       }
     }
@@ -185,14 +215,15 @@ class Merger {
     author_.amend(out_.tree.at(claim.id)[claim.key], wire::encode_text(Name{place}));
   }
   void displace(const Claim& claim, const Conflict& conflict) {
-    move(claim, {conflicts_id_, list(claim.id, conflict)});
+    move(claim, {conflicts_id_, list(claim.id, conflict, field_of(out_.tree.at(claim.id), claim.key).stamp)});
   }
 
   // Every site that finds this conflict gives it the same id, which is returned.
-  std::string list(ObjectId id, Conflict conflict) {
-    const std::string name =
-        id_text(derive_id(fmt::format("{} {} {} {}", id_text(id), static_cast<int>(conflict.kind),
-                                      wire::encode_text(conflict.loser.stamp), conflict.key)));
+  std::string list(ObjectId id, Conflict conflict, std::optional<Stamp> overruled = {}) {
+    if (!conflict.occupant) conflict.occupant = id;
+    const std::string name = id_text(
+        derive_id(fmt::format("{} {} {} {}", id_text(id), static_cast<int>(conflict.kind),
+                              wire::encode_text(overruled.value_or(conflict.loser.stamp)), conflict.key)));
     out_.losers.insert(id);
     // A user may have made, moved or opened up this directory.
     ensure(conflicts_id_, {{kContent, wire::encode_text(Content{FileType::directory})},
@@ -241,6 +272,7 @@ class Merger {
   const Tree &local_, &remote_;
   const Author& author_;
   const ObjectId conflicts_id_ = directory_id({kRootObject, kConflictDirectory}, 0);
+  std::map<ObjectId, Conflict> deletions_;  // listed unless they turn out to be replacements
   Merged out_;
 };
 

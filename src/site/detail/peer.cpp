@@ -61,6 +61,7 @@ Task<Buffer> Peer::ask(AskSite request) {
 
 Task<Buffer> Peer::measure() {
   outgoing_ = co_await sender_.progress();
+  (void)co_await replica_.count_conflicts().result();
   const Progress incoming = co_await state_.remote.call(GetBacklog());
   co_return wire::encode(incoming);
 }
@@ -167,7 +168,8 @@ void Peer::describe(PairStatus& status) const {
     if (status.incoming.error == kPausedThere) return {"paused_there", kPausedThere};
     if (!status.incoming.error.empty())
       return {"error", "cannot apply changes here: " + status.incoming.error};
-    if (!outgoing_.error.empty()) return {"error", "the other site cannot apply changes: " + outgoing_.error};
+    if (!outgoing_.error.empty())
+      return {"error", "the other site cannot apply changes, and says: " + outgoing_.error};
     return {is_current ? "in_sync" : "syncing", ""};
   }();
 }

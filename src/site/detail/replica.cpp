@@ -3,6 +3,8 @@
 #include "codec/naming_key.h"
 #include "data/space_reservation.h"
 #include "meta/hlc.h"
+#include "meta/names.h"
+#include "site/conflict.h"
 
 namespace claudefs::site {
 
@@ -157,6 +159,19 @@ Task<std::shared_ptr<void>> Replica::reserve(u64 bytes) {
   if (bytes == 0) co_return nullptr;
   space->begin_write(bytes, 0);
   co_return std::shared_ptr<void>(nullptr, [space, bytes](void*) { space->end_write(bytes); });
+}
+
+Task<void> Replica::count_conflicts() {
+  constexpr u32 kMaxCountedEntries = 4096;
+  const InodeId root = volume.root;
+  const InodeId holder = holder_of(root, co_await fragments(root), meta::cookie_of(kConflictDirectory));
+  const auto found = co_await router.call(holder.shard(), meta::Lookup(holder, kConflictDirectory)).result();
+  if (!found && found.error().code != Errc::not_found) co_return fail(found.error());
+  Listing listing;
+  if (found) listing = co_await list(found->inode.id, 0, kMaxCountedEntries);
+  conflicts = std::ranges::count_if(
+      listing.entries, [](const meta::Dentry& entry) { return entry.name.ends_with(kInfoSuffix); });
+  co_return Result<void>();
 }
 
 Task<void> Replica::hold(std::vector<InodeId> inodes) {

@@ -32,6 +32,7 @@ class Replica {
   Task<void> open();
   Task<void> in_all_shards(u16 kind, Buffer body);  // until each is done
   Task<void> follow_policy();
+  Task<void> count_conflicts();
 
   // If its outcome stays unknown, the agent must start over: only that fences the request.
   template <class Op>
@@ -74,6 +75,7 @@ class Replica {
   codec::SecretKey naming_key;
   runtime::Mutex mutex;  // for reading and changing records; never held while the other site is asked
   std::optional<Error> failure;
+  u64 conflicts = 0;
 
  private:
   Task<Buffer> send(ShardId shard, u16 kind, Buffer body);

@@ -193,7 +193,10 @@ class ServiceImpl final : public Service {
     if (peer != nullptr) reply = co_await peer->ask(request).result();
     if (reply || (reply.error().code != Errc::unavailable && reply.error().code != Errc::connection_lost))
       co_return reply;
-    co_return fail(Errc::not_configured, reply.error().text);
+    co_return fail(
+        Errc::not_configured,
+        (catalog_.pairs.contains(request.link) ? catalog_.pairs.at(request.link).peer_name + ": " : "") +
+            reply.error().text);
   }
 
   void add_alerts(std::vector<cluster::Alert>& alerts) {

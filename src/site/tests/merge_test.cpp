@@ -72,6 +72,11 @@ const std::map<std::string, std::function<void(Model&)>> kOperations{
     {"rm g", [](Model& m) { m.set(kG, kName, ""); }},
     {"rm g2", [](Model& m) { m.set(kG, "n2", ""); }},
     {"create x", [](Model& m) { m.create({kRootObject, "x"}); }},
+    {"replace f",
+     [](Model& m) {
+       m.remove(kF);
+       m.create({kRootObject, "f"});
+     }},
     {"create a", [](Model& m) { m.create({kRootObject, "a"}); }},
     {"mkdir x", [](Model& m) { m.mkdir({kRootObject, "x"}, directory_id({kRootObject, "x"}, 0)); }},
     {"rmdir a", [](Model& m) { m.remove(kA); }},
@@ -160,7 +165,9 @@ TEST(Merge, follows_the_table_of_the_manual) {
       {"mkdir x", "mkdir x", {}, "/x=0"},
       {"mv f a/", "rmdir a", {rmdir}, "/a/f=1"},
       {"mv a b/", "mv b a/", {cycle}, "/a/b=0"},
-      {"rm g", "rm g2", {no_name}, "/f=1"}};
+      {"rm g", "rm g2", {no_name}, "/g=2"},
+      {"replace f", "edit f", {same_name}, "/f=200"},
+      {"edit f", "replace f", {same_name}, "/f=200"}};
   for (const auto& [first, second, kinds, expected] : rows) {
     std::vector<Model> sites = play({{0, first}, {1, second}});
     while (sites[0].pull(sites[1]) || sites[1].pull(sites[0])) {
