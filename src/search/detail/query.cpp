@@ -43,7 +43,7 @@ const cluster::NodeView* index_node(const cluster::ClusterMap& map, VolumeId vol
 
 Task<ResultPage> fetch_page(net::Client& rpc, cluster::Router& router, QueryRequest request) {
   if (request.position.job == 0) {
-    co_await router.refresh();
+    (void)co_await router.refresh().result();  // if busy nodes answer too late, the last map will do
     if (const cluster::NodeView* node = index_node(router.map(), request.volume))
       request.position.node = node->id;
   }
