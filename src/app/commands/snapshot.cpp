@@ -179,7 +179,10 @@ Result<Output> invoke(Invocation call) {
   if (call.target.volume.empty() || call.target.volume.contains('@'))
     return fail(Errc::invalid_argument, "write VOLUME[/PATH][@NAME], such as default/projects@monday");
   const client::Options options{.client_name = "claudefs snapshot", .volume = call.target.volume};
-  TRY(run_on_files(call.flags.file, options, std::ref(call)));
+  Result<void> done = run_on_files(call.flags.file, options, std::ref(call));
+  if (!done && done.error().code == Errc::not_found && call.target.name.empty())
+    done.error().text += ". A snapshot is written VOLUME@NAME";
+  TRY(done);
   return std::move(call.output);
 }
 

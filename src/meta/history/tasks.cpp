@@ -163,7 +163,7 @@ void add_snapshot_alerts(ShardService* service, std::vector<cluster::Alert>& ale
   }
 }
 
-Task<void> maintain_shard(ShardService* service, ShardId shard) {
+Task<void> maintain_shard(ShardService* service, ShardId shard, std::shared_ptr<runtime::Semaphore> batches) {
   runtime::Env& env = service->env();
   const ReadContext& state = service->machine(shard)->reader();
   std::map<SnapshotRef, runtime::Instant> frozen_since;
@@ -179,12 +179,19 @@ Task<void> maintain_shard(ShardService* service, ShardId shard) {
       if (began - frozen_since[ref] >= kFreezeTimeout)
         (void)co_await service->propose_op(shard, ThawVolume(ref, true));
     }
+    if (!first_row(state, row_key(Section::dropped)) && !first_row(state, row_key(Section::indexing)))
+      continue;
+    const auto turn = co_await batches->acquire();
+    const runtime::Instant admitted = env.now();
     bool worked = false;
     if (first_row(state, row_key(Section::dropped)))
       worked |= (co_await service->propose_op(shard, PurgeSnapshots())).has_value();
     if (first_row(state, row_key(Section::indexing)))
       worked |= (co_await service->propose_op(shard, IndexLinks())).has_value();
-    if (worked) next = std::min(next, env.now() + 2 * (env.now() - began) + 1ms);  // clients come first
+    if (!worked) continue;
+    co_await env.executor().sleep(
+        std::min<runtime::Duration>(env.now() - admitted + 1ms, 100ms));  // clients come first
+    next = env.now();
   }
 }
 

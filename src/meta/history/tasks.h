@@ -16,6 +16,9 @@ runtime::Task<Result<void>> try_finish_clone(ShardService* service, VolumeId clo
 runtime::Task<void> run_catalog(ShardService* service, ShardId shard, runtime::Condition* queued);
 void add_snapshot_alerts(ShardService* service, std::vector<cluster::Alert>& alerts);
 // In every shard: ends freezes whose coordinator is gone, purges dropped snapshots, and indexes links.
-runtime::Task<void> maintain_shard(ShardService* service, ShardId shard);
+runtime::Task<void> maintain_shard(ShardService* service, ShardId shard,
+                                   std::shared_ptr<runtime::Semaphore> batches);
+// On a node. The batches of hundreds of shards together would stall its reactor for seconds.
+inline constexpr std::size_t kConcurrentBatches = 2;
 
 }  // namespace claudefs::meta::history

@@ -100,8 +100,9 @@ runtime::Task<Result<void>> check_origin(ShardService* service, NameChange chang
   const InodeReply parent =
       co_await service->call_op(change.to->holder.shard(), GetAttributes(change.to->holder));
   if (check_same_quota(old.directory.quota_directory, parent.inode.quota_directory)) co_return Result<void>();
-  co_return fail(Errc::not_permitted,
-                 "a directory cannot move across this site's directory quota; move it here with mv");
+  co_return fail(
+      Errc::not_permitted,
+      "a directory cannot move across a directory quota of the receiving site; move it there with mv");
 }
 
 runtime::Task<Result<Buffer>> run_change_names(NamespaceService& leader, Asked<ChangeNames> asked) {

@@ -75,8 +75,11 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   background(service, quota, &QuotaService::go_on_charging);
 
   service.add_leader_task([own](ShardId shard, Term term) { return own->stubs().flatten(shard, term); });
-  service.add_leader_task(
-      [own](ShardId shard, Term) { return history::maintain_shard(&own->service(), shard); });
+  const auto batches =
+      std::make_shared<runtime::Semaphore>(service.env().executor(), history::kConcurrentBatches);
+  service.add_leader_task([own, batches](ShardId shard, Term) {
+    return history::maintain_shard(&own->service(), shard, batches);
+  });
   service.add_leader_task([own](ShardId shard, Term) {
     return history::run_catalog(&own->service(), shard, &own->snapshot_queued());
   });

@@ -72,10 +72,11 @@ Task<Buffer> Replica::send(ShardId shard, u16 kind, Buffer body) {
 
 Task<void> Replica::repeat_until_done(ShardId shard, u16 kind, Buffer body) {
   for (;;) {
+    const auto turn = co_await scans_.acquire();
     const runtime::Instant began = env.now();
     const Buffer reply = co_await send(shard, kind, body);
     if ((co_await wire::decode<meta::ReplicaProgress>(reply)).done) co_return Result<void>();
-    co_await env.executor().sleep(env.now() - began + 200ms);  // clients come first
+    co_await env.executor().sleep(env.now() - began + 20ms);  // clients come first
   }
 }
 

@@ -85,6 +85,7 @@ class Replica {
   meta::OpenSessionReply session_;
   u64 sequence_ = 0;
   std::set<u64> in_flight_;
+  runtime::Semaphore scans_{env.executor(), 8};  // all shards at once would stall their nodes
   runtime::Event stopping_{env.executor()};
   runtime::Scope renewals_{env.executor()};
 };
