@@ -36,15 +36,20 @@ class Client:
     claudefs_connect(), such as `cluster`, `root`, `read_only` and `timeout`. Failures raise OSError.
     """
 
-    def __init__(self, volume: str = "default", **options: str | int | os.PathLike[str]) -> None:
+    def __init__(self, volume: str = "default", **options: str | float | os.PathLike[str]) -> None:
         self._options = {"volume": volume}
         for name, value in options.items():
+            if isinstance(value, float):
+                if not value.is_integer():
+                    raise ValueError(f"option {name}={value}: give a whole number")
+                value = int(value)
             number = "{:o}" if name == "umask" else "{:d}"
             self._options[name] = number.format(value) if isinstance(value, int) else os.fspath(value)
         self._session: Session | None = None
+        self._error_prefix = ""  # of the paths in exceptions
 
     def __getstate__(self) -> dict[str, object]:
-        return {"_options": self._options, "_session": None}
+        return vars(self) | {"_session": None}
 
     def __enter__(self) -> Client:
         self._connected()
@@ -59,11 +64,25 @@ class Client:
             return session
         with _connecting:
             if self._session is None or self._session.pid != os.getpid():
-                self._session = Session(self._options)
+                self._session = Session(self._options, self._error_prefix)
             return self._session
 
     def _call(self, function: str, path: Path, *arguments: object) -> int:
-        return self._connected().call(function, encode(path), *arguments, path=os.fspath(path))
+        return self._call_in_session(function, path, *arguments)[1]
+
+    def _call_in_session(self, function: str, path: Path, *arguments: object) -> tuple[Session, int]:
+        """Connects again if the volume was deleted, because a new one may have its name."""
+        session = self._connected()
+        try:
+            return session, session.call(function, encode(path), *arguments, path=os.fspath(path))
+        except OSError as error:
+            if error.errno != errno.ESTALE or f"volume '{self._options['volume']}' was deleted" not in str(error):
+                raise
+        with _connecting:
+            if self._session is session:
+                self._session = None
+        session = self._connected()
+        return session, session.call(function, encode(path), *arguments, path=os.fspath(path))
 
     def _read_bytes(self, function: str, path: Path, *arguments: object) -> bytes:
         buffer = ctypes.create_string_buffer(XATTR_BYTES_MAX)
@@ -135,8 +154,8 @@ class Client:
 
     def scandir(self, path: Path = "") -> Iterator[tuple[str, Stat]]:
         """Yields names with their attributes, in no order. Symbolic links are not followed."""
-        session, entries = self._connected(), (_native.Dirent * 256)()
-        directory = session.call("opendir", encode(path), path=os.fspath(path))
+        entries = (_native.Dirent * 256)()
+        session, directory = self._call_in_session("opendir", path)
         try:
             while count := session.call("readdir", directory, entries, len(entries), path=os.fspath(path)):
                 yield from ((os.fsdecode(entry.name), entry.stat.convert()) for entry in entries[:count])
@@ -173,9 +192,11 @@ class Client:
     def readlink(self, path: Path) -> str:
         return os.fsdecode(self._read_bytes("readlink", path))
 
-    def copy(self, source: Path, destination: Path) -> None:
+    def copy(self, source: Path, destination: Path, *, permissions: bool = False) -> None:
         """Copies a file's content atomically, without moving its bytes."""
         with self.open_raw(source) as reading, self.open_raw(destination, "wb", atomic=True) as writing:
+            if permissions:
+                writing._call("copy_permissions", encode(source))
             reading._call("copy_range", 0, writing.fd, 0, reading.stat().st_size)
 
     def chmod(self, path: Path, mode: int) -> None:

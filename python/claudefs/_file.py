@@ -48,7 +48,7 @@ class RawFile(io.RawIOBase):
         if self._atomic:
             self._open_unnamed()
         else:
-            self.fd = self._session.call("open", encode(path), self._flags, 0o666, path=path)
+            self._session, self.fd = client._call_in_session("open", path, self._flags, 0o666)
         opened = self.stat()
         self._identity = (opened.st_ino, opened.st_birthtime_ns)
         self._position = opened.st_size if self._flags & os.O_APPEND else 0
@@ -73,6 +73,7 @@ class RawFile(io.RawIOBase):
 
     def _open_unnamed(self) -> None:
         old = self._find_target()
+        self._session = self._client._connected()  # the lookup may have connected again
         if old and old.is_dir():
             raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), self.name)
         if old:
@@ -81,7 +82,12 @@ class RawFile(io.RawIOBase):
         self.fd = self._session.call("open", directory, os.O_TMPFILE | os.O_RDWR, 0o666, path=self.name)
         self._failed = True  # until it is as private as the old file
         if old:
-            self._call("fchmod", old.st_mode & 0o777)
+            try:
+                self._call("copy_permissions", encode(self._target))
+            except OSError as error:
+                if error.errno not in (errno.ENOENT, errno.ESTALE):
+                    raise
+                self._call("fchmod", old.st_mode & 0o700)  # it has just gone, so its ACL is unknown
         self._failed = False
 
     def _reopen_after_fork(self) -> None:

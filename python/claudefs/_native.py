@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import ctypes
+import errno
 import functools
 import os
 import stat
@@ -105,6 +106,7 @@ SIGNATURES: dict[str, tuple[Any, ...]] = {
     "ftruncate": (c_int, c_int64, c_uint64),
     "flock": (c_int, c_int64, c_int),
     "copy_range": (c_int64, c_int64, c_uint64, c_int64, c_uint64, c_uint64),
+    "copy_permissions": (c_int, c_int64, c_char_p),
     "publish": (c_int, c_int64, c_char_p, c_uint32),
     "kv_open": (c_int, c_char_p, c_void_p),
     "kv_close": (None,),
@@ -138,7 +140,10 @@ def call(name: str, *arguments: object, path: object = None) -> int:
     table = functions()
     result: int = table[name](*arguments) or 0
     if result < 0:
-        raise OSError(-result, os.fsdecode(table["last_error"]()), path)
+        text = os.fsdecode(table["last_error"]())
+        if -result == errno.ETIMEDOUT and text.startswith("shard "):
+            text = f"the cluster does not answer; see `claudefs status` ({text})"
+        raise OSError(-result, text.removesuffix("; unmount it"), path)
     return result
 
 

@@ -19,7 +19,8 @@ def encode(text: str | bytes | os.PathLike[str]) -> bytes:
 class Session:
     """Freed when nothing refers to it, so no thread can be left with a dangling handle."""
 
-    def __init__(self, options: Mapping[str, str]) -> None:
+    def __init__(self, options: Mapping[str, str], error_prefix: str) -> None:
+        self._error_prefix = error_prefix
         texts = [encode(f"{name}={value}") for name, value in options.items()]
         self.handle = ctypes.c_void_p()
         self.pid = os.getpid()
@@ -29,7 +30,7 @@ class Session:
         multiprocessing.util.Finalize(self, _shut_down_worker, (self.handle,), exitpriority=-100)
 
     def call(self, name: str, *arguments: object, path: object = None) -> int:
-        return call(name, self.handle, *arguments, path=path)
+        return call(name, self.handle, *arguments, path=self._error_prefix + path if isinstance(path, str) else path)
 
     def __del__(self) -> None:
         if self.handle:

@@ -13,6 +13,7 @@ from claudefs import Client, File, RawFile, Stat
 
 FSSPEC_OPTIONS = ("use_listings_cache", "listings_expiry_time", "max_paths")
 OPEN_FILES_MAX = 256  # of one batch
+BROKEN_PATH = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EXDEV, errno.ENAMETOOLONG)
 
 # fsspec makes an instance for each thread. They share the sessions and their caches.
 _clients: dict[tuple[str, str], Client] = {}
@@ -23,6 +24,18 @@ def _describe(name: str, found: Stat) -> dict[str, Any]:
     return {"name": name, "type": kind, "size": found.st_size if kind == "file" else 0, "islink": False,
             "mtime": found.st_mtime, "created": found.st_birthtime_ns / 1e9, "mode": found.st_mode,
             "uid": found.st_uid, "gid": found.st_gid, "ino": found.st_ino, "nlink": found.st_nlink}
+
+
+def _move(client: Client, old: str, new: str) -> None:
+    try:
+        client.rename(old, new)
+    except OSError as error:
+        if error.errno != errno.EXDEV or not stat.S_ISREG(client.stat(old, follow_symlinks=False).st_mode):
+            raise
+        if client.exists(new, follow_symlinks=False) and stat.S_ISLNK(client.stat(new, follow_symlinks=False).st_mode):
+            raise  # the copy would follow the link, perhaps to the source
+        client.copy(old, new, permissions=True)  # into or out of a directory quota
+        client.unlink(old)
 
 
 class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -44,7 +57,11 @@ class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if not volume:
             raise OSError(errno.EINVAL, "a path starts with a volume: claudefs://VOLUME/PATH", path)
         key = (volume, repr(sorted(self._options.items())))
-        return _clients.get(key) or _clients.setdefault(key, Client(volume, **self._options)), below
+        if key not in _clients:
+            client = Client(volume, **self._options)
+            client._error_prefix = volume + "/"
+            _clients.setdefault(key, client)
+        return _clients[key], below
 
     def _locate_new(self, path: str) -> tuple[Client, str]:
         client, below = self._locate(path)
@@ -57,9 +74,12 @@ class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if not stat.S_ISLNK(found.st_mode):
             return _describe(path, found)
         client, below = self._locate(path)
-        with contextlib.suppress(OSError):
+        try:
             if not (target := client.stat(below)).is_dir():
                 found = target
+        except OSError as error:
+            if error.errno not in (*BROKEN_PATH, errno.EACCES):
+                raise
         return _describe(path, found) | {"islink": True, "destination": client.readlink(below)}
 
     def info(self, path: str, **_: Any) -> dict[str, Any]:
@@ -74,6 +94,21 @@ class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def exists(self, path: str, **_: Any) -> bool:
         client, below = self._locate(path)
         return client.exists(below)
+
+    def _has_type(self, path: str, kind: str) -> bool:
+        # fsspec's own isdir() and isfile() answer False in an outage.
+        try:
+            return bool(self._strip_protocol(path) and self.info(path)["type"] == kind)
+        except OSError as error:
+            if error.errno not in BROKEN_PATH:
+                raise
+            return False
+
+    def isdir(self, path: str) -> bool:
+        return self._has_type(path, "directory")
+
+    def isfile(self, path: str) -> bool:
+        return self._has_type(path, "file")
 
     def lexists(self, path: str, **_: Any) -> bool:
         client, below = self._locate(path)
@@ -144,7 +179,7 @@ class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if not isinstance(path1, list) and not isinstance(path2, list) and maxdepth is None and self.lexists(path1):
             (source, old), (destination, _) = self._locate(path1), self._locate(path2)
             if source is destination and not str(path2).endswith("/") and not self.isdir(path2):
-                return source.rename(old, self._locate_new(path2)[1])
+                return _move(source, old, self._locate_new(path2)[1])
         super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
 
     def _open(self, path: str, mode: str = "rb", autocommit: bool = True, **_: Any) -> File:

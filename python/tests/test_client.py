@@ -54,7 +54,11 @@ def test_errors_name_their_cause(client, mounted):
     assert "unknown" in fails_with(errno.EINVAL, claudefs.Client(chache=1).listdir)
     assert "default" in fails_with(errno.ENOENT, claudefs.Client("no-volume").listdir)
     assert "no cluster file" in fails_with(errno.EINVAL, claudefs.Client(cluster=mounted / "none").listdir)
-    fails_with(errno.EROFS, claudefs.Client(read_only=True).mkdir, "d")
+    assert "option root" in fails_with(errno.EINVAL, claudefs.Client("default/data").listdir)
+    assert "1TiB" in fails_with(errno.EINVAL, claudefs.Client(cache="2TiB").listdir)
+    assert "whole number" in str(pytest.raises(ValueError, claudefs.Client, timeout=0.5).value)
+    assert "no snapshot" in fails_with(errno.ENOENT, client.makedirs, ".snapshots/first")
+    fails_with(errno.EROFS, claudefs.Client(read_only=True, cache="1GiB", timeout=60.0).mkdir, "d")
     with pytest.raises(ValueError):
         client.stat("a\0b")
 

@@ -1,4 +1,5 @@
 """fsspec's generic tests, and what checkpoints and pyarrow need."""
+import errno
 import os
 import pickle
 import subprocess
@@ -9,6 +10,8 @@ import pyarrow
 import pyarrow.parquet
 import pytest
 from fsspec.tests import abstract
+
+import claudefs
 
 
 class Fixtures(abstract.AbstractFixtures):
@@ -124,3 +127,48 @@ def test_mv_renames(url, mounted):
     inode = (mounted / "a/f").stat().st_ino
     fs.mv(url + "/a", url + "/b", recursive=True)
     assert (mounted / "b/f").stat().st_ino == inode and not (mounted / "a").exists()
+
+
+def run(*words: object) -> str:
+    return subprocess.run(words, check=True, timeout=120, stdout=subprocess.PIPE, text=True).stdout
+
+
+def test_a_timeout_is_not_a_missing_file(url, monkeypatch):
+    def time_out(*_, **__):
+        raise OSError(errno.ETIMEDOUT, "no answer")
+
+    assert fs.isdir(url) and not fs.isfile(url) and not fs.isdir(url + "/none")
+    monkeypatch.setattr(claudefs.Client, "stat", time_out)
+    for question in (fs.isdir, fs.isfile, fs.exists):
+        pytest.raises(TimeoutError, question, url)
+
+
+def test_an_overwrite_keeps_the_permissions(url, mounted):
+    for file, mode in (("with", 0o600), ("without", 0o640)):
+        (mounted / file).touch(mode)
+        if os.geteuid() == 0:
+            os.chown(mounted / file, 1500, 1500)
+    run("setfacl", "-m", "u:1501:rw", mounted / "with")
+    run("setfacl", "-m", "d:u:1502:rw", mounted)
+    for file in ("with", "without"):
+        before = run("getfacl", "-p", mounted / file)
+        fs.pipe(f"{url}/{file}", b"new")
+        assert run("getfacl", "-p", mounted / file) == before
+
+
+def test_mv_into_a_quota(url, mounted):
+    (mounted / "quota").mkdir()
+    run(os.environ["TEST_CLAUDEFS"], "quota", "set", "--directory", mounted / "quota", "--bytes", "30MiB")
+    fs.pipe(url + "/f", b"x")
+    fs.chmod(url + "/f", 0o600)
+    fs.mv(url + "/f", url + "/quota/f")
+    assert os.listdir(mounted) == ["quota"] and fs.cat(url + "/quota/f") == b"x"
+    assert (mounted / "quota/f").stat().st_mode == 0o100600
+
+
+def test_a_volume_that_is_created_again(name):
+    for _ in range(2):
+        run(os.environ["TEST_CLAUDEFS"], "volume", "create", name)
+        fs.pipe(name + "/f", b"x", mode="create")
+        assert pytest.raises(FileNotFoundError, fs.cat, name + "/a").value.filename == name + "/a"
+        run(os.environ["TEST_CLAUDEFS"], "volume", "delete", "--purge", name)

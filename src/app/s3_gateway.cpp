@@ -72,6 +72,7 @@ class S3Volumes final : public access::s3::Volumes {
     client::ClusterMount::Settings out;
     out.identity = identity_of(options_.spec, NodeId{});
     out.seeds = addresses_of(options_.spec);
+    out.patience = std::chrono::seconds(45);  // SDKs stop waiting for a response after 60 s
     out.chunks.cache_bytes = options_.cache_bytes;
     out.chunks.signed_gets = signed_gets_.get();
     out.files.dirty_bytes_total = options_.dirty_bytes;

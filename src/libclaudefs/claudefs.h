@@ -136,6 +136,9 @@ int claudefs_flock(claudefs_client* client, claudefs_fd file, int operation);
 /* Copies without moving the bytes. Returns their number: less than `length` only at the source's end. */
 int64_t claudefs_copy_range(claudefs_client* client, claudefs_fd from, uint64_t from_offset, claudefs_fd to,
                             uint64_t to_offset, uint64_t length);
+/* Gives `file` the mode and ACL of the path `from`, and its owner and group where the user may. If the group
+ * differs then, the group and others get only the rights that both had. Set-id bits are not copied. */
+int claudefs_copy_permissions(claudefs_client* client, claudefs_fd file, const char* from);
 /* Atomically gives a file from O_TMPFILE its name. Name and content are durable on return. The file stays
  * open. `flags`: 0 or CLAUDEFS_NOREPLACE. */
 int claudefs_publish(claudefs_client* client, claudefs_fd file, const char* path, unsigned flags);

@@ -43,6 +43,7 @@ static void queue_limits_and_errors(void) {
   EXPECT(claudefs_reap(queue, done, 2, 2, -1), 2);
   EXPECT(poll(&ready, 1, 0), 0);
   for (int i = 0; i < 2; ++i) EXPECT(done[i].result, done[i].user_data == 0 ? 5 : -EBADF);
+  EXPECT(claudefs_publish(client, file, "c-second-name", 0), -EINVAL);
   requests[1].file = file;
   EXPECT(claudefs_submit(queue, requests + 1, 1), 0);
   EXPECT(claudefs_close(client, file), 0); /* waits for the read */

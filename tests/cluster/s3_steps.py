@@ -449,6 +449,64 @@ def versioning() -> None:
     plain.delete_bucket(**bucket)
 
 
+def copied_permissions() -> None:
+    user, file = client(key=new_key("1500:1500")), DATA / "self-copy"
+    shared = "user::rw- user:1501:rw- group::{} mask::rw- other::---"
+    private = "user::rw- group::--- other::---"
+    for s3, group, before, after in ((plain, 77, private, private),
+                                     (user, 1500, shared.format("r--"), shared.format("r--")),
+                                     (user, 77, shared.format("r--"), shared.format("---")),
+                                     (user, 77, "user::rw- group::r-- other::---", private)):
+        put(file.name)
+        os.chown(file, 1500, group)
+        must(["setfacl", "--set", before.replace(" ", ","), file])
+        s3.copy_object(Bucket="data", Key=file.name, CopySource="data/self-copy", MetadataDirective="REPLACE")
+        equal((must(["getfacl", "-cn", file]).out.split(), file.stat().st_uid), (after.split(), 1500))
+
+
+def kept_versions() -> None:
+    bucket, file = {"Bucket": "kept"}, Path(SETUP["mount"], "renamed/k")
+    admin("s3", "bucket", "add", "kept", "default/kept")
+    plain.put_bucket_versioning(**bucket, VersioningConfiguration={"Status": "Enabled"})
+    first = put("k", b"first", bucket="kept")["VersionId"]
+    Path(SETUP["mount"], "kept").rename(file.parent)
+    equal(must([claudefs(), "s3", "bucket", "list", "--cluster", SETUP["cluster"]]).err.count("kept is gone"), 1)
+    admin("s3", "bucket", "remove", "kept")
+    equal(json.loads(admin("s3", "bucket", "add", "kept", "default/renamed", "--json"))["versioning"], "enabled")
+    must(["cp", "-a", file, DATA / "backup"])
+    put("k", b"second", bucket="kept")
+    (DATA / "backup").write_bytes(b"edited")
+    must(["cp", "-a", DATA / "backup", file])
+    equal(get("k", bucket="kept", VersionId=first), b"first")
+
+
+def bad_places() -> None:
+    for place, advice in (("default/.snapshots/first", "no snapshot"), (DATA, "VOLUME/DIRECTORY")):
+        done = call([claudefs(), "s3", "bucket", "add", "bad", place, "--cluster", SETUP["cluster"]])
+        check(done.code != 0 and advice in done.err, done.err)
+    with refused("InvalidArgument"):
+        put(".snapshots/x")
+    check(".snapshots" not in os.listdir(SETUP["mount"]) + os.listdir(DATA), "a directory hides the snapshots")
+
+
+def quota() -> None:
+    (DATA / "quota").mkdir()
+    admin("quota", "set", "--directory", str(DATA / "quota"), "--bytes", "30MiB")
+    with refused("QuotaExceeded"):
+        try:
+            put("quota/large", bytes(range(256)) * 4096 * 40)
+        except ClientError as error:
+            check("0x" not in str(error), str(error))
+            raise
+    put("quota/fits", bytes(range(256)) * 4096 * 20)
+
+
+def health() -> None:
+    connection = http.client.HTTPConnection(SETUP["http"].removeprefix("http://"))
+    connection.request("GET", "/_health")
+    equal(connection.getresponse().status, 200)
+
+
 def large_listing() -> str:
     names = [f"large/{n:06}" for n in range(SETUP["names"])]
     (DATA / "large").mkdir()

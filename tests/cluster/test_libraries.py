@@ -18,7 +18,7 @@ def library_directory():
 def environment(pg):
     return dict(clean_environment(pg.work), CLAUDEFS_CLUSTER=pg.cluster_file, TEST_MOUNT=pg.mount,
                 PKG_CONFIG_PATH=library_directory() + "/../share/pkgconfig", PYTHONDONTWRITEBYTECODE="1",
-                CLAUDEFS_LIBRARY=os.path.join(library_directory(), "libclaudefs.so.1"))
+                TEST_CLAUDEFS=claudefs(), CLAUDEFS_LIBRARY=os.path.join(library_directory(), "libclaudefs.so.1"))
 
 
 def compile_c(pg, source):

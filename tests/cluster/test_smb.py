@@ -55,6 +55,7 @@ def configuration(s: Setup) -> None:
     for words in (["global", s.local], ["a]\n[b", s.local], ["x", s.pg.work], ["x", s.local / "50%U"],
                   ["x", s.local / "line\nguest ok = yes"], ["x", s.local, "--user", 'a" "b']):
         equal(s.smb.admin("share", *words).code, 1)
+    equal("no user or group @nogrp" in s.smb.admin("share", "our team", s.local, "--user", "@nogrp").err, True)
     s.smb.share("our team", s.local / "odd ; #dir", "--user", "@root")
     s.smb.client("ls", share="our team", error="ACCESS_DENIED")
     s.smb.put("file", b"1", share="our team", user="root")

@@ -141,7 +141,17 @@ runtime::Task<Result<void>> refuse_taken_bucket(Catalog& catalog, std::string na
                              found->place.to_string()));
 }
 
+// The catalog may restore the settings of a removed bucket.
+runtime::Task<Result<void>> add_and_reload_bucket(Catalog& catalog, Bucket* bucket) {
+  co_await catalog.add_bucket(*bucket);
+  if (std::optional<Bucket> added = co_await catalog.find_bucket(bucket->name)) *bucket = std::move(*added);
+  co_return Result<void>();
+}
+
 Result<void> add_s3_bucket(const S3Flags& flags) {
+  if (flags.place.starts_with('/'))
+    return fail(Errc::invalid_argument,
+                "give VOLUME/DIRECTORY, such as default/datasets, not a path in a mount");
   TRY(access::s3::check_bucket_name(flags.name));
   std::optional<client::Caller> owner;
   if (!flags.user.empty()) {
@@ -150,7 +160,7 @@ Result<void> add_s3_bucket(const S3Flags& flags) {
   TRY(run_on_catalog(flags, [&](Catalog& catalog) { return refuse_taken_bucket(catalog, flags.name); }));
   Bucket bucket{.name = flags.name};
   TRY_ASSIGN(bucket.place, prepare_s3_place(flags, flags.place, owner));
-  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return catalog.add_bucket(bucket); }));
+  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return add_and_reload_bucket(catalog, &bucket); }));
   if (flags.json)
     print_s3_json(json_of_bucket(bucket));
   else
@@ -224,8 +234,41 @@ Result<void> remove_s3_record(const S3Flags& flags, std::string_view kind) {
 Result<void> remove_s3_bucket(const S3Flags& flags) { return remove_s3_record(flags, "bucket"); }
 Result<void> remove_s3_key(const S3Flags& flags) { return remove_s3_record(flags, "key"); }
 
+runtime::Task<Result<void>> group_s3_buckets(Catalog& catalog,
+                                             std::map<std::string, std::vector<Bucket>>* by_volume) {
+  for (const Bucket& bucket : co_await catalog.list_buckets())
+    (*by_volume)[bucket.place.volume].push_back(bucket);
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> keep_orphaned_buckets(client::FileSystem& files, std::vector<Bucket>* buckets) {
+  access::path::Tree tree(files, files.volume().root, {.follow_symlinks = false});
+  const std::vector<Bucket> all = std::exchange(*buckets, {});
+  for (const Bucket& bucket : all) {
+    const Result<client::Inode> found = co_await tree.stat(bucket.place.directory + "/", {}).result();
+    if (!found && is_retryable(found.error().code)) co_return fail(found.error());
+    if (!found || bucket.place.volume_id != files.volume().id) buckets->push_back(bucket);
+  }
+  co_return Result<void>();
+}
+
 Result<void> list_s3_buckets(const S3Flags& flags) {
-  return run_on_catalog(flags, [&](Catalog& catalog) { return print_s3_buckets(catalog, flags.json); });
+  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return print_s3_buckets(catalog, flags.json); }));
+  std::map<std::string, std::vector<Bucket>> by_volume;
+  TRY(run_on_catalog(flags, [&](Catalog& catalog) { return group_s3_buckets(catalog, &by_volume); }));
+  for (auto& volume : by_volume) {
+    const Result<void> checked =
+        run_on_files(flags.cluster, {.volume = volume.first}, [&](runtime::Env&, client::FileSystem& files) {
+          return keep_orphaned_buckets(files, &volume.second);
+        });
+    if (!checked && checked.error().code != Errc::not_found) {
+      fmt::print(stderr, "warning: cannot check the volume {}: {}\n", volume.first, checked.error().text);
+      continue;
+    }
+    for (const Bucket& bucket : volume.second)
+      fmt::print(stderr, "warning: the directory of the bucket {} is gone\n", bucket.name);
+  }
+  return {};
 }
 
 Result<void> list_s3_keys(const S3Flags& flags) {

@@ -1,6 +1,9 @@
 #include "app/commands/smb.h"
 
 #include <dirent.h>
+#include <glob.h>
+#include <grp.h>
+#include <pwd.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
@@ -71,11 +74,23 @@ void print_smb_result(const SmbFlags& flags, const nlohmann::json& json, const s
              flags.json ? json.dump(2, ' ', false, nlohmann::json::error_handler_t::replace) + "\n" : text);
 }
 
+// Not errors: Samba may be installed elsewhere, and may know accounts of a domain.
+void warn_of_unusable_share(const SmbFlags& flags) {
+  glob_t modules{};
+  if (::glob("/usr/lib{/*,64,}/samba/vfs/claudefs.so", GLOB_BRACE, nullptr, &modules) != 0)
+    fmt::print(stderr, "warning: Samba's module claudefs.so was not found; install claudefs-samba\n");
+  ::globfree(&modules);
+  for (const std::string& name : flags.users)
+    if (name.starts_with('@') ? ::getgrnam(name.c_str() + 1) == nullptr : ::getpwnam(name.c_str()) == nullptr)
+      fmt::print(stderr, "warning: this machine has no user or group {}\n", name);
+}
+
 Result<void> run_smb_share(const SmbFlags& flags) {
   SmbShare share = flags.share;
   TRY_ASSIGN(share.path, find_smb_directory(share.path));
   TRY_ASSIGN(share.users, smb_user_list(flags.users));
   TRY(edit_smb_config(flags, [&](std::string text) { return with_smb_share(std::move(text), share); }));
+  warn_of_unusable_share(flags);
   print_smb_result(flags, json_of_smb_share(share),
                    fmt::format("//{}/{} is {}\n", bootstrap::host_name(), share.name, share.path));
   return {};

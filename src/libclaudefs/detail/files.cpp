@@ -3,6 +3,7 @@
 
 #include <cerrno>
 
+#include "access/path/replacement.h"
 #include "libclaudefs/detail/client.h"
 
 namespace claudefs::libclaudefs {
@@ -43,6 +44,18 @@ Task<Outcome> copy_between(OpenFile& from, u64 from_offset, OpenFile& to, u64 to
     done += copied;
   }
   co_return static_cast<i64>(done);
+}
+
+Task<Outcome> copy_permissions_to(Session& session, OpenFile& open, std::string from) {
+  const client::Inode old = co_await session.tree->stat(std::move(from), session.caller());
+  co_await path::inherit_permissions(session.connection.files(), old, *open.file, session.caller());
+  co_return 0;
+}
+
+Task<Outcome> publish_unnamed(Session& session, OpenFile& open, std::string name, path::Replace replace) {
+  if (open.file->inode().nlink != 0) co_return fail(Errc::invalid_argument, "the file is not from O_TMPFILE");
+  co_await session.tree->publish(*open.file, std::move(name), session.caller(), replace);
+  co_return 0;
 }
 
 }  // namespace
@@ -126,13 +139,18 @@ int64_t claudefs_copy_range(claudefs_client* client, claudefs_fd from, uint64_t 
   });
 }
 
+int claudefs_copy_permissions(claudefs_client* client, claudefs_fd file, const char* from) {
+  if (from == nullptr) return invalid("an argument is NULL");
+  return call_on_file(client, file, Needs::writing, OperationClass::setattr,
+                      [&](Session& s, OpenFile& open) { return copy_permissions_to(s, open, from); });
+}
+
 int claudefs_publish(claudefs_client* client, claudefs_fd file, const char* path, unsigned flags) {
   if (path == nullptr || (flags & ~CLAUDEFS_NOREPLACE) != 0)
     return invalid("give a path, and 0 or CLAUDEFS_NOREPLACE");
   const auto replace = flags == 0 ? path::Replace::yes : path::Replace::no;
-  return call_on_file(client, file, Needs::writing, OperationClass::rename, [&](Session& s, OpenFile& open) {
-    return as_status(s.tree->publish(*open.file, path, s.caller(), replace));
-  });
+  return call_on_file(client, file, Needs::writing, OperationClass::rename,
+                      [&](Session& s, OpenFile& open) { return publish_unnamed(s, open, path, replace); });
 }
 
 }  // extern "C"

@@ -23,7 +23,19 @@ Result<u64> number_in(std::string_view value, u64 min, u64 max, int base = 10) {
   if (error == std::errc() && end == value.data() + value.size() && number >= min && number <= max)
     return number;
   if (base == 8) return fail(Errc::invalid_argument, fmt::format("give an octal number up to {:o}", max));
-  return fail(Errc::invalid_argument, fmt::format("give a number from {} to {}", min, max));
+  return fail(Errc::invalid_argument, fmt::format("give a whole number from {} to {}", min, max));
+}
+
+Result<u64> memory_size(std::string_view value) {
+  const std::size_t digits = std::min(value.find_first_not_of("0123456789"), value.size());
+  const u64 count = number_in(value.substr(0, digits), 1, kMemoryMax).value_or(0);
+  u64 unit = 1;
+  for (const std::string_view suffix : {"", "KiB", "MiB", "GiB", "TiB"}) {
+    if (value.substr(digits) == suffix && count <= kMemoryMax / unit && count * unit >= kMemoryMin)
+      return count * unit;
+    unit *= 1024;
+  }
+  return fail(Errc::invalid_argument, "give a size from 64KiB to 1TiB, such as 65536 or 512MiB");
 }
 
 // umask(2) cannot read the mask without changing it, which would race with other threads.
@@ -42,6 +54,9 @@ Result<void> set_option(Options& options, std::string_view name, std::string_vie
   if (name == "cluster") {
     connect.cluster_file = value;
   } else if (name == "volume") {
+    if (value.contains('/'))
+      return fail(Errc::invalid_argument,
+                  "give only the volume's name, and the directory as the option root");
     connect.files.volume = value;
   } else if (name == "root") {
     options.root = value;
@@ -56,9 +71,9 @@ Result<void> set_option(Options& options, std::string_view name, std::string_vie
   } else if (name == "umask") {
     TRY_ASSIGN(options.tree.umask, number_in(value, 0, 0777, 8));
   } else if (name == "cache") {
-    TRY_ASSIGN(connect.cache_bytes, number_in(value, kMemoryMin, kMemoryMax));
+    TRY_ASSIGN(connect.cache_bytes, memory_size(value));
   } else if (name == "dirty") {
-    TRY_ASSIGN(connect.files.dirty_bytes_total, number_in(value, kMemoryMin, kMemoryMax));
+    TRY_ASSIGN(connect.files.dirty_bytes_total, memory_size(value));
   } else if (name == "threads") {
     TRY_ASSIGN(options.threads, number_in(value, 1, 256));
   } else if (name == "timeout" || name == "connect_timeout") {

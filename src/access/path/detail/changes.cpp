@@ -1,5 +1,6 @@
 // Changes of names and attributes. The shard checks ownership and the sticky bit, atomically with the change.
 #include "access/path/tree.h"
+#include "meta/snapshots.h"
 
 namespace claudefs::access::path {
 
@@ -53,6 +54,14 @@ Task<Result<Inode>> Tree::make_directory(std::string path, Caller caller, u16 mo
 }
 
 Task<Result<Inode>> Tree::make_directories(std::string path, Caller caller, u16 mode) {
+  // A real directory of this name would hide all later snapshots.
+  const std::string snapshots = meta::kSnapshotsDirectory;
+  if (const std::size_t start = ("/" + path + "/").rfind("/" + snapshots + "/"); start != std::string::npos) {
+    const Result<Inode> existing = co_await stat(path.substr(0, start) + snapshots, caller).result();
+    if (!existing && existing.error().code == Errc::not_found)
+      co_return fail(Errc::not_found, "there is no snapshot here; see `claudefs snapshot create`");
+    if (!existing) co_return fail(existing.error());
+  }
   while (path.ends_with('/')) path.pop_back();
   // Prefixes of the path that are still to create, the longest first.
   std::vector<std::size_t> missing{path.size()};

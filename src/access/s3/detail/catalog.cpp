@@ -124,7 +124,19 @@ Task<Result<std::vector<Bucket>>> Catalog::list_buckets() { return list<Bucket>(
 Task<Result<void>> Catalog::add_bucket(Bucket bucket) {
   co_await check_bucket_name(bucket.name);
   if (bucket.created == 0) bucket.created = seconds_of(env_.wall_now());
-  co_return co_await write_record("buckets", bucket.name, wire::encode(bucket)).result();
+  const Result<std::optional<Bucket>> removed = co_await find<Bucket>("removed", bucket.name).result();
+  co_await ignoring(removed, Errc::corrupt);
+  const std::optional<Bucket> before = removed.value_or(std::nullopt);
+  if (before && !bucket.owns_directory && before->place.volume_id == bucket.place.volume_id) {
+    bucket.versioning = before->versioning;  // the directory may have been renamed
+    if (before->place.directory == bucket.place.directory) {
+      bucket.cors = before->cors;
+      bucket.tags = before->tags;
+    }
+  }
+  co_await write_record("buckets", bucket.name, wire::encode(bucket));
+  if (before) (void)co_await tree_.unlink("removed/" + bucket.name, Caller(), before->file).result();
+  co_return Result<void>();
 }
 
 Task<Result<void>> Catalog::update_bucket(std::string name, std::function<void(Bucket&)> change) {
@@ -138,13 +150,13 @@ Task<Result<void>> Catalog::update_bucket(std::string name, std::function<void(B
 Task<Result<void>> Catalog::remove_bucket(std::string name, std::optional<i64> if_created) {
   co_await check_bucket_name(name);
   const Lock held = co_await lock("bucket " + name);
-  InodeId file{};
-  if (if_created) {
-    const std::optional<Bucket> bucket = co_await find_bucket(name);
-    if (!bucket || bucket->created != *if_created) co_return fail(Errc::not_found, "the bucket is gone");
-    file = bucket->file;
+  if (!if_created) {  // the objects stay, so add_bucket() will need their settings
+    co_await tree_.make_directories("removed", Caller());
+    co_return co_await tree_.rename("buckets/" + name, "removed/" + name, Caller()).result();
   }
-  co_return busy_if_overtaken(co_await tree_.unlink("buckets/" + name, Caller(), file).result());
+  const std::optional<Bucket> bucket = co_await find_bucket(name);
+  if (!bucket || bucket->created != *if_created) co_return fail(Errc::not_found, "the bucket is gone");
+  co_return busy_if_overtaken(co_await tree_.unlink("buckets/" + name, Caller(), bucket->file).result());
 }
 
 Task<Result<std::optional<AccessKey>>> Catalog::find_key(std::string name) {

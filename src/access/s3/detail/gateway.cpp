@@ -152,6 +152,12 @@ class GatewayImpl final : public Gateway {
     const Address address = address_of(call.request, domains_);
     call.bucket_name = address.bucket;
     call.key = address.key;
+    if (call.request.method == "GET" && call.bucket_name == "_health" && call.key.empty()) {
+      // No bucket can have that name. The lookup needs the cluster, or a lease that is still valid.
+      co_await context_.catalog.find_bucket("health");
+      conclude(exchange, http::Response());
+      co_return Result<void>();
+    }
     exchange.cors = co_await cors_headers(call);
     if (call.request.method == "OPTIONS") {
       conclude(exchange, http::Response());

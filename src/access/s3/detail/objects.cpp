@@ -98,6 +98,8 @@ Task<Result<Object>> load_object(client::FileSystem& files, Inode inode) {
     // Only a directory that was PUT is bound to its record.
     content = {.inode = content.inode, .etag = to_hex(digest_of(Algorithm::md5, ""))};
   } else if (content.inode != object.inode.id || content.data_version != object.inode.data_version) {
+    // `cp -a` copies the record, but the version ID stays with the original.
+    if (content.inode != InodeId{} && content.inode != object.inode.id) object.record.version.clear();
     content = {.etag = synthetic_etag(object.inode)};
   }
   co_return object;

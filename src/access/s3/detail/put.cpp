@@ -3,6 +3,7 @@
 #include "access/s3/detail/changes.h"
 #include "access/s3/detail/history.h"
 #include "access/s3/detail/text.h"
+#include "meta/snapshots.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -18,6 +19,9 @@ Result<void> check_no_conflict(const Location& at) {
     return key_conflict(
         fmt::format("'{}' is not a directory in this bucket", at.parents[at.directories.size() - 1]));
   if (at.entry && at.entry->type == FileType::directory) return key_conflict("the key is a directory");
+  for (std::size_t missing = at.directories.size() - 1; missing < at.parents.size(); ++missing)
+    if (at.parents[missing] == meta::kSnapshotsDirectory)
+      return invalid_argument("a directory named .snapshots would hide the volume's snapshots");
   return {};
 }
 

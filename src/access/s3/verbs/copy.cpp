@@ -1,3 +1,4 @@
+#include "access/path/replacement.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -112,6 +113,8 @@ Reply copy_object(Call& call) {
   const ByteRange whole{0, source.object.size()};
   if (!file && whole.length != 0)
     co_return invalid_argument("a key that ends with a slash cannot have content");
+  if (file && &source.bucket.tree == &call.bucket->tree && source.key == call.key)
+    co_await path::inherit_permissions(call.bucket->files(), source.object.inode, *file, call.bucket->caller);
   const Checksum checksum = co_await copy_content(call, source, whole, file, algorithm);
   if (algorithm != Algorithm::none) record.content.checksum = checksum;
   const Object copy = co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions);

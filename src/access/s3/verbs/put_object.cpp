@@ -20,7 +20,10 @@ Task<Result<Content>> receive_content(Context& context, Payload& payload, FilePt
     const Buffer block = co_await payload.next();
     if (block.empty()) co_return payload.content();
     if (!file) co_return directory_with_content();
-    co_await file->write(offset, block);
+    const Result<void> written = co_await file->write(offset, block).result();
+    // A closed file without a name stays charged until it is collected.
+    if (failed_with(written, Errc::quota_exceeded)) (void)co_await file->truncate(0).result();
+    co_await written;
     offset += block.size();
     context.received_bytes += block.size();
   }
