@@ -65,7 +65,7 @@ web::Reply post_bucket(Context* context, Catalog* catalog, web::Call call) {
   if (call.text("owner")) owner = co_await resolve_s3_user(context, *call.text("owner"));
   bucket.place = co_await prepared_place(context, *call.text("place"), owner);
   co_await catalog->add_bucket(bucket);
-  co_return json_of_bucket(bucket);
+  co_return json_of_bucket((co_await catalog->find_bucket(bucket.name)).value_or(bucket));
 }
 
 web::Reply delete_bucket(Context*, Catalog* catalog, web::Call call) {
