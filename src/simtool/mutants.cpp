@@ -31,7 +31,7 @@ constexpr UnitTest kUnitTests[] = {
     {"replay_", "test_simulator", "OutageJobs.the_oracle_notices_seeded_bugs"},
     {"snapshot_", "test_simulator", "SnapshotJobs.*", true},
     {"feed_", "test_simulator", "SnapshotJobs.*", true},
-    {"site_", "test_simulator", "SiteRuns.*", true},
+    {"site_", "test_simulator", "TwoSites.never_mix*:SiteRuns.*", true},
     {"meta_quota_queue_grows", "test_simulator", "QuotaQueue.*", true},
     {"data_blames_holder_for_queue", "test_data", "JoinedReads.NothingIsRebuilt*", true},
     {"data_space_reserved_twice", "test_simulator", "Space.buffered_bytes_keep_*", true},
