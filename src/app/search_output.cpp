@@ -21,6 +21,13 @@ std::string readable_cell(const Column& column, const std::string& cell) {
   return user == nullptr ? cell : fmt::format("{} ({})", cell, user->pw_name);
 }
 
+// Backslashes stay, because cells already spell the bytes that are not UTF-8 as \xNN.
+std::string printable_cell(std::string_view cell) {
+  std::string out;
+  for (const char c : cell) out += c == '\\' ? "\\" : printable_path({&c, 1});
+  return out;
+}
+
 std::string search_table(const std::vector<Column>& columns, const std::vector<search::Row>& rows,
                          bool readable) {
   std::vector<std::vector<std::string>> table(1);
@@ -29,7 +36,7 @@ std::string search_table(const std::vector<Column>& columns, const std::vector<s
     table.emplace_back();
     for (std::size_t i = 0; i < row.size(); ++i)
       table.back().push_back(
-          !row[i] ? "NULL" : printable_path(readable ? readable_cell(columns[i], *row[i]) : *row[i]));
+          !row[i] ? "NULL" : printable_cell(readable ? readable_cell(columns[i], *row[i]) : *row[i]));
   }
   return format_table(table);
 }

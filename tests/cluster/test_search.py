@@ -14,7 +14,7 @@ from typing import Any
 from gateway import repeating
 from lib import IS_ROOT, ROOT, Done, Playground, call, check, claudefs, clean_environment, must, note, wait_for
 
-SCENARIO = {"area": "admin", "limit": 900, "gate": ["answers", "changes", "permissions", "confinement"]}
+SCENARIO = {"area": "admin", "limit": 900, "gate": ["answers", "arguments", "changes", "permissions", "confinement"]}
 ODD_NAMES = ["caf\udce9", "caf\\xe9", "=1+1", "<b>'\",\n.txt", "日本語"]
 
 
@@ -85,6 +85,22 @@ def answers(lab: Lab) -> None:
     check("Growth" in lab.run("report").out, "the report is incomplete")
     text = lab.run("query", "--csv", "SELECT name FROM files WHERE directory = '/a0'").out
     check({"'=1+1", ODD_NAMES[3]} < {row[0] for row in csv.reader(io.StringIO(text))}, f"unsafe CSV: {text}")
+
+
+def arguments(lab: Lab) -> None:
+    latin, backslash, formula, markup, japanese = ODD_NAMES
+    for pattern, names in {"???": [japanese], "[日月]*": [japanese], "[^a-z<日]*": [formula], "<*.txt": [markup],
+                           "=[[:digit:]]+[]1]": [formula], "[!c]*.c\\kpt": ["model.ckpt"], "[*": [],
+                           "*\udce9": [latin, backslash]}.items():  # the index spells those two alike
+        found = sorted(row["path"].rpartition("/")[2] for row in lab.rows("find", "a0", "--name", pattern))
+        check(found == sorted(name.replace(latin, backslash) for name in names), f"{pattern!a} finds {found}")
+    for words, error in ((["--name", ""], "empty"), (["--user", ""], "empty"), ([""], "empty"),
+                         (["--name", "[[:word:]]"], "class"), (["a0/model.ckpt"], "is a file")):
+        done = lab.run("find", *words)
+        check(done.code != 0 and error in done.err, f"find {words}: {done.out}{done.err}")
+    check(lab.rows("find", "--days", 4_000_000_000) == [], "a file is too old")
+    table = lab.admin("du", "--volume", "default", "./a/../e\\xff")
+    check(table.splitlines()[1].split()[:2] == ["/e\\xff", "6"], f"a path does not survive a round trip: {table}")
 
 
 def changes(lab: Lab) -> None:
@@ -228,8 +244,8 @@ def failover(lab: Lab) -> None:
 def run(context: Any) -> None:
     lab = Lab(context.work)
     answers(lab)
-    for step in (changes, permissions, confinement, enrolled, large_results, other_reader, scan_during_moves,
-                 stall_and_damage, failover):
+    for step in (arguments, changes, permissions, confinement, enrolled, large_results, other_reader,
+                 scan_during_moves, stall_and_damage, failover):
         if not context.only or step.__name__ in context.only:
             note(step.__name__)
             step(lab)

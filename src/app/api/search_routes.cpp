@@ -20,6 +20,11 @@ Result<search::Query> search_query_of(http::Fields fields) {
     return fail(Errc::invalid_argument, "kind is one of sql, find, du, users, directories, stale and growth");
   search::Query query{static_cast<search::QueryKind>(kind - search::kQueryKinds.begin()), fields["sql"],
                       fields["path"], fields["name"], fields["type"]};
+  for (const char* filter : {"name", "type", "uid", "min_size"})
+    if (query.kind != search::QueryKind::find && !fields[filter].empty())
+      return fail(Errc::invalid_argument, std::string(filter) + " applies only to kind=find");
+  if (const std::string& fresh = fields["fresh"]; !fresh.empty() && fresh != "true" && fresh != "false")
+    return fail(Errc::invalid_argument, "fresh is true or false");
   query.fresh = fields["fresh"] == "true";
   query.limit = 100;
   TRY(take_parameter(fields, "uid", UINT32_MAX, query.uid));

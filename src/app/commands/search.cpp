@@ -150,6 +150,9 @@ Result<void> run_search(SearchFlags flags) {
     return run_on_reactor(
         [&](runtime::Reactor& reactor) { return search_cluster(reactor.env(), &flags, output); });
   }
+  if (output.readable && std::filesystem::is_regular_file(local, error))
+    return fail(Errc::not_directory,
+                fmt::format("{} is a file: give a directory", printable_path(flags.path)));
   flags.query.path = mounted->path;
   if (output.readable) output.prefix = mounted->mount_point;
   return run_on_reactor([&](runtime::Reactor&) {
@@ -199,6 +202,10 @@ void add_search(Cli& cli) {
   command->add_option("--days", flags->query.days, "not modified for so many days");
   command->add_flag("--print0", flags->print0, "exact paths, each ended by NUL, for xargs -0")
       ->excludes("--json", "--csv");
+  // An unset shell variable must not select every file: the output often goes to `xargs rm`.
+  for (const char* name : {"path", "--volume", "--name", "--type", "--user", "--min-size", "--days"})
+    command->get_option(name)->check(
+        [](const std::string& value) -> std::string { return value.empty() ? "the value is empty" : ""; });
 
   flags = std::make_shared<SearchFlags>();
   command = add_search_command(cli, flags, QueryKind::du, "du",

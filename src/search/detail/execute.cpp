@@ -82,9 +82,16 @@ Result<Tables> copy_visible(const std::string& directory, const Tables& all, con
 Result<std::string> prepare_builtin(Database& database, const Tables& tables, const Job& job) {
   if (job.caller.uid != 0) TRY(restrict_views(database, tables, job.caller));
   const std::string top = directory_key(job.query.path);
-  TRY_ASSIGN(const u64 found,
-             database.number("SELECT count(*) FROM directories WHERE path_bytes = " + sql_blob(top)));
-  if (found != 0) return statement_for(job.query);
+  // A path may come back as an earlier answer spelled it, with \xNN. The exact name has priority.
+  TRY_ASSIGN(const Database::Rows found,
+             database.run(fmt::format("SELECT path_bytes::TEXT FROM directories WHERE path_bytes = {0} OR "
+                                      "encode(path) = {0} ORDER BY path_bytes <> {0} LIMIT 1",
+                                      sql_blob(top))));
+  if (!found.empty()) {
+    Query query = job.query;
+    query.path = blob_bytes(found[0][0]);
+    return statement_for(query);
+  }
   return fail(Errc::not_found,
               fmt::format("the index has no directory {}/ that you may list; for a new one, add --fresh",
                           escape_invalid_utf8(top)));

@@ -1,8 +1,11 @@
 #include "search/detail/statements.h"
 
+#include <ranges>
+
 #include <fmt/format.h>
 
 #include "search/detail/database.h"
+#include "search/detail/glob.h"
 
 namespace claudefs::search {
 namespace {
@@ -10,14 +13,18 @@ namespace {
 constexpr const char* kSums = "count(*) AS files, sum(size) AS size, sum(allocated) AS allocated";
 
 std::string days_ago(u32 days) {
+  days = std::min<u32>(days, 1'000'000);  // before any file's time, and far from an overflow
   return fmt::format("make_timestamp(epoch_us(now()) - {}::BIGINT * 86400000000)", days);
 }
 
-std::string find_statement(const Query& query) {
+Result<std::string> find_statement(const Query& query) {
   std::string sql =
       "SELECT path, type, size, uid, mtime, path_bytes FROM files WHERE parent IN (SELECT inode FROM "
       "subtree)";
-  if (!query.name.empty()) sql += " AND name GLOB " + sql_text(query.name);
+  if (!query.name.empty()) {
+    TRY_ASSIGN(const std::string regex, glob_to_regex(query.name));
+    sql += fmt::format(" AND regexp_full_match(name, {})", sql_text(regex));
+  }
   if (!query.type.empty()) sql += " AND type = " + sql_text(query.type);
   if (query.uid) sql += fmt::format(" AND uid = {}", *query.uid);
   if (query.min_size) sql += fmt::format(" AND size >= {}", *query.min_size);
@@ -72,10 +79,14 @@ std::string each_inode_once(std::string_view table) {
 }
 
 std::string directory_key(std::string_view path) {
-  std::string key = "/";
-  for (const char c : path)
-    if (c != '/' || key.back() != '/') key += c;
-  if (key.back() == '/') key.pop_back();
+  std::string key;
+  for (const auto part : std::views::split(path, '/')) {
+    const std::string name(part.begin(), part.end());
+    if (name == "..")
+      key.resize(key.empty() ? 0 : key.rfind('/'));
+    else if (!name.empty() && name != ".")
+      key += '/' + name;
+  }
   return key;
 }
 
@@ -93,8 +104,10 @@ Result<std::string> statement_for(const Query& query) {
                                        sql_blob(top + static_cast<char>('/' + 1)), each_inode_once("below"));
   const auto level = static_cast<u64>(std::ranges::count(top, '/')) + 1;
   switch (query.kind) {
-    case QueryKind::find:
-      return with + find_statement(query);
+    case QueryKind::find: {
+      TRY_ASSIGN(const std::string select, find_statement(query));
+      return with + select;
+    }
     case QueryKind::du:
       return with + du_statement(level, level + query.depth);
     case QueryKind::users:
