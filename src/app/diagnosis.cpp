@@ -145,7 +145,19 @@ void diagnose_contention(const admin::LoadReport& load, Problems& out) {
                  "Give each client its own files and directories to write to."});
 }
 
-void diagnose_status(const StatusReport& status, Problems& out) {
+// The map calls a node up until its heartbeat times out, and for longer if there is no quorum to change it.
+void diagnose_silence(const StatusReport& status, const admin::LoadReport& load, Problems& out) {
+  for (std::size_t i = 0; i < status.map.nodes.size(); ++i) {
+    if (!status.devices[i].empty()) continue;  // an older release reports its disks, but no load
+    const cluster::NodeView& node = status.map.nodes[i];
+    if (node.state == cluster::NodeState::up && std::ranges::count(load.silent_nodes, node.id) != 0)
+      out.push_back({"node_silent", fmt::format("Node {} does not answer", node.id),
+                     fmt::format("No reply from {}, which the cluster has not marked as down.", node.address),
+                     "Start it, or check its log and the network between this machine and it."});
+  }
+}
+
+void diagnose_status(const StatusReport& status, const admin::LoadReport& load, Problems& out) {
   if (status.shards_without_leader != 0)
     out.push_back({"no_quorum", "Metadata operations are blocked",
                    fmt::format("{} of {} shards have no leader.", status.shards_without_leader,
@@ -156,6 +168,7 @@ void diagnose_status(const StatusReport& status, Problems& out) {
                    fmt::format("{} segments have too few good shards.", status.storage.unreadable_segments),
                    "Bring back the disks that held them, then run `claudefs fsck`."});
   for (std::size_t i = 0; i < status.map.nodes.size(); ++i) diagnose_node(status, i, out);
+  if (status.state != "healthy") diagnose_silence(status, load, out);
   for (const std::string& text : clock_alerts(status.map))
     out.push_back({"clock_skew", "A clock is wrong", text, ""});
   std::set<std::string> seen;
@@ -177,7 +190,7 @@ std::vector<Problem> diagnose(const Result<StatusReport>& status, const admin::L
     return {{"unreachable", "No node of the cluster answers", status.error().text,
              "Start the nodes, or check the network between this machine and them."}};
   Problems out;
-  if (status->state != "starting") diagnose_status(*status, out);
+  if (status->state != "starting") diagnose_status(*status, load, out);
   diagnose_disks(load, out);
   diagnose_store(load, out);
   diagnose_links(load, out);

@@ -45,6 +45,16 @@ TEST_F(Diagnosis, NamesEachFaultOnceAndTheGravestFirst) {
   EXPECT_EQ(kinds(), "no_quorum node_down disk_failed disk_full backup_stale rebuild ");
 }
 
+TEST_F(Diagnosis, NamesADeadNodeBeforeTheMapDoes) {
+  status.state = "degraded";
+  load.silent_nodes = {NodeId{1}};
+  EXPECT_EQ(kinds(), "degraded ");  // an older release
+  status.devices[0].clear();
+  EXPECT_EQ(kinds(), "node_silent ");
+  status.map.nodes[0].state = cluster::NodeState::down;
+  EXPECT_EQ(kinds(), "node_down ");
+}
+
 TEST_F(Diagnosis, BlamesASlowNodeButNotADistantObserver) {
   load.round_trips[NodeId{2}] = 80ms;
   EXPECT_EQ(diagnose(status, load).at(0).cause, "Node 2 responds slowly");
