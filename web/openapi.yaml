@@ -258,6 +258,39 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Upgrade"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /keys/nodes:
+    get:
+      operationId: listNodeKeys
+      summary: The state of each node's key, also while nodes are locked
+      x-role: admin
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NodeKeyPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /keys/data:
+    get:
+      operationId: getDataKeys
+      summary: The key epochs of file data, and the progress of re-encryption
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/DataKeys"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /keys/rotate:
+    post:
+      operationId: rotateKeys
+      summary: Use new keys for the metadata and for new file data. All nodes must be up
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /keys/reencrypt:
+    post:
+      operationId: reencryptData
+      summary: Start rewriting file data under the newest key. All nodes must be up
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
   /tls:
     put:
       operationId: setTls
@@ -1010,6 +1043,33 @@ components:
         clones: {type: integer}
         schedule: {type: string}
         unique_bytes: {type: integer}
+    NodeKey:
+      type: object
+      required: [address, state, problem]
+      properties:
+        address: {type: string}
+        state: {enum: [encrypted, rewriting, plaintext, locked, unreachable]}
+        problem: {type: string}
+        node: {type: integer}
+        key_version: {type: integer}
+        stale_bytes: {type: integer}
+        source: {type: string}
+    NodeKeyPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/NodeKey"}}
+        total: {type: integer}
+    DataKeys:
+      type: object
+      required: [epoch, oldest_epoch, reencrypting, bytes_left, segments_left, problem]
+      properties:
+        epoch: {type: integer}
+        oldest_epoch: {type: integer}
+        reencrypting: {type: boolean}
+        bytes_left: {type: integer}
+        segments_left: {type: integer}
+        problem: {type: string}
     SearchResult:
       type: object
       required: [columns, rows, truncated, age_seconds]

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <fmt/format.h>
+#include <nlohmann/json.hpp>
 
 #include "app/process.h"
 #include "base/progress_line.h"
@@ -123,6 +124,50 @@ Task<Result<void>> KeyAdmin::check_client_releases() {
                                    peer.address));
   }
   co_return Result<void>();
+}
+
+Task<Result<void>> KeyAdmin::rotate() {
+  co_await check_client_releases();
+  // The nodes come first, so that no old node key ever encrypts the new data key.
+  const node::ChangeNodeKeys request{.action = node::ChangeNodeKeys::Action::rotate};
+  co_await change_all(request);
+  co_await data::rotate_data_key(env, *cluster.router);
+  co_return Result<void>();
+}
+
+Task<Result<void>> KeyAdmin::reencrypt() {
+  co_await check_client_releases();
+  co_await data::start_reencryption(env, *cluster.router);
+  co_return Result<void>();
+}
+
+std::string key_state(const Result<node::NodeKeyStatus>& node) {
+  if (!node) return node.error().code == Errc::unsupported ? "plaintext" : "unreachable";
+  if (node->locked) return "locked";
+  if (node->version == 0) return "plaintext";
+  return node->rewriting ? "rewriting" : "encrypted";
+}
+
+nlohmann::json node_keys_json(const KeyAdmin::Reply& reply) {
+  const auto& [address, node] = reply;
+  nlohmann::json out{{"address", address},
+                     {"state", key_state(node)},
+                     {"problem", node ? node->problem : node.error().text}};
+  if (!node) return out;
+  out["node"] = node->node.value;
+  out["key_version"] = node->version;
+  out["stale_bytes"] = node->stale_bytes;
+  if (node->version != 0) out["source"] = node::key_source_name(node->source);
+  return out;
+}
+
+nlohmann::json data_keys_json(const data::DataKeyStatus& data) {
+  return {{"epoch", data.epoch},
+          {"oldest_epoch", data.oldest},
+          {"reencrypting", data.reencrypting},
+          {"bytes_left", data.bytes_left},
+          {"segments_left", data.segments_left},
+          {"problem", data.problem}};
 }
 
 }  // namespace claudefs::app

@@ -1,7 +1,10 @@
 // What `claudefs keys` and `claudefs unlock` ask of the nodes. It works while they are locked.
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
+
 #include "app/cluster_access.h"
+#include "data/data_keys.h"
 #include "node/key_messages.h"
 
 namespace claudefs::app {
@@ -25,6 +28,9 @@ class KeyAdmin {
   runtime::Task<Result<void>> wait_for_reencryption();  // likewise
   // Fails if a release that does not know key epochs is connected.
   runtime::Task<Result<void>> check_client_releases();
+  // These two return while the nodes rewrite in the background.
+  runtime::Task<Result<void>> rotate();
+  runtime::Task<Result<void>> reencrypt();
 
   runtime::Env& env;
   const cluster::ClusterSpec spec;
@@ -39,5 +45,9 @@ class KeyAdmin {
 
 // Names the first node that has failed, and appends `advice`.
 Result<void> check_key_replies(const std::vector<KeyAdmin::Reply>& replies, std::string_view advice);
+
+std::string key_state(const Result<node::NodeKeyStatus>& node);
+nlohmann::json node_keys_json(const KeyAdmin::Reply& reply);
+nlohmann::json data_keys_json(const data::DataKeyStatus& data);
 
 }  // namespace claudefs::app

@@ -132,6 +132,8 @@ def search_and_changes(web: Gateway) -> None:
     found = web.api("GET", f"{base}/search?kind=find&name=need*&fresh=true")
     check([row["path"] for row in found["rows"]] == ["/needle"] and not found["truncated"], f"found {found}")
     web.api("GET", f"{base}/search?kind=sql&sql=DROP", 400)
+    web.api("GET", f"{base}/search?kind=du&uid=1000", 400)
+    web.api("GET", f"{base}/search?kind=du&fresh=1", 400)
     web.api("POST", f"{base}/consumers/delete", name=web.api("GET", f"{base}/consumers")["items"][0]["name"])
 
 
@@ -148,12 +150,29 @@ def buckets(web: Gateway) -> None:
         web.api("DELETE", target, 404)
 
 
+def keys(web: Gateway) -> None:
+    Path(web.pg.mount, "under-old-key").write_bytes(content := os.urandom(100_000))
+    check("rotate" in web.api("POST", "/keys/reencrypt", 409), "the error names no fix")
+    web.api("POST", "/keys/rotate")
+    check([node["key_version"] for node in web.api("GET", "/keys/nodes")["items"]] == [2] * 3, "old node keys")
+    data = web.api("GET", "/keys/data")
+    check(data["epoch"] == 1 and data == json.loads(web.command("keys", "status", "--json").out)["data"], f"{data}")
+    web.api("POST", "/keys/reencrypt")
+    data = web.api("GET", "/keys/data")
+    check(data["reencrypting"] or data["oldest_epoch"] == 1, f"no re-encryption: {data}")
+    with web.pg.fresh_mount() as mount:
+        check(Path(mount, "under-old-key").read_bytes() == content, "the file differs")
+
+
 def faults(web):
     web.pg.umount(web.pg.mount)
     for node, kind, state in ((3, "node_down", "degraded"), (2, "no_quorum", "unavailable"),
                               (1, "unreachable", "unreachable")):
         web.pg.kill(node)
         web.wait_for_problem(kind, state)
+        if kind == "node_down":
+            check("Nothing was changed" in web.api("POST", "/keys/rotate", 503), "keys rotate without a node")
+        check(web.api("GET", "/keys/nodes?q=unreachable")["total"] == 4 - node, "a dead node shows a key")
     web.password = web.command("web", "--state", web.state, "--reset-admin").out.strip()
     web.api("GET", "/health", 401)
     check("no node" in web.sign_in().api("GET", "/status", 503), "the API does not say that the cluster is down")
@@ -165,7 +184,7 @@ def run(context):
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
     for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, search_and_changes, buckets,
-                 snapshots, faults):
+                 snapshots, keys, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}

@@ -9,6 +9,7 @@ import { Buckets } from "./pages/buckets";
 import { Changes } from "./pages/changes";
 import { Clients } from "./pages/clients";
 import { Exports } from "./pages/exports";
+import { Keys } from "./pages/keys";
 import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
@@ -44,6 +45,7 @@ const sections: Record<string, Page[]> = {
     { hash: "#/nodes", title: "Nodes and disks", View: Nodes },
     { hash: "#/tier", title: "Object store", View: Tier },
     { hash: "#/maintenance", title: "Maintenance", View: Maintenance },
+    { hash: "#/keys", title: "Encryption keys", View: Keys, needs: "admin" },
   ],
   Access: [
     { hash: "#/clients", title: "Clients", View: Clients },

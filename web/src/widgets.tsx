@@ -22,8 +22,8 @@ export function Stat({ title, value, children }: { title: string; value: string;
   );
 }
 
-const good = ["healthy", "up", "active", "done", "required", "complete"];
-const bad = ["unavailable", "unreachable", "down", "failed", "denied", "revoked"];
+const good = ["healthy", "up", "active", "done", "required", "complete", "encrypted"];
+const bad = ["unavailable", "unreachable", "down", "failed", "denied", "revoked", "locked"];
 
 export function Badge({ state }: { state: string }) {
   return (

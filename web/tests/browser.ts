@@ -166,6 +166,11 @@ async function maintenanceAndStore() {
   }
   await see("no problems");
   await shoot("maintenance");
+  await visit("Encryption keys");
+  await press("Rotate");
+  await confirm({ confirmation: "rotate" });
+  await see("key epoch 1");
+  await shoot("keys");
   await visit("Object store");
   await press("Connect a store");
   await confirm(settings.store);

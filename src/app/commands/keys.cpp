@@ -31,26 +31,6 @@ struct KeyFlags {
 };
 using KeyVerb = Task<Result<void>> (*)(KeyAdmin&, const KeyFlags&);
 
-std::string key_state(const Result<node::NodeKeyStatus>& node) {
-  if (!node) return node.error().code == Errc::unsupported ? "plaintext" : "unreachable";
-  if (node->locked) return "locked";
-  if (node->version == 0) return "plaintext";
-  return node->rewriting ? "rewriting" : "encrypted";
-}
-
-nlohmann::json node_keys_json(const KeyAdmin::Reply& reply) {
-  const auto& [address, node] = reply;
-  nlohmann::json out{{"address", address},
-                     {"state", key_state(node)},
-                     {"problem", node ? node->problem : node.error().text}};
-  if (!node) return out;
-  out["node"] = node->node.value;
-  out["key_version"] = node->version;
-  out["stale_bytes"] = node->stale_bytes;
-  if (node->version != 0) out["source"] = node::key_source_name(node->source);
-  return out;
-}
-
 void print_node_keys(const KeyAdmin::Reply& reply) {
   const auto& [address, node] = reply;
   std::string text = key_state(node);
@@ -61,15 +41,6 @@ void print_node_keys(const KeyAdmin::Reply& reply) {
   if (node && !node->problem.empty()) text += "\n  It " + node->problem;
   if (!node) text += fmt::format(" ({})", node.error().text);
   fmt::print("node {}: {}\n", node ? fmt::format("{} ({})", node->node, address) : address, text);
-}
-
-nlohmann::json data_keys_json(const data::DataKeyStatus& data) {
-  return {{"epoch", data.epoch},
-          {"oldest_epoch", data.oldest},
-          {"reencrypting", data.reencrypting},
-          {"bytes_left", data.bytes_left},
-          {"segments_left", data.segments_left},
-          {"problem", data.problem}};
 }
 
 std::string data_keys_text(const data::DataKeyStatus& data) {
@@ -119,11 +90,7 @@ Task<Result<void>> change_node_keys(KeyAdmin& admin, const KeyFlags& flags) {
 }
 
 Task<Result<void>> rotate_keys(KeyAdmin& admin, const KeyFlags& flags) {
-  co_await admin.check_client_releases();
-  // The nodes come first, so that no old node key ever encrypts the new data key.
-  const node::ChangeNodeKeys request{.action = KeyAction::rotate};
-  co_await admin.change_all(request);
-  co_await data::rotate_data_key(admin.env, *admin.cluster.router);
+  co_await admin.rotate();
   if (!flags.no_wait) {
     co_await admin.env.executor().sleep(data::kKeyLease);
     co_await admin.wait_for_rewrite();
@@ -132,8 +99,7 @@ Task<Result<void>> rotate_keys(KeyAdmin& admin, const KeyFlags& flags) {
 }
 
 Task<Result<void>> reencrypt_data(KeyAdmin& admin, const KeyFlags& flags) {
-  co_await admin.check_client_releases();
-  co_await data::start_reencryption(admin.env, *admin.cluster.router);
+  co_await admin.reencrypt();
   if (!flags.no_wait) co_await admin.wait_for_reencryption();
   co_return co_await show_keys(admin, flags).result();
 }
