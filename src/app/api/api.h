@@ -33,6 +33,7 @@ std::vector<web::Route> feed_routes(Context* context);         // changes, consu
 std::vector<web::Route> tier_routes(Context* context);         // the object store
 std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clones
 std::vector<web::Route> site_routes(Context* context);         // pairs, conflicts
+std::vector<web::Route> key_routes(Context* context);          // encryption at rest
 
 runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
 
