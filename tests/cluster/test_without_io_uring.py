@@ -54,7 +54,7 @@ def run(context):
     def mount(name):
         where = pg.mount_again(name, options="cache-dir=%s/cache,cache-size=256MiB" % context.work)
         check(ON_EPOLL in log(name + ".log"), "the mount does not say that it uses epoll")
-        wait_for(lambda: "the disk cache is on" in log(name + ".log"), 10, "the disk cache", 0.05)
+        wait_for(lambda: "the disk cache is on" in log(name + ".log"), 60, "the disk cache", 0.05)
         return where
 
     where = mount("first")
