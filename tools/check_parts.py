@@ -97,6 +97,7 @@ FULL = [
     ], needs=["build", "build-tests", "samba"]),
     Part("seeds", "the simulator and the consensus search, from fresh seeds", [
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
+        "CFS_SITE_SEEDS=$SEED-$((SEED + SEARCH_SECONDS / 20)) build/sim/bin/test_simulator --gtest_filter='SiteRuns.*'",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 1200 + 1)) --max-unjudged 10 --job-files",
         f"{SIM} probes",

@@ -3,6 +3,7 @@ import contextlib
 import csv
 import ctypes
 import io
+import itertools
 import json
 import os
 import random
@@ -241,11 +242,29 @@ def failover(lab: Lab) -> None:
     wait_for(lambda: not lab.indexes(), 60, "the removal of the index", 1)
 
 
+def split_directory(lab: Lab) -> None:
+    (lab.top / "large").mkdir()
+    for number in range(17_000):
+        os.mknod(lab.top / f"large/{number}")
+    other, more = Path(lab.pg.mount_again("other", options="names=sync")), itertools.count()
+
+    def is_split() -> bool:
+        for _ in range(500):  # a split waits for many changes without a delegation
+            os.mknod(other / f"large/more-{next(more)}")
+        return any(lab.pg.node_metrics(node)["claudefs_directory_splits_total"] for node in (1, 2, 3))
+
+    wait_for(is_split, 120, "the split")
+    lab.compare()
+    for value in ("off", "on"):
+        lab.admin("volume", "set", "default", f"index={value}")
+    lab.compare()
+
+
 def run(context: Any) -> None:
     lab = Lab(context.work)
     answers(lab)
     for step in (arguments, changes, permissions, confinement, enrolled, large_results, other_reader,
-                 scan_during_moves, stall_and_damage, failover):
+                 scan_during_moves, stall_and_damage, split_directory, failover):
         if not context.only or step.__name__ in context.only:
             note(step.__name__)
             step(lab)

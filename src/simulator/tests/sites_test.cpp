@@ -30,7 +30,7 @@ TEST(SiteRuns, keep_their_promises) {
   for (u64 seed = first; seed <= last; ++seed) EXPECT_EQ(run_sites(seed), "") << "seed " << seed;
 }
 
-struct TwoSites : testing::Test {
+struct TwoSites : ::testing::Test {
   static void write(Site& site, const std::string& path, const std::string& content, u64 offset = 0) {
     ASSERT_TRUE(site.run(write_file(&site.files(), path, offset, content)));
   }

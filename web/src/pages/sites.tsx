@@ -10,7 +10,8 @@ const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
   pending_changes === 0 && lag_seconds < 1 ? "nothing" : `${count(pending_changes)}, ${count(lag_seconds)} s behind`;
 
 function PairActions({ pair: { volume, site, state, read_only } }: { pair: Schema["SitePair"] }) {
-  const send = (verb: string) => () => request("POST", `/volumes/${encodeURIComponent(volume)}/sites/${verb}`, { site });
+  const send = (verb: string) => () =>
+    request("POST", `/volumes/${encodeURIComponent(volume)}/sites/${verb}`, { site });
   const verb = state === "paused" || state === "restored" ? "Resume" : "Pause";
   return (
     <>
@@ -65,7 +66,12 @@ export function Conflicts() {
         Winner: (conflict) => describe(conflict.winner),
         Loser: (conflict) => describe(conflict.loser),
         "": ({ id, path, loser }) => (
-          <Action needs="admin" verb="Resolve" title={path} submit={({ keep }) => request("POST", `${route}/resolve`, { id, keep })}>
+          <Action
+            needs="admin"
+            verb="Resolve"
+            title={path}
+            submit={({ keep }) => request("POST", `${route}/resolve`, { id, keep })}
+          >
             <p>This holds for all sites. A version that is not kept goes to the trash, if the volume has one.</p>
             <Select label="Keep" name="keep" options={[...(loser.kept_as ? ["both"] : []), "winner", "loser"]} />
           </Action>
