@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "meta/quota.h"
 #include "simulator/site_users.h"
+#include "simulator/tests/file_rig.h"
 #include "site/conflict.h"
 
 namespace claudefs::simulator {
@@ -28,6 +29,27 @@ TEST(SiteRuns, keep_their_promises) {
   }
 #endif
   for (u64 seed = first; seed <= last; ++seed) EXPECT_EQ(run_sites(seed), "") << "seed " << seed;
+}
+
+TEST(SiteAgents, go_on_with_a_transfer_while_the_lead_moves) {
+  silence_site_logs();
+  Sites sites({{.servers = 1, .shards = 1}, {.servers = 3, .shards = 1}});
+  Site &a = sites[0], &b = sites[1];
+  ASSERT_TRUE(a.run(write_file(&a.files(), "file", 0, std::string(noise_for("file", 3_MiB).text()))));
+  ASSERT_TRUE(sites.pair({.bandwidth = 128_KiB}));
+  std::set<u32> leaders;
+  for (int turn = 0; turn < 10; ++turn, sites.world().run_for(5s))
+    for (const auto& server : b.cluster.servers()) {
+      if (!server->node->service().leads(ShardId{0})) continue;
+      leaders.insert(server->number);
+      (void)sim::run(sites.world(), *server->machine,
+                     server->node->raft().transfer_leadership(
+                         ShardId{0}, NodeId{static_cast<u16>((server->number + 1) % 3 + 1)}));
+      break;
+    }
+  EXPECT_GT(leaders.size(), 1U);
+  EXPECT_TRUE(b.run(b.files().resolve("file")));
+  EXPECT_TRUE(sites.converge());
 }
 
 struct TwoSites : ::testing::Test {

@@ -44,6 +44,9 @@ Task<void> Agent::remove_old_snapshots() {
 Task<void> Agent::drop() {
   const Result<void> opened = co_await replica_.open().result();
   if (!opened && opened.error().code != Errc::not_found) co_return opened;
+  // A new leader may have shown an older catalog.
+  if ((co_await load_catalog(&replica_.router)).is_paired(replica_.volume.id))
+    co_return fail(Errc::conflict, "it is paired");
   if (opened) co_await remove_old_snapshots();
   if (opened) co_await replica_.in_all_shards(meta::DropReplica::kKind, wire::encode(meta::DropReplica()));
   const auto remove = [&](Catalog& catalog) {

@@ -5,23 +5,29 @@
 #include "base/log.h"
 #include "runtime/rounds.h"
 #include "site/detail/agent.h"
+#include "site/detail/host.h"
 #include "site/detail/pairing.h"
 
 namespace claudefs::site {
 namespace {
 
 constexpr ShardId kHomeShard{0};
+constexpr u16 kAskHost = 0x0362;  // from the leader: a ShardRequest
 constexpr std::size_t kMaxConnections = 2 * kMaxPairs;
 constexpr u64 kLagAlertMs = 15 * 60 * 1000;
 
 class ServiceImpl final : public Service {
  public:
-  ServiceImpl(Parts parts, net::MethodTable& methods) : parts_(std::move(parts)), env_(parts_.shards.env()) {
+  ServiceImpl(Parts parts, net::MethodTable& methods)
+      : parts_(std::move(parts)),
+        env_(parts_.shards.env()),
+        host_(parts_, methods, [this] { follow_catalog(); }) {
     methods.on<QueueEnds>([this](QueueEnds request, const net::Request&) { return queue_ends(request); });
-    parts_.shards.add_procedure(GetSiteStatus::kKind,
-                                [this](ShardId, cluster::RequestId, const Buffer&) { return status(); });
-    parts_.shards.add_procedure(
-        AskSite::kKind, [this](ShardId, cluster::RequestId, Buffer body) { return ask(std::move(body)); });
+    methods.add(kAskHost, std::bind_front(&ServiceImpl::answer_leader, this));
+    for (const u16 kind : {GetSiteStatus::kKind, AskSite::kKind})
+      parts_.shards.add_procedure(kind, [this, kind](ShardId, cluster::RequestId, Buffer body) {
+        return route(kind, std::move(body));
+      });
     parts_.shards.add_alert_source(std::bind_front(&ServiceImpl::add_alerts, this));
   }
 
@@ -29,14 +35,17 @@ class ServiceImpl final : public Service {
     Running running(*this, *server);
     for (;;) {
       co_await runtime::sleep_until_round(env_.executor(), 1s);
-      for (auto at = running.agents.begin(); at != running.agents.end();) {
-        const std::optional<Error> failure = at->second.failure();
-        if (failure && std::exchange(failures_[at->first], failure->to_string()) != failure->to_string())
+      std::erase_if(running.agents, [&](const auto& each) {
+        const std::optional<Error>& failure = each.second.failure();
+        if (!failure) return false;
+        if (std::exchange(failures_[each.first], failure->to_string()) != failure->to_string())
           log::warn("site", "the agent restarts",
-                    {log::kv("volume", at->first), log::kv("error", failure->to_string())});
-        at = failure ? running.agents.erase(at) : std::next(at);
-      }
+                    {log::kv("volume", each.first), log::kv("error", failure->to_string())});
+        if (failure->code == Errc::fenced) host_.resign();
+        return true;
+      });
       follow_catalog();
+      co_await host_.refresh();
     }
   }
 
@@ -62,11 +71,9 @@ class ServiceImpl final : public Service {
 
   void follow_catalog() {
     if (running_ == nullptr) return;
-    const meta::ShardMachine* machine =
-        parts_.shards.leads(kHomeShard) ? parts_.shards.machine(kHomeShard) : nullptr;
-    catalog_ = machine != nullptr && machine->may_have_feed()
-                   ? parse_value<Catalog>(meta::site_catalog(machine->reader()).value)
-                   : Catalog{};
+    catalog_ = host_.catalog();
+    if (!host_.is_here()) catalog_.volumes.clear();
+    if (!parts_.shards.leads(kHomeShard)) catalog_.tokens.clear();
     std::erase_if(catalog_.tokens,
                   [&](const auto& each) { return each.second.expires < env_.wall_now().ns / 1'000'000'000; });
     std::map<VolumeId, Agent>& agents = running_->agents;
@@ -84,7 +91,7 @@ class ServiceImpl final : public Service {
   }
 
   Peer* find_peer(u64 link) {
-    if (running_ == nullptr || !catalog_.pairs.contains(link)) return nullptr;
+    if (running_ == nullptr || catalog_.volumes.empty() || !catalog_.pairs.contains(link)) return nullptr;
     return running_->agents.at(catalog_.pairs.at(link).volume).peer(link);
   }
 
@@ -92,7 +99,7 @@ class ServiceImpl final : public Service {
     (void)co_await parts_.router.refresh().result();
     const Join::Reply reply =
         co_await accept_join(Admin(env_, parts_.router), token, co_await wire::decode<Join>(request.body));
-    follow_catalog();
+    co_await host_.refresh();
     co_return pack_reply(wire::encode(reply));
   }
 
@@ -115,20 +122,22 @@ class ServiceImpl final : public Service {
     if (!preamble) co_return;
     const u64 link = preamble->link;
     Verdict verdict = Verdict::unavailable;
+    std::string next;
     if (parts_.shards.leads(kHomeShard) && co_await parts_.shards.barrier(kHomeShard)) {
-      follow_catalog();
-      if (Peer* peer = find_peer(link)) co_return peer->accept(std::move(stream));
-      if (!catalog_.pairs.contains(link))
+      co_await host_.refresh();
+      if (catalog_.pairs.contains(link))
+        next = host_.elsewhere();
+      else if (parts_.shards.leads(kHomeShard))
         verdict = catalog_.tokens.contains(link) ? Verdict::accepted : Verdict::unknown;
     } else if (const cluster::ClusterMap map = parts_.map();
                preamble->role == Role::initiator && !map.shards.empty()) {
       const auto leader = std::ranges::find(map.nodes, map.shards.front().leader, &cluster::NodeView::id);
-      u64 bytes = 0;
-      if (leader != map.nodes.end())
-        if (Result<StreamPtr> onward =
-                co_await send_preamble(&env_, leader->address, Preamble(Role::forwarded, link)))
-          co_return co_await splice(&env_, std::move(stream), std::move(*onward), &bytes);
+      if (leader != map.nodes.end()) next = leader->address;
     }
+    if (Peer* peer = find_peer(link)) co_return peer->accept(std::move(stream));
+    if (u64 bytes = 0; !next.empty())
+      if (Result<StreamPtr> onward = co_await send_preamble(&env_, next, Preamble(Role::forwarded, link)))
+        co_return co_await splice(&env_, std::move(stream), std::move(*onward), &bytes);
     const std::string secret = verdict == Verdict::accepted ? catalog_.tokens.at(link).secret : "";
     if (co_await send_verdict(stream.get(), verdict) && !secret.empty())
       co_await serve_token(std::move(stream), link, secret);
@@ -145,7 +154,7 @@ class ServiceImpl final : public Service {
 
   std::vector<PairStatus> describe() {
     std::vector<PairStatus> all;
-    if (running_ == nullptr) return all;
+    if (running_ == nullptr || catalog_.volumes.empty()) return all;
     for (const auto& [link, pair] : catalog_.pairs) {
       PairStatus& status = all.emplace_back(
           PairStatus{link, pair.volume_name, pair.peer_name, "starting", failures_[pair.volume]});
@@ -161,9 +170,29 @@ class ServiceImpl final : public Service {
     return all;
   }
 
-  Task<Buffer> status() {
+  Task<Buffer> route(u16 kind, Buffer body) {
     co_await parts_.shards.barrier(kHomeShard);
-    follow_catalog();
+    if (kind == GetSiteStatus::kKind) co_await host_.refresh();
+    if (running_ == nullptr || !parts_.shards.leads(kHomeShard)) co_return fail(Errc::not_leader);
+    if (kind == GetSiteStatus::kKind && catalog_.pairs.empty())
+      co_return wire::encode(GetSiteStatus::Reply());
+    if (host_.elsewhere().empty())
+      co_return co_await (kind == AskSite::kKind ? ask(body) : status()).result();
+    const cluster::ShardRequest request{.kind = kind, .body = body};
+    const Result<net::Reply> reply =
+        co_await parts_.client.call(host_.elsewhere(), kAskHost, wire::encode(request), Buffer(), 55s)
+            .result();
+    if (reply) co_return reply->body;
+    co_return fail(reply.error().code == Errc::connection_lost ? Errc::unavailable : reply.error().code,
+                   reply.error().text);
+  }
+
+  Task<net::Reply> answer_leader(net::Request forwarded) {
+    const auto request = co_await wire::decode<cluster::ShardRequest>(forwarded.body);
+    co_return net::Reply(co_await (request.kind == AskSite::kKind ? ask(request.body) : status()));
+  }
+
+  Task<Buffer> status() {
     std::vector<Task<Buffer>> calls;
     std::map<u64, std::size_t> asked;
     for (const auto& [link, pair] : catalog_.pairs)
@@ -173,7 +202,8 @@ class ServiceImpl final : public Service {
       }
     const std::vector<Result<Buffer>> backlogs =
         co_await runtime::join_all(env_.executor(), std::move(calls));
-    if (running_ == nullptr || !parts_.shards.leads(kHomeShard)) co_return fail(Errc::not_leader);
+    if (running_ == nullptr || !host_.is_here())
+      co_return fail(Errc::unavailable, "the agents move to another node");
     GetSiteStatus::Reply reply{describe()};
     for (PairStatus& pair : reply.pairs) {
       const bool answered = asked.contains(pair.link) && backlogs[asked[pair.link]];
@@ -219,8 +249,9 @@ class ServiceImpl final : public Service {
 
   const Parts parts_;
   runtime::Env& env_;
+  Host host_;
   Running* running_ = nullptr;
-  Catalog catalog_;  // empty unless this node leads
+  Catalog catalog_;  // with tokens only on the leader, and volumes only on the host
   std::map<VolumeId, std::string> failures_;
 };
 
