@@ -4,6 +4,7 @@ import os
 import pickle
 import subprocess
 import sys
+import time
 
 import fsspec
 import pyarrow
@@ -169,6 +170,9 @@ def test_mv_into_a_quota(url, mounted):
 def test_a_volume_that_is_created_again(name):
     for _ in range(2):
         run(os.environ["TEST_CLAUDEFS"], "volume", "create", name)
+        deadline = time.monotonic() + 30  # a session hears of the deletion with its next keep-alive
+        while fs.exists(name + "/f") and time.monotonic() < deadline:
+            time.sleep(0.1)
         fs.pipe(name + "/f", b"x", mode="create")
         assert pytest.raises(FileNotFoundError, fs.cat, name + "/a").value.filename == name + "/a"
         run(os.environ["TEST_CLAUDEFS"], "volume", "delete", "--purge", name)
