@@ -1,5 +1,5 @@
-// Replication between sites, as a part of every node. The leader of shard 0 runs an agent for each paired
-// volume; other nodes pass connections on to it. docs/architecture/sites.md
+// Replication between sites, as a part of every node. One node runs an agent for each paired volume, and the
+// others pass connections on to it. docs/architecture/sites.md
 #pragma once
 
 #include "meta/shard_service.h"
