@@ -2,6 +2,8 @@
 // (meta/squash.h). So every shard knows the volume, and no request can claim another.
 #pragma once
 
+#include <string_view>
+
 #include "base/ids.h"
 
 namespace claudefs::meta {
@@ -22,5 +24,8 @@ constexpr u64 session_bits_of(VolumeId volume) {
 constexpr VolumeId volume_of(SessionId session) {
   return VolumeId{static_cast<u32>((session.value >> 40 & 0xff) | session.value >> 49 << 8)};
 }
+
+// The text of every `stale` reply to a session of a deleted volume. The client then stops using the volume.
+inline constexpr std::string_view kVolumeDeletedText = "the volume of this session was deleted";
 
 }  // namespace claudefs::meta

@@ -5,6 +5,7 @@
 #include "base/probe.h"
 #include "client/detail/session.h"
 #include "meta/operation_table.h"
+#include "meta/session_volume.h"
 #include "meta/squash.h"
 
 namespace claudefs::client {
@@ -125,6 +126,10 @@ Task<Result<Buffer>> ClusterSession::send(ShardId shard, u16 kind, cluster::Requ
   if (!reply) co_return fail(std::move(reply.error()));
   if (reads_files && id.session != id_ && replays()) co_return fail(expired_error());
   if (id.session == id_ && !reply->grants.leases.empty()) leaders_.has_granted(shard);
+  if (reply->code == Errc::stale && reply->text == meta::kVolumeDeletedText) {
+    end_volume();  // the next keep-alive would tell it too late for this caller
+    co_return fail(volume_gone(volume_.name));
+  }
   if (reply->code != Errc::ok) co_return fail(reply->code, std::move(reply->text));
   co_return std::move(reply->body);
 }

@@ -8,6 +8,7 @@
 #include "meta/commands.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/unknown.h"
+#include "meta/detail/volumes.h"
 #include "meta/feed.h"
 #include "meta/hlc.h"
 #include "meta/operations.h"
@@ -16,6 +17,7 @@
 #include "meta/service/namespace_service.h"
 #include "meta/service/quota_service.h"
 #include "meta/service/refused_mount.h"
+#include "meta/session_volume.h"
 #include "meta/steps.h"
 #include "runtime/trace.h"
 
@@ -233,6 +235,8 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
     if (result || result.error().code != Errc::busy) {
       cluster::ShardReply reply = reply_of(std::move(result));
       reply.grants = std::move(grants);
+      if (reply.code == Errc::stale && is_deleted(hosted.machine->reader(), volume_of(request.id.session)))
+        reply.text = kVolumeDeletedText;
       co_return reply;
     }
     if (parts_.env.now() >= give_up)
