@@ -8,6 +8,7 @@
 #include "client/detail/allowances.h"
 #include "client/detail/dirty_set.h"
 #include "client/detail/extent_cache.h"
+#include "client/detail/pending_writes.h"
 #include "client/detail/read_sequences.h"
 #include "client/detail/replay/companion_names.h"
 #include "client/detail/replay/pending.h"
@@ -68,6 +69,7 @@ struct OpenFile {
   // Until then we answer that the file has no capability. The kernel asks for it before each write.
   runtime::Instant no_capability_until{};
 
+  PendingWrites pending_writes;
   DirtySet dirty;
   DirtySet flushing;      // being committed now; older than `dirty`
   u64 counted_dirty = 0;  // its share of OpenFiles::dirty_bytes()

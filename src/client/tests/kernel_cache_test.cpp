@@ -56,6 +56,26 @@ TEST_F(KernelCacheTest, stale_pages_are_gone_before_an_open_returns) {
   EXPECT_FALSE(has_pages);
 }
 
+TEST_F(KernelCacheTest, pages_read_during_a_write_are_gone_before_it_returns) {
+  const HandleId writer = open(a, file, writing());
+  for (const u64 offset : {u64{1_MiB}, u64{0}}) {
+    ASSERT_TRUE(cluster.run(a, a.fs->fsync(writer)));
+    cluster.world.run_for(10s);
+    size_of(b, file);  // so that the write must wait for its lease
+    has_pages = true;
+    runtime::Scope scope(a.node.executor());
+    std::optional<bool> had_pages;
+    scope.spawn([](KernelCacheTest* test, HandleId handle, u64 at, std::optional<bool>* out) -> Task<void> {
+      EXPECT_TRUE(co_await test->a.fs->write(handle, at, Buffer::copy_of(as_bytes("new"))));
+      *out = test->has_pages;
+    }(this, writer, offset, &had_pages));
+    const ReadResult got = cluster.run(a, a.fs->read(reader, 0, 3)).value();
+    ASSERT_EQ(Buffer::join(got.pieces).text(), "old");
+    ASSERT_TRUE(cluster.world.run_until([&] { return had_pages.has_value(); }, 1min));
+    EXPECT_EQ(*had_pages, offset != 0);
+  }
+}
+
 TEST_F(KernelCacheTest, a_rename_into_a_shared_directory_invalidates_the_name_and_does_not_wait) {
   const InodeId shared = cluster.run(b, b.fs->make_directory(node("shared"))).value().id;
   ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "file")));

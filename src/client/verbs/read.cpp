@@ -120,6 +120,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
   state.kernel.give_content(file->id());
   if (offset > meta::kFileSizeMax) co_return ReadResult{};
   length = std::min(length, meta::kFileSizeMax - offset);
+  file->pending_writes.note_read(offset, length);
   u64 size = state.files.visible(*file).size;
   if (length == 0 || offset >= size) co_return ReadResult{};
   if (!keep_access_time) state.read_times.note(file->attributes);

@@ -7,6 +7,9 @@
 namespace claudefs::client {
 namespace {
 
+// The write may have locked its last page, which the kernel then drops only after the reply.
+constexpr runtime::Duration kMissedPagesTimeout = std::chrono::milliseconds(2);
+
 struct Turn {
   LeaseCache::Use use;
   // No other client writes to the file now, and the quota, if there is one, has set aside room for the write.
@@ -45,6 +48,7 @@ void FileSystem::set_writer(HandleId handle, u32 uid) {
 Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, bool append, bool mapped) {
   State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
+  const PendingWrites::Write pending(file->pending_writes, offset, data.size());
   if (mapped && state.session.is_replaying()) co_await state.session.replayed();
   if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   Handle* const found = co_await state.files.find_usable_handle(handle);
@@ -83,6 +87,12 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   else
     co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped);
   turn.use.release();
+  if (pending.was_missed() && !mapped && !past_cache &&
+      !CFS_MUTANT(client_keeps_missed_pages,
+                  "client: pages that were read during a write lack it for good")) {
+    co_await state.kernel.no_open_questions(file->id());
+    co_await state.kernel.forget_content_within(file->id(), kMissedPagesTimeout);
+  }
   if (!CFS_MUTANT(write_voids_question,
                   "client: a write is answered while the kernel waits for the attributes of that file"))
     co_await state.kernel.no_open_questions(file->id());
