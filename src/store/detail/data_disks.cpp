@@ -212,7 +212,9 @@ Task<Result<Devices>> open_data_disks(runtime::Env& env, DeviceDirectories direc
                  {log::kv("directory", one.disk.where.path), log::kv("why", one.disk.fault)});
     out.disks.push_back(std::move(one.disk));
   }
-  if (named.empty()) co_return fail(Errc::not_found, out.disks.front().fault);
+  if (named.empty())
+    co_return fail(seen.front().error == Errc::corrupt ? Errc::corrupt : Errc::not_found,
+                   out.disks.front().fault);
   // Those that are missing may come back, unless the operator has taken them off the list.
   if (!all_there && !replace) named.insert(named.end(), missing.begin(), missing.end());
   if (all_there && !replace && !missing.empty())

@@ -102,6 +102,12 @@ TEST_P(DataDisksTest, ABrokenDiskDoesNotStopTheNode) {
   EXPECT_EQ(without->disks[2].fault, "there is no such device");
 }
 
+TEST_P(DataDisksTest, DamageOnAllOfThemIsNotTakenForAbsence) {
+  use({"a", "b"});
+  for (const char* disk : {"a", "b"}) flip_bit(path(disk) + "/superblock", 30, 1);
+  EXPECT_EQ(open({"a", "b"}).error().code, Errc::corrupt);
+}
+
 TEST_P(DataDisksTest, AMistakeBeforeTheFirstRunIsRefused) {
   std::filesystem::create_directories(path("b"));
   std::ofstream(path("b") + "/thesis.tex") << "do not format me";
