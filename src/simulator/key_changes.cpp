@@ -81,6 +81,13 @@ Task<void> find_old_chunks(Cluster* cluster, Server* server, codec::KeyEpoch epo
   }
 }
 
+// Its chunks cannot be re-encrypted, so the status must go on saying that.
+bool names_lost_object(Cluster& cluster, std::string_view problem) {
+  const SimulatedStore* const store = cluster.store();
+  return store != nullptr &&
+         std::ranges::any_of(store->lost(), [&](const std::string& name) { return problem.contains(name); });
+}
+
 }  // namespace
 
 void change_keys(Cluster& cluster, u32 round, u32 count, runtime::Duration time) {
@@ -112,7 +119,10 @@ void check_keys(Cluster& cluster, const Complain& complain) {
   };
   for (const runtime::Instant end = cluster.world().now() + 30min; !unfinished().empty();
        cluster.world().run_for(1s))
-    if (cluster.world().now() > end) return complain("the change of keys does not end: " + unfinished());
+    if (cluster.world().now() > end) {
+      if (names_lost_object(cluster, unfinished())) break;
+      return complain("the change of keys does not end: " + unfinished());
+    }
   for (const auto& server : cluster.servers()) {
     server->scope->spawn(find_old_chunks(&cluster, server.get(), (*data)->epoch, complain));
     for (const std::string& name : server->machine->file_names())
