@@ -100,6 +100,7 @@ FULL = [
         "CFS_SITE_SEEDS=$SEED-$((SEED + SEARCH_SECONDS / 20)) build/sim/bin/test_simulator --gtest_filter='SiteRuns.*'",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 600 + 1)) --max-unjudged 10 --dense",
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 1200 + 1)) --max-unjudged 10 --job-files",
+        "CFS_FAILOVER_FROM=$SEED build/sim/bin/test_access_fuse --gtest_brief=1 --gtest_filter='*FailoverRun*'",
         f"{SIM} probes",
         "CFS_RAFT_SEEDS=1200 build/sim/bin/test_raft --gtest_brief=1 --gtest_filter='-*Kills*'",
         "CFS_RAFT_FROM=$SEED CFS_RAFT_SEEDS=$((SEARCH_SECONDS * 5)) build/sim/bin/test_raft"
