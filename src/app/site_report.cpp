@@ -20,6 +20,7 @@ std::string describe_change(const site::Conflict& conflict, const site::Field& f
   if (conflict.kind == content)
     return fmt::format("wrote it, to {} bytes", site::parse_value<site::Content>(field.value).size);
   if (conflict.kind == same_name) return "created or wrote it";
+  if (conflict.kind == journal) return lost ? "wrote this journal" : "wrote its database";
   if (conflict.kind == deletion) return lost ? "deleted it" : "wrote or renamed it";
   if (conflict.kind == rmdir) return lost ? "deleted it" : "put something into it";
   if (conflict.kind == no_name) return "removed one of its names";
@@ -58,8 +59,8 @@ nlohmann::json pair_json(const site::PairStatus& pair) {
 }
 
 nlohmann::json conflict_json(const std::string& volume, const ConflictEntry& entry) {
-  constexpr std::array kKinds{"content", "same_name", "attribute", "rename", "deletion",
-                              "rmdir",   "cycle",     "no_name",   "unknown"};
+  constexpr std::array kKinds{"content", "same_name", "attribute", "rename",  "deletion",
+                              "rmdir",   "cycle",     "no_name",   "journal", "unknown"};
   const site::Conflict& conflict = entry.conflict;
   nlohmann::json out{
       {"id", entry.id},

@@ -13,7 +13,17 @@ inline constexpr char kConflictDirectory[] = ".claudefs-conflicts", kInfoSuffix[
 inline constexpr std::size_t kDescriptionPart = 60'000;
 
 // Stored: never renumber.
-enum class ConflictKind : u8 { content, same_name, attribute, rename, deletion, rmdir, cycle, no_name };
+enum class ConflictKind : u8 {
+  content,
+  same_name,
+  attribute,
+  rename,
+  deletion,
+  rmdir,
+  cycle,
+  no_name,
+  journal
+};
 
 struct Conflict {
   ConflictKind kind = ConflictKind::content;

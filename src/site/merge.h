@@ -17,6 +17,11 @@ struct Merged {
   std::vector<Conflict> conflicts;
 };
 
+// SQLite applies a journal to whatever file has its name without the suffix, and so destroys any version of
+// the database other than the one that the journal was written for.
+inline constexpr std::array<std::string_view, 2> kJournalSuffixes{"-journal", "-wal"};
+std::optional<Place> database_of(const Place& journal);
+
 // Both may be parts of their volumes. Nothing is concluded from an object that neither has.
 Merged merge(const Tree& local, const Tree& remote, const Author& author);
 

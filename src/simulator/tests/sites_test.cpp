@@ -166,6 +166,46 @@ TEST_F(TwoSites, never_mix_two_versions) {
   EXPECT_TRUE(converge()["file"].content == second);
 }
 
+TEST_F(TwoSites, keep_a_journal_from_the_other_sites_database) {
+  for (const char* name : {"both", "one", "own"}) write(a, name, "old");
+  ASSERT_TRUE(sites.pair());
+  converge();
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  sites.world().block(b.hosts()[0], a.hosts()[0]);
+  write(b, "one", "b");
+  for (const char* name : {"both", "own"}) write(a, name, "a");
+  for (const char* name : {"both-journal", "one-wal", "own-journal"}) write(a, name, noise(200'000));
+  write(b, "both", "b");
+  sites.world().heal();
+  const FileTree tree = converge();
+  for (const char* name : {"both-journal", "one-wal"}) EXPECT_FALSE(tree.contains(name)) << name;
+  EXPECT_TRUE(tree.contains("own-journal"));
+  EXPECT_EQ(std::ranges::count(tree, 200'000U, [](const auto& each) { return each.second.content.size(); }),
+            3);
+  write(b, "own-journal", "b");  // after it has seen the database
+  EXPECT_TRUE(converge().contains("own-journal"));
+}
+
+TEST_F(TwoSites, date_a_delayed_write_by_when_it_was_made) {
+  write(a, "log", "old");
+  ASSERT_TRUE(sites.pair());
+  converge();
+  const client::HandleId handle = a.run(a.files().open(inode(a, "log").id, {.write = true})).value().handle;
+  ASSERT_TRUE(a.run(a.files().write(handle, 0, Buffer::copy_of(as_bytes("one")))));
+  sites.world().isolate(a.hosts()[0]);
+  sites.world().run_for(3s);
+  write(b, "log", "two");
+  sites.world().run_for(3s);
+  sites.world().heal();
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  ASSERT_TRUE(a.run(a.files().fsync(handle)));
+  ASSERT_TRUE(a.run(a.files().release(handle)));
+  sites.world().heal();
+  const FileTree tree = converge();
+  EXPECT_EQ(tree.at("log").content, "two");
+  EXPECT_EQ(std::ranges::count(tree, "one", [](const auto& each) { return each.second.content; }), 1);
+}
+
 TEST_F(TwoSites, refuse_writes_to_a_replica_until_it_is_promoted) {
   write(a, "file", "a");
   ASSERT_TRUE(sites.pair({.read_only = true}));

@@ -73,6 +73,21 @@ void Batch::merge_view(const View& view) {
   }
 }
 
+// Its merged names, the databases whose journal it is, and the journals of the content that it replaces.
+std::set<Place> Batch::places_met_by(ObjectId id) const {
+  const Object &own = object_of(local_, id), &merged = merged_.tree.at(id);
+  std::set<Place> places = places_of(merged);
+  for (const Place& place : places_of(merged))
+    if (std::optional<Place> database = database_of(place)) places.insert(std::move(*database));
+  if (content_of(own).type != FileType::regular || own.at(kContent).value == merged.at(kContent).value)
+    return places;
+  for (const Place& place : places_of(own))
+    for (const std::string_view suffix : kJournalSuffixes)
+      if (place.name.size() + suffix.size() <= meta::kNameMax)
+        places.insert({place.parent, place.name + std::string(suffix)});
+  return places;
+}
+
 // Reads what the merged objects meet here: parents, occupants of their names, children of deleted
 // directories.
 Task<bool> Batch::explore(View* view, Explored* explored) {
@@ -83,7 +98,7 @@ Task<bool> Batch::explore(View* view, Explored* explored) {
   for (const ObjectId id : changed_) {
     if (explored->ids.insert(id).second) ids.insert(id);
     const View::Node* const node = view->find_linked(id);
-    for (const Place& place : places_of(merged_.tree.at(id)))
+    for (const Place& place : places_met_by(id))
       if ((node == nullptr || !node->names.contains(place)) && explored->places.insert(place).second)
         places.insert(place);
     if (node == nullptr || !is_directory(node->record.object) || exists(merged_.tree.at(id))) continue;

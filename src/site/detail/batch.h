@@ -32,6 +32,7 @@ class Batch {
   };
   Task<Next> step();
   void merge_view(const View& view);
+  std::set<Place> places_met_by(ObjectId id) const;
   Task<bool> explore(View* view, Explored* explored);
   bool plan_fetch();
   bool defer_dependents();

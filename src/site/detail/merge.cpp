@@ -23,6 +23,7 @@ class Merger {
     // A repair can cause the next: a directory that returns may find its name taken.
     while (revive_parents() || break_cycle() || settle_names()) {
     }
+    isolate_journals();
     for (const auto& [id, conflict] : deletions_) list(id, conflict);
     while (settle_names()) {
     }
@@ -175,14 +176,17 @@ class Merger {
     return std::ranges::max(name, (exists(own) ? own : theirs).at(kContent), {}, &Field::stamp);
   }
 
-  bool settle_names() {
-    std::map<Place, std::vector<Claim>> claims;
+  std::map<Place, std::vector<Claim>> claims() const {
+    std::map<Place, std::vector<Claim>> all;
     for (const auto& [id, object] : out_.tree)
       if (exists(object))
-        for (auto& [key, place] : names_of(object)) claims[std::move(place)].push_back({id, key});
+        for (auto& [key, place] : names_of(object)) all[std::move(place)].push_back({id, key});
+    return all;
+  }
 
+  bool settle_names() {
     bool changed = false;
-    for (const auto& [place, all] : claims) {
+    for (const auto& [place, all] : claims()) {
       if (all.size() == 1) continue;
       const Claim winner = std::ranges::max(all, {}, [&](const Claim& claim) {
         return std::tuple(claim.id == conflicts_id_, is_directory(out_.tree.at(claim.id)),
@@ -209,6 +213,35 @@ class Merger {
       }
     }
     return changed;
+  }
+
+  // True if each site lacks the merged content of one of them.
+  bool are_concurrent(ObjectId one, ObjectId other) const {
+    const auto lacks = [&](const Tree& side, ObjectId id) {
+      return field_of(object_of(side, id), kContent).value != out_.tree.at(id).at(kContent).value;
+    };
+    return (lacks(local_, one) && lacks(remote_, other)) || (lacks(remote_, one) && lacks(local_, other));
+  }
+
+  void isolate_journals() {
+    if (CFS_MUTANT(site_mixes_journals, "site: a journal stays beside another site's database")) return;
+    const std::map<Place, std::vector<Claim>> all = claims();
+    for (const auto& [place, journals] : all) {
+      const std::optional<Place> database_place = database_of(place);
+      const auto databases = database_place ? all.find(*database_place) : all.end();
+      if (databases == all.end()) continue;
+      const Claim &journal = journals.front(), &database = databases->second.front();
+      const Field loser = out_.tree.at(journal.id).at(kContent),
+                  winner = out_.tree.at(database.id).at(kContent);
+      if (parse_value<Content>(loser.value).size == 0 ||
+          parse_value<Content>(winner.value).type != FileType::regular || loser.site == winner.site ||
+          !are_concurrent(journal.id, database.id))
+        continue;
+      out_.disputes.push_back({journal.id, database.id});
+      displace(journal, {ConflictKind::journal, path_of(out_.tree, place), journal.key, winner, loser});
+      out_.losers.insert(database.id);
+      if (exists(object_of(local_, journal.id))) out_.first.insert(journal.id);
+    }
   }
 
   void move(const Claim& claim, const Place& place) {
@@ -277,6 +310,13 @@ class Merger {
 };
 
 }  // namespace
+
+std::optional<Place> database_of(const Place& journal) {
+  for (const std::string_view suffix : kJournalSuffixes)
+    if (journal.name.size() > suffix.size() && journal.name.ends_with(suffix))
+      return Place{journal.parent, journal.name.substr(0, journal.name.size() - suffix.size())};
+  return std::nullopt;
+}
 
 Merged merge(const Tree& local, const Tree& remote, const Author& author) {
   return Merger(local, remote, author).run();

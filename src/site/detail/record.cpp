@@ -123,13 +123,21 @@ struct Capture {
         noted != changes.end()
             ? noted->second
             : meta::LastChange{meta::hlc_of({state.inode.changed.seconds * 1'000'000'000})};
+    Hlc at = std::min(change.at, now);
+    // A write that was replayed after an outage must not beat what was written elsewhere meanwhile.
+    if (const Hlc written = meta::hlc_of({(state.inode.changed.seconds + 1) * 1'000'000'000});
+        alive && (aspect == Aspect::content || aspect == Aspect::mtime) &&
+        meta::hlc_after(written, kMaxWriteBackMs) < at &&
+        !CFS_MUTANT(site_dates_by_commit, "site: a replayed write counts as new"))
+      at = written;
     Field& field = record.object[key];
-    author.write(field, std::move(value), std::min(change.at, now), change.uid);
+    author.write(field, std::move(value), at, change.uid);
     record.source = 0;
     return field;
   }
 
   static constexpr std::size_t kMaxUnusedNames = 64;
+  static constexpr u64 kMaxWriteBackMs = 2000;  // an ordinary commit follows its write within this
   ObjectId id;
   Record& record;
   const meta::InodeState& state;

@@ -65,8 +65,11 @@ Offer Sender::offer_of(const View::Node& node) const {
   state_.pair.ids.translate(offer.object, IdMap::To::remote);
   // A small file is committed whole when it is closed. A rename or utimes after the last write ends a copy.
   const bool may_grow = inode.size == 0 || (inode.size >= kSettlingSize && inode.changed <= inode.modified);
-  offer.unsettled = may_grow && milliseconds_between(field_of(offer.object, kContent).stamp.time,
-                                                     replica_.now()) < kSettleMs;
+  const auto& changes = node.state.tracking.changes;
+  Hlc committed = field_of(offer.object, kContent).stamp.time;
+  if (node.record.source == 0 && changes.contains(meta::Aspect::content))
+    committed = changes.at(meta::Aspect::content).at;  // the stamp of a delayed commit is older
+  offer.unsettled = may_grow && milliseconds_between(committed, replica_.now()) < kSettleMs;
   return offer;
 }
 

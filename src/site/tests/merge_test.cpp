@@ -77,6 +77,12 @@ const std::map<std::string, std::function<void(Model&)>> kOperations{
        m.remove(kF);
        m.create({kRootObject, "f"});
      }},
+    {"journal f",
+     [](Model& m) {
+       const ObjectId id = derive_id(std::to_string(m.time));
+       m.move(id, {kRootObject, "f-journal"});
+       m.set(id, kContent, wire::encode_text(Content{FileType::regular, m.time, 512}));
+     }},
     {"create a", [](Model& m) { m.create({kRootObject, "a"}); }},
     {"mkdir x", [](Model& m) { m.mkdir({kRootObject, "x"}, directory_id({kRootObject, "x"}, 0)); }},
     {"rmdir a", [](Model& m) { m.remove(kA); }},
@@ -149,6 +155,29 @@ TEST(Merge, three_sites_converge_and_keep_every_write) {
           converge_in_all_orders({{0, related[i % 3]}, {1, related[i / 3 % 3]}, {2, related[i / 9]}}));
 }
 
+TEST(Merge, never_leaves_a_journal_beside_a_database_that_it_has_not_seen) {
+  const std::array operations{"edit f", "replace f", "journal f"};
+  for (int i = 0; i < 27; ++i) {
+    const History history{{0, operations[i % 3]}, {1, operations[i / 3 % 3]}, {0, operations[i / 9]}};
+    ASSERT_NO_FATAL_FAILURE(converge_in_all_orders(history));
+    const auto version_at = [](const Tree& tree, const char* name) {
+      for (const auto& [id, object] : tree)
+        if (places_of(object).contains({kRootObject, name})) return content_of(object).version;
+      return u64{0};
+    };
+    const std::vector<Model> start = play(history);
+    if (start.empty()) continue;
+    std::vector<Model> sites = start;
+    while (sites[0].pull(sites[1]) || sites[1].pull(sites[0])) {
+    }
+    const u64 journal = version_at(sites[0].tree, "f-journal");
+    for (const Model& site : start)
+      if (journal != 0 && version_at(site.tree, "f-journal") == journal)
+        EXPECT_EQ(version_at(site.tree, "f"), version_at(sites[0].tree, "f"))
+            << testing::PrintToString(history);
+  }
+}
+
 TEST(Merge, follows_the_table_of_the_manual) {
   using enum ConflictKind;
   const std::vector<std::tuple<std::string, std::string, std::set<ConflictKind>, std::string>> rows{
@@ -166,6 +195,8 @@ TEST(Merge, follows_the_table_of_the_manual) {
       {"mv f a/", "rmdir a", {rmdir}, "/a/f=1"},
       {"mv a b/", "mv b a/", {cycle}, "/a/b=0"},
       {"rm g", "rm g2", {no_name}, "/g=2"},
+      {"journal f", "edit f", {journal}, "/f=200"},
+      {"journal f", "chmod f", {}, "/f-journal=100"},
       {"replace f", "edit f", {same_name}, "/f=200"},
       {"edit f", "replace f", {same_name}, "/f=200"}};
   for (const auto& [first, second, kinds, expected] : rows) {
