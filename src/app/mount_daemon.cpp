@@ -197,7 +197,24 @@ void add_disk_cache(Mount& mount) {
   mount.background.spawn(start_disk_cache(mount));
 }
 
-runtime::Task<void> start_client(Mount& mount) { mount.started.set(co_await mount.client->start().result()); }
+// The client would skip such an address, and mount the cluster file's cluster under the other one's name.
+runtime::Task<Result<void>> check_source_address(Mount& mount) {
+  const MountDaemonOptions& options = mount.options;
+  if (options.taken || options.seeds.empty() ||
+      std::ranges::count(addresses_of(options.spec), options.seeds.front()) != 0)
+    co_return Result<void>();
+  const ClusterClient source =
+      connect_cluster(mount.reactor.env(), options.spec, std::vector(1, options.seeds.front()), 0s);
+  const Result<void> found = co_await source.router->refresh().result();
+  co_await source.rpc->stop();
+  co_return !found && found.error().code == Errc::wrong_cluster ? found : Result<void>();
+}
+
+runtime::Task<void> start_client(Mount& mount) {
+  Result<void> started = co_await check_source_address(mount).result();
+  if (started) started = co_await mount.client->start().result();
+  mount.started.set(std::move(started));
+}
 
 // Each step of the start has its own time limit; the user's limit is for all steps together.
 runtime::Task<Result<void>> find_cluster(Mount& mount) {

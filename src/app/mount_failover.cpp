@@ -1,6 +1,7 @@
 #include "app/mount_failover.h"
 
 #include "base/log.h"
+#include "meta/replica.h"
 
 namespace claudefs::app {
 namespace {
@@ -43,19 +44,31 @@ runtime::Task<void> SiteMonitor::connect(Site* site) {
   }
 }
 
+runtime::Task<void> SiteMonitor::check_pairing(Site* site, bool warn) {
+  const meta::Volume volume = site->client->files().volume();
+  const meta::ReadQueue query{volume.id, meta::ReadQueue::kAfterAll};
+  const auto reply = co_await site->client->router().call(volume.root.shard(), query);
+  site->was_paired = reply.has_value();
+  if (!reply && warn)
+    log::warn("failover", "the volume is not paired at this site, so the mount will not move there",
+              {log::kv("cluster", site->cluster_file), log::kv("volume", volume.name)});
+}
+
 // The query needs the leader of the root's shard, as every path does, and recalls no lease. The router
 // retries until it has an answer. A refusal is an answer too: a revoked client must not escape to the other
 // site.
 runtime::Task<void> SiteMonitor::probe(unsigned index) {
   Site& site = sites_[index];
   co_await connect(&site);
-  for (;;) {
+  for (bool is_first = true;; is_first = false) {
+    if (!site.was_paired) co_await check_pairing(&site, is_first);
     const ShardId shard = site.client->files().volume().root.shard();
     const Result<meta::ShardUsageReply> reply =
         co_await site.client->router().call(shard, meta::ShardUsage());
-    if (reply) site.answered_at = env_.now();
+    const bool is_usable = reply && (site.was_paired || site.was_used);
+    if (is_usable) site.answered_at = env_.now();
     if (index == current_ && (reply || reply.error().code == Errc::access_denied)) standby_answers_ = 0;
-    if (index != current_ && reply && move_) on_standby_answer();
+    if (index != current_ && is_usable && move_) on_standby_answer();
     co_await env_.executor().sleep(kSiteProbeInterval);
   }
 }

@@ -20,6 +20,8 @@ class SiteMonitor {
     std::string cluster_file;
     bool is_started = false;
     bool was_used = false;
+    bool was_paired =
+        false;  // stays set, because an operator may unpair a lost site before mounts have moved
     std::optional<runtime::Instant> answered_at;
   };
   // Starts the client of the second site in the background. The caller starts that of the first.
@@ -38,6 +40,7 @@ class SiteMonitor {
 
  private:
   runtime::Task<void> connect(Site* site);
+  runtime::Task<void> check_pairing(Site* site, bool warn);
   runtime::Task<void> probe(unsigned index);
   void on_standby_answer();
 

@@ -194,6 +194,8 @@ struct QueueEntry {
 
 struct ReadQueue {
   static constexpr u16 kKind = 0x00c8;
+  // As `after`, it only tells whether the volume is paired. Enrolled clients may ask nothing else.
+  static constexpr u64 kAfterAll = ~u64{0};
   struct Reply {
     std::vector<QueueEntry> entries;
     u64 through = 0, end = 0;

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from lib import Playground, call, check, claudefs, living, mount_metrics, must, noise, wait_for
+from snapshot_tools import admin
 
 SCENARIO = {"area": "client", "limit": 400, "gate": False}
 
@@ -58,6 +59,21 @@ def check_bad_options(east: Playground, west: Playground) -> None:
                         (["-o", f"failover={west.cluster_file},kernel_writeback"], "kernel_writeback")):
         done = call(Mount("bad", east, "--fake", *flags).argv)
         check(done.code != 0 and text in str(done.err), f"{flags}: {done.err}")
+
+
+def pair_without_replication(mount: Mount, east: Playground, west: Playground) -> None:
+    """The test decides what has arrived."""
+    done = call([*mount.argv[:2], west.address(1), *mount.argv[3:]])
+    check(done.code != 0 and "another cluster" in str(done.err), f"the address of another cluster: {done.err}")
+    must(mount.argv)
+    wait_for(lambda: "is not paired" in mount.log.read_text(), 30, "the warning")
+    time.sleep(2)
+    check(mount.metric("standby_up") == 0, "an unpaired volume counts as a standby")
+    token = admin(west, "site", "token").out.strip()
+    admin(east, "site", "pair", "--with", west.address(1), "--token", token, "--volume", "default")
+    for site in (east, west):
+        admin(site, "site", "pause")
+    mount.wait("standby_up", 1)
 
 
 def open_files(root: Path) -> dict[str, int]:
@@ -215,10 +231,10 @@ def start_at_survivor_then_abandon(east: Playground, west: Playground) -> None:
 def run(context: Any) -> str:
     east, west = Playground(context.work, "east").up(), Playground(context.work, "west", nodes=1).up()
     east.wait_level()
+    west.wait_level()
     check_bad_options(east, west)
     mount = Mount("both", east, "--failover", west.cluster_file, "--failover-after", "5", "-o", "names=fast")
-    must(mount.argv)
-    mount.wait("standby_up", 1)
+    pair_without_replication(mount, east, west)
     done = call([claudefs(), "mount", "--replace", str(mount.path)])
     check(done.code != 0 and "--failover" in str(done.err), f"--replace: {done.err}")
     seconds = move_and_return(mount, east, west)

@@ -4,6 +4,7 @@ import errno
 import json
 import os
 import shutil
+import signal
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -206,11 +207,46 @@ def site_loss(a, b):
     check(kept == ["lost site"], f"the conflicts keep {kept}")
 
 
+def late_changes(a, b):
+    """A lost site returns with a hot journal and a replayed write. Neither may undo the survivor's later work."""
+    def sql(pg, *statements):
+        return must(["sqlite3", f"{pg.mount}/db", *statements]).out.split()
+    insert = "insert into t select randomblob(1000) from generate_series(1, 500)"
+    top = Path(a.mount_again("late", options=f"failover={b.cluster_file},failover-after=3"))
+    sql(a, "create table t(x)", insert)
+    log = os.open(top / "log", os.O_CREAT | os.O_WRONLY)
+    os.pwrite(log, b"both", 0)
+    os.fsync(log)
+    wait_for_sync(a, b)
+    admin(b, "site", "pause")
+    call(["sqlite3", f"{a.mount}/db", "pragma cache_size=5", "begin", "update t set x = 1", ".shell kill -9 $PPID"])
+    must(["sync", f"{a.mount}/db", f"{a.mount}/db-journal"])
+    os.pwrite(log, b"warm", 0)  # takes the lease, so that the next write needs no server
+    for node in (1, 2, 3):
+        os.kill(a.node_pid(node), signal.SIGSTOP)
+    os.pwrite(log, b"lost", 0)
+    a.kill_everything()
+    wait_for(lambda: call(["mkdir", "-p", top / "late"]).code == 0 and Path(b.mount, "late").exists(), 60, "the move")
+    with contextlib.suppress(OSError):
+        os.close(log)
+    sql(b, insert)
+    Path(b.mount, "log").write_text("survivor")
+    a.up()
+    wait_for(lambda: Path(a.mount, "log").read_text() == "lost", 90, "the replay")
+    admin(b, "site", "resume")
+    check_equal(a, b)
+    for pg in (a, b):
+        check(Path(pg.mount, "log").read_text() == "survivor", "a replayed write beat a later one")
+    check(sql(a, "pragma integrity_check", "select count(*) from t") == ["ok", "1000"], "the database was damaged")
+    kinds = {each["path"]: each["kind"] for each in conflicts(b)}
+    check(kinds.items() >= {"/db": "content", "/db-journal": "journal", "/log": "content"}.items(), f"{kinds}")
+
+
 def run(context):
     a, b = Playground(context.work), Playground(context.work, "pg/site-2")
     a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
     b.mount = a.mount + "-2"
-    for step in (changes, conflicting, churn, replica, node_death, site_loss):
+    for step in (changes, conflicting, churn, replica, node_death, site_loss, late_changes):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, a, b, limit=300)
     b.fsck()

@@ -8,6 +8,7 @@
 #include "meta/lease_operations.h"
 #include "meta/nfs_locks.h"
 #include "meta/quota.h"
+#include "meta/replica.h"
 #include "meta/rights.h"
 #include "meta/session_volume.h"
 #include "meta/snapshots.h"
@@ -67,6 +68,12 @@ Result<void> check_snapshot_volume(const Rights& rights, const cluster::ShardReq
   return fail(Errc::access_denied, fmt::format("client {} may not use this volume", rights.name));
 }
 
+Result<void> check_queue_read(const Rights& rights, const cluster::ShardRequest& request) {
+  TRY_ASSIGN(const ReadQueue op, wire::decode<ReadQueue>(request.body));
+  if (op.after == ReadQueue::kAfterAll && rights.may_mount(op.volume)) return {};
+  return fail(not_for(rights));
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -93,6 +100,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
       !CFS_MUTANT(meta_reader_writes, "meta: a client that may only read changes files"))
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
+  if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
   if (request.kind == ListVolumes::kKind && !rights.volumes.empty())
     return fail(Errc::access_denied,
                 fmt::format("client {} may not see which volumes there are", rights.name));
@@ -117,8 +125,8 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
 }
 
 void open_to_clients(OperationTable& table) {
-  table.open_to_clients(ClientUse::open,
-                        {OpenSession::kKind, FindVolume::kKind, ListVolumes::kKind, ShardUsage::kKind});
+  table.open_to_clients(ClientUse::open, {OpenSession::kKind, FindVolume::kKind, ListVolumes::kKind,
+                                          ShardUsage::kKind, ReadQueue::kKind});
   // NoteAccessed sets only times, and never back.
   table.open_to_clients(
       ClientUse::read,

@@ -148,6 +148,14 @@ TEST_F(Guard, a_volume_that_was_not_given_stays_closed) {
   EXPECT_EQ(check(rights, {}, open).error().code, Errc::access_denied);
 }
 
+TEST_F(Guard, a_client_learns_only_whether_its_volume_is_paired) {
+  const Rights rights{
+      .name = "a", .volumes = {VolumeId{3}}, .read_only = false, .squash_root = true, .uids = {}};
+  EXPECT_TRUE(check(rights, {}, ReadQueue{VolumeId{3}, ReadQueue::kAfterAll}).has_value());
+  EXPECT_FALSE(check(rights, {}, ReadQueue{VolumeId{4}, ReadQueue::kAfterAll}).has_value());
+  EXPECT_FALSE(check(rights, {}, ReadQueue{VolumeId{3}, 0, 10}).has_value());
+}
+
 TEST_F(Guard, a_reader_changes_nothing) {
   const Rights rights{.name = "a", .volumes = {}, .read_only = true, .squash_root = true, .uids = {}};
   EXPECT_TRUE(check(rights, in_volume_3, Lookup{kRootInode, "x"}).has_value());
