@@ -665,6 +665,35 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotRestored"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /retention:
+    get:
+      operationId: listRetention
+      summary: Volumes that have retention, and how much they retain
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/VolumeRetentionPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/retention:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: getProtection
+      summary: The period, hold and flags of a file or snapshot
+      x-role: admin
+      parameters:
+        - {name: path, in: query, schema: {type: string}}
+        - {name: snapshot, in: query, schema: {type: string}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Protection"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: setRetention
+      summary: Set or end the period or the legal hold of a file or snapshot
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/SetRetention"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Protection"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /sites:
     get:
       operationId: listPairs
@@ -1011,6 +1040,9 @@ components:
         changes: {type: string}
         index: {type: string}
         snapshots: {type: string}
+        retention: {type: string, description: "off, on, governance:PERIOD or compliance:PERIOD; needs the role admin"}
+        retention-after: {type: string}
+        retention-max: {type: string}
     NewVolume:
       allOf:
         - {$ref: "#/components/schemas/Policy"}
@@ -1098,6 +1130,7 @@ components:
         created: {type: integer}
         state: {type: string}
         held: {type: boolean}
+        retained: {type: boolean, description: Only in lists}
         temporary: {type: boolean}
         clones: {type: integer}
         schedule: {type: string}
@@ -1320,6 +1353,43 @@ components:
       properties:
         name: {type: string}
         release: {type: boolean}
+    SetRetention:
+      type: object
+      description: Either `path` or `snapshot`. The rest is as in `claudefs retention`.
+      properties:
+        path: {type: string}
+        snapshot: {type: string}
+        for: {type: string}
+        until: {type: string}
+        mode: {type: string, enum: [governance, compliance]}
+        clear: {type: boolean}
+        legal_hold: {type: boolean}
+        bypass_governance: {type: boolean}
+    Protection:
+      type: object
+      required: [mode, legal_hold, immutable, append_only]
+      properties:
+        mode: {type: string, enum: [none, governance, compliance]}
+        until: {type: integer}
+        legal_hold: {type: boolean}
+        immutable: {type: boolean}
+        append_only: {type: boolean}
+    VolumeRetention:
+      type: object
+      required: [volume, retention, retention-max, files, snapshots]
+      properties:
+        volume: {type: string}
+        retention: {type: string}
+        retention-after: {type: string}
+        retention-max: {type: string}
+        files: {type: integer}
+        snapshots: {type: integer}
+    VolumeRetentionPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/VolumeRetention"}}
+        total: {type: integer}
     DiffSnapshot:
       type: object
       required: [name]

@@ -91,6 +91,10 @@ void collect_cluster(const ClusterView& view, admin::MetricSet& set) {
           usage.last_snapshot, labels);
     gauge("claudefs_volume_pending_changes", "Changes that its slowest consumer has not read.",
           usage.pending_changes, labels);
+    gauge("claudefs_volume_retained_files", "Files with a retention period or a legal hold.",
+          usage.retained_files, labels);
+    gauge("claudefs_volume_retained_snapshots", "Snapshots with a retention period or a legal hold.",
+          usage.retained_snapshots, labels);
   }
 }
 

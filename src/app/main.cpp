@@ -11,6 +11,7 @@
 #include "app/cli.h"
 #include "app/commands/keys.h"
 #include "app/commands/management.h"
+#include "app/commands/retention.h"
 #include "app/commands/s3.h"
 #include "app/commands/sites.h"
 #include "app/commands/smb.h"
@@ -82,6 +83,7 @@ int main(int argc, char** argv) {
   add_scrub(cli);
   add_volume(cli);
   add_snapshot(cli);
+  add_retention(cli);
   add_changes(cli);
   add_site(cli);
   add_conflict(cli);

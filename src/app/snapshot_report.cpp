@@ -1,6 +1,7 @@
 #include "app/snapshot_report.h"
 
 #include "app/text.h"
+#include "meta/retention.h"
 
 namespace claudefs::app {
 namespace {
@@ -10,6 +11,11 @@ std::set<meta::SnapshotId> ready_snapshot_ids(const std::vector<meta::Snapshot>&
   for (const meta::Snapshot& snapshot : all)
     if (snapshot.state == meta::SnapshotState::ready) ids.insert(snapshot.ref.id);
   return ids;
+}
+
+runtime::Task<Result<std::map<meta::SnapshotId, meta::Retention>>> retained_snapshots_of(
+    client::SnapshotAdmin admin) {
+  co_return (co_await admin.router.call(ShardId{0}, meta::ListRetention(admin.files.volume().id))).snapshots;
 }
 
 // JSON cannot carry a name that is not UTF-8.
@@ -62,8 +68,11 @@ runtime::Task<Result<nlohmann::json>> list_snapshots_json(client::SnapshotAdmin 
   std::map<meta::SnapshotId, u64> unique;
   if (measure && !all.empty()) unique = (co_await admin.measure()).unique(ready_snapshot_ids(all));
   nlohmann::json items = nlohmann::json::array();
+  if (all.empty()) co_return items;
+  const auto retained = co_await retained_snapshots_of(admin);
   for (const meta::Snapshot& snapshot : all) {
     items.push_back(snapshot_json(admin.files.volume().name, snapshot));
+    items.back()["retained"] = retained.contains(snapshot.ref.id);
     if (measure) items.back()["unique_bytes"] = unique[snapshot.ref.id];
   }
   co_return items;
@@ -87,9 +96,11 @@ runtime::Task<Result<nlohmann::json>> delete_snapshots(client::SnapshotAdmin adm
     chosen.insert(ready.lower_bound(first), ready.upper_bound(last));
   }
   nlohmann::json out{{"dry_run", dry_run}, {"snapshots", nlohmann::json::array()}};
+  const auto retained = co_await retained_snapshots_of(admin);
   for (const meta::Snapshot& snapshot : all) {
     if (!chosen.contains(snapshot.ref.id)) continue;
     co_await meta::check_deletable(snapshot);
+    if (retained.contains(snapshot.ref.id)) co_return meta::write_protected(snapshot);
     out["snapshots"].push_back(snapshot.name);
   }
   if (dry_run)

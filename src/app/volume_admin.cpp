@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "app/retention_admin.h"
 #include "feed/source.h"
 #include "search/service.h"
 
@@ -34,8 +35,9 @@ struct Told {
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
   bool indexed = false;
+  meta::RetentionPolicy retention;
   VolumeInfo of(meta::Volume volume) const {
-    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed};
+    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed, retention};
   }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
@@ -74,6 +76,8 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
     out[each.volume].feed_seconds = each.retention_seconds;
     out[each.volume].indexed = each.consumers.contains(meta::kIndexConsumer);
   }
+  for (const auto& [volume, row] : co_await read_retention_policies(router))
+    out[volume].retention = row.policy;
   co_return out;
 }
 
@@ -155,6 +159,10 @@ runtime::Task<Result<std::map<VolumeId, VolumeUsage>>> read_volume_usage(cluster
   for (const meta::Feed& each : co_await read_feeds(router))
     for (u64& max = usage[each.volume].pending_changes; const auto& [name, consumer] : each.consumers)
       max = std::max(max, consumer.lag.pending);
+  for (const auto& [volume, row] : co_await count_retained(router)) {
+    usage[volume].retained_files = row.files;
+    usage[volume].retained_snapshots = row.snapshots;
+  }
   co_return usage;
 }
 
@@ -176,6 +184,8 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
   const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);
   Result<void> asked = check_names_taken(policy.change, volume);
   if (asked) asked = co_await tell(admin.env, admin.router, name, volume.id, policy).result();
+  // Last, because it keeps the volume from being deleted.
+  if (asked) asked = co_await change_retention_policy(admin.router, volume.id, policy.retention).result();
   if (!asked) {  // create the volume completely or not at all
     (void)co_await admin.files.delete_volume(name, false).result();
     co_return fail(asked.error().code, fmt::format("volume '{}' is not made: {}", name, asked.error().text));
@@ -187,6 +197,7 @@ runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string n
   const meta::Volume volume = co_await admin.files.set_volume(name, policy.change);
   co_await check_names_taken(policy.change, volume);
   co_await tell(admin.env, admin.router, name, volume.id, policy);
+  co_await change_retention_policy(admin.router, volume.id, policy.retention);
   co_return co_await describe_volume(admin.router, volume);
 }
 

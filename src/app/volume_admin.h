@@ -20,9 +20,11 @@ struct VolumeInfo {
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
   bool indexed = false;
+  meta::RetentionPolicy retention;
   auto policy() const {
     auto all = policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds);
     all.emplace_back("index", indexed ? "on" : "");
+    for (auto& word : retention_policy_text(retention)) all.push_back(std::move(word));
     return all;
   }
 };
@@ -33,6 +35,7 @@ struct VolumeUsage {
   u64 snapshots = 0;
   i64 last_snapshot = 0;    // seconds since 1970
   u64 pending_changes = 0;  // of the consumer that is furthest behind
+  u64 retained_files = 0, retained_snapshots = 0;
 };
 
 struct VolumeAdmin {

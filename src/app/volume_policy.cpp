@@ -158,6 +158,10 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
       TRY_ASSIGN(out.snapshots, meta::parse_schedule(word.substr(equals + 1)));
       continue;
     }
+    if (word.starts_with("retention") && equals != std::string_view::npos) {
+      TRY(out.retention.take(word.substr(0, equals), word.substr(equals + 1)));
+      continue;
+    }
     if (equals != std::string_view::npos && take_word(word.substr(0, equals), word.substr(equals + 1), out))
       continue;
     return fail(
@@ -166,7 +170,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
-                    "changes=on|off|TIME, index=on|off, "
+                    "changes=on|off|TIME, index=on|off, retention=off|on|MODE:PERIOD, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -199,6 +203,10 @@ std::string policy_help(bool of_a_new_volume) {
       "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
       "changes=on|off|TIME: how long the change feed keeps changes; on is 1d\n"
       "index=on|off: keep an index for query, find, du and report; it is not encrypted\n"
+      "retention=off|on|governance:PERIOD|compliance:PERIOD: whether files can be retained, or all new ones "
+      "are\n"
+      "retention-after=PERIOD: how long a new file must be closed and unchanged for that (10m)\n"
+      "retention-max=PERIOD: the longest period that anyone may set (100y)\n"
       "ec=auto|K+M: of K+M shards any M may be lost\n"
       "cache=SIZE: a cache volume, which DELETES its least recently used files beyond that size\n"
       "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "app/retention_text.h"
 #include "meta/cache.h"
 #include "meta/redundancy.h"
 #include "meta/snapshots.h"
@@ -22,6 +23,7 @@ struct PolicyWords {  // only the given keys are set
   std::optional<u64> tier_after_seconds;
   std::optional<u64> cache_bytes, ttl_seconds, feed_seconds;
   std::optional<meta::Schedule> snapshots;
+  RetentionWords retention;
   // What the volume is to have, if anything of it is to change. Errors: invalid_argument.
   Result<std::optional<meta::TierPolicy>> tier_policy(const meta::TierPolicy& now) const;
 };

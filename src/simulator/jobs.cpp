@@ -39,6 +39,9 @@ void Jobs::begin(sim::RandomStream random) {
   if (random.coin())
     snapshot_jobs_.emplace_back(cluster_, name + "-snapshots", sim::RandomStream(random.next(), "snapshots"),
                                 complain);
+  if (random.chance(250'000))
+    retention_jobs_.emplace_back(cluster_, name + "-retention", sim::RandomStream(random.next(), "retention"),
+                                 complain);
 }
 
 void Jobs::leave() {
@@ -47,6 +50,7 @@ void Jobs::leave() {
   jobs_.clear();
   outage_jobs_.clear();
   snapshot_jobs_.clear();
+  retention_jobs_.clear();
 }
 
 // With names=sync, so that all is durable and the servers spread the directories over the shards.

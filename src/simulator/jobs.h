@@ -8,6 +8,7 @@
 #include "simulator/job_series.h"
 #include "simulator/job_tree.h"
 #include "simulator/outage_job.h"
+#include "simulator/retention_job.h"
 #include "simulator/snapshot_job.h"
 #include "simulator/workload.h"
 
@@ -46,6 +47,7 @@ class Jobs {
   std::vector<JobPtr> jobs_;
   std::deque<OutageJob> outage_jobs_;
   std::deque<SnapshotJob> snapshot_jobs_;
+  std::deque<RetentionJob> retention_jobs_;
   u64 begun_ = 0;
 };
 

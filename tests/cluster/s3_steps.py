@@ -1,6 +1,7 @@
 """The steps of the scenario `s3`. Each runs as `s3_steps.py STEP`, in a Python that has boto3."""
 import base64
 import contextlib
+import datetime
 import hashlib
 import http.client
 import json
@@ -478,6 +479,77 @@ def kept_versions() -> None:
     (DATA / "backup").write_bytes(b"edited")
     must(["cp", "-a", DATA / "backup", file])
     equal(get("k", bucket="kept", VersionId=first), b"first")
+
+
+def object_lock() -> None:
+    admin("volume", "create", "locks")
+    root = client(key=new_key("root", "--new-buckets", "locks"))
+    with refused("InvalidRequest"):
+        root.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    with refused("InvalidRequest"):
+        put("unlocked", ObjectLockLegalHoldStatus="ON")
+    admin("volume", "set", "locks", "retention=on", "retention-max=1y")
+    root.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    with refused("InvalidBucketState"):
+        root.put_bucket_versioning(Bucket="locked", VersioningConfiguration={"Status": "Suspended"})
+    day = datetime.timedelta(days=1)
+    until = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + day
+    lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": until}
+    with refused("InvalidRequest"):
+        put("key", bucket="locked", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until + 400 * day)
+    with refused("BadDigest"):  # an upload that fails leaves nothing locked
+        put("key", bucket="locked", ContentMD5=base64.b64encode(bytes(16)).decode(), **lock)
+    first = {"Bucket": "locked", "Key": "key", "VersionId": put("key", b"one", bucket="locked", **lock)["VersionId"]}
+    equal({name: secure.head_object(**first)[name] for name in lock}, lock)
+
+    def check_first_stays() -> None:
+        with refused("AccessDenied"):
+            plain.delete_object(**first, BypassGovernanceRetention=True)
+        for retention in ({}, {"Mode": "GOVERNANCE", "RetainUntilDate": until + day}):
+            with refused("AccessDenied"):
+                plain.put_object_retention(**first, Retention=retention, BypassGovernanceRetention=True)
+        equal(secure.get_object(**first)["Body"].read(), b"one")
+
+    check_first_stays()
+    second = put("key", b"two", bucket="locked")["VersionId"]
+    check_first_stays()
+    plain.delete_object(Bucket="locked", Key="key", VersionId=second)
+    marker = plain.delete_object(Bucket="locked", Key="key")["VersionId"]
+    check_first_stays()
+    plain.delete_object(Bucket="locked", Key="key", VersionId=marker)
+    equal(get("key", bucket="locked"), b"one")
+    check_first_stays()
+    plain.put_object_retention(**first, Retention={"Mode": "COMPLIANCE", "RetainUntilDate": until + day})
+    equal(secure.get_object_retention(**first)["Retention"]["RetainUntilDate"], until + day)
+
+    default = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 2}}}
+    plain.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=default)
+    equal(secure.get_object_lock_configuration(Bucket="locked")["ObjectLockConfiguration"], default)
+    upload = {"Bucket": "locked", "Key": "parts"}
+    upload["UploadId"] = plain.create_multipart_upload(**upload, ObjectLockLegalHoldStatus="ON")["UploadId"]
+    parts = [{"PartNumber": 1, "ETag": plain.upload_part(**upload, PartNumber=1, Body=b"part")["ETag"]}]
+    done = secure.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    held = {"Bucket": "locked", "Key": "parts", "VersionId": done["VersionId"]}
+    equal(plain.get_object_legal_hold(**held)["LegalHold"]["Status"], "ON")
+    with refused("AccessDenied"):
+        plain.delete_object(**held, BypassGovernanceRetention=True)
+    plain.put_object_legal_hold(**held, LegalHold={"Status": "OFF"})
+    with refused("AccessDenied"):
+        plain.delete_object(**held)
+    plain.delete_object(**held, BypassGovernanceRetention=True)
+    equal([each["Key"] for each in plain.list_object_versions(Bucket="locked")["Versions"]], ["key"])
+
+    # A hold from the command line binds S3 too, also without Object Lock.
+    admin("volume", "set", "default", "retention=on")
+    put("held", b"kept")
+    admin("retention", "hold", str(DATA / "held"))
+    for attempt in (lambda: put("held"), lambda: plain.delete_object(Bucket="data", Key="held"),
+                    lambda: plain.delete_object_tagging(Bucket="data", Key="held")):
+        with refused("AccessDenied"):
+            attempt()
+    equal((get("held"), head("held")["ObjectLockLegalHoldStatus"]), (b"kept", "ON"))
+    admin("retention", "hold", "--release", str(DATA / "held"))
+    plain.delete_object(Bucket="data", Key="held")
 
 
 def bad_places() -> None:

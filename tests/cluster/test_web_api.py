@@ -91,6 +91,19 @@ def snapshots(web):
     web.api("POST", "/volumes/default/clones", name="cloned", snapshot="s")
 
 
+def retention(web):
+    route = "/volumes/default/retention"
+    web.api("PATCH", "/volumes/default", retention="on")
+    web.api("POST", route, expect=400, path="versioned")
+    check(web.api("POST", route, path="versioned", **{"for": "1d"})["mode"] == "governance", "the file has no period")
+    web.api("POST", route, snapshot="s", legal_hold=True)
+    check(web.api("GET", f"{route}?snapshot=s")["legal_hold"], "the snapshot has no hold")
+    counted = web.api("GET", "/retention")["items"][0]
+    check((counted["files"], counted["snapshots"]) == (1, 1), f"the counts are {counted}")
+    web.api("POST", route, path="versioned", clear=True, bypass_governance=True)
+    Path(web.pg.mount, "versioned").write_text("free")
+
+
 def load(web):
     def shows_load(report):
         check([row["name"] for row in report["volumes"]] == ["default"], f"the load is {report}")
@@ -184,7 +197,7 @@ def run(context):
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
     for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, search_and_changes, buckets,
-                 snapshots, keys, faults):
+                 snapshots, retention, keys, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods")  # in web_tier and web_oidc
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}

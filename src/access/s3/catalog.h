@@ -11,6 +11,7 @@
 
 #include "access/path/tree.h"
 #include "base/lru.h"
+#include "meta/retention.h"
 #include "runtime/scope.h"
 
 namespace claudefs::access::s3 {
@@ -43,6 +44,14 @@ struct Place {
   static auto fields(auto& self) { return std::tie(self.volume, self.volume_id, self.directory); }
 };
 
+struct DefaultLock {  // of a bucket's new objects
+  meta::RetentionMode mode = meta::RetentionMode::none;
+  u32 count = 0;  // of days or years
+  bool in_years = false;
+  u64 seconds() const { return count * (in_years ? meta::kSecondsPerYear : 86'400); }
+  static auto fields(auto& self) { return std::tie(self.mode, self.count, self.in_years); }
+};
+
 struct Bucket {
   std::string name;
   Place place;
@@ -51,10 +60,12 @@ struct Bucket {
   Versioning versioning = Versioning::off;
   std::vector<CorsRule> cors;
   Pairs tags;
+  bool object_lock = false;  // for good; versioning stays enabled
+  DefaultLock default_lock;
   InodeId file{};  // that the record was read from; not stored
   static auto fields(auto& self) {
     return std::tie(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
-                    self.tags);
+                    self.tags, self.object_lock, self.default_lock);
   }
 };
 

@@ -7,9 +7,9 @@ namespace claudefs::app::api {
 
 std::vector<web::Route> all_routes(Context* context) {
   std::vector<web::Route> all;
-  for (const auto routes_of :
-       {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes, export_routes,
-        s3_routes, search_routes, feed_routes, tier_routes, snapshot_routes, site_routes, key_routes})
+  for (const auto routes_of : {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes,
+                               export_routes, s3_routes, search_routes, feed_routes, tier_routes,
+                               snapshot_routes, retention_routes, site_routes, key_routes})
     for (web::Route& route : routes_of(context)) all.push_back(std::move(route));
   return all;
 }

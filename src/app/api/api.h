@@ -32,6 +32,7 @@ std::vector<web::Route> search_routes(Context* context);       // the index
 std::vector<web::Route> feed_routes(Context* context);         // changes, consumers
 std::vector<web::Route> tier_routes(Context* context);         // the object store
 std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clones
+std::vector<web::Route> retention_routes(Context* context);    // periods, legal holds
 std::vector<web::Route> site_routes(Context* context);         // pairs, conflicts
 std::vector<web::Route> key_routes(Context* context);          // encryption at rest
 

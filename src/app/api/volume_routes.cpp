@@ -39,6 +39,8 @@ Reply list_volumes(Context* context, Call call) {
 
 Reply post_volume(VolumeAdmin admin, Call call) {
   const PolicyWords policy = co_await policy_of(call);
+  if (!policy.retention.empty() && call.user.role != web::Role::admin)
+    co_return fail(Errc::access_denied, "retention needs the role admin, because it can keep data for good");
   co_return volume_json(co_await create_volume(admin, *call.text("name"), policy));
 }
 

@@ -77,6 +77,7 @@ std::string table_of(const json& snapshots) {
   for (const json& each : snapshots) {
     std::string state = each["state"];
     if (each["held"]) state += ", held";
+    if (each["retained"]) state += ", retained";
     if (each["clones"] != 0) state += ", flattening a clone";
     rows.push_back({each["volume"].get<std::string>() + "@" + each["name"].get<std::string>(),
                     printable_path(each["path"].get<std::string>()),

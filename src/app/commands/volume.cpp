@@ -50,14 +50,17 @@ std::string state_of(const meta::Volume& volume) {
 runtime::Task<Result<void>> list(VolumeAdmin admin, VolumeFlags options) {
   nlohmann::json all = nlohmann::json::array();
   std::vector<std::vector<std::string>> rows = {{"name", "id", "root", "created (UTC)"}};
-  for (const auto& [key, value] : VolumeInfo().policy()) rows[0].push_back(key);
+  const auto is_column = [](const std::string& key) { return !key.starts_with("retention-"); };
+  for (const auto& [key, value] : VolumeInfo().policy())
+    if (is_column(key)) rows[0].push_back(key);
   rows[0].emplace_back("state");
   for (const VolumeInfo& info : co_await describe_volumes(admin.router)) {
     const meta::Volume& volume = info.volume;
     all.push_back(volume_json(info));
     rows.push_back({volume.name, std::to_string(volume.id.value), fmt::format("{:x}", volume.root),
                     fmt::format("{:%F %T}", fmt::gmtime(static_cast<std::time_t>(volume.created.seconds)))});
-    for (const auto& [key, value] : info.policy()) rows.back().push_back(value.empty() ? "-" : value);
+    for (const auto& [key, value] : info.policy())
+      if (is_column(key)) rows.back().push_back(value.empty() ? "-" : value);
     rows.back().push_back(state_of(volume));
   }
   std::fputs((options.json ? all.dump(2) + "\n" : format_table(rows)).c_str(), stdout);

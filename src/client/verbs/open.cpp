@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "client/detail/shares.h"
 #include "client/detail/state.h"
+#include "meta/retention.h"
 
 namespace claudefs::client {
 
@@ -91,6 +92,7 @@ Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
     update_access_time_early(state, reply.inode);
   state.kernel.end_retention(inode);
   if (reply.inode.type == FileType::directory) co_return fail(Errc::is_directory, "open: a directory");
+  if (flags.write && meta::is_immutable(reply.inode)) co_return meta::write_protected(reply.inode);
   const u8 share = (flags.read ? meta::kShareRead : 0) | (flags.write ? meta::kShareWrite : 0);
   if (!flags.defer_share_check && needs_share_check(state, reply.inode, share))
     co_await check_share(state, inode, share);

@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "client/detail/shares.h"
 #include "client/detail/state.h"
+#include "meta/retention.h"
 
 namespace claudefs::client {
 namespace {
@@ -108,7 +109,7 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
   const bool allowed = root || (change.caller.uid == now.uid && !change.uid && !change.gid);
   constexpr u16 kSetId = 06000;
   const bool plain = (now.mode & kSetId) == 0 && (!change.mode || (*change.mode & kSetId) == 0) &&
-                     (now.flags & meta::kHasCapability) == 0;
+                     (now.flags & meta::kHasCapability) == 0 && !meta::is_protected(now);
   return written_here && allowed && plain && !change.size && !file.unlinked;
 }
 

@@ -3,6 +3,7 @@
 #include "client/detail/state.h"
 #include "client/detail/write_space.h"
 #include "meta/acl.h"
+#include "meta/retention.h"
 
 namespace claudefs::client {
 namespace {
@@ -81,6 +82,10 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (append) offset = file->dirty.appended_from() ? file->dirty.end() : state.files.visible(*file).size;
   if (offset > meta::kFileSizeMax || data.size() > meta::kFileSizeMax - offset)
     co_return fail(Errc::file_too_big, "write: beyond the largest file");
+  // The shard would refuse these bytes too, but only after this write has returned.
+  if (meta::is_protected(file->attributes) &&
+      (meta::is_immutable(file->attributes) || (!append && offset < state.files.visible(*file).size)))
+    co_return meta::write_protected(file->attributes);
   if (data.empty()) co_return Result<void>();
   if (turn.may_buffer && state.session.may_buffer())
     state.write_back.buffer(file, offset, std::move(data), append);

@@ -1,5 +1,6 @@
 #include "client/detail/state.h"
 #include "meta/acl.h"
+#include "meta/retention.h"
 
 namespace claudefs::client {
 
@@ -74,6 +75,8 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
     co_return Result<void>();
   }
   co_await state_->write_back.flush_attributes(inode);
+  const bool protects = name == meta::kRetentionXattr;
+  if (protects && file != nullptr) co_await state_->write_back.flush(file);
   meta::SetXattr set;
   set.inode = inode;
   set.name = std::move(name);
@@ -86,6 +89,7 @@ Task<Result<void>> FileSystem::set_xattr(InodeId inode, std::string name, Buffer
     co_await state_->session.command(inode.shard(), std::move(set));
   }
   if (const FilePtr open = state_->files.find(inode)) open->no_capability_until = {};
+  if (protects) co_await get_attributes(inode);  // open handles learn the new flags
   co_return Result<void>();
 }
 

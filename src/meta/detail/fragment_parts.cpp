@@ -156,7 +156,7 @@ void SetFragments::perform(ApplyContext& context) const {
 }
 
 Checked SetDirectory::check(const ReadContext& context) const {
-  constexpr u32 kHandedOn = kHasAccessAcl | kHasDefaultAcl | kHasCapability | kIsPinned;
+  constexpr u32 kHandedOn = kHasAccessAcl | kHasDefaultAcl | kHasCapability | kIsPinned | kChattrFlags;
   const Inode& wanted = to.inode;
   TRY_ASSIGN(Inode inode, load_directory(context, wanted.id));
   if (if_changed && *if_changed != inode.changed) return fragments_moved_on();

@@ -56,6 +56,8 @@ enum class Table : u8 {
   feed = 0x34,
   link = 0x36,
   replica = 0x37,
+  retention = 0x39,
+  audit_log = 0x3a,
 };
 
 class Key {

@@ -16,6 +16,8 @@
 #include "meta/detail/volumes.h"
 #include "meta/history/catalog.h"
 #include "meta/names.h"
+#include "meta/retention/checks.h"
+#include "meta/retention/rows.h"
 
 namespace claudefs::meta {
 namespace {
@@ -41,6 +43,7 @@ Checked ChangeDentry::check(const ReadContext& context) const {
   if (expected == InodeId{} && !free)
     return fail(Errc::no_space, "256 names of one hash are in this directory; choose another name");
   if (expected != InodeId{} && (!slot || slot->dentry.inode != expected)) return moved_on();
+  TRY(retention::check_entries(directory, !slot));
   const bool was_directory = slot && slot->dentry.type == FileType::directory;
   if (type == FileType::directory && !was_directory && directory.nlink >= kLinkMax)
     return fail(Errc::too_many_links);
@@ -71,6 +74,7 @@ Checked AdjustLinks::check(const ReadContext& context) const {
   TRY_ASSIGN(Inode after, load_inode(context, inode));
   if (nlink_expected && *nlink_expected != after.nlink) return moved_on();
   TRY(check_owner(after, owner));
+  TRY(retention::check_names(after, delta));
   if (delta != 0 && after.type == FileType::directory) return fail(Errc::not_permitted);
   // Only an inode that never had a name (O_TMPFILE) may get one now.
   if (delta > 0 && after.nlink == 0 && !is_linkable_orphan(context, inode)) return fail(Errc::not_found);
@@ -86,7 +90,10 @@ void AdjustLinks::perform(ApplyContext& context) const {
   context.note_renamed(inode);
   const Inode after = **check(context);
   store_inode(context, after);
-  if (delta > 0 && after.nlink == 1) context.remove(orphan_key(after.id));
+  if (delta > 0 && after.nlink == 1) {
+    context.remove(orphan_key(after.id));
+    retention::queue_for_default(context, after);
+  }
   if (delta < 0 && after.nlink == 0)
     context.store(orphan_key(after.id), OrphanRecord{context.hlc(), held_open_by != SessionId{}});
 }
@@ -104,6 +111,7 @@ void MakeInode::perform(ApplyContext& context) const { store_newborn(context, bo
 Checked RemoveDirInode::check(const ReadContext& context) const {
   TRY_ASSIGN(Inode after, load_directory(context, inode));
   TRY(check_owner(after, owner));
+  TRY(retention::check_unprotected(after));
   // The procedure that asked for this then removes the fragments and plans again.
   if (is_split(after)) return fail(Errc::cross_device, "the directory is split");
   if (after.size != 0 &&
@@ -134,6 +142,7 @@ void RemoveDirInode::perform(ApplyContext& context) const {
 Checked SetParent::check(const ReadContext& context) const {
   TRY_ASSIGN(Inode after, load_directory(context, inode));
   TRY(check_owner(after, owner));
+  TRY(retention::check_unprotected(after));
   TRY(check_access(context, after, caller, kMayWrite));
   return after;
 }
@@ -172,6 +181,7 @@ void TakeFromTrash::perform(ApplyContext& context) const {
   CFS_PROBE(meta_file_left_the_trash, "a file leaves the trash");
   leave_trash(context, inode);
   store_inode(context, after);
+  retention::queue_for_default(context, after);
 }
 
 Checked MakeVolume::check(const ReadContext& context) const {

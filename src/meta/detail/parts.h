@@ -13,6 +13,7 @@
 
 #include "meta/detail/inherit.h"
 #include "meta/detail/locks.h"
+#include "meta/retention.h"
 #include "meta/shard_machine.h"
 #include "meta/volumes.h"
 
@@ -367,11 +368,26 @@ struct ExpectReplica {
   void perform(ApplyContext& context) const;
 };
 
+// One shard's part of SetRetentionPolicy; from level 3.
+struct StoreRetentionPolicy {
+  ShardId at{};
+  VolumeId volume{};
+  RetentionPolicy policy;
+  static auto fields(auto& self) { return std::tie(self.at, self.volume, self.policy); }
+
+  ShardId shard() const { return at; }
+  Locks locks() const;
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext& context) const;
+  void perform(ApplyContext& context) const;
+};
+
 // The order is part of the wire format.
-using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
-                          KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
-                          TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
-                          SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents, ExpectReplica>;
+using Part =
+    std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
+                 TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
+                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, Unused, PromiseSteps,
+                 ExpectUnchanged, RecordEvents, ExpectReplica, StoreRetentionPolicy>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -7,6 +7,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
+#include "meta/retention/checks.h"
 
 namespace claudefs::meta {
 namespace {
@@ -93,6 +94,9 @@ Result<void> check_xattr_read(const ReadContext& context, const Inode& inode, co
 
 Result<void> check_xattr_change(const ReadContext& context, const Inode& inode, const Caller& caller,
                                 std::string_view name) {
+  // A client that runs this under a delegation passes the request on when it is unsupported.
+  if (name == kRetentionXattr) return fail(Errc::unsupported, "only the shard's leader sets retention");
+  TRY(retention::check_unprotected(inode));
   if (has_prefix(name, "trusted.") || has_prefix(name, "security."))
     return is_root(caller) ? Result<void>() : for_root_only(name);
   if (name == kAccessAcl || name == kDefaultAcl) {
@@ -112,6 +116,7 @@ Result<void> check_xattr_change(const ReadContext& context, const Inode& inode, 
 Result<void> check_xattr_removal(const ReadContext& context, const Inode& inode, const Caller& caller,
                                  std::string_view name) {
   if (name != kCapability) return check_xattr_change(context, inode, caller, name);
+  if (is_immutable(inode)) return write_protected(inode);
   if (is_owner(caller, inode)) return {};
   return check_access(context, inode, caller, kMayWrite);
 }

@@ -5,6 +5,7 @@
 #include "meta/ops/propose_if_known.h"
 #include "meta/redundancy.h"
 #include "meta/replica.h"
+#include "meta/retention/checks.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
 #include "meta/tier_policy.h"
@@ -165,6 +166,7 @@ Result<Nothing> apply_delete_snapshots(ApplyContext& context, const DeleteSnapsh
     const Result<Snapshot> snapshot = find_snapshot(context, {{op.volume, id}, {}});
     if (!snapshot) continue;
     TRY(check_deletable(*snapshot));
+    TRY(retention::check_snapshot_deletable(context, *snapshot));
     begin_deletion(context, *snapshot);
     drop.ids.push_back(id);
   }
@@ -310,6 +312,7 @@ std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume) {
 }
 
 Result<void> check_volume_deletable(const ReadContext& state, const Volume& volume, bool purge) {
+  TRY(retention::check_volume_deletable(state, volume));
   if (queue_end(state, volume.id))
     return fail(
         Errc::not_permitted,

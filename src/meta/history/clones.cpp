@@ -10,6 +10,7 @@
 #include "meta/history/commands.h"
 #include "meta/history/versions.h"
 #include "meta/nfs_locks.h"
+#include "meta/retention.h"
 #include "meta/steps.h"
 
 namespace claudefs::meta {
@@ -65,7 +66,7 @@ Result<InodeId> import_inode(ApplyContext& limited, const View& source, CloneSta
   if (is_directory) inode.parent = what.parent;
   inode.volume = what.volume;
   inode.quota_directory = {};
-  inode.flags &= ~deny_flags(kShareRead | kShareWrite);
+  inode.flags &= ~(deny_flags(kShareRead | kShareWrite) | kRetained | kMovable);
   store_new_inode(context, inode);
   const bool is_file = inode.type == FileType::regular;
   change_usage(context, {.inodes = is_fragment(inode) ? 0 : 1,

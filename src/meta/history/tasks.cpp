@@ -8,6 +8,7 @@
 #include "meta/history/catalog.h"
 #include "meta/history/commands.h"
 #include "meta/hlc.h"
+#include "meta/retention/checks.h"
 #include "runtime/rounds.h"
 #include "runtime/scope.h"
 
@@ -33,7 +34,9 @@ std::vector<SnapshotId> expired_snapshots(const ReadContext& state, VolumeId vol
   std::ranges::reverse(all);
   std::vector<SnapshotId> expired;
   for (const Snapshot& snapshot : all) {
-    if (snapshot.state != SnapshotState::ready || !check_deletable(snapshot)) continue;
+    if (snapshot.state != SnapshotState::ready || !check_deletable(snapshot) ||
+        !retention::check_snapshot_deletable(state, snapshot))
+      continue;
     const auto rule = to_keep.find(snapshot.interval_seconds);
     if (orphaned || (rule != to_keep.end() && --rule->second < 0) ||
         (snapshot.temporary && now - snapshot.created.seconds > kTemporarySeconds))

@@ -8,6 +8,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/level.h"
 #include "meta/ops/ops.h"
+#include "meta/retention/checks.h"
 
 namespace claudefs::meta {
 namespace {
@@ -54,8 +55,11 @@ CommitWrite at_the_end(const CommitWrite& asked, u64 end) {
   return op;
 }
 
-Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::optional<Time> changed,
-                          std::optional<u32> writer = {}) {
+// Only servers rewrite. A client's word that the bytes are the same does not count for a protected file.
+enum class WriteSource : u8 { client, rewrite };
+
+Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, WriteSource source,
+                          std::optional<Time> changed = {}, std::optional<u32> writer = {}) {
   TRY(check_free(context, inode_lock(asked.inode), false));
   TRY_ASSIGN(const Inode before, load_inode(context, asked.inode));
   Inode inode = before;
@@ -64,6 +68,7 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
   if (asked.appended_from) appended = at_the_end(asked, inode.size);
   const CommitWrite& op = appended ? *appended : asked;
   TRY(check(context, op, inode));
+  if (source == WriteSource::client) TRY(retention::check_write(inode, op));
   if (!op.keep_data_version) TRY(check_write_not_denied(context, inode));
 
   u64 size = std::max(inode.size, op.size_at_least.value_or(0));
@@ -104,10 +109,6 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, std::
   return InodeReply{std::move(inode)};
 }
 
-Result<InodeReply> apply_commit_write(ApplyContext& context, const CommitWrite& op) {
-  return commit(context, op, std::nullopt);
-}
-
 class SetAsideContext final : public ContextAround {
  public:
   using ContextAround::ContextAround;
@@ -122,9 +123,9 @@ Result<InodeReply> apply_timed_write(ApplyContext& context, const TimedWrite& op
   const std::optional<Time> changed = stamps_anew ? std::nullopt : op.changed;
   const std::optional<u32> writer =
       op.writer == 0 && is_squashed(context.request().session) ? kNobody : op.writer;
-  if (!op.set_aside) return commit(context, op, changed, writer);
+  if (!op.set_aside) return commit(context, op, WriteSource::client, changed, writer);
   SetAsideContext set_aside(context);
-  return commit(set_aside, op, changed, writer);
+  return commit(set_aside, op, WriteSource::client, changed, writer);
 }
 
 Result<RewriteContents::Reply> apply_rewrite_contents(ApplyContext& context, const RewriteContents& op) {
@@ -134,7 +135,7 @@ Result<RewriteContents::Reply> apply_rewrite_contents(ApplyContext& context, con
   RewriteContents::Reply reply;
   // Each rewrite either is refused before it changes anything, or is done completely.
   for (const CommitWrite& rewrite : op.rewrites)
-    if (apply_commit_write(context, rewrite)) reply.done.push_back(rewrite.inode);
+    if (commit(context, rewrite, WriteSource::rewrite)) reply.done.push_back(rewrite.inode);
   return reply;
 }
 

@@ -5,6 +5,8 @@
 #include "meta/detail/records.h"
 #include "meta/detail/volumes.h"
 #include "meta/ops/ops.h"
+#include "meta/retention/checks.h"
+#include "meta/retention/rows.h"
 
 namespace claudefs::meta {
 namespace {
@@ -54,6 +56,7 @@ Result<InodeReply> apply_create(ApplyContext& context, const Create& op) {
   TRY(run_parts(context, {ChangeDentry{op.parent, op.name, {}, inode.id, op.type}}));
   TRY(check_access(context, parent, op.caller, kMayWrite));
   store_newborn(context, made);
+  retention::queue_for_default(context, inode);
   if (context.events() != nullptr)
     context.events()->push_back(
         entry_event(EventKind::created, parent, {op.name, inode.id, op.type}, op.caller.uid));
@@ -64,6 +67,7 @@ Result<InodeReply> apply_create_unnamed(ApplyContext& context, const CreateUnnam
   TRY(check_free(context, inode_lock(op.parent), false));
   TRY_ASSIGN(const Inode parent, open_directory(context, op.parent, op.caller, true));
   TRY(check_volume_lives(context, parent.volume));
+  TRY(retention::check_entries(parent, true));
   Newborn made = newborn(context, parent, FileType::regular, op.mode);
   inherit(context, made, parent, op.caller, op.umask);
   store_newborn(context, made);

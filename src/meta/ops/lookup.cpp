@@ -4,6 +4,7 @@
 #include "meta/detail/namespace.h"
 #include "meta/detail/permission.h"
 #include "meta/ops/ops.h"
+#include "meta/retention.h"
 
 namespace claudefs::meta {
 namespace {
@@ -35,6 +36,7 @@ namespace {
 Result<InodeReply> read_attributes(const ReadContext& context, const GetAttributes& op) {
   TRY(check_free(context, inode_lock(op.inode), true));
   TRY_ASSIGN(Inode inode, load_inode(context, op.inode));
+  if ((op.access & kMayWrite) != 0 && is_immutable(inode)) return write_protected(inode);
   TRY(check_access(context, inode, op.caller, op.access));
   return InodeReply{std::move(inode)};
 }

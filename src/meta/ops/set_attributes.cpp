@@ -9,6 +9,7 @@
 #include "meta/detail/permission.h"
 #include "meta/nfs_locks.h"
 #include "meta/ops/ops.h"
+#include "meta/retention/checks.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -35,6 +36,7 @@ Result<void> check_owners(const SetAttributes& op, const Inode& inode) {
 }
 
 Result<void> check(const ReadContext& context, const SetAttributes& op, const Inode& inode) {
+  TRY(retention::check_attributes(inode, op));
   if (op.mode && !is_owner(op.caller, inode))
     return fail(Errc::not_permitted, "only the owner changes the mode");
   TRY(check_owners(op, inode));

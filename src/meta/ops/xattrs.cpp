@@ -9,6 +9,7 @@
 #include "meta/level.h"
 #include "meta/ops/ops.h"
 #include "meta/ops/preconditions.h"
+#include "meta/retention/requests.h"
 #include "meta/service/namespace_service.h"
 
 namespace claudefs::meta {
@@ -111,6 +112,7 @@ Result<XattrReply> read_xattr(const ReadContext& context, const GetXattr& op) {
   TRY_ASSIGN(const Inode inode, load_inode(context, op.inode));
   TRY(check_xattr_read(context, inode, op.caller, op.name));
   if (is_pinned(inode) && op.name == kPinXattr) return XattrReply{Buffer::copy_of(kPinValue)};
+  if (op.name == kRetentionXattr) return XattrReply{wire::encode(retention::status_of(context, inode))};
   std::optional<std::string> value = context.get(xattr_key(op.inode, op.name));
   if (!value) return fail(Errc::no_data);
   return XattrReply{Buffer::adopt(std::move(*value))};
@@ -209,6 +211,7 @@ Result<Plan<Nothing>> plan_remove_list(const ReadContext& context, const RemoveX
 }
 
 runtime::Task<Result<Buffer>> run_set_xattr(NamespaceService& leader, Asked<SetXattr> asked) {
+  if (asked.op.name == kRetentionXattr) return retention::run_xattr_change(leader, std::move(asked));
   return leader.change_directory(std::move(asked), plan_set_list);
 }
 

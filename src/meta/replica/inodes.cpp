@@ -5,6 +5,7 @@
 #include "meta/detail/volumes.h"
 #include "meta/ops/ops.h"
 #include "meta/replica/tracker.h"
+#include "meta/retention/checks.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
 
@@ -80,6 +81,7 @@ Result<StageContent::Reply> apply_stage(ApplyContext& context, const StageConten
 Result<void> replace_content(ApplyContext& context, const InodeWrite& write, const Inode& before) {
   if (before.type != FileType::regular || write.inode.size > kFileSizeMax)
     return fail(Errc::invalid_argument);
+  TRY(retention::check_unprotected(before));
   Inode inode = before;
   if (write.staged_generation != 0) {
     const std::string row = staging_key(inode.volume, inode.id);

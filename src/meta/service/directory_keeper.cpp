@@ -147,7 +147,7 @@ Task<Result<void>> DirectoryKeeper::split(ShardId shard, InodeId from) {
   move.source.push_back(CutEntries{from, middle, range.end, false});
   if (own) move.source.push_back(map);
   move.rest = [own, map, made, end = range.end](FragmentContent content) {
-    constexpr u32 kHandedOn = kHasAccessAcl | kHasDefaultAcl | kIsPinned;
+    constexpr u32 kHandedOn = kHasAccessAcl | kHasDefaultAcl | kIsPinned | kChattrFlags;
     Newborn born = std::move(content.like);
     born.inode.id = made.inode;
     born.inode.parent = map.directory;

@@ -63,6 +63,7 @@ void register_namespace(ShardService& service, TrashPolicy trash, SplitPolicy sp
   background(service, own, &NamespaceService::resolve_prepared);
   background(service, own, &NamespaceService::empty_volumes);
   register_cache_evictor(service);
+  service.add_leader_task([own](ShardId shard, Term) { return retention::run_clock(own.get(), shard); });
 
   const auto keeper = std::make_shared<DirectoryKeeper>(service, own->coordinator(), std::move(split));
   service.set_change_listener([own, keeper](ShardId shard, const std::vector<InodeId>& inodes) {

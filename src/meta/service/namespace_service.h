@@ -9,6 +9,7 @@
 #include "meta/gateways.h"
 #include "meta/history/clones.h"
 #include "meta/hlc.h"
+#include "meta/retention/clock.h"
 #include "meta/service/coordinator.h"
 #include "meta/service/quota_service.h"
 #include "meta/trash.h"
@@ -34,6 +35,7 @@ class NamespaceService {
   runtime::Condition& snapshot_queued() { return snapshot_queued_; }
   KnownGateways& gateways() { return gateways_; }
   FloatingAddresses& addresses() { return addresses_; }
+  retention::Clocks& retention_clocks() { return retention_clocks_; }
   Time now() { return time_of(hlc_of(service_.env().wall_now())); }
 
   // Plans the operation on the applied state. If everything is in this shard, proposes the command, which
@@ -109,6 +111,7 @@ class NamespaceService {
   runtime::Condition snapshot_queued_;
   KnownGateways gateways_;
   FloatingAddresses addresses_;
+  retention::Clocks retention_clocks_;
   std::map<ShardId, InodesAhead> inodes_ahead_;
   // When the session last sent a HoldOpen.
   std::map<std::pair<InodeId, SessionId>, runtime::Instant> held_open_;

@@ -11,6 +11,7 @@
 #include "access/fuse/detail/permission_facts.h"
 #include "base/mutant.h"
 #include "meta/acl.h"
+#include "meta/retention.h"
 #include "meta/squash.h"
 
 namespace claudefs::access::fuse::detail {
@@ -170,6 +171,8 @@ Task<Result<Reply>> CheckedRequest::run_in_sticky_directory() {
     if (index + 1 == request_.names.size()) request_.checked_victim = entry ? entry->id : InodeId{};
   }
   Result<Reply> outcome = co_await run_as(co_await sticky_substitute()).result();
+  const auto is_protected = [](const auto& each) { return each.second && meta::is_protected(*each.second); };
+  if (is_denied(outcome) && std::ranges::any_of(sticky_entries_, is_protected)) co_return outcome;
   if (is_denied(outcome) || (!outcome && outcome.error().code == Errc::exists))
     co_return Reply::with_error(ESTALE);
   co_return outcome;

@@ -4,6 +4,7 @@
 
 #include "access/fuse/detail/newer.h"
 #include "meta/acl.h"
+#include "meta/retention.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -49,6 +50,8 @@ PermissionFacts permission_facts(const Request& request) {
           .is_checked = true, .removes_names = true, .target_directory = request.as<fuse_rename_in>().newdir};
     case FUSE_SETXATTR:
     case FUSE_REMOVEXATTR:
+      // Linux checks nothing for this name, so a denial must not be retried with more rights.
+      if (request.names[0] == meta::kRetentionXattr) return {};
       return {.is_checked = true,
               .needs_owner = meta::is_acl_name(request.names[0]),
               .needs_capability =

@@ -6,6 +6,7 @@
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/smb_ioctl.h"
 #include "access/fuse/verbs/verbs.h"
+#include "meta/retention.h"
 
 namespace claudefs::access::fuse::verbs {
 namespace {
@@ -45,6 +46,16 @@ fuse_open_out open_out_of(const client::Opened& opened, bool past_cache) {
   return out;
 }
 
+// Linux does not know the flag of an append-only file on FUSE.
+Task<Result<client::Opened>> open_existing(Context& context, InodeId inode, client::OpenFlags flags,
+                                           u32 kernel_flags) {
+  const bool may_overwrite = flags.write && (kernel_flags & O_APPEND) == 0;
+  client::Opened opened = co_await context.fs.open(inode, std::move(flags));
+  if (!may_overwrite || !meta::is_protected(opened.inode)) co_return opened;
+  (void)co_await context.fs.release(opened.handle).result();
+  co_return meta::write_protected(opened.inode);
+}
+
 Task<Result<Reply>> created_reply(Context& context, const Request& request, std::string name,
                                   client::Opened file, bool past_cache) {
   const Result<client::Inode> inode =
@@ -66,7 +77,7 @@ Task<Result<Reply>> open(Context& context, Request request) {
   client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   flags.caller = caller_of(context, request);
   const bool past_cache = flags.past_cache;
-  const client::Opened opened = co_await context.fs.open(request.node(), std::move(flags));
+  const client::Opened opened = co_await open_existing(context, request.node(), std::move(flags), in.flags);
   Reply reply = Reply::of(open_out_of(opened, past_cache));
   reply.opened_file = opened.handle;
   co_return reply;
@@ -87,7 +98,7 @@ Task<Result<Reply>> create(Context& context, Request request) {
     // The kernel accepts only a regular file here. ESTALE makes it look the name up again, and then it
     // handles a link or a pipe correctly.
     if (present.type != client::FileType::regular) co_return Reply::with_error(ESTALE);
-    made = co_await context.fs.open(present.id, flags).result();
+    made = co_await open_existing(context, present.id, flags, in.flags).result();
   }
   if (!made) co_return fail(std::move(made.error()));
   co_return co_await created_reply(context, request, node.name, std::move(*made), flags.past_cache);

@@ -2,14 +2,16 @@
 
 #include "access/fuse/verbs/verbs.h"
 #include "meta/acl.h"
+#include "meta/retention.h"
 
 namespace claudefs::access::fuse::verbs {
 namespace {
 
 constexpr u64 kValueMax = 64 << 10;  // XATTR_SIZE_MAX of Linux
 
-// The only names in system.* are the access control lists.
-bool is_supported(std::string_view name) { return !name.starts_with("system.") || meta::is_acl_name(name); }
+bool is_supported(std::string_view name) {
+  return !name.starts_with("system.") || meta::is_acl_name(name) || name == meta::kRetentionXattr;
+}
 
 // The kernel asks for these lists at every permission check. The flags that it was told with the inode may
 // show that there is none.

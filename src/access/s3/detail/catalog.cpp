@@ -129,6 +129,8 @@ Task<Result<void>> Catalog::add_bucket(Bucket bucket) {
   const std::optional<Bucket> before = removed.value_or(std::nullopt);
   if (before && !bucket.owns_directory && before->place.volume_id == bucket.place.volume_id) {
     bucket.versioning = before->versioning;  // the directory may have been renamed
+    bucket.object_lock = before->object_lock;
+    bucket.default_lock = before->default_lock;
     if (before->place.directory == bucket.place.directory) {
       bucket.cors = before->cors;
       bucket.tags = before->tags;

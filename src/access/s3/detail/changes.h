@@ -16,9 +16,9 @@ Task<Result<std::string>> check_may_put(const OpenBucket& bucket, std::string ke
 Task<Result<FilePtr>> stage_object(const OpenBucket& bucket, std::string key, WriteConditions conditions);
 // Makes the content durable, and attaches the record to it.
 Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, ObjectRecord record);
-// Gives a staged file its key.
+// Gives a staged file its key, and then locks it. So an upload that breaks off leaves nothing locked.
 Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr file, ObjectRecord record,
-                                   WriteConditions conditions);
+                                   WriteConditions conditions, ObjectLock asked_lock);
 
 struct Deleted {
   std::string version;  // that was removed or added; empty without versioning
@@ -26,7 +26,7 @@ struct Deleted {
 };
 // It is no error if the key or version does not exist.
 Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, std::string version,
-                                    std::string if_match);
+                                    std::string if_match, bool bypass_governance);
 
 // For the files of this module that make these changes.
 Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "access/s3/detail/fencing.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "meta/acl.h"
 
@@ -138,6 +139,7 @@ Task<Result<void>> History::create_entry(std::optional<InodeId> file, std::strin
   const client::NewNode node{.parent = directory, .name = std::move(name), .mode = 0644};
   const Inode marker = co_await files.make_node(node);
   bucket_->context.note_cached(files, marker.id);
+  co_await mark_transient(files, marker.id);
   const client::AttributeChange owner{.uid = bucket_->caller.uid, .gid = bucket_->caller.gid};
   if (bucket_->caller.uid != 0) co_await files.set_attributes(marker.id, owner);
   co_return Result<void>();
@@ -156,6 +158,7 @@ Task<Result<void>> History::add(std::optional<InodeId> file, std::string id) {
 }
 
 Task<Result<void>> History::archive(Object current) {
+  co_await allow_moving(bucket_->files(), current.inode);
   if (!links_.empty() && links_.front().inode == current.inode.id) co_return Result<void>();
   co_return co_await add(current.inode.id, current.version()).result();
 }

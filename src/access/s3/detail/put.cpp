@@ -2,6 +2,7 @@
 
 #include "access/s3/detail/changes.h"
 #include "access/s3/detail/history.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "meta/snapshots.h"
 
@@ -141,12 +142,16 @@ Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, Fil
 }
 
 Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr file, ObjectRecord record,
-                                   WriteConditions conditions) {
+                                   WriteConditions conditions, ObjectLock asked_lock) {
+  if (!file && (asked_lock.until != 0 || asked_lock.legal_hold))
+    co_return invalid_argument("a key that ends with a slash is a directory, and cannot be locked");
   if (!file) co_return co_await commit_directory(bucket, key, std::move(record), conditions);
   // An upload may take hours, in which versioning may have been enabled.
   std::optional<Bucket> now = co_await bucket.context.catalog.find_bucket(bucket.record.name);
   if (!now) co_return no_such_bucket();
   bucket.record.versioning = now->versioning;
+  bucket.record.default_lock = now->default_lock;
+  const std::optional<meta::RetentionChange> retention = co_await plan_lock(bucket, asked_lock);
   if (now->versioning == Versioning::enabled) record.version = random_hex(bucket.context.env, 16);
   const Object object = co_await seal_object(bucket.files(), file, std::move(record));
 
@@ -159,6 +164,7 @@ Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr 
     done = co_await replace_locked(bucket, key, file, conditions).result();
   }
   co_await std::move(done);
+  if (retention) co_await apply_lock(bucket, object.inode, *retention);
   co_return object;
 }
 

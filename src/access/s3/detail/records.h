@@ -48,13 +48,21 @@ struct ObjectRecord {
   }
 };
 
+struct ObjectLock {  // as a request asks for it
+  meta::RetentionMode mode = meta::RetentionMode::none;
+  i64 until = 0;
+  bool legal_hold = false;
+  static auto fields(auto& self) { return std::tie(self.mode, self.until, self.legal_hold); }
+};
+
 struct UploadRecord {
   std::string key;
   Pairs headers, tags;
   Algorithm algorithm = Algorithm::none;
   bool is_composite = false;
+  ObjectLock lock = {};
   static auto fields(auto& self) {
-    return std::tie(self.key, self.headers, self.tags, self.algorithm, self.is_composite);
+    return std::tie(self.key, self.headers, self.tags, self.algorithm, self.is_composite, self.lock);
   }
 };
 

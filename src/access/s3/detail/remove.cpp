@@ -2,6 +2,7 @@
 
 #include "access/s3/detail/changes.h"
 #include "access/s3/detail/history.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 
 namespace claudefs::access::s3 {
@@ -66,7 +67,9 @@ Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at,
                                    std::size_t index) {
   if (index >= history.versions().size() || history.versions()[index].is_delete_marker) co_return false;
   const ArchivedVersion version = history.versions()[index];
-  const FilePtr file = co_await open_content(bucket, co_await history.load_version(version));
+  const Object object = co_await history.load_version(version);
+  co_await allow_moving(bucket.files(), object.inode);
+  const FilePtr file = co_await open_content(bucket, object);
   const InodeId replaced = at.has_file() ? at.entry->id : InodeId{};
   const Result<void> restored = co_await publish_object(bucket, at.key, file, replaced).result();
   if (!restored && (restored.error().code == Errc::exists || fault_of(restored.error()).status == 409))
@@ -84,9 +87,10 @@ Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at,
 
 Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& at, History& history,
                                      std::optional<Object> current, std::string id,
-                                     WriteConditions conditions) {
+                                     WriteConditions conditions, bool bypass_governance) {
   if (current && current->version() == id) {
     co_await conditions.check(current);
+    co_await unlock_for_delete(bucket, *at.entry, bypass_governance);
     if (!at.has_file() || !co_await restore_version(bucket, at, history, 0))
       co_await unlink_entry(bucket, at);
     co_await history.remove(at.entry->id);
@@ -97,6 +101,7 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
   const Object object = co_await history.load_version(*version);
   co_await check_may_remove(bucket, history.guard(), object.inode.uid);
   co_await conditions.check(object);
+  co_await unlock_for_delete(bucket, object.inode, bypass_governance);
   if (!current && version->is_delete_marker && history.versions().front().id == id)
     co_await restore_version(bucket, at, history, 1);
   co_await history.remove(version->inode);
@@ -104,12 +109,13 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
 }
 
 Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location& at, std::string version,
-                                       WriteConditions conditions) {
+                                       WriteConditions conditions, bool bypass_governance) {
   const std::optional<Object> current = co_await current_object(bucket, at);
   History history = co_await History::load(bucket, at, current);
   const bool removes_current = current && (version.empty() || version == current->version());
   co_await check_may_remove(bucket, history.guard(), removes_current ? at.entry->uid : bucket.caller.uid);
-  if (!version.empty()) co_return co_await delete_version(bucket, at, history, current, version, conditions);
+  if (!version.empty())
+    co_return co_await delete_version(bucket, at, history, current, version, conditions, bypass_governance);
   if (current) co_await conditions.check(current);
   // A delete marker has no ETag that could match.
   if (!current && !history.versions().empty() && !conditions.if_match.empty() && conditions.if_match != "*")
@@ -125,14 +131,14 @@ Task<void> prune_parents(const OpenBucket& bucket, Location at) {
 }
 
 Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, std::string version,
-                                    std::string if_match) {
+                                    std::string if_match, bool bypass_governance) {
   if (!check_key(key)) co_return Deleted();
   const Catalog::Lock lock = co_await bucket.lock(key);
   const Location at = co_await locate(bucket, key);
   const WriteConditions conditions{.if_match = std::move(if_match)};
   Deleted deleted;
   if (bucket.record.versioning != Versioning::off && !at.name.empty()) {
-    deleted = co_await delete_versioned(bucket, at, std::move(version), conditions);
+    deleted = co_await delete_versioned(bucket, at, std::move(version), conditions, bypass_governance);
   } else if (!version.empty() && version != kNullVersion) {
     co_return invalid_argument("this object has only the version null");
   } else {

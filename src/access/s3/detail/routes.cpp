@@ -21,6 +21,8 @@ constexpr Route kRoutes[] = {
     {"GET", Target::bucket, "cors", "GetBucketCors", get_bucket_cors},
     {"PUT", Target::bucket, "cors", "PutBucketCors", put_bucket_cors},
     {"DELETE", Target::bucket, "cors", "DeleteBucketCors", put_bucket_cors},
+    {"GET", Target::bucket, "object-lock", "GetObjectLockConfiguration", get_object_lock_configuration},
+    {"PUT", Target::bucket, "object-lock", "PutObjectLockConfiguration", put_object_lock_configuration},
     {"GET", Target::bucket, "", "ListObjects", list_objects, Route::kMayBeSlow},
     {"GET", Target::bucket, "versions", "ListObjectVersions", list_object_versions, Route::kMayBeSlow},
     {"GET", Target::bucket, "uploads", "ListMultipartUploads", list_multipart_uploads, Route::kMayBeSlow},
@@ -33,6 +35,10 @@ constexpr Route kRoutes[] = {
     {"GET", Target::object, "tagging", "GetObjectTagging", get_object_tagging},
     {"PUT", Target::object, "tagging", "PutObjectTagging", put_object_tagging},
     {"DELETE", Target::object, "tagging", "DeleteObjectTagging", put_object_tagging},
+    {"GET", Target::object, "retention", "GetObjectRetention", get_object_retention},
+    {"PUT", Target::object, "retention", "PutObjectRetention", put_object_retention},
+    {"GET", Target::object, "legal-hold", "GetObjectLegalHold", get_object_legal_hold},
+    {"PUT", Target::object, "legal-hold", "PutObjectLegalHold", put_object_legal_hold},
     {"POST", Target::object, "uploads", "CreateMultipartUpload", create_multipart_upload},
     {"PUT", Target::object, "uploadId", "UploadPart", upload_part, Route::kStreamsBody},
     {"PUT", Target::object, "uploadId", "UploadPartCopy", upload_part_copy,
@@ -96,19 +102,13 @@ Result<const Route*> find_route(const http::Request& request, const Address& add
 }
 
 Result<void> check_supported(const http::Request& request) {
-  constexpr std::string_view kPrefixes[] = {"x-amz-server-side-encryption",
-                                            "x-amz-copy-source-server-side-",
-                                            "x-amz-object-lock-",
-                                            "x-amz-grant-",
-                                            "x-amz-write-offset-bytes",
-                                            "x-amz-website-redirect-location",
-                                            "x-amz-if-match-",
-                                            "x-amz-rename-source"};
+  constexpr std::string_view kPrefixes[] = {
+      "x-amz-server-side-encryption", "x-amz-copy-source-server-side-",  "x-amz-grant-",
+      "x-amz-write-offset-bytes",     "x-amz-website-redirect-location", "x-amz-if-match-",
+      "x-amz-rename-source"};
   for (const auto& [name, value] : request.headers) {
     for (const std::string_view prefix : kPrefixes)
       if (name.starts_with(prefix)) return not_implemented("the header " + name);
-    if (name == "x-amz-bucket-object-lock-enabled" && lower_case(value) == "true")
-      return not_implemented("object lock");
     if (name == "x-amz-acl" && !value.empty() && value != "private" && value != "bucket-owner-full-control")
       return refuse(501, "NotImplemented", "S3 ACLs are not supported; file permissions control access");
     if (name == "x-amz-storage-class" && !value.empty() && value != "STANDARD")

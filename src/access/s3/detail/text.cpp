@@ -159,6 +159,32 @@ std::optional<i64> parse_http_date(std::string_view text) {
                                     words[4].substr(3, 2), words[4].substr(6)));
 }
 
+std::optional<i64> parse_iso_date(std::string_view text) {
+  constexpr std::string_view kForm = "0000-00-00T00:00:00", kDigits = "0123456789";
+  const auto has_form = [&](std::string_view given, std::string_view form) {
+    return std::ranges::equal(given, form,
+                              [&](char c, char f) { return f == '0' ? kDigits.contains(c) : c == f; });
+  };
+  if (!has_form(text.substr(0, kForm.size()), kForm) || text.substr(11, 2) > "23" || text[14] > '5' ||
+      text[17] > '5')
+    return std::nullopt;
+  std::string compact(text.substr(0, kForm.size()));
+  std::erase_if(compact, [](char c) { return c == '-' || c == ':'; });
+  std::optional<i64> seconds = parse_amz_date(compact + "Z");
+  if (!seconds) return std::nullopt;
+  text.remove_prefix(kForm.size());
+  if (text.starts_with('.')) {
+    const std::string_view fraction = text.substr(0, text.find_first_not_of(kDigits, 1));
+    if (fraction.find_first_not_of(".0") != fraction.npos) ++*seconds;
+    text.remove_prefix(fraction.size());
+  }
+  if (text == "Z") return seconds;
+  if (!has_form(text, "+00:00") && !has_form(text, "-00:00")) return std::nullopt;
+  const i64 offset =
+      static_cast<i64>(*parse_number(text.substr(1, 2)) * 3600 + *parse_number(text.substr(4)) * 60);
+  return *seconds + (text.front() == '+' ? -offset : offset);
+}
+
 std::optional<i64> parse_amz_date(std::string_view text) {
   if (text.size() != 16 || text[8] != 'T' || text[15] != 'Z') return std::nullopt;
   const std::optional<u64> day = parse_number(text.substr(0, 8)), clock = parse_number(text.substr(9, 6));

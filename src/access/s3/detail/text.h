@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "access/s3/dates.h"
 #include "runtime/env.h"
 
 namespace claudefs::access::s3 {

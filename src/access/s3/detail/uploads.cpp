@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "access/s3/detail/changes.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 
 namespace claudefs::access::s3 {
@@ -111,6 +112,7 @@ Task<Result<Object>> commit_part(const OpenBucket& bucket, const Upload& upload,
                                  Content content) {
   ObjectRecord record{.content = std::move(content)};
   const Object part = co_await seal_object(bucket.files(), file, std::move(record));
+  co_await mark_transient(bucket.files(), part.inode.id);
   path::Tree parts(bucket.files(), upload.directory.id);
   const Result<void> published =
       co_await parts.publish(*file, std::to_string(number), bucket.caller, path::Replace::yes).result();

@@ -1,4 +1,5 @@
 #include "access/s3/detail/fencing.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -29,11 +30,12 @@ Reply answer_existing_bucket(const Call& call) {
 }
 
 // Accepts an empty directory of the caller's, which an interrupted request may have left.
-Task<Result<void>> make_bucket_directory(const Call& call) {
+Task<Result<void>> make_bucket_directory(const Call& call, bool object_lock) {
   const Place& home = call.access_key.new_buckets;
   const Caller& caller = call.access_key.caller;
   client::FileSystem& files = *co_await call.context.volumes.open(home.volume, home.volume_id);
   path::Tree tree(files, (co_await find_place(files, home)).id, {.follow_symlinks = false});
+  if (object_lock) co_await check_lock_allowed(files, tree.root(), 0);
   Result<Inode> directory = co_await tree.make_directory(call.bucket_name, caller, 0700).result();
   if (failed_with(directory, Errc::access_denied))
     co_return access_denied(
@@ -110,7 +112,9 @@ Reply create_bucket(Call& call) {
   if (co_await catalog.find_bucket(call.bucket_name)) co_return co_await answer_existing_bucket(call);
   Bucket bucket{.name = call.bucket_name, .place = call.access_key.new_buckets, .owns_directory = true};
   if (bucket.place.volume.empty()) co_return access_denied("this access key cannot create buckets");
-  co_await make_bucket_directory(call);
+  bucket.object_lock = lower_case(call.request.header("x-amz-bucket-object-lock-enabled")) == "true";
+  if (bucket.object_lock) bucket.versioning = Versioning::enabled;
+  co_await make_bucket_directory(call, bucket.object_lock);
   bucket.place.directory += (bucket.place.directory.empty() ? "" : "/") + bucket.name;
   co_await catalog.add_bucket(std::move(bucket));
   call.headers.emplace_back("Location", "/" + call.bucket_name);
@@ -158,7 +162,13 @@ Reply put_bucket_versioning(Call& call) {
   if (status != "Enabled" && status != "Suspended")
     co_return malformed_xml("Status must be Enabled or Suspended");
   const Versioning state = status == "Enabled" ? Versioning::enabled : Versioning::suspended;
-  co_await configure_bucket(call, [state](Bucket& bucket) { bucket.versioning = state; });
+  bool is_refused = false;
+  co_await configure_bucket(call, [&](Bucket& bucket) {
+    is_refused = bucket.object_lock && state != Versioning::enabled;
+    if (!is_refused) bucket.versioning = state;
+  });
+  if (is_refused)
+    co_return refuse(409, "InvalidBucketState", "a bucket with Object Lock keeps its versioning");
   co_return http::Response();
 }
 

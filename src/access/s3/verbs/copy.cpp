@@ -1,4 +1,5 @@
 #include "access/path/replacement.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -108,6 +109,7 @@ Reply copy_object(Call& call) {
   ObjectRecord record = co_await record_of_copy(call, source);
   Algorithm algorithm = co_await parse_algorithm(call.request.header("x-amz-checksum-algorithm"));
   if (algorithm == record.content.checksum.algorithm) algorithm = Algorithm::none;
+  const ObjectLock lock = co_await lock_from_headers(call.request, call.bucket->record);
   const WriteConditions conditions = WriteConditions::of(call.request);
   const FilePtr file = co_await stage_object(*call.bucket, call.key, conditions);
   const ByteRange whole{0, source.object.size()};
@@ -117,7 +119,8 @@ Reply copy_object(Call& call) {
     co_await path::inherit_permissions(call.bucket->files(), source.object.inode, *file, call.bucket->caller);
   const Checksum checksum = co_await copy_content(call, source, whole, file, algorithm);
   if (algorithm != Algorithm::none) record.content.checksum = checksum;
-  const Object copy = co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions);
+  const Object copy =
+      co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions, lock);
   call.add_version_header(copy);
   co_return copy_response("CopyObjectResult", copy);
 }

@@ -1,3 +1,4 @@
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/verbs/verbs.h"
 
 namespace claudefs::access::s3 {
@@ -20,8 +21,9 @@ void add_delete_result(XmlWriter& xml, const XmlElement& asked, const Result<Del
 }  // namespace
 
 Reply delete_one_object(Call& call) {
-  const Deleted deleted = co_await delete_object(*call.bucket, call.key, call.parameter("versionId"),
-                                                 std::string(call.request.header("if-match")));
+  const Deleted deleted =
+      co_await delete_object(*call.bucket, call.key, call.parameter("versionId"),
+                             std::string(call.request.header("if-match")), bypasses_governance(call.request));
   if (!deleted.version.empty()) call.headers.emplace_back("x-amz-version-id", deleted.version);
   if (deleted.is_delete_marker) call.headers.emplace_back("x-amz-delete-marker", "true");
   co_return no_content();
@@ -36,7 +38,7 @@ Reply delete_objects(Call& call) {
     if (object->find("Size") != nullptr || object->find("LastModifiedTime") != nullptr)
       co_return not_implemented("a delete that depends on size or time");
     deletes.push_back(delete_object(*call.bucket, object->text_of("Key"), object->text_of("VersionId"),
-                                    object->text_of("ETag")));
+                                    object->text_of("ETag"), bypasses_governance(call.request)));
   }
   const std::vector<Result<Deleted>> results = co_await run_batched(call.context.env, std::move(deletes));
   const bool is_quiet = root.text_of("Quiet") == "true";

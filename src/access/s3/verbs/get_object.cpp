@@ -1,4 +1,5 @@
 #include "access/s3/detail/history.h"
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/verbs/verbs.h"
 #include "base/log.h"
@@ -110,6 +111,7 @@ Reply get_object(Call& call) {
       co_await find_readable(*call.bucket, call.key, call.parameter("versionId"), call.headers);
   call.add_version_header(object);
   http::Response response{.headers = object_headers(call, object)};
+  co_await add_lock_headers(call.bucket->files(), object.inode, response.headers);
   if (!co_await check_read_conditions(call.request, "", object)) {
     response.status = 304;
     co_return response;

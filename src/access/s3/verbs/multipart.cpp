@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
@@ -101,7 +102,7 @@ Task<Result<Object>> assemble_parts(Call& call) {
     co_await clone_content(co_await open_content(bucket, part), whole, file, offset);
     offset += part.size();
   }
-  co_return co_await commit_object(bucket, call.key, file, std::move(record), conditions);
+  co_return co_await commit_object(bucket, call.key, file, std::move(record), conditions, upload.record.lock);
 }
 
 // Clients repeat the request if its response was lost.
@@ -111,6 +112,11 @@ Task<Result<std::optional<Object>>> find_completed(const Call& call) {
   std::optional<Object> current = co_await current_object(*call.bucket, at);
   const std::string id = call.parameter("uploadId");
   if (!current || id.empty() || current->record.content.upload_id != id) co_return std::nullopt;
+  // The first request may have ended before it locked the object. Then the upload is still there.
+  const std::optional<Upload> upload = co_await find_upload(*call.bucket, id);
+  if (upload && !meta::is_retained(current->inode))
+    if (const auto retention = co_await plan_lock(*call.bucket, upload->record.lock))
+      co_await apply_lock(*call.bucket, current->inode, *retention);
   co_return current;
 }
 
@@ -129,6 +135,8 @@ Reply create_multipart_upload(Call& call) {
     call.headers.emplace_back("x-amz-checksum-algorithm", algorithm_name(record.algorithm));
     call.headers.emplace_back("x-amz-checksum-type", checksum_type(record.is_composite));
   }
+  record.lock = co_await lock_from_headers(call.request, call.bucket->record);
+  co_await plan_lock(*call.bucket, record.lock);
   co_await check_may_put(*call.bucket, call.key, WriteConditions());
   const std::string id = co_await create_upload(*call.bucket, std::move(record));
   XmlWriter xml("InitiateMultipartUploadResult");

@@ -1,3 +1,4 @@
+#include "access/s3/detail/object_lock.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
 
@@ -48,11 +49,13 @@ Reply put_object(Call& call) {
   if (call.request.query.contains("partNumber") || call.request.query.contains("versionId"))
     co_return invalid_argument("a PUT of an object takes neither partNumber nor versionId");
   ObjectRecord record = co_await record_from_headers(call.request);
+  const ObjectLock lock = co_await lock_from_headers(call.request, call.bucket->record);
   const WriteConditions conditions = WriteConditions::of(call.request);
   const std::unique_ptr<Payload> payload = co_await open_upload_body(call, Algorithm::none);
   const FilePtr file = co_await stage_object(*call.bucket, call.key, conditions);
   record.content = co_await receive_content(call.context, *payload, file);
-  const Object object = co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions);
+  const Object object =
+      co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions, lock);
   call.add_version_header(object);
   co_return stored_response(object.record.content);
 }

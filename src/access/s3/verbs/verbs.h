@@ -52,6 +52,14 @@ Reply put_bucket_tagging(Call& call);
 Reply get_object_tagging(Call& call);
 Reply put_object_tagging(Call& call);
 
+// object_lock.cpp
+Reply get_object_lock_configuration(Call& call);
+Reply put_object_lock_configuration(Call& call);
+Reply get_object_retention(Call& call);
+Reply put_object_retention(Call& call);
+Reply get_object_legal_hold(Call& call);
+Reply put_object_legal_hold(Call& call);
+
 // listings.cpp
 Reply list_objects(Call& call);
 Reply list_object_versions(Call& call);
