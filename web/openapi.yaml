@@ -817,7 +817,7 @@ paths:
   /audit:
     get:
       operationId: listAudit
-      summary: Records in the last MiB of the audit log, newest first
+      summary: Recent administrative acts, from any gateway or command, newest first
       x-role: admin
       parameters: *paging
       responses:
@@ -826,7 +826,7 @@ paths:
   /audit/export:
     get:
       operationId: exportAudit
-      summary: The whole audit log
+      summary: All records of this gateway; `claudefs audit export` has the cluster's chained log
       x-role: admin
       responses:
         "200": {description: OK, content: {application/jsonl: {}}}
@@ -1039,6 +1039,7 @@ components:
         ttl: {type: string}
         changes: {type: string}
         index: {type: string}
+        audit: {type: string}
         snapshots: {type: string}
         retention: {type: string, description: "off, on, governance:PERIOD or compliance:PERIOD; needs the role admin"}
         retention-after: {type: string}

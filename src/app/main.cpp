@@ -8,7 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "app/audit/commands.h"
 #include "app/cli.h"
+#include "app/commands/audit.h"
 #include "app/commands/keys.h"
 #include "app/commands/management.h"
 #include "app/commands/retention.h"
@@ -84,6 +86,7 @@ int main(int argc, char** argv) {
   add_volume(cli);
   add_snapshot(cli);
   add_retention(cli);
+  add_audit(cli);
   add_changes(cli);
   add_site(cli);
   add_conflict(cli);
@@ -122,7 +125,7 @@ int main(int argc, char** argv) {
     return cli.for_mount8 ? 1 : 2;
   }
   if (!cli.run) return 2;
-  if (const claudefs::Result<void> done = cli.run(); !done) {
+  if (const claudefs::Result<void> done = audit::run_and_record(cli); !done) {
     std::fprintf(stderr, "claudefs: %s\n", done.error().text.c_str());
     return cli.for_mount8 ? kMountFailed : 1;
   }

@@ -10,6 +10,7 @@
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
 #include "app/ask.h"
+#include "app/audit/changes.h"
 #include "app/enrolment.h"
 #include "app/process.h"
 #include "app/reload.h"
@@ -194,6 +195,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
   search.start(node.router());
+  background.spawn(audit::record_all_changes(&node.service(), &node.router()));
   warn_if_alone(node, options);
   log::info("server", "serving",
             {log::kv("node", options.node), log::kv("address", node.address()),

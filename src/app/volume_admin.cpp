@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "app/audit/changes.h"
 #include "app/retention_admin.h"
 #include "feed/source.h"
 #include "search/service.h"
@@ -34,10 +35,10 @@ struct Told {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
-  bool indexed = false;
+  bool indexed = false, audited = false;
   meta::RetentionPolicy retention;
   VolumeInfo of(meta::Volume volume) const {
-    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed, retention};
+    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed, audited, retention};
   }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
@@ -75,6 +76,7 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
   for (const meta::Feed& each : co_await read_feeds(router)) {
     out[each.volume].feed_seconds = each.retention_seconds;
     out[each.volume].indexed = each.consumers.contains(meta::kIndexConsumer);
+    out[each.volume].audited = each.consumers.contains(meta::kAuditConsumer);
   }
   for (const auto& [volume, row] : co_await read_retention_policies(router))
     out[volume].retention = row.policy;
@@ -87,10 +89,12 @@ runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std
   if (policy.cache_bytes || policy.ttl_seconds)
     co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
   if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume, *policy.snapshots});
-  const feed::Source source{env, router, {.id = volume}};
+  const feed::Source source{env, router, {.id = volume, .name = name}};
   if (policy.index == false) co_await search::set_indexed(source, false);
+  if (policy.audit == false) co_await audit::set_audited(source, false);
   if (policy.feed_seconds) co_await source.set_retention(*policy.feed_seconds);
   if (policy.index == true) co_await search::set_indexed(source, true);
+  if (policy.audit == true) co_await audit::set_audited(source, true);
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);

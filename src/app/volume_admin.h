@@ -19,11 +19,12 @@ struct VolumeInfo {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
-  bool indexed = false;
+  bool indexed = false, audited = false;
   meta::RetentionPolicy retention;
   auto policy() const {
     auto all = policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds);
     all.emplace_back("index", indexed ? "on" : "");
+    all.emplace_back("audit", audited ? "on" : "");
     for (auto& word : retention_policy_text(retention)) all.push_back(std::move(word));
     return all;
   }

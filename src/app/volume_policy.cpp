@@ -129,6 +129,7 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   if (key == "compression") return take(out.change.compression, compression_of(value));
   if (key == "encryption") return take(out.change.encrypt, switch_of(value));
   if (key == "index") return take(out.index, switch_of(value));
+  if (key == "audit") return take(out.audit, switch_of(value));
   if (key == "dedupe") return take(out.change.dedupe, dedupe_of(value));
   if (key == "names") return take(out.change.names, name_sync_of(value));
   if (key == "trash") return take(out.change.trash_hours, trash_of(value));
@@ -170,7 +171,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
-                    "changes=on|off|TIME, index=on|off, retention=off|on|MODE:PERIOD, "
+                    "changes=on|off|TIME, index=on|off, audit=on|off, retention=off|on|MODE:PERIOD, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -203,6 +204,7 @@ std::string policy_help(bool of_a_new_volume) {
       "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
       "changes=on|off|TIME: how long the change feed keeps changes; on is 1d\n"
       "index=on|off: keep an index for query, find, du and report; it is not encrypted\n"
+      "audit=on|off: record file changes in an audit log\n"
       "retention=off|on|governance:PERIOD|compliance:PERIOD: whether files can be retained, or all new ones "
       "are\n"
       "retention-after=PERIOD: how long a new file must be closed and unchanged for that (10m)\n"

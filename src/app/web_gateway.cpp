@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "app/api/api.h"
+#include "app/audit/gateway.h"
 #include "app/cluster_metrics.h"
 #include "app/enrolment.h"
 #include "app/process.h"
@@ -79,7 +80,9 @@ runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptio
     log::info("web", "sign in as admin", {log::kv("password_file", options.state + kInitialPasswordFile)});
   }
   std::unique_ptr<web::OidcClient> oidc = co_await make_oidc_client(env, options);
-  const auto site = web::Site::create(env, users, options.state, api::all_routes(&context), std::move(oidc));
+  audit::GatewayLog audit_log(env, context.router);
+  const auto site =
+      web::Site::create(env, users, options.state, api::all_routes(&context), std::move(oidc), &audit_log);
   co_await metrics.apply(options.metrics);
   const auto server =
       co_await http::Server::start(env, http_options, std::bind_front(&web::Site::handle, site.get()));

@@ -11,11 +11,20 @@
 
 namespace claudefs::web {
 
+// The log that the gateway shares with other writers.
+class SharedAuditLog {
+ public:
+  virtual ~SharedAuditLog() = default;
+  virtual void send(Json record) = 0;  // does not wait
+  virtual Reply recent() = 0;          // oldest first
+};
+
 class Site {
  public:
-  // The audit log goes to `directory`. `env` and `users` outlive the site.
+  // Audit records go to `directory`, and then to `shared`. `env`, `users` and `shared` outlive the site.
   static std::unique_ptr<Site> create(runtime::Env& env, Users& users, const std::string& directory,
-                                      std::vector<Route> routes, std::unique_ptr<OidcClient> oidc = nullptr);
+                                      std::vector<Route> routes, std::unique_ptr<OidcClient> oidc = nullptr,
+                                      SharedAuditLog* shared = nullptr);
   virtual ~Site() = default;
   virtual runtime::Task<http::Response> handle(http::Request request) = 0;
 };

@@ -2,6 +2,7 @@
 #include "meta/retention/requests.h"
 
 #include "base/probe.h"
+#include "meta/audit_log.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/permission.h"
 #include "meta/history/rows.h"
@@ -63,6 +64,17 @@ Result<Retention> with_period(const Retention& before, const SetRetention& op, c
   return after;
 }
 
+// The record is sent with the change itself, so no client can leave it out.
+void audit_weakening(ApplyContext& context, const char* action, Subject subject, const Retention& before,
+                     const Caller& caller) {
+  const std::string record = fmt::format(
+      R"({{"id":"{:x}-{:x}","time":{},"user":"{}","from":"session-{}","action":"retention {}","arguments":)"
+      R"({{"volume":{},"inode":"{:x}","snapshot":{},"was_until":{}}},"outcome":"done","error":""}})",
+      context.shard(), context.next("audit"), context.now().seconds, caller.uid, context.request().session,
+      action, subject.volume, subject.inode, subject.snapshot, before.until);
+  context.emit(shard_of_log(kAdminLog, context.shard_count()), AppendAudit{kAdminLog, {record}});
+}
+
 // Returns true if the subject is retained afterwards.
 Result<bool> change_retention(ApplyContext& context, Subject subject, const SetRetention& op) {
   const RetentionChange& change = op.change;
@@ -79,6 +91,9 @@ Result<bool> change_retention(ApplyContext& context, Subject subject, const SetR
   after.legal_hold = change.legal_hold.value_or(before.legal_hold);
   if (after.legal_hold) TRY(check_period_allowed(policy, 0));
   if (before.legal_hold && !after.legal_hold && !is_root(op.caller)) return only_root_may("release a hold");
+  if (before.legal_hold && !after.legal_hold)
+    audit_weakening(context, "release-hold", subject, before, op.caller);
+  if (after.until < before.until) audit_weakening(context, "bypass-governance", subject, before, op.caller);
   store_retention(context, subject, after);
   return after != Retention{};
 }

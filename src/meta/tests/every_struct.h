@@ -6,6 +6,7 @@
 #include "meta/addresses.h"
 #include "meta/allowance.h"
 #include "meta/audit.h"
+#include "meta/audit_log.h"
 #include "meta/cache.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
@@ -48,7 +49,7 @@
 #define CFS_META_ROWS(X) \
   X(Feed) X(FeedCommit) X(EntryName) X(feed::Head) \
   X(Snapshot) X(AttachReply) X(history::Head) X(history::Cut) X(history::Version) X(history::Catalog) X(history::CloneState) X(history::Stub) \
-  X(Retention) X(VolumeRetention) X(RetentionChange) X(RetentionStatus) \
+  X(AuditHead) X(Retention) X(VolumeRetention) X(RetentionChange) X(RetentionStatus) \
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
@@ -59,6 +60,7 @@
 #define CFS_META_OPERATIONS(X) \
   X(SetSiteCatalog) X(GetSiteCatalog) X(StartReplica) X(DropReplica) X(StoreRecords) X(StageContent) X(WriteInodes) \
   X(ChangeNames) X(ReadQueue) X(ReadRecords) X(ReadInodeStates) X(ReadLinks) X(ReadEntries) \
+  X(AppendAudit) X(ReadAudit) X(TrimAudit) \
   X(SetRetention) X(SetRetentionPolicy) X(ListRetention) X(retention::AdvanceRetention) \
   X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \

@@ -1,6 +1,7 @@
 #include "web/detail/audit_log.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 
 namespace claudefs::web {
@@ -28,7 +29,9 @@ Task<Result<void>> AuditLog::append(Json record) {
   const bool is_torn = size != 0 && last.text() != "\n";
   const Buffer line = Buffer::adopt((is_torn ? "\n" : "") + to_text(record) + "\n");
   co_await file->write_durably_at(size, std::vector<Buffer>(1, line));
-  co_return co_await env_.disk().sync_directory(directory_).result();
+  co_await env_.disk().sync_directory(directory_);
+  if (shared_ != nullptr) shared_->send(std::move(record));
+  co_return Result<void>();
 }
 
 Reply AuditLog::recent() {
@@ -43,6 +46,15 @@ Reply AuditLog::recent() {
     Json record = Json::parse(line, nullptr, false);
     if (record.is_object() && seen.insert(to_text(record["id"])).second) records.push_back(std::move(record));
   }
+  if (shared_ == nullptr) co_return records;
+  // During an outage the gateway's own records are still worth showing.
+  Json others = (co_await shared_->recent().result()).value_or(Json::array());
+  std::multimap<Json, Json, std::greater<>> by_time;
+  for (const Json& record : records) by_time.emplace(record.value("time", Json()), record);
+  for (auto record = others.rbegin(); record != others.rend(); ++record)
+    if (seen.insert(to_text((*record)["id"])).second) by_time.emplace(record->value("time", Json()), *record);
+  records.clear();
+  for (auto& [time, record] : by_time) records.push_back(std::move(record));
   co_return records;
 }
 

@@ -104,10 +104,10 @@ std::string source_of(const Request& request) { return request.peer.substr(0, re
 class SiteImpl final : public Site {
  public:
   SiteImpl(runtime::Env& env, Users& users, const std::string& directory, std::vector<Route> routes,
-           std::unique_ptr<OidcClient> oidc)
+           std::unique_ptr<OidcClient> oidc, SharedAuditLog* shared)
       : env_(env),
         sessions_(env, users),
-        audit_(env, directory),
+        audit_(env, directory, shared),
         routes_(std::move(routes)),
         oidc_(std::move(oidc)) {
     for (Route& route : user_routes(users, sessions_)) routes_.push_back(std::move(route));
@@ -274,8 +274,9 @@ class SiteImpl final : public Site {
 }  // namespace
 
 std::unique_ptr<Site> Site::create(runtime::Env& env, Users& users, const std::string& directory,
-                                   std::vector<Route> routes, std::unique_ptr<OidcClient> oidc) {
-  return std::make_unique<SiteImpl>(env, users, directory, std::move(routes), std::move(oidc));
+                                   std::vector<Route> routes, std::unique_ptr<OidcClient> oidc,
+                                   SharedAuditLog* shared) {
+  return std::make_unique<SiteImpl>(env, users, directory, std::move(routes), std::move(oidc), shared);
 }
 
 }  // namespace claudefs::web

@@ -13,7 +13,7 @@ export function Audit() {
     <List<Schema["AuditRecord"]>
       title="Recent changes and sign-ins"
       path="/audit"
-      tools={<a href="api/v1/audit/export">Download all</a>}
+      tools={<a href="api/v1/audit/export">Download this gateway's records</a>}
       rowKey={(record) => record.id}
       columns={{
         Time: (record) => dateTime(record.time),

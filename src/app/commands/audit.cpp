@@ -1,0 +1,228 @@
+// `claudefs audit`: docs/audit.md.
+#include "app/commands/audit.h"
+
+#include <cstdio>
+#include <fstream>
+
+#include <fmt/chrono.h>
+
+#include "app/admin_access.h"
+#include "app/audit/changes.h"
+#include "app/audit/commands.h"
+#include "app/change_records.h"
+#include "app/text.h"
+#include "meta/level.h"
+
+namespace claudefs::app {
+namespace audit_command {
+namespace {
+
+using audit::Task;
+using nlohmann::json;
+
+struct AuditFlags {
+  std::string file = kClusterFile;
+  std::string volume, export_file;
+  u64 last = 50;
+  bool json = false, offline = false;
+};
+using AuditWork = Task<void> (*)(runtime::Env&, cluster::Router&, const AuditFlags&);
+
+// First records the volume's newest changes. A deleted volume's log stays under its name.
+Task<audit::Log> open_log(runtime::Env& env, cluster::Router& router, std::string name) {
+  const audit::Log log{router, name};
+  const Result<meta::AuditHead> head = co_await log.head().result();
+  if (!head && head.error().code == Errc::unsupported) co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  co_await head;
+  if (name == meta::kAdminLog) co_return log;
+  if (const auto volume = co_await router.call(ShardId{0}, meta::FindVolume(name)).result()) {
+    const Result<void> recorded = co_await audit::record_changes(feed::Source(env, router, *volume)).result();
+    if (!recorded)
+      fmt::print(stderr, "claudefs: the newest changes are missing: {}\n", recorded.error().text);
+  }
+  if ((co_await log.head()).next == 1)
+    co_return fail(
+        Errc::not_found,
+        fmt::format("no change of '{0}' is recorded; `claudefs volume set {0} audit=on` starts that", name));
+  co_return log;
+}
+
+std::string describe_line(const audit::Line& line) {
+  const json& record = line.record;
+  if (record.contains("change"))
+    return record["change"] == "gap" ? "gap: changes expired before they were recorded" : feed_line(record);
+  const auto text = [&record](const char* key) { return record.value(key, std::string()); };
+  std::string out = fmt::format("{:%FT%TZ} {}@{} {}", fmt::gmtime(static_cast<std::time_t>(line.time)),
+                                text("user"), text("from"), text("action"));
+  const json arguments = record.value("arguments", json::object());
+  for (const auto& [name, value] : arguments.items())
+    out += fmt::format(" {}={}", name, value.is_string() ? value.get<std::string>() : value.dump());
+  return printable_path(
+      fmt::format("{}: {}{}{}", out, text("outcome"), text("error").empty() ? "" : ": ", text("error")));
+}
+
+Result<void> print_raw_line(const std::string& line) {
+  if (std::puts(line.c_str()) == EOF) return fail_errno(errno, "write to standard output");
+  return {};
+}
+
+Result<void> print_described_line(const std::string& text) {
+  TRY_ASSIGN(const audit::Line line, audit::parse_line(text));
+  return print_raw_line(fmt::format("{:>6} {}", line.seq, describe_line(line)));
+}
+
+Task<void> show_log(runtime::Env& env, cluster::Router& router, const AuditFlags& flags) {
+  const audit::Log log = co_await open_log(env, router, flags.volume);
+  co_return co_await log.read_last(flags.last, flags.json ? print_raw_line : print_described_line).result();
+}
+
+Task<void> export_log(runtime::Env& env, cluster::Router& router, const AuditFlags& flags) {
+  const audit::Log log = co_await open_log(env, router, flags.volume);
+  const u64 first = (co_await log.head()).first;
+  json marker = audit::new_record(audit::kExportAction, {{"log", log.name}, {"first", first}});
+  marker["outcome"] = "done";
+  const u64 end = (co_await log.append(std::move(marker))).next;
+  co_await log.read(first, end, print_raw_line);
+  if (std::fflush(stdout) != 0) co_return fail_errno(errno, "write to standard output");
+  co_return Result<void>();
+}
+
+struct Export {
+  std::string log;
+  audit::Chain chain;
+};
+Result<Export> read_export(const std::string& path) {
+  std::ifstream in(path);
+  if (!in) return fail_errno(errno, "open " + path);
+  Export found;
+  Result<std::string> log = std::string();
+  for (std::string line; log && std::getline(in, line);)
+    if (const Result<void> added = found.chain.add(line); !added) log = fail(added.error());
+  if (in.bad()) return fail_errno(errno, "read " + path);
+  if (log) log = found.chain.check_is_whole_export();
+  if (!log) return fail(Errc::corrupt, fmt::format("{}: {}", path, log.error().text));
+  found.log = *log;
+  return found;
+}
+
+void print_verified(const audit::Chain& chain, const std::string& what, bool as_json) {
+  const audit::Line& last = chain.last();
+  if (as_json)
+    fmt::print(
+        "{}\n",
+        json{{"intact", true}, {"first", chain.first()}, {"last", last.seq}, {"hash", last.hash}}.dump());
+  else if (chain.first() == 0)
+    fmt::print("{} has no records\n", what);
+  else
+    fmt::print("{} is intact: records {} to {}, with the last hash {}\n", what, chain.first(), last.seq,
+               last.hash);
+}
+
+// Checks that the cluster's log still goes on from the export. The hash covers all earlier records.
+Task<void> check_continues(audit::Log log, audit::Line last) {
+  const meta::AuditHead head = co_await log.head();
+  if (head.next <= last.seq)
+    co_return fail(Errc::corrupt,
+                   fmt::format("the cluster's log ends at record {}, before the export does: it was "
+                               "truncated, or restored from a backup",
+                               head.next - 1));
+  if (head.first > last.seq + 1)
+    co_return fail(Errc::not_found,
+                   "the cluster has trimmed the records after this export; verify it with --offline");
+  std::string hash = head.hash;
+  const audit::Log::Visit take_prev = [&hash](const std::string& text) -> Result<void> {
+    TRY_ASSIGN(const audit::Line next, audit::parse_line(text));
+    hash = next.prev;
+    return {};
+  };
+  if (head.next > last.seq + 1) co_await log.read(last.seq + 1, last.seq + 2, take_prev);
+  if (hash != last.hash)
+    co_return fail(Errc::corrupt, "the export and the cluster's log have different records");
+  co_return Result<void>();
+}
+
+Task<void> verify_log(runtime::Env& env, cluster::Router& router, const AuditFlags& flags) {
+  std::optional<Export> exported;
+  if (!flags.export_file.empty()) exported = co_await read_export(flags.export_file);
+  const audit::Log log =
+      exported ? audit::Log(router, exported->log) : co_await open_log(env, router, flags.volume);
+  if (exported) co_await check_continues(log, exported->chain.last());
+  const meta::AuditHead head = co_await log.head();
+  audit::Chain chain;
+  co_await log.read(head.first, head.next, std::bind_front(&audit::Chain::add, &chain));
+  if (head.first != head.next && (chain.first() != head.first || chain.last().hash != head.hash))
+    co_return fail(Errc::corrupt, fmt::format("the log should have records {} to {}, and is truncated",
+                                              head.first, head.next - 1));
+  print_verified(exported ? exported->chain : chain, exported ? flags.export_file : "the log", flags.json);
+  co_return Result<void>();
+}
+
+Task<void> trim_log(runtime::Env&, cluster::Router& router, const AuditFlags& flags) {
+  const Export exported = co_await read_export(flags.export_file);
+  const audit::Log log{router, exported.log};
+  const audit::Line& last = exported.chain.last();
+  co_await log.trim(last.seq, last.hash);
+  if (flags.json)
+    fmt::print("{}\n", json{{"log", log.name}, {"trimmed_through", last.seq}}.dump());
+  else
+    fmt::print("the records up to {} are now only in {}\n", last.seq, flags.export_file);
+  co_return Result<void>();
+}
+
+Result<void> verify_offline(const AuditFlags& flags) {
+  TRY_ASSIGN(const Export exported, read_export(flags.export_file));
+  print_verified(exported.chain, flags.export_file, flags.json);
+  return {};
+}
+
+Result<void> run_audit_verb(Cli& cli, const AuditFlags& flags, AuditWork work) {
+  const Result<void> done = flags.offline
+                                ? verify_offline(flags)
+                                : run_as_admin(flags.file, [&](runtime::Env& env, ClusterClient& cluster) {
+                                    return work(env, *cluster.router, flags);
+                                  });
+  if (done || work != verify_log || done.error().code != Errc::corrupt) return done;
+  const json verdict{{"intact", false}, {"problem", done.error().text}};
+  fmt::print("{}\n",
+             flags.json ? verdict.dump(-1, ' ', false, json::error_handler_t::replace) : done.error().text);
+  cli.exit_code = kLeftWrong;
+  return {};
+}
+
+CLI::App* add_audit_verb(Cli& cli, CLI::App* group, const std::shared_ptr<AuditFlags>& flags,
+                         const char* name, const char* help, AuditWork work) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  verb->final_callback(
+      [&cli, flags, work] { cli.run = [&cli, flags, work] { return run_audit_verb(cli, *flags, work); }; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  return verb;
+}
+
+void add_audit_verbs(Cli& cli) {
+  const auto flags = std::make_shared<AuditFlags>();
+  const char* const which = "whose file changes; default: the log of administrative acts";
+  CLI::App* group = cli.root.add_subcommand("audit", "show, export and verify who has changed what");
+  group->require_subcommand(1);
+  CLI::App* verb = add_audit_verb(cli, group, flags, "show", "show the newest records", show_log);
+  verb->add_option("volume", flags->volume, which);
+  verb->add_option("--last", flags->last, "how many")->capture_default_str();
+  verb = add_audit_verb(cli, group, flags, "export", "print the whole log as JSON lines", export_log);
+  verb->add_option("volume", flags->volume, which);
+  verb = add_audit_verb(cli, group, flags, "verify", "look for edits, gaps and truncation", verify_log);
+  CLI::Option* volume = verb->add_option("volume", flags->volume, which);
+  CLI::Option* file = verb->add_option("--file", flags->export_file,
+                                       "verify this export, and that the cluster's log continues it");
+  file->excludes(volume);
+  verb->add_flag("--offline", flags->offline, "verify only the export, without a cluster")->needs(file);
+  verb = add_audit_verb(cli, group, flags, "trim", "delete the records that an export has from the cluster",
+                        trim_log);
+  verb->add_option("--file", flags->export_file, "the export")->required();
+}
+
+}  // namespace
+}  // namespace audit_command
+
+void add_audit(Cli& cli) { audit_command::add_audit_verbs(cli); }
+
+}  // namespace claudefs::app

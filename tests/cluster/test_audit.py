@@ -1,0 +1,118 @@
+"""Commands, API requests and file changes are in the audit log, and `audit verify` finds tampering."""
+import hashlib
+import json
+import os
+import time
+from pathlib import Path
+from typing import Any
+
+from gateway import Gateway
+from lib import Playground, check, wait_for
+from snapshot_tools import admin, new_volume, refused
+
+SCENARIO = {"area": "admin", "limit": 400, "gate": ["acts", "tampering"]}
+
+
+def records(pg: Playground, *volume: str) -> list[dict[str, Any]]:
+    lines = admin(pg, "audit", "show", *volume, "--json", "--last", "100000").out.splitlines()
+    return [json.loads(line)["record"] for line in lines]
+
+
+def acts(pg: Playground) -> None:
+    before = len(records(pg))
+    top = Path(new_volume(pg, "lab", "retention=on", "audit=on"))
+    for reading in (["volume", "list"], ["cluster", "tls"], ["cluster", "replicas"], ["cluster", "upgrade"]):
+        admin(pg, *reading)
+    refused(pg, "no volume", "volume", "delete", "missing")
+    admin(pg, "client", "cancel-token", "top-secret", code=1)
+    new = records(pg)[before:]
+    found = [(each["action"], each["outcome"]) for each in new]
+    check(found == [("volume create", "started"), ("volume create", "done"), ("volume delete", "started"),
+                    ("volume delete", "failed"), ("client cancel-token", "started"), ("client cancel-token", "failed")],
+          f"the log has {found}")
+    check(new[1]["arguments"] == {"name": "lab", "policy": "retention=on audit=on"}, f"it records {new[1]}")
+    check("no volume" in new[3]["error"] and "top-secret" not in str(new), f"it records {new[3:]}")
+
+    (top / "a").write_text("x")
+    os.sync()
+    (top / "a").rename(top / "b")
+    admin(pg, "retention", "hold", str(top / "b"))
+    changes = [(each["change"], each["path"], each["uid"]) for each in records(pg, "lab")]
+    check(sorted(changes) == [(kind, path, os.geteuid()) for kind, path in (
+        ("attributes", "/b"), ("created", "/a"), ("renamed", "/b"), ("written", "/a"))], f"the changes are {changes}")
+    check("renamed    /a -> /b" in admin(pg, "audit", "show", "lab").out, "the text lacks the rename")
+    refused(pg, "audit=on", "audit", "show", "default")
+    if os.geteuid() == 0:
+        admin(pg, "retention", "hold", "--release", str(top / "b"))
+        wait_for(lambda: "retention release-hold" in admin(pg, "audit", "show").out, 10, "the record of the release")
+
+    web = Gateway(pg).sign_in()
+    web.api("POST", "/volumes", name="by-web")
+    wait_for(lambda: "POST /volumes name=by-web: done" in admin(pg, "audit", "show").out, 10, "the gateway's record")
+    shown = [each["action"] for each in web.api("GET", "/audit")["items"]]
+    check(shown.count("POST /volumes") == 1 and shown.count("volume create") == 1, f"the API shows {shown}")
+
+
+def tampering(pg: Playground) -> None:
+    for name in ("one", "two"):
+        admin(pg, "snapshot", "create", f"default@{name}")
+    file = Path(pg.work, "export.jsonl")
+
+    def verdict(lines: list[str], *options: str, code: int = 3) -> str:
+        file.write_text("".join(line + "\n" for line in lines))
+        return admin(pg, "audit", "verify", "--file", str(file), *options, code=code).out
+
+    def rechained(lines: list[str]) -> list[str]:
+        out: list[str] = []
+        for line in lines:
+            hashed = line[:line.rindex(',"hash":"')]
+            if out:
+                hashed = hashed.replace(json.loads(line)["prev"], json.loads(out[-1])["hash"])
+            out.append(f'{hashed},"hash":"{hashlib.sha256(hashed.encode()).hexdigest()}"}}')
+        return out
+
+    lines = admin(pg, "audit", "export").out.splitlines()
+    check(rechained(lines) == lines and "is intact" in verdict(lines, code=0), "a good export is not accepted")
+    edited = [line.replace("default@one", "default@won") for line in lines]
+    for reason, bad in (("was edited", edited), ("gap", lines[:1] + lines[2:]), ("truncated", lines[:-1]),
+                        ("are missing", lines[1:]), ("no audit record", [*lines, "{"]), ("truncated", [])):
+        check(reason in verdict(bad, "--offline"), f"verify does not say {reason!r}")
+    check("different records" in verdict(rechained(edited)), "a forged chain is accepted")
+    refused(pg, "differs", "audit", "trim", "--file", str(file))
+    verdict(lines, code=0)
+    admin(pg, "audit", "trim", "--file", str(file))
+    verdict(lines, code=0)
+    left = json.loads(admin(pg, "audit", "verify", "--json").out)
+    check(left["first"] == json.loads(lines[-1])["seq"] + 1, f"after the trim the log is {left}")
+    check(records(pg)[-1]["action"] == "audit trim", "the trim is not recorded")
+
+
+def failures(pg: Playground) -> None:
+    """The servers record each change once, by themselves, while nodes fail. The log outlives its volume."""
+    top = Path(new_volume(pg, "busy", "audit=on", "names=sync"))
+    for node in (1, 2, 3):
+        for number in range(300):
+            (top / f"{node}-{number}").mkdir()
+        pg.kill(node)
+        admin(pg, "volume", "set", "busy", "trash=off")
+        pg.start(node)
+        pg.wait_whole()
+    wait_for(lambda: json.loads(admin(pg, "changes", "busy", "--list-consumers", "--json").out)[0]["pending"] <= 1, 60,
+             "the servers to record the changes", 1)
+    time.sleep(1)
+    pg.umount(str(top))
+    admin(pg, "volume", "delete", "--purge", "busy")
+    paths = [each["path"] for each in records(pg, "busy")]
+    check(paths == [f"/{node}-{number}" for node in (1, 2, 3) for number in range(300)], f"{len(paths)} changes")
+    admin(pg, "audit", "verify", "busy")
+    check([each["outcome"] for each in records(pg) if each["action"] == "volume set"].count("done") >= 3,
+          "commands during a failure are not recorded")
+
+
+def run(context) -> None:
+    pg = Playground(context.work, size="1GiB").up()
+    pg.wait_level()
+    for step in (acts, tampering, failures):
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, pg, limit=300)
+    pg.destroy()
