@@ -129,6 +129,23 @@ def changes(lab: Lab) -> None:
     lab.compare()
 
 
+def stale_data_is_read(lab: Lab) -> None:
+    for directory in ("old/read", "old/unread"):
+        Path(lab.top, directory).mkdir(parents=True)
+        Path(lab.top, directory, "sample").write_text("content")
+        os.utime(lab.top / directory / "sample", (1e9, 1e9))
+    lab.sync()
+
+    def stale() -> list[str]:
+        return sorted(row["path"].rpartition("/")[2] for row in lab.rows("report", "stale", "old", "--fresh"))
+
+    check(stale() == ["read", "unread"], "old files are not stale")
+    with lab.pg.fresh_mount() as other:
+        Path(other, "old/read/sample").read_text()
+    wait_for(lambda: stale() == ["unread"], 30, "the read in the index", 1)
+    lab.compare()
+
+
 def permissions(lab: Lab) -> None:
     if not IS_ROOT:
         return
@@ -263,8 +280,8 @@ def split_directory(lab: Lab) -> None:
 def run(context: Any) -> None:
     lab = Lab(context.work)
     answers(lab)
-    for step in (arguments, changes, permissions, confinement, enrolled, large_results, other_reader,
-                 scan_during_moves, stall_and_damage, split_directory, failover):
+    for step in (arguments, changes, stale_data_is_read, permissions, confinement, enrolled, large_results,
+                 other_reader, scan_during_moves, stall_and_damage, split_directory, failover):
         if not context.only or step.__name__ in context.only:
             note(step.__name__)
             step(lab)

@@ -3,7 +3,6 @@
 #include "base/hex.h"
 #include "feed/reader.h"
 #include "meta/acl.h"
-#include "meta/directory_pages.h"
 #include "meta/get_files.h"
 
 namespace claudefs::search {
@@ -12,6 +11,7 @@ namespace {
 constexpr std::size_t kParallelRequests = 4;
 constexpr u64 kEntriesPerTurn = 128;  // the node's clients share this thread
 constexpr std::size_t kMaxTouched = 8192;
+constexpr runtime::Duration kSweepTimePerUpdate = std::chrono::seconds(2);
 
 // Limited to the years 1 to 9999, which all readers of Parquet accept.
 i64 parquet_microseconds(meta::Time time) {
@@ -23,8 +23,9 @@ bool is_gone(const Error& error) { return error.code == Errc::stale || error.cod
 
 }  // namespace
 
-Task<Update> Collector::collect(std::optional<feed::Cursor> from) {
+Task<Update> Collector::collect(std::optional<feed::Cursor> from, AtimeSweep* sweep) {
   update_.from_scratch = !from;
+  if (from) co_await continue_sweep(sweep);
   if (!from) {
     from = co_await source_.now();
     stage_name({}, source_.volume.root, true);
@@ -36,7 +37,7 @@ Task<Update> Collector::collect(std::optional<feed::Cursor> from) {
     co_await scan_queued();
     co_await read_feed();
   } while (!queue_.empty());
-  if (update_.from_scratch || update_.next.cursor != *from) co_await flush();
+  if (update_.next.cursor != *from || has_rows() || !touched_.empty()) co_await flush();
   co_return update_;
 }
 
@@ -46,6 +47,32 @@ Task<void> Collector::await_all(std::vector<Task<void>> tasks) {
     while (next != tasks.end() && some.size() < kParallelRequests) some.push_back(std::move(*next++));
     for (const Result<void>& done : co_await runtime::join_all(source_.env.executor(), std::move(some)))
       if (!done) co_return done;
+  }
+  co_return Result<void>();
+}
+
+Task<void> Collector::continue_sweep(AtimeSweep* sweep) {
+  const runtime::Instant end = source_.env.now() + kSweepTimePerUpdate;
+  while (sweep->is_running() && source_.env.now() < end) {
+    const auto pages = std::make_shared<meta::DirectoryPages>(
+        sweep->pages ? *sweep->pages : meta::DirectoryPages(source_.router, sweep->queue.back(), true));
+    if (!sweep->pages) sweep->queue.pop_back();
+    const auto page = co_await pages->next().result();
+    if (!page && !is_gone(page.error()) && page.error().code != Errc::not_directory)
+      co_return fail(page.error());
+    sweep->pages = page && !pages->at_end() ? pages : nullptr;
+    if (!page) continue;
+    for (const auto& [entry, cookie, inode] : *page) {
+      if (entry.type == meta::FileType::directory)
+        sweep->queue.push_back(entry.inode);
+      else if (!inode)
+        touched_.insert(entry.inode);
+      else if (inode->accessed > inode->changed)  // else the last change has brought its atime
+        co_await stage_inode(*inode);
+    }
+    sweep->entries += page->size();
+    co_await flush_if_full();
+    co_await source_.env.executor().yield();
   }
   co_return Result<void>();
 }
@@ -161,7 +188,8 @@ Task<void> Collector::fetch_inodes(std::vector<InodeId> inodes) {
 }
 
 Task<void> Collector::flush_if_full() {
-  if (touched_.size() >= kMaxTouched || names_.buffer.size() >= 1_MiB) co_await flush();
+  if (touched_.size() >= kMaxTouched || names_.buffer.size() + inodes_.buffer.size() >= 2_MiB)
+    co_await flush();
   co_return Result<void>();
 }
 

@@ -5,9 +5,18 @@
 #include <set>
 
 #include "feed/source.h"
+#include "meta/directory_pages.h"
 #include "search/detail/job.h"
 
 namespace claudefs::search {
+
+// Reads are not in the change feed, so a walk finds new access times. It is spread over many updates.
+struct AtimeSweep {
+  std::vector<InodeId> queue;                         // of directories
+  std::shared_ptr<const meta::DirectoryPages> pages;  // the position in the one that is being read
+  u64 entries = 0;
+  bool is_running() const { return pages || !queue.empty(); }
+};
 
 class Collector {
  public:
@@ -19,7 +28,8 @@ class Collector {
         scanned_(scanned) {}
 
   // Stages all changes after `from`, or the whole volume. Call it once. Errors: those of feed::Reader.
-  Task<Update> collect(std::optional<feed::Cursor> from);
+  Task<Update> collect(std::optional<feed::Cursor> from, AtimeSweep* sweep);
+  bool has_rows() const { return sequence_ != 0; }
 
  private:
   struct StagedFile {
@@ -28,6 +38,7 @@ class Collector {
     u64 size = 0;
   };
 
+  Task<void> continue_sweep(AtimeSweep* sweep);
   Task<void> scan_queued();
   Task<void> scan_directory(InodeId directory);
   void queue_directory(InodeId directory);

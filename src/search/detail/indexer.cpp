@@ -1,7 +1,6 @@
 #include "search/detail/indexer.h"
 
 #include "base/log.h"
-#include "search/detail/collector.h"
 #include "search/detail/database.h"
 
 namespace claudefs::search {
@@ -11,6 +10,7 @@ using namespace std::chrono_literals;
 using Action = meta::UpdateConsumer::Action;
 
 constexpr runtime::Duration kUpdateInterval = 10s;
+constexpr runtime::Duration kSweepInterval = 24h;  // the resolution of relatime
 constexpr runtime::Duration kMaxBackoff = 10min;
 constexpr runtime::Duration kGenerationGrace = 1min;  // for other programs that read the files
 
@@ -53,6 +53,22 @@ Task<Indexer::Version> Indexer::version(bool fresh) {
   co_return current_;
 }
 
+Task<void> Indexer::refresh_atimes() {
+  for (const u64 wanted = sweeps_begun_ + 1; sweeps_ended_ < wanted;) {
+    if (sweeps_begun_ < wanted) next_sweep_ = {};
+    co_await version(true);
+  }
+  co_return Result<void>();
+}
+
+void Indexer::begin_sweep_if_due() {
+  if (!must_rebuild_ && (sweep_.is_running() || source_.env.now() < next_sweep_)) return;
+  ++sweeps_begun_;
+  next_sweep_ = source_.env.now() + kSweepInterval;
+  sweep_.pages.reset();
+  sweep_.queue.assign(must_rebuild_ ? 0 : 1, source_.volume.root);
+}
+
 runtime::Task<void> Indexer::run() {
   runtime::Env& env = source_.env;
   if (const Result<Manifest> stored = co_await load_manifest(env, directory_))
@@ -63,6 +79,7 @@ runtime::Task<void> Indexer::run() {
     outcome_ = co_await update();
     ++ended_;
     scanned_ = 0;
+    if (!sweep_.is_running()) sweep_.entries = 0;
     changed_.notify_all();
     // An outage has its own alerts, and the index must resume right after it.
     const bool is_broken = !outcome_ && !is_retryable(outcome_.error().code);
@@ -117,11 +134,13 @@ Task<void> Indexer::collect_and_merge(std::optional<feed::Cursor> from, feed::Cu
   co_await env.disk().make_directory(directory_);
   co_await remove_tree(env, staging);
   co_await make_private_directory(env, staging);
+  begin_sweep_if_due();
+  AtimeSweep sweep = sweep_;  // if the update fails, the next one repeats its part
   Collector collector(source_, staging, scanned_);
   Job job{directory_, current_.manifest ? *current_.manifest : Manifest()};
-  job.update = co_await collector.collect(from);
+  job.update = co_await collector.collect(from, &sweep);
   Manifest& next = job.update->next;
-  if (next.cursor != from) {
+  if (next.cursor != from || collector.has_rows()) {
     next.generation = job.manifest.generation + 1;
     next.previous = acknowledged;
     const runtime::Semaphore::Permit permit = co_await workers_.acquire();
@@ -130,6 +149,8 @@ Task<void> Indexer::collect_and_merge(std::optional<feed::Cursor> from, feed::Cu
     current_.manifest = std::make_shared<Manifest>(outcome.manifest);
   }
   current_.as_of_ns = next.as_of_ns;
+  sweep_ = std::move(sweep);
+  if (!sweep_.is_running()) sweeps_ended_ = sweeps_begun_;
   co_return Result<void>();
 }
 

@@ -1,7 +1,7 @@
 // Keeps one volume's index up to date, from its construction until stop().
 #pragma once
 
-#include "search/detail/job.h"
+#include "search/detail/collector.h"
 #include "search/service.h"
 
 namespace claudefs::search {
@@ -18,12 +18,15 @@ class Indexer {
   };
   // Waits for the first version, or with `fresh` for an update that begins after this call.
   Task<Version> version(bool fresh);
+  // Waits until the index has the access times of all reads that the shards know now.
+  Task<void> refresh_atimes();
   const std::string& directory() const { return directory_; }
-  u64 scanned() const { return scanned_; }
+  u64 scanned() const { return scanned_ + sweep_.entries; }
 
  private:
   runtime::Task<void> run();
   Task<void> update();
+  void begin_sweep_if_due();
   Task<void> collect_and_merge(std::optional<feed::Cursor> from, feed::Cursor acknowledged);
   Task<void> remove_old_generations();
 
@@ -39,8 +42,11 @@ class Indexer {
   std::map<std::string, Retired> retired_;  // by the name of its directory
   bool must_rebuild_ = false;
   u64 scanned_ = 0;
-  u64 begun_ = 0, ended_ = 0, wanted_ = 0;  // updates
-  Result<void> outcome_;                    // of the last
+  AtimeSweep sweep_;
+  runtime::Instant next_sweep_{};
+  u64 sweeps_begun_ = 0, sweeps_ended_ = 0;  // a scan counts as one
+  u64 begun_ = 0, ended_ = 0, wanted_ = 0;   // updates
+  Result<void> outcome_;                     // of the last
   runtime::Condition changed_;
   std::optional<runtime::Scope> scope_;
 };

@@ -144,6 +144,8 @@ class NodeService final : public Service {
 
   Task<ResultPage> execute(OpenQuery* query, QueryRequest request) {
     query->indexer = co_await indexer_of(request.volume);
+    if (request.query.fresh && request.query.kind == QueryKind::stale)
+      co_await query->indexer->refresh_atimes();
     const Indexer::Version version = co_await query->indexer->version(request.query.fresh);
     const runtime::Semaphore::Permit permit = co_await running_.acquire();
     co_await make_private_directory(env_, query->directory);
