@@ -10,6 +10,7 @@ import posixpath
 import stat
 import time
 import warnings
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from claudefs._native import NOREPLACE, CStat, Pinned, Stat
@@ -45,6 +46,7 @@ class RawFile(io.RawIOBase):
         self._atomic = atomic and bool(self._flags & (os.O_TRUNC | os.O_EXCL))
         self._autocommit = autocommit or not self._atomic
         self._failed = False
+        self._is_abandoned: Callable[[RawFile], bool] | None = None  # true: close() discards an atomic file
         if self._atomic:
             self._open_unnamed()
         else:
@@ -214,6 +216,8 @@ class RawFile(io.RawIOBase):
 
     def close(self) -> None:
         if not self.fd or self._session.pid != os.getpid():
+            self.discard()
+        elif self._atomic and self._is_abandoned and self._is_abandoned(self):
             self.discard()
         elif self._autocommit:
             self.commit()

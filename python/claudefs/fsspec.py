@@ -4,10 +4,14 @@ from __future__ import annotations
 import contextlib
 import datetime
 import errno
+import inspect
+import io
 import stat
 from typing import Any
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
+from fsspec.compression import compr  # type: ignore[import]
+from fsspec.core import OpenFile, get_compression  # type: ignore[import]
 
 from claudefs import Client, File, RawFile, Stat
 
@@ -36,6 +40,59 @@ def _move(client: Client, old: str, new: str) -> None:
             raise  # the copy would follow the link, perhaps to the source
         client.copy(old, new, permissions=True)  # into or out of a directory quota
         client.unlink(old)
+
+
+def _is_closed_by_failed_block(raw: RawFile) -> bool:
+    """`with fsspec.open(...)` closes its file alike with and without an exception. Only its frame knows which."""
+    frame = inspect.currentframe()
+    while frame:
+        if frame.f_code is OpenFile.__exit__.__code__:
+            names = frame.f_locals
+            if any(getattr(layer, "raw", None) is raw for layer in names["self"].fobjects):
+                return any(names.get("args", ()))
+        frame = frame.f_back
+    return False
+
+
+class _Compressed(io.BufferedIOBase):
+    """A compressor leaves its file open, which would then never be saved."""
+
+    def __init__(self, file: File, compressor: Any) -> None:
+        self.raw, self._file, self._compressor = file.raw, file, compressor
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        self._compressor.write(data)
+        return memoryview(data).nbytes
+
+    def tell(self) -> int:
+        return int(self._compressor.tell())
+
+    def flush(self) -> None:
+        if not self._file.closed:
+            self._compressor.flush()
+
+    def close(self) -> None:
+        if not self.closed:
+            with self._file:
+                super().close()
+                self._compressor.close()
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        _close_after_block(self, self.raw, failure)
+
+
+class _Text(io.TextIOWrapper):
+    def __exit__(self, failure: object, *_: object) -> None:
+        _close_after_block(self, self.buffer.raw, failure)  # type: ignore[attr-defined]
+
+
+def _close_after_block(top: io.IOBase, raw: RawFile, failure: object) -> None:
+    if failure is not None:
+        raw._is_abandoned = lambda _: True
+    top.close()
 
 
 class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
@@ -182,10 +239,23 @@ class ClaudeFileSystem(AbstractFileSystem):  # type: ignore[misc]
                 return _move(source, old, self._locate_new(path2)[1])
         super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
 
+    def open(self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: Any = None,
+             compression: str | None = None, **options: Any) -> Any:
+        """Text and compressed files, too, are saved by close() and discarded by an exception."""
+        if "r" in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **options)
+        text = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
+        compression = get_compression(self._strip_protocol(path), compression)
+        file = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, cache_options, **options)
+        if compression:
+            file = _Compressed(file, compr[compression](file, mode=mode[0]))
+        return file if "b" in mode else _Text(file, **text)
+
     def _open(self, path: str, mode: str = "rb", autocommit: bool = True, **_: Any) -> File:
         client, below = self._locate(path) if "r" in mode else self._locate_new(path)
         file = client.open(below, mode, atomic=True, autocommit=autocommit)
         vars(file).update(fs=self, path=path)
+        file.raw._is_abandoned = _is_closed_by_failed_block
         return file
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
