@@ -8,6 +8,7 @@
 #include "app/client_address.h"
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
+#include "app/gateway_load.h"
 #include "app/process.h"
 #include "base/cluster_secrets.h"
 #include "base/log.h"
@@ -64,7 +65,12 @@ class MountedVolumes final : public access::nfs::Volumes {
       co_return fail(started.error());
     }
     mount = std::move(starting_);
+    load_.add(*mount);
     co_return &mount->files();
+  }
+
+  void record(const client::FileSystem& files, const client::OperationSample& sample) override {
+    load_.record(files, sample);
   }
 
   // Whoever waits for the cluster, now or later, gives up soon. Call it before anybody waits for the end of
@@ -75,6 +81,7 @@ class MountedVolumes final : public access::nfs::Volumes {
   }
 
   Task<void> stop() {
+    load_.stop();
     std::vector<Task<void>> stopping;
     for (auto& [id, mount] : mounts_)
       if (mount != nullptr) stopping.push_back(stop_one(mount.get()));
@@ -125,6 +132,7 @@ class MountedVolumes final : public access::nfs::Volumes {
   bool ending_ = false;
   std::unique_ptr<client::ClusterMount> starting_;
   std::map<VolumeId, std::unique_ptr<client::ClusterMount>> mounts_;  // they stay until the end
+  GatewayLoad load_{env_};
   runtime::Event ended_;
   runtime::Scope scope_;
 };

@@ -7,6 +7,7 @@
 #include "access/s3/gateway.h"
 #include "app/cluster_access.h"
 #include "app/enrolment.h"
+#include "app/gateway_load.h"
 #include "app/process.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
@@ -51,9 +52,14 @@ class S3Volumes final : public access::s3::Volumes {
       (void)co_await mount->stop().result();  // the error of the start says more
       co_return fail(started.error());
     }
+    load_.add(*mount);
     client::FileSystem& files = mount->files();
     mounts_[files.volume().id] = std::move(mount);
     co_return &files;
+  }
+
+  void record(const client::FileSystem& files, const client::OperationSample& sample) override {
+    load_.record(files, sample);
   }
 
   // So that requests which wait for the cluster do not hold up the end.
@@ -62,6 +68,7 @@ class S3Volumes final : public access::s3::Volumes {
   }
 
   runtime::Task<void> stop() {
+    load_.stop();
     std::vector<runtime::Task<Result<void>>> stopping;
     for (auto& [id, mount] : mounts_) stopping.push_back(mount->stop());
     co_await runtime::join_all(env_.executor(), std::move(stopping));  // what was acknowledged is durable
@@ -88,6 +95,7 @@ class S3Volumes final : public access::s3::Volumes {
   const std::unique_ptr<objects::SignedGets> signed_gets_;
   runtime::Mutex opening_;
   std::map<VolumeId, std::unique_ptr<client::ClusterMount>> mounts_;
+  GatewayLoad load_{env_};
 };
 
 std::vector<std::string> s3_host_names(const S3Options& options) {

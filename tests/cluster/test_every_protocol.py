@@ -1,8 +1,10 @@
 """One file is written by each of FUSE, NFS, S3, SMB, C and Python in turn, and read by all of them."""
+import json
 import sys
 from pathlib import Path
 
-from lib import ROOT, check, must, noise
+from gateway import repeating
+from lib import ROOT, Playground, check, claudefs, must, noise, wait_for
 from s3_gateways import S3Cluster
 from smb_server import Samba, prepare
 from test_libraries import compile_c, environment
@@ -10,6 +12,11 @@ from test_nfs import Gateway, export
 
 SCENARIO = {"area": "smb", "limit": 400, "gate": False}
 PYTHON = "import claudefs\nwith claudefs.Client('default') as client, client.open('data/file', '{}') as file: {}"
+
+
+def shows_load(pg: Playground, client: str, rate: str) -> bool:
+    report = json.loads(must([claudefs(), "top", "--json", "--cluster", pg.cluster_file]).out)
+    return any(row["name"].endswith(client) and row[rate] > 100_000 for row in report["clients"])
 
 
 def run(context) -> str:
@@ -44,6 +51,14 @@ def run(context) -> str:
             must(read, cwd=pg.work, env=variables)
             check(fetched.read_bytes() == content, f"{reader} does not read what {writer} wrote")
             fetched.unlink()
+    for name in ("NFS", "S3"):
+        for command, rate in zip(protocols[name], ("written_bytes_per_second", "read_bytes_per_second")):
+            def transfer(_: int) -> None:
+                (file if rate.startswith("written") else fetched).unlink(missing_ok=True)
+                must(command, cwd=pg.work, env=variables)
+
+            with repeating(transfer, 0.1):
+                wait_for(lambda: shows_load(pg, ":" + name.lower(), rate), 60, f"{rate} of {name} in top", 0.5)
     smb.stop()
     nfs.stop()
     pg.fsck()

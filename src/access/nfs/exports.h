@@ -9,6 +9,7 @@
 
 #include "access/nfs/networks.h"
 #include "client/file_system.h"
+#include "client/operation_sample.h"
 #include "meta/exports.h"
 #include "meta/gateways.h"
 
@@ -25,6 +26,8 @@ class Volumes {
   virtual runtime::Task<Result<meta::Exports>> exports() = 0;
   // The files of a volume, with names=sync. Errors: not_found; those of a mount.
   virtual runtime::Task<Result<client::FileSystem*>> open(std::string volume) = 0;
+  // Called for each completed operation, with a client that open() has returned.
+  virtual void record(const client::FileSystem&, const client::OperationSample&) {}
   virtual Cluster cluster() { return {}; }
   // Tells the cluster of a gateway, and returns all of them.
   virtual runtime::Task<Result<meta::Gateways>> meet(meta::MeetGateways) {

@@ -8,6 +8,7 @@
 
 #include "access/s3/catalog.h"
 #include "admin/metrics.h"
+#include "client/operation_sample.h"
 #include "http/server.h"
 
 namespace claudefs::access::s3 {
@@ -23,6 +24,8 @@ class Volumes {
   virtual ~Volumes() = default;
   // A started client with names=sync, which outlives the gateway. Errors: not_found.
   virtual Task<Result<client::FileSystem*>> open(std::string name, VolumeId id) = 0;
+  // Called for each completed operation, with a client that open() has returned.
+  virtual void record(const client::FileSystem&, const client::OperationSample&) {}
 };
 
 class Gateway {

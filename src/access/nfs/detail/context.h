@@ -26,9 +26,10 @@ struct Target {
 };
 
 struct Context {
-  Context(runtime::Env& env_, Volumes& volumes, std::string_view secret,
+  Context(runtime::Env& env_, Volumes& volumes_, std::string_view secret,
           const runtime::Kerberos* directory = nullptr)
       : env(env_),
+        volumes(volumes_),
         exports(volumes),
         handles(secret),
         open(env_),
@@ -37,6 +38,7 @@ struct Context {
         owners(env_, directory),
         detached(env_) {}
   runtime::Env& env;
+  Volumes& volumes;
   Exports exports;
   HandleMaker handles;
   OpenFiles open;

@@ -51,10 +51,43 @@ Task<XdrWriter> tell_failure(const Context* context, const Call* call, Errc code
   co_return out;
 }
 
+template <class Args, class... Of>
+constexpr bool kIsOneOf = (std::is_same_v<Args, Of> || ...);
+
+template <class Args, Told (*verb)(Context&, Asked<Args>)>
+constexpr client::OperationClass class_of() {
+  using Class = client::OperationClass;
+  if constexpr (kIsOneOf<Args, OfPlace>) return verb == lookup ? Class::stat : Class::remove;
+  if (kIsOneOf<Args, OfFile, Access>) return Class::stat;
+  if (kIsOneOf<Args, Create, MakeDirectory, MakeLink, MakeNode, Link>) return Class::create;
+  if (kIsOneOf<Args, ReadDirectory, ReadDirectoryPlus>) return Class::readdir;
+  if (kIsOneOf<Args, Rename>) return Class::rename;
+  if (kIsOneOf<Args, Read>) return Class::read;
+  if (kIsOneOf<Args, Write>) return Class::write;
+  if (kIsOneOf<Args, Commit>) return Class::sync;
+  return kIsOneOf<Args, SetAttributes> ? Class::setattr : Class::other;
+}
+
+template <class Args>
+u64 bytes_of(const Args& args, u64 file_size) {
+  if constexpr (kIsOneOf<Args, Read>)
+    return std::min<u64>(args.count, file_size - std::min(file_size, args.offset));
+  if constexpr (kIsOneOf<Args, Write>) return std::min<u64>(args.count, args.data.size());
+  return 0;
+}
+
 template <class Args, Told (*verb)(Context&, Asked<Args>)>
 Task<Result<XdrWriter>> run(Context* context, Args args, Call call) {
+  const runtime::Instant began = context->env.now();
   Target target = co_await context->find(first_handle(args), call);
-  co_return co_await verb(*context, {std::move(args), std::move(target), std::move(call)}).result();
+  const client::FileSystem* const files = &target.files();
+  const u32 uid = target.caller.uid;
+  const u64 bytes = bytes_of(args, target.inode.size);
+  Result<XdrWriter> done =
+      co_await verb(*context, {std::move(args), std::move(target), std::move(call)}).result();
+  context->volumes.record(*files,
+                          {class_of<Args, verb>(), uid, done ? bytes : 0, context->env.now() - began});
+  co_return done;
 }
 
 template <class Args, Told (*verb)(Context&, Asked<Args>), Tells tells>

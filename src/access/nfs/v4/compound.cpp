@@ -25,6 +25,10 @@ Task<Result<Target>> Compound::target_of(Buffer file) {
   Result<Target> found = co_await context.find(file, call).result();
   if (!found && found.error().code == Errc::access_denied && context.is_too_weak(file, call))
     co_return refuse(Status::wrong_security);
+  if (found) {
+    sampled = &found->files();
+    sample.uid = found->caller.uid;
+  }
   co_return found;
 }
 

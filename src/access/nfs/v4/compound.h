@@ -51,6 +51,9 @@ class Compound {
   std::shared_ptr<Session> session;  // after SEQUENCE
   Buffer handle, saved;              // current and saved file
   Stateid stateid, saved_stateid;    // current
+  // Of this operation, if it has used a file.
+  const client::FileSystem* sampled = nullptr;
+  client::OperationSample sample;
 
   // Ends the operation with this status.
   [[nodiscard]] std::unexpected<Error> refuse(Status status) {

@@ -97,6 +97,7 @@ Done read(Compound& c) {
       co_await file.target.files().read(file.handle(), offset, std::min(count, kBytesMost));
   const client::Inode now = co_await file.target.files().get_attributes(file.target.inode.id);
   c.context.open.traffic.read += got.size();
+  c.sample.bytes = got.size();
   c.out.put(offset + got.size() >= now.size);
   c.out.attach(std::move(got.pieces));
   co_return Result<void>();
@@ -115,6 +116,7 @@ Done write(Compound& c) {
   file.target.files().set_writer(file.handle(), file.target.caller.uid);
   if (!data.empty()) co_await file.target.files().write(file.handle(), offset, data);
   c.context.open.traffic.written += data.size();
+  c.sample.bytes = data.size();
   if (stable != kUnstable) co_await file.target.files().fsync(file.handle());
   c.out.put(static_cast<u32>(data.size()));
   c.out.put(stable == kUnstable ? u32{kUnstable} : u32{kFileSync});

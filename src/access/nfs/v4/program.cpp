@@ -118,6 +118,33 @@ bool changes_something(Op op) {
   }
 }
 
+client::OperationClass class_of(Op op) {
+  using Class = client::OperationClass;
+  constexpr std::pair<Op, Class> kClasses[] = {{Op::get_attributes, Class::stat},
+                                               {Op::lookup, Class::stat},
+                                               {Op::access, Class::stat},
+                                               {Op::open, Class::open},
+                                               {Op::create, Class::create},
+                                               {Op::link, Class::create},
+                                               {Op::remove, Class::remove},
+                                               {Op::rename, Class::rename},
+                                               {Op::read_directory, Class::readdir},
+                                               {Op::read, Class::read},
+                                               {Op::write, Class::write},
+                                               {Op::commit, Class::sync},
+                                               {Op::set_attributes, Class::setattr}};
+  for (const auto& [each, kind] : kClasses)
+    if (each == op) return kind;
+  return Class::other;
+}
+
+void record_operation(Compound& c, Op op, runtime::Instant began) {
+  client::OperationSample sample = std::exchange(c.sample, {});
+  sample.operation = class_of(op);
+  sample.latency = c.context.env.now() - began;
+  if (c.sampled != nullptr) c.context.volumes.record(*std::exchange(c.sampled, nullptr), sample);
+}
+
 bool is_operation(u32 number) { return number >= 3 && number <= 75; }
 
 struct SequenceArgs {
@@ -294,11 +321,14 @@ Task<Answer> Nfs4::run(Call call, Head head, Buffer operations_) {
       const Row* known = find_operation(op, head.minor);
       if (known != nullptr && changes_something(known->op))
         status = begun.check_size(c.session.get(), kAnswerHead + results.size() + kShortAnswer);
-      if (known != nullptr && status == Status::ok)
+      if (known != nullptr && status == Status::ok) {
+        const runtime::Instant began = c.context.env.now();
         status = c.status_of(co_await known->run(c).result());
-      else if (known == nullptr)
+        record_operation(c, known->op, began);
+      } else if (known == nullptr) {
         status = is_operation(op) && (head.minor >= 2 || op <= 58) ? Status::unsupported
                                                                    : Status::illegal_operation;
+      }
       // It comes again, and hears that it must begin anew.
       if (status == Status::io && c.session != nullptr && has_lost_locks(*c.session->client))
         status = Status::delay;

@@ -88,6 +88,48 @@ void log_request(const Exchange& exchange, const char* operation, unsigned statu
     log::debug("s3", "request", fields);
 }
 
+client::OperationClass class_of(const Route& route, bool is_head) {
+  using Class = client::OperationClass;
+  if (is_head) return Class::stat;
+  if (route.has(Route::kStreamsBody)) return Class::write;
+  if (route.method == "DELETE" || route.subresource == "delete") return Class::remove;
+  if (route.method != "GET") return Class::other;
+  if (route.has(Route::kMayBeSlow)) return Class::readdir;
+  return route.run == get_object ? Class::read : Class::stat;
+}
+
+// A download may take hours, so each of its blocks counts as a read.
+Task<Result<Buffer>> next_recorded_block(Context* context, const client::FileSystem* files, u32 uid,
+                                         Task<Result<Buffer>> next) {
+  const runtime::Instant began = context->env.now();
+  Result<Buffer> block = co_await std::move(next).result();
+  if (block && !block->empty())
+    context->volumes.record(*files,
+                            {client::OperationClass::read, uid, block->size(), context->env.now() - began});
+  co_return block;
+}
+
+void record_load(const Exchange& exchange, http::Response& response) {
+  const Call& call = exchange.call;
+  if (!call.bucket) return;
+  const client::FileSystem* const files = &call.bucket->files();
+  client::OperationSample sample{class_of(*exchange.route, call.request.is_head), call.bucket->caller.uid, 0,
+                                 call.context.env.now() - exchange.began};
+  if (response.status < 300 && sample.operation == client::OperationClass::write) {
+    const std::string_view decoded = call.request.header("x-amz-decoded-content-length");
+    sample.bytes =
+        parse_number(decoded.empty() ? call.request.header("content-length") : decoded).value_or(0);
+  } else if (response.status < 300 && sample.operation == client::OperationClass::read) {
+    sample.bytes = response.body.size();
+    if (response.stream)
+      response.stream = [context = &call.context, files, uid = sample.uid,
+                         next = std::move(response.stream)] {
+        return next_recorded_block(context, files, uid, next());
+      };
+  }
+  call.context.volumes.record(*files, sample);
+}
+
 class GatewayImpl final : public Gateway {
  public:
   GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, std::vector<std::string> domains,
@@ -205,6 +247,7 @@ class GatewayImpl final : public Gateway {
     const unsigned status = outcome->status;
     ++requests_[{operation, status}];
     latencies_[operation].record(context_.env.now() - exchange.began);
+    record_load(exchange, *outcome);
     log_request(exchange, operation, status, fault.message);
     exchange.response = std::move(*outcome);
     exchange.answered.set();
