@@ -185,6 +185,7 @@ def confinement(lab: Lab) -> None:
 def enrolled(lab: Lab) -> None:
     file = Path(lab.pg.work, "client.toml")
     lab.admin("volume", "create", "other", "index=on")
+    check("not encrypted, for 2 volumes" in lab.admin("keys", "status"), "`keys status` hides the plaintext indexes")
     token = lab.admin("client", "token", "--name", "guest", "--volume", "default").strip()
     must([claudefs(), "enroll", lab.pg.address(1), "--token", token, "--out", file], env=lab.env)
     seen = [row["path"] for row in lab.rows("find", "--volume", "default", "--cluster", file)]

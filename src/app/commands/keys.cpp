@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "bootstrap/host.h"
 #include "data/data_keys.h"
+#include "meta/feed.h"
 #include "net/next_authority.h"
 #include "node/secret_state.h"
 
@@ -88,6 +89,14 @@ Task<SecretStatus> secret_status(KeyAdmin& admin, const std::vector<KeyAdmin::Re
   co_return status;
 }
 
+// Each is plaintext on one node, whatever that node's keys are.
+Task<std::size_t> count_search_indexes(cluster::Router* router) {
+  const auto listed = co_await router->call(ShardId{0}, meta::ListFeeds()).result();
+  if (!listed) co_return 0;  // an older release has none
+  co_return std::ranges::count_if(
+      listed->feeds, [](const meta::Feed& feed) { return feed.consumers.contains(meta::kIndexConsumer); });
+}
+
 Task<Result<void>> print_keys(KeyAdmin& admin, const KeyFlags& flags, std::vector<KeyAdmin::Reply> replies) {
   nlohmann::json all;
   for (const KeyAdmin::Reply& reply : replies) {
@@ -109,6 +118,13 @@ Task<Result<void>> print_keys(KeyAdmin& admin, const KeyFlags& flags, std::vecto
   if (data) all["data"] = data_keys_json(*data);
   if (!flags.json && flags.node.empty())
     fmt::print("file data: {}\n", data ? data_keys_text(*data) : data.error().text);
+  const std::size_t indexes = data ? co_await count_search_indexes(admin.cluster.router.get()) : 0;
+  if (data) all["plaintext_indexes"] = indexes;
+  if (!flags.json && indexes != 0)
+    fmt::print(
+        "search index: not encrypted, for {} volume{} with index=on; keep the nodes' --index-dir on an "
+        "encrypted file system\n",
+        indexes, indexes == 1 ? "" : "s");
   const SecretStatus secret = co_await secret_status(admin, replies);
   all["secret"] = {{"state", secret.state}, {"advice", secret.advice}};
   if (!flags.json && secret.state != "settled")

@@ -13,7 +13,7 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
       <Input label="Trash (on, off, or such as 7d)" name="trash" placeholder={current.trash} />
       <Input label="Snapshots (off, or such as 1h:24)" name="snapshots" placeholder={current.snapshots} />
       <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
-      <Input label="Search index (on or off)" name="index" placeholder={current.index} />
+      <Input label="Search index, not encrypted (on or off)" name="index" placeholder={current.index} />
       <More>
         <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
         <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
