@@ -5,7 +5,8 @@ from pathlib import Path
 
 from gateway import Gateway, browse, light_load, need_browser
 from identity_provider import IdentityProvider
-from lib import IS_ROOT, Playground, check, free_ports
+from lib import IS_ROOT, Playground, check, free_ports, must
+from site_tools import conflicts, wait_for_sync
 from stores import Store
 
 SCENARIO = {"area": "admin", "limit": 1200, "gate": False}
@@ -27,13 +28,12 @@ def fill_volumes(web: Gateway) -> None:
             web.api("PATCH", f"/volumes/{volume}/quota", kind="directory", path=directory, limit_bytes=32 << 20)
 
 
-def run(context):
-    need_browser()
-    store = Store(context.work).start()
-    pg = Playground(context.work, nodes=4, size="1GiB", trash_hours=1).up()
+def one_cluster(work: str) -> None:
+    store = Store(work).start()
+    pg = Playground(work, nodes=4, size="1GiB", trash_hours=1).up()
     web = Gateway(pg)
     (proxy_port,) = free_ports(1)
-    provider = IdentityProvider(context.work, f"https://127.0.0.1:{proxy_port}/storage/")
+    provider = IdentityProvider(work, f"https://127.0.0.1:{proxy_port}/storage/")
     web.restart(*provider.options())
     names = [MARKUP_NAME, *(f"result-{number:02}.csv" for number in range(30))]
     for name in names:
@@ -57,3 +57,27 @@ def run(context):
     provider.stop()
     pg.destroy()
     store.stop()
+
+
+def two_sites(work: str) -> None:
+    a, b = Playground(work, "sites"), Playground(work, "sites/site-2")
+    a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
+    b.mount = a.mount + "-2"
+    wait_for_sync(a, b)
+    web = Gateway(a).sign_in()
+    web.api("POST", "/volumes/default/sites/pause")
+    for pg, text in ((a, "first"), (b, "second")):
+        for name in ("report.txt", MARKUP_NAME):
+            Path(pg.mount, name).write_text(text)
+        must(["sync", pg.mount])
+    browse(web, "sites")
+    wait_for_sync(a, b)
+    check(Path(b.mount, "report.txt").read_text() == "first", "the UI did not keep the losing version")
+    check(len(conflicts(b)) == 1, "the UI did not resolve exactly one conflict")
+
+
+def run(context):
+    need_browser()
+    for step in (one_cluster, two_sites):
+        if not context.only or step.__name__ in context.only:
+            step(context.work)

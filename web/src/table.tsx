@@ -1,7 +1,7 @@
 import { type ReactNode, useEffect, useState } from "react";
 import { type Page, usePoll } from "./api";
 import { count } from "./format";
-import { Card, Pending } from "./widgets";
+import { Card, Pending, Prose } from "./widgets";
 
 const pageSize = 25;
 
@@ -12,7 +12,12 @@ interface Layout<T> {
 }
 
 export function Table<T>({ rows, columns, rowKey, empty }: Layout<T> & { rows: T[] }) {
-  if (rows.length === 0) return <p className="empty">{empty ?? "Nothing found."}</p>;
+  if (rows.length === 0)
+    return (
+      <p className="empty">
+        <Prose text={empty ?? "Nothing found."} />
+      </p>
+    );
   const entries = Object.entries(columns);
   return (
     <div className="scroll">

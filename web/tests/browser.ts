@@ -333,6 +333,25 @@ async function outageInDarkModeAndOnAPhone() {
   await shoot("phone");
 }
 
+async function sitesAndConflicts() {
+  await page.goto(`https://127.0.0.1:${settings.port}/#/sites`);
+  await confirm({ name: "admin", password: settings.password });
+  await press("Resume", row("paused"));
+  await confirm();
+  await row("default").getByRole("button", { name: "Pause" }).waitFor();
+  await row("default").getByRole("cell", { name: "2", exact: true }).waitFor();
+  await shoot("sites");
+  await visit("Conflicts");
+  await see("<img src=x onerror=alert(1)>");
+  assert.equal(await page.locator("table img").count(), 0);
+  await shoot("conflicts");
+  await press("Resolve", row("report.txt"));
+  await page.getByLabel("Keep").selectOption("loser");
+  await shoot("conflict-dialog");
+  await confirm();
+  await row("report.txt").waitFor({ state: "detached" });
+}
+
 async function alertsNameTheProblem() {
   await page.goto(`https://127.0.0.1:${settings.port}/#/alerts`);
   await confirm({ name: "admin", password: settings.password });
@@ -357,6 +376,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
     viewerSeesNoActions,
   ],
   outage: [outageInDarkModeAndOnAPhone],
+  sites: [sitesAndConflicts],
   diagnosis: [alertsNameTheProblem],
 };
 try {

@@ -32,6 +32,8 @@ export function Sites() {
     <List<Schema["SitePair"]>
       title="Paired volumes"
       path="/sites"
+      refresh={5}
+      empty="No volume is paired. Run `claudefs site token` at the other cluster, then `claudefs site pair` here."
       rowKey={(pair) => `${pair.volume} ${pair.site}`}
       columns={{
         Volume: (pair) => `${pair.volume}${pair.read_only ? " (read-only)" : ""}`,
@@ -59,19 +61,26 @@ export function Conflicts() {
       key={volume}
       title="Conflicts between sites"
       path={route}
+      empty="This volume has no open conflicts."
       tools={<VolumeChooser value={volume} onChange={setVolume} />}
       rowKey={(conflict) => conflict.id}
       columns={{
         Path: (conflict) => <span className="text">{conflict.path}</span>,
         Winner: (conflict) => describe(conflict.winner),
         Loser: (conflict) => describe(conflict.loser),
-        "": ({ id, path, loser }) => (
+        "": ({ id, path, winner, loser }) => (
           <Action
             needs="admin"
             verb="Resolve"
             title={path}
             submit={({ keep }) => request("POST", `${route}/resolve`, { id, keep })}
           >
+            <p>
+              <strong>Winner</strong>, in place now: {describe(winner)}
+            </p>
+            <p>
+              <strong>Loser</strong>: {describe(loser)}
+            </p>
             <p>This holds for all sites. A version that is not kept goes to the trash, if the volume has one.</p>
             <Select label="Keep" name="keep" options={[...(loser.kept_as ? ["both"] : []), "winner", "loser"]} />
           </Action>
