@@ -8,6 +8,7 @@ from pathlib import Path
 
 from gateway import Gateway, light_load, repeating
 from lib import ROOT, Failure, Playground, check, free_ports, must, read_page, wait_for
+from snapshot_tools import admin
 from stores import MinioStore
 
 SCENARIO = {"area": "admin", "limit": 400, "gate": False}
@@ -74,6 +75,12 @@ def run(context):
     done = store.tier("set", "--cluster", pg.cluster_file, "--key-file", key)
     check(done.code == 0, done.err)
     web.api("PATCH", "/volumes/default/quota", kind="volume", limit_bytes=2**30)
+    other = Playground(context.work, "other", nodes=1, mount=False).up()
+    for site in (pg, other):
+        site.wait_level()
+    web.api("POST", "/volumes", name="paired")
+    admin(pg, "site", "pair", "--with", other.address(1), "--token", admin(other, "site", "token").out, "--volume",
+          "paired")
     mount = re.findall(r'metrics="?([\d.:]+)', Path(pg.directory, "client.log").read_text())[-1]
     nodes = [f"127.0.0.1:{int(pg.address(node).split(':')[1]) + pg.nodes}" for node in (1, 2, 3)]
     targets = [*nodes, mount, web.metrics_address]
@@ -94,6 +101,7 @@ def run(context):
             prometheus.wait_for_data(name)
         queries = check_dashboards(prometheus)
     prometheus.process.kill()
+    other.destroy()
     pg.destroy()
     store.stop()
     return f"{queries} panel queries"

@@ -97,6 +97,8 @@ const dashboards = [
     graph("Object store errors", "ops", topRate("kind", job("object_store_errors_total"))),
     graph("Backup age", "s", { age: `max(${job("backup_age_seconds")})` }),
     graph("Trash", "bytes", { trash: cluster("trash_bytes") }),
+    graph("Site lag", "s", top("volume", `max by (volume) (${job("site_lag_seconds")})`)),
+    graph("Site conflicts", "short", top("volume", `max by (volume) (${job("site_conflicts")})`)),
   ]),
 ];
 
