@@ -22,7 +22,7 @@ import { Tier } from "./pages/tier";
 import { Trash } from "./pages/trash";
 import { Users } from "./pages/users";
 import { Volumes } from "./pages/volumes";
-import { Badge, Failure, Prose, toneOf } from "./widgets";
+import { Badge, Failure, headlineOf, Prose, sentence, toneOf } from "./widgets";
 
 type Page = { hash: string; title: string; View: () => JSX.Element; needs?: Schema["Role"] };
 
@@ -117,6 +117,7 @@ export function Shell() {
   const [worst, ...others] = health?.problems ?? [];
   useEffect(() => {
     document.title = `${current.title} · ClaudeFS`;
+    scrollTo(0, 0);
   }, [current]);
   return (
     <div className="shell">
@@ -148,7 +149,7 @@ export function Shell() {
         <Failure error={error} />
         {worst && current.View !== Alerts && (
           <p role="alert" className={`notice ${toneOf(worst.kind)}`}>
-            <strong>{worst.cause}.</strong> <Prose text={worst.evidence} />{" "}
+            <strong>{headlineOf(worst)}.</strong> <Prose text={sentence(worst.evidence).replace(/\.?$/, ".")} />{" "}
             <a href="#/alerts">{others.length ? `See ${others.length} more` : "See what to do"}</a>
           </p>
         )}

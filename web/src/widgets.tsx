@@ -34,6 +34,12 @@ export function Badge({ state }: { state: string }) {
 const grave = ["unreachable", "no_quorum", "data_unreadable", "disk_failed", "journal_data_lost"];
 export const toneOf = (problemKind: string) => (grave.includes(problemKind) ? "bad" : "warn");
 
+export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
+// For an alert that a node reports, the cause only repeats the kind, such as `site_paused`.
+export const headlineOf = ({ kind, cause }: Record<"kind" | "cause", string>) =>
+  cause === `A node reports ${kind}` ? sentence(kind.replaceAll("_", " ")) : cause;
+
 // `plain`: it shows progress, so being nearly full is not a warning.
 export function Usage({ used, total, plain }: { used: number; total: number; plain?: boolean }) {
   if (!total) return <>{size(used)}</>;

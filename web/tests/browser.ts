@@ -336,15 +336,18 @@ async function outageInDarkModeAndOnAPhone() {
 async function sitesAndConflicts() {
   await page.goto(`https://127.0.0.1:${settings.port}/#/sites`);
   await confirm({ name: "admin", password: settings.password });
+  await see("Site paused");
   await press("Resume", row("paused"));
   await confirm();
   await row("default").getByRole("button", { name: "Pause" }).waitFor();
-  await row("default").getByRole("cell", { name: "2", exact: true }).waitFor();
+  await row("default").getByText("2 open").waitFor();
   await shoot("sites");
   await visit("Conflicts");
   await see("<img src=x onerror=alert(1)>");
   assert.equal(await page.locator("table img").count(), 0);
   await shoot("conflicts");
+  const button = await row("report.txt").getByRole("button").boundingBox();
+  assert(button && button.x + button.width < 1280, "the action is outside the window");
   await press("Resolve", row("report.txt"));
   await page.getByLabel("Keep").selectOption("loser");
   await shoot("conflict-dialog");

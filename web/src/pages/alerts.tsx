@@ -1,5 +1,5 @@
 import { type Schema, usePoll } from "../api";
-import { Card, Pending, Prose, toneOf } from "../widgets";
+import { Card, headlineOf, Pending, Prose, toneOf } from "../widgets";
 
 export function Alerts() {
   const { data: health, error } = usePoll<Schema["Health"]>("/health", 3);
@@ -11,7 +11,7 @@ export function Alerts() {
         {health?.problems.length === 0 && <p className="empty">No problem found.</p>}
         {health?.problems.map(({ kind, cause, evidence, fix }) => (
           <article key={cause + evidence} className={`notice ${toneOf(kind)}`}>
-            <h3>{cause}</h3>
+            <h3>{headlineOf({ kind, cause })}</h3>
             <p>
               <Prose text={evidence} />
             </p>

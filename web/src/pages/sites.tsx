@@ -41,7 +41,7 @@ export function Sites() {
         State: (pair) => <Badge state={pair.state.replace("_", " ")} />,
         "To receive": (pair) => backlog(pair.incoming),
         "To send": (pair) => backlog(pair.outgoing),
-        Conflicts: (pair) => count(pair.conflicts),
+        Conflicts: (pair) => (pair.conflicts ? <Badge state={`${count(pair.conflicts)} open`} /> : "none"),
         Problem: (pair) => <Prose text={pair.problem} />,
         "": (pair) => <PairActions pair={pair} />,
       }}
@@ -50,7 +50,10 @@ export function Sites() {
 }
 
 const describe = ({ uid, site, time, change }: Schema["ConflictSide"]) => (
-  <span className="text">{`${uid === undefined ? "" : `uid ${uid} at `}${site}, ${dateTime(time)}: ${change}`}</span>
+  <>
+    <span className="side">{`${uid === undefined ? site : `uid ${uid} at ${site}`} ${change}`}</span>
+    <span className="side muted">{dateTime(time)}</span>
+  </>
 );
 
 export function Conflicts() {
