@@ -17,13 +17,26 @@ std::string days_ago(u32 days) {
   return fmt::format("make_timestamp(epoch_us(now()) - {}::BIGINT * 86400000000)", days);
 }
 
+// Text that every match contains. Looking for it first is several times faster than the regex alone.
+std::string_view longest_literal(std::string_view glob) {
+  glob = glob.substr(0, glob.find_first_of("[\\"));
+  std::string_view longest;
+  while (!glob.empty()) {
+    const std::string_view literal = glob.substr(0, glob.find_first_of("*?"));
+    if (literal.size() > longest.size()) longest = literal;
+    glob.remove_prefix(std::min(glob.size(), literal.size() + 1));
+  }
+  return longest;
+}
+
 Result<std::string> find_statement(const Query& query) {
   std::string sql =
       "SELECT path, type, size, uid, mtime, path_bytes FROM files WHERE parent IN (SELECT inode FROM "
       "subtree)";
   if (!query.name.empty()) {
     TRY_ASSIGN(const std::string regex, glob_to_regex(query.name));
-    sql += fmt::format(" AND regexp_full_match(name, {})", sql_text(regex));
+    sql += fmt::format(" AND contains(name, {}) AND regexp_full_match(name, {})",
+                       sql_text(longest_literal(query.name)), sql_text(regex));
   }
   if (!query.type.empty()) sql += " AND type = " + sql_text(query.type);
   if (query.uid) sql += fmt::format(" AND uid = {}", *query.uid);
