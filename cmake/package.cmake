@@ -47,7 +47,8 @@ set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 
 set(CPACK_RPM_FILE_NAME RPM-DEFAULT)
 set(CPACK_RPM_PACKAGE_LICENSE "MIT AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND bzip2-1.0.6 AND Zlib")
-set(CPACK_RPM_PACKAGE_REQUIRES systemd)  # makes the user and the directories
+# systemd makes the user and the directories. DuckDB needs libstdc++, and rpm does not scan a file without execute bits.
+set(CPACK_RPM_PACKAGE_REQUIRES "systemd, libstdc++")
 set(CPACK_RPM_PACKAGE_AUTOREQPROV ON)
 set(CPACK_PACKAGE_RELOCATABLE OFF)
 set(CPACK_RPM_PACKAGE_DESCRIPTION "One program for nodes, clients and administration: claudefs. Its manual is in /usr/share/doc/claudefs.")
