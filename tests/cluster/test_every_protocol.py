@@ -1,10 +1,12 @@
 """One file is written by each of FUSE, NFS, S3, SMB, C and Python in turn, and read by all of them."""
 import json
+import os
+import subprocess
 import sys
 from pathlib import Path
 
 from gateway import repeating
-from lib import ROOT, Playground, check, claudefs, must, noise, wait_for
+from lib import ROOT, Playground, check, claudefs, guest_command, must, noise, wait_for
 from s3_gateways import S3Cluster
 from smb_server import Samba, prepare
 from test_libraries import compile_c, environment
@@ -17,6 +19,19 @@ PYTHON = "import claudefs\nwith claudefs.Client('default') as client, client.ope
 def shows_load(pg: Playground, client: str, rate: str) -> bool:
     report = json.loads(must([claudefs(), "top", "--json", "--cluster", pg.cluster_file]).out)
     return any(row["name"].endswith(client) and row[rate] > 100_000 for row in report["clients"])
+
+
+def kernel_load_in_top(pg: Playground, port: int, stop: Path) -> None:
+    """libnfs speaks only version 3."""
+    wait_for(lambda: not shows_load(pg, ":nfs", "read_bytes_per_second"), 60, "the end of the earlier load", 0.5)
+    script = f"""set -e
+mount -t nfs -o vers=4.2,port={port},retry=0,lookupcache=none 10.0.2.2:/default/data /mnt
+until test -e /mnt/stop; do dd if=/mnt/file of=/mnt/copy bs=1M iflag=direct conv=fsync status=none; done"""
+    guest = subprocess.Popen(guest_command("--", "sh", "-c", script), stdin=subprocess.DEVNULL)
+    for rate in ("read_bytes_per_second", "written_bytes_per_second"):
+        wait_for(lambda: shows_load(pg, ":nfs", rate), 200, f"{rate} of NFSv4 in top", 0.5)
+    stop.touch()
+    check(guest.wait(120) == 0, "the guest has failed")
 
 
 def run(context) -> str:
@@ -59,6 +74,8 @@ def run(context) -> str:
 
             with repeating(transfer, 0.1):
                 wait_for(lambda: shows_load(pg, ":" + name.lower(), rate), 60, f"{rate} of {name} in top", 0.5)
+    if "CLAUDEFS_LAB" in os.environ:
+        kernel_load_in_top(pg, nfs.port, s3.directory / "stop")
     smb.stop()
     nfs.stop()
     pg.fsck()

@@ -1,13 +1,13 @@
 import { useState } from "react";
 import { request, type Schema } from "../api";
 import { Action, Select } from "../form";
-import { count, dateTime } from "../format";
+import { count, dateTime, plural } from "../format";
 import { List } from "../table";
 import { VolumeChooser } from "../volume-chooser";
 import { Badge, Prose } from "../widgets";
 
 const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
-  pending_changes === 0 && lag_seconds < 1 ? "nothing" : `${count(pending_changes)}, ${count(lag_seconds)} s behind`;
+  pending_changes === 0 && lag_seconds < 1 ? "nothing" : `${plural(pending_changes, "change")}, ${count(lag_seconds)} s behind`;
 
 function PairActions({ pair: { volume, site, state, read_only } }: { pair: Schema["SitePair"] }) {
   const send = (verb: string) => () =>
