@@ -81,7 +81,7 @@ class _Compressed(io.BufferedIOBase):
                 self._compressor.close()
 
     def __exit__(self, failure: object, *_: object) -> None:
-        _close_after_block(self, self.raw, failure)
+        _close_after_block(self, self._file.raw, failure)
 
 
 class _Text(io.TextIOWrapper):

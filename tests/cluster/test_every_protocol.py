@@ -1,4 +1,5 @@
 """One file is written by each of FUSE, NFS, S3, SMB, C and Python in turn, and read by all of them."""
+import functools
 import json
 import os
 import subprocess
@@ -29,7 +30,7 @@ mount -t nfs -o vers=4.2,port={port},retry=0,lookupcache=none 10.0.2.2:/default/
 until test -e /mnt/stop; do dd if=/mnt/file of=/mnt/copy bs=1M iflag=direct conv=fsync status=none; done"""
     guest = subprocess.Popen(guest_command("--", "sh", "-c", script), stdin=subprocess.DEVNULL)
     for rate in ("read_bytes_per_second", "written_bytes_per_second"):
-        wait_for(lambda: shows_load(pg, ":nfs", rate), 200, f"{rate} of NFSv4 in top", 0.5)
+        wait_for(functools.partial(shows_load, pg, ":nfs", rate), 200, f"{rate} of NFSv4 in top", 0.5)
     stop.touch()
     check(guest.wait(120) == 0, "the guest has failed")
 
@@ -66,14 +67,18 @@ def run(context) -> str:
             must(read, cwd=pg.work, env=variables)
             check(fetched.read_bytes() == content, f"{reader} does not read what {writer} wrote")
             fetched.unlink()
-    for name in ("NFS", "S3"):
-        for command, rate in zip(protocols[name], ("written_bytes_per_second", "read_bytes_per_second")):
-            def transfer(_: int) -> None:
-                (file if rate.startswith("written") else fetched).unlink(missing_ok=True)
-                must(command, cwd=pg.work, env=variables)
 
-            with repeating(transfer, 0.1):
-                wait_for(lambda: shows_load(pg, ":" + name.lower(), rate), 60, f"{rate} of {name} in top", 0.5)
+    def load_in_top(name: str, command: list[object], target: Path, rate: str) -> None:
+        def transfer(_: int) -> None:
+            target.unlink(missing_ok=True)
+            must(command, cwd=pg.work, env=variables)
+
+        with repeating(transfer, 0.1):
+            wait_for(lambda: shows_load(pg, ":" + name.lower(), rate), 60, f"{rate} of {name} in top", 0.5)
+
+    for name in ("NFS", "S3"):
+        load_in_top(name, protocols[name][0], file, "written_bytes_per_second")
+        load_in_top(name, protocols[name][1], fetched, "read_bytes_per_second")
     if "CLAUDEFS_LAB" in os.environ:
         kernel_load_in_top(pg, nfs.port, s3.directory / "stop")
     smb.stop()

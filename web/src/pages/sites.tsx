@@ -7,7 +7,9 @@ import { VolumeChooser } from "../volume-chooser";
 import { Badge, Prose } from "../widgets";
 
 const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
-  pending_changes === 0 && lag_seconds < 1 ? "nothing" : `${plural(pending_changes, "change")}, ${count(lag_seconds)} s behind`;
+  pending_changes === 0 && lag_seconds < 1
+    ? "nothing"
+    : `${plural(pending_changes, "change")}, ${count(lag_seconds)} s behind`;
 
 function PairActions({ pair: { volume, site, state, read_only } }: { pair: Schema["SitePair"] }) {
   const send = (verb: string) => () =>
