@@ -1,5 +1,6 @@
 """What the benches share that time work on a playground's mounts and on the disk below: their options, and a clean end."""
 import argparse
+import contextlib
 import json
 import os
 import shutil
@@ -27,6 +28,15 @@ def timed(work: Callable[[], object]) -> float:
     began = time.monotonic()
     work()
     return time.monotonic() - began
+
+
+def cpu_seconds(work: str) -> float:
+    """Used so far by this process, by those of the playground in `work`, and by the children that they waited for."""
+    ticks = 0
+    for pid in lib.processes_of(work):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/stat") as file:
+            ticks += sum(map(int, file.read().rpartition(")")[2].split()[11:15]))
+    return sum(os.times()[:4]) + ticks / os.sysconf("SC_CLK_TCK")
 
 
 def median(work: Work, where: str, amount: int) -> float:
