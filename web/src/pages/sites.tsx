@@ -1,13 +1,15 @@
 import { useState } from "react";
 import { request, type Schema } from "../api";
 import { Action, Select } from "../form";
-import { count, dateTime } from "../format";
+import { count, dateTime, plural } from "../format";
 import { List } from "../table";
 import { VolumeChooser } from "../volume-chooser";
 import { Badge, Prose } from "../widgets";
 
 const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
-  pending_changes === 0 && lag_seconds < 1 ? "nothing" : `${count(pending_changes)}, ${count(lag_seconds)} s behind`;
+  pending_changes === 0 && lag_seconds < 1
+    ? "nothing"
+    : `${plural(pending_changes, "change")}, ${count(lag_seconds)} s behind`;
 
 function PairActions({ pair: { volume, site, state, read_only } }: { pair: Schema["SitePair"] }) {
   const send = (verb: string) => () =>
@@ -32,6 +34,8 @@ export function Sites() {
     <List<Schema["SitePair"]>
       title="Paired volumes"
       path="/sites"
+      refresh={5}
+      empty="No volume is paired. Run `claudefs site token` at the other cluster, then `claudefs site pair` here."
       rowKey={(pair) => `${pair.volume} ${pair.site}`}
       columns={{
         Volume: (pair) => `${pair.volume}${pair.read_only ? " (read-only)" : ""}`,
@@ -39,7 +43,7 @@ export function Sites() {
         State: (pair) => <Badge state={pair.state.replace("_", " ")} />,
         "To receive": (pair) => backlog(pair.incoming),
         "To send": (pair) => backlog(pair.outgoing),
-        Conflicts: (pair) => count(pair.conflicts),
+        Conflicts: (pair) => (pair.conflicts ? <Badge state={`${count(pair.conflicts)} open`} /> : "none"),
         Problem: (pair) => <Prose text={pair.problem} />,
         "": (pair) => <PairActions pair={pair} />,
       }}
@@ -48,7 +52,10 @@ export function Sites() {
 }
 
 const describe = ({ uid, site, time, change }: Schema["ConflictSide"]) => (
-  <span className="text">{`${uid === undefined ? "" : `uid ${uid} at `}${site}, ${dateTime(time)}: ${change}`}</span>
+  <>
+    <span className="side">{`${uid === undefined ? site : `uid ${uid} at ${site}`} ${change}`}</span>
+    <span className="side muted">{dateTime(time)}</span>
+  </>
 );
 
 export function Conflicts() {
@@ -59,19 +66,26 @@ export function Conflicts() {
       key={volume}
       title="Conflicts between sites"
       path={route}
+      empty="This volume has no open conflicts."
       tools={<VolumeChooser value={volume} onChange={setVolume} />}
       rowKey={(conflict) => conflict.id}
       columns={{
         Path: (conflict) => <span className="text">{conflict.path}</span>,
         Winner: (conflict) => describe(conflict.winner),
         Loser: (conflict) => describe(conflict.loser),
-        "": ({ id, path, loser }) => (
+        "": ({ id, path, winner, loser }) => (
           <Action
             needs="admin"
             verb="Resolve"
             title={path}
             submit={({ keep }) => request("POST", `${route}/resolve`, { id, keep })}
           >
+            <p>
+              <strong>Winner</strong>, in place now: {describe(winner)}
+            </p>
+            <p>
+              <strong>Loser</strong>: {describe(loser)}
+            </p>
             <p>This holds for all sites. A version that is not kept goes to the trash, if the volume has one.</p>
             <Select label="Keep" name="keep" options={[...(loser.kept_as ? ["both"] : []), "winner", "loser"]} />
           </Action>
