@@ -29,6 +29,11 @@ struct KernelCacheTest : LeasesTest, KernelCaches {
     invalidated.push_back(std::move(name));
     co_return;
   }
+  Task<void> write_and_look(HandleId handle, u64 offset, std::optional<bool>* had_pages) {
+    const Result<void> done = co_await a.fs->write(handle, offset, Buffer::copy_of(as_bytes("new")));
+    EXPECT_TRUE(done);
+    *had_pages = has_pages;
+  }
 
   InodeId file{};
   HandleId reader;
@@ -65,10 +70,7 @@ TEST_F(KernelCacheTest, pages_read_during_a_write_are_gone_before_it_returns) {
     has_pages = true;
     runtime::Scope scope(a.node.executor());
     std::optional<bool> had_pages;
-    scope.spawn([](KernelCacheTest* test, HandleId handle, u64 at, std::optional<bool>* out) -> Task<void> {
-      EXPECT_TRUE(co_await test->a.fs->write(handle, at, Buffer::copy_of(as_bytes("new"))));
-      *out = test->has_pages;
-    }(this, writer, offset, &had_pages));
+    scope.spawn(write_and_look(writer, offset, &had_pages));
     const ReadResult got = cluster.run(a, a.fs->read(reader, 0, 3)).value();
     ASSERT_EQ(Buffer::join(got.pieces).text(), "old");
     ASSERT_TRUE(cluster.world.run_until([&] { return had_pages.has_value(); }, 1min));
