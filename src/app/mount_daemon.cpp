@@ -207,7 +207,9 @@ runtime::Task<Result<void>> check_source_address(Mount& mount) {
       connect_cluster(mount.reactor.env(), options.spec, std::vector(1, options.seeds.front()), 0s);
   const Result<void> found = co_await source.router->refresh().result();
   co_await source.rpc->stop();
-  co_return !found && found.error().code == Errc::wrong_cluster ? found : Result<void>();
+  const bool is_foreign =  // TLS refuses before the handshake names the cluster
+      !found && (found.error().code == Errc::wrong_cluster || found.error().code == Errc::access_denied);
+  co_return is_foreign ? found : Result<void>();
 }
 
 runtime::Task<void> start_client(Mount& mount) {

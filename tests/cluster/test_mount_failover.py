@@ -64,7 +64,7 @@ def check_bad_options(east: Playground, west: Playground) -> None:
 def pair_without_replication(mount: Mount, east: Playground, west: Playground) -> None:
     """The test decides what has arrived."""
     done = call([*mount.argv[:2], west.address(1), *mount.argv[3:]])
-    check(done.code != 0 and "another cluster" in str(done.err), f"the address of another cluster: {done.err}")
+    check(done.code != 0 and "not of this cluster" in str(done.err), f"the address of another cluster: {done.err}")
     must(mount.argv)
     wait_for(lambda: "is not paired" in mount.log.read_text(), 30, "the warning")
     time.sleep(2)
