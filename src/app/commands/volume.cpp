@@ -67,9 +67,17 @@ runtime::Task<Result<void>> list(VolumeAdmin admin, VolumeFlags options) {
   co_return Result<void>();
 }
 
+void warn_of_plaintext_index(const PolicyWords& policy) {
+  if (policy.index == true)
+    fmt::print(stderr,
+               "claudefs: the index is not encrypted: one node keeps the names and attributes of all files "
+               "in plaintext, unless its --index-dir is on an encrypted file system\n");
+}
+
 runtime::Task<Result<void>> create(VolumeAdmin admin, VolumeFlags options) {
   const PolicyWords policy = co_await parse_policy(options.policy);
   const meta::Volume volume = (co_await create_volume(admin, options.name, policy)).volume;
+  warn_of_plaintext_index(policy);
   fmt::print("volume '{}' is there; `claudefs mount HOST:PORT/{} DIRECTORY` mounts it\n", volume.name,
              volume.name);
   co_return Result<void>();
@@ -78,6 +86,7 @@ runtime::Task<Result<void>> create(VolumeAdmin admin, VolumeFlags options) {
 runtime::Task<Result<void>> set(VolumeAdmin admin, VolumeFlags options) {
   const PolicyWords policy = co_await parse_policy(options.policy);
   const VolumeInfo info = co_await change_volume(admin, options.name, policy);
+  warn_of_plaintext_index(policy);
   std::string now;
   for (const auto& [key, value] : info.policy())
     if (!value.empty()) now += fmt::format(" {}={}", key, value);
