@@ -212,14 +212,24 @@ Task<void> Batch::return_newer(const View* view) {
   return replica_.store(std::move(changes));
 }
 
+bool Batch::is_kept_version(ObjectId id) const {
+  const std::set<Place> places = places_of(merged_.tree.at(id));
+  return merged_.copies.contains(id) ||
+         (merged_.losers.contains(id) && !places.empty() && places.begin()->parent != kRootObject);
+}
+
 Task<Batch::Next> Batch::apply(View* view, std::map<ObjectId, Draft> drafts) {
   // A losing version is safe before anything replaces it.
   const auto is_first = [&](ObjectId id) { return merged_.first.contains(id); };
   const bool lists = std::ranges::any_of(changed_, is_first);
   bool can_list = !lists || ++fruitless_ <= 2 * kMaxFruitlessRounds;
   for (const ObjectId id : merged_.first) can_list &= !view->unstable.contains(id);
+  // A conflict is listed before its version is kept. A retry may find another conflict, and would leave that
+  // version unlisted.
+  const bool has_unlisted = !merged_.conflicts.empty();
   std::map<ObjectId, Target> targets;
   for (const ObjectId id : changed_) {
+    if (has_unlisted && is_kept_version(id)) continue;
     if (!can_list || (lists && !is_first(id)) || (needs_content(id) && !drafts.contains(id))) continue;
     const Object& object = merged_.tree.at(id);
     Target& target = targets[id] = {object, has_same_stamps(object, object_of(remote_, id)) ? source_ : 0};
@@ -299,7 +309,7 @@ Task<Batch::Next> Batch::step() {
 
 Task<void> Batch::run(bool urgent) {
   urgent_ = urgent;
-  for (Next next{}; (next = co_await step()) != Next::done;) {
+  for (Next next{}; !offers.empty() && (next = co_await step()) != Next::done;) {
     if (next == Next::fetch) add(co_await fetch_(request_));
     if (next != Next::wait) continue;
     co_await transfers_.wait(started_, replica_.env.now() + (urgent ? 20s : 2s));

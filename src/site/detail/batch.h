@@ -39,6 +39,7 @@ class Batch {
   std::map<Place, ObjectId> vacated() const;
   bool needs_content(ObjectId id) const;
   Result<Draft> draft_of(ObjectId id, const View& view);
+  bool is_kept_version(ObjectId id) const;
   Task<Next> apply(View* view, std::map<ObjectId, Draft> drafts);
   Task<void> return_newer(const View* view);
 

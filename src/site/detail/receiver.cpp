@@ -106,7 +106,7 @@ Task<runtime::Duration> Receiver::round() {
   Batch batch(replica_, transfers, std::bind_front(&Receiver::fetch, this), state_.source(reply.birth));
   batch.add(std::move(reply));
   co_await add_busy_files(&batch);
-  if (!batch.offers.empty()) co_await batch.run(urgent);
+  co_await batch.run(urgent);
   note_outcome(batch);
   next_ = next;
   rest_.pending = more;
