@@ -5,6 +5,8 @@ endif()
 set(light_optimisation -O1)
 if(NOT CLAUDEFS_SANITIZE)  # which has this option everywhere
   list(APPEND light_optimisation "SHELL:-mllvm -fast-isel")
+  # Accessors are still inlined. Larger functions would be optimised again in each of their callers.
+  list(APPEND light_optimisation "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=50")
 endif()
 
 get_directory_property(tested_modules TESTS)
@@ -18,10 +20,19 @@ endforeach()
 
 if(NOT CLAUDEFS_SANITIZE)
   get_directory_property(targets BUILDSYSTEM_TARGETS)
-  set(light_modules "app|admin|http|web|simtool|bootstrap|feed|migrate|access_s3|access_path")
-  list(FILTER targets INCLUDE REGEX "^(cfs_(${light_modules})|claudefs|claudefs-sim)$")
+  list(FILTER targets INCLUDE REGEX "^(cfs_|test_|claudefs$|claudefs-sim$)")
+  list(FILTER targets EXCLUDE REGEX "^cfs_(base|runtime|sim|wire|codec|.*_fuzz)$")  # the inner loops of all tests
   foreach(target ${targets})
-    target_compile_options(${target} PRIVATE ${light_optimisation})
+    if(NOT target MATCHES "^test_")
+      target_compile_options(${target} PRIVATE ${light_optimisation})
+    endif()
+    if(CLAUDEFS_UNITY)  # the preset `dev` keeps its line numbers
+      target_compile_options(${target} PRIVATE -g0)
+      # Neither these modules nor their libraries catch exceptions, so they need no unwinding code.
+      if(target MATCHES "_(net|store|raft|cluster|meta|data|site|node|client|kv|feed|access_nfs|simulator)$")
+        target_compile_options(${target} PRIVATE -fignore-exceptions)
+      endif()
+    endif()
   endforeach()
 elseif(NOT CLAUDEFS_FUZZ)
   target_compile_options(cfs_app PRIVATE -O0)

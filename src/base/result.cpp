@@ -134,4 +134,17 @@ std::unexpected<Error> fail_errno(int value, std::string_view doing) {
   return fail(errc_of_errno(value), std::move(text));
 }
 
+Error::Error(Errc its_code, std::string its_text) noexcept : code(its_code), text(std::move(its_text)) {}
+Error::Error(const Error&) = default;
+Error::Error(Error&&) noexcept = default;
+Error& Error::operator=(const Error&) = default;
+Error& Error::operator=(Error&&) noexcept = default;
+Error::~Error() = default;
+
+std::unexpected<Error> fail(Errc code, std::string text) {
+  return std::unexpected<Error>(std::in_place, code, std::move(text));
+}
+std::unexpected<Error> fail(Errc code, const char* text) { return fail(code, std::string(text)); }
+std::unexpected<Error> fail(Error error) { return std::unexpected<Error>(std::move(error)); }
+
 }  // namespace claudefs

@@ -69,6 +69,15 @@ std::string_view name_of(Errc code);
 bool is_retryable(Errc code);
 
 struct Error {
+  // Out of line, because every `co_await` and TRY has an error path, and those rarely run.
+  Error() = default;
+  Error(Errc its_code, std::string its_text) noexcept;
+  Error(const Error&);
+  Error(Error&&) noexcept;
+  Error& operator=(const Error&);
+  Error& operator=(Error&&) noexcept;
+  ~Error();
+
   Errc code = Errc::ok;
   std::string text;  // for people: names the object and, if there is one, the remedy
 
@@ -85,12 +94,9 @@ class [[nodiscard]] Result : public std::expected<T, Error> {
 };
 
 // return fail(Errc::not_found, "volume 'x' does not exist");
-[[nodiscard]] inline std::unexpected<Error> fail(Errc code, std::string text = {}) {
-  return std::unexpected<Error>(Error{code, std::move(text)});
-}
-[[nodiscard]] inline std::unexpected<Error> fail(Error error) {
-  return std::unexpected<Error>(std::move(error));
-}
+[[nodiscard]] std::unexpected<Error> fail(Errc code, std::string text);
+[[nodiscard]] std::unexpected<Error> fail(Errc code, const char* text = "");
+[[nodiscard]] std::unexpected<Error> fail(Error error);
 // Converts an errno and names the failed action: fail_errno(EIO, "read /data/1/log.3").
 [[nodiscard]] std::unexpected<Error> fail_errno(int value, std::string_view doing);
 

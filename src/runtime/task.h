@@ -43,7 +43,7 @@ struct PromiseBase {
   virtual void set_error(Error) noexcept { CFS_CHECK(!"a plain task cannot carry an error"); }
 
   // This coroutine has its result: returns who runs next.
-  std::coroutine_handle<> finish() noexcept {
+  [[gnu::noinline]] std::coroutine_handle<> finish() noexcept {
     PromiseBase* at = this;
     while (at->propagate_to != nullptr) {
       Error* e = at->error();

@@ -45,6 +45,10 @@ concept StrongId = requires(T t) {
 };
 
 namespace detail {
+// In place of std::apply, whose exception specification is slow to compile.
+template <class Tuple>
+using IndicesOf = std::make_index_sequence<std::tuple_size_v<Tuple>>;
+
 // The bytes of a varint are worked on as one word, which has the first of them in its lowest bits.
 inline u64 little_endian(u64 word) {
   return std::endian::native == std::endian::little ? word : std::byteswap(word);
@@ -108,6 +112,10 @@ class Writer {
   void put(const T& v);
 
  private:
+  template <class Tuple, std::size_t... I>
+  void put_fields(const Tuple& fields, std::index_sequence<I...>) {
+    (put(std::get<I>(fields)), ...);
+  }
   static constexpr std::size_t kSmall =
       256;  // most rows and messages fit, and cost one allocation at the end
   void make_room(std::size_t bytes) {
@@ -189,6 +197,11 @@ class Reader {
   void get(T& v);
 
  private:
+  // Fields that an older writer did not know keep their defaults.
+  template <class Tuple, std::size_t... I>
+  void get_fields(const Tuple& fields, std::index_sequence<I...>) {
+    ((left() != 0 || !ok_ ? get(std::get<I>(fields)) : void()), ...);
+  }
   [[gnu::noinline]] u64 long_varint() {
     if (left() >= 8) {
       u64 word = 0;
@@ -304,7 +317,8 @@ void Writer::put(const T& v) {
     std::visit([this](const auto& alternative) { put(alternative); }, v);
   } else {
     static_assert(Fielded<const T>, "list the struct's fields()");
-    std::apply([this](const auto&... field) { (put(field), ...); }, T::fields(v));
+    const auto fields = T::fields(v);
+    put_fields(fields, detail::IndicesOf<decltype(fields)>());
   }
 }
 
@@ -363,8 +377,8 @@ void Reader::get(T& v) {
     detail::get_alternative(*this, v, varint());
   } else {
     static_assert(Fielded<T>, "list the struct's fields()");
-    // Fields that an older writer did not know keep their defaults.
-    std::apply([this](auto&... field) { ((left() != 0 || !ok_ ? get(field) : void()), ...); }, T::fields(v));
+    const auto fields = T::fields(v);
+    get_fields(fields, detail::IndicesOf<decltype(fields)>());
   }
 }
 
