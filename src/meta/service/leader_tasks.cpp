@@ -57,6 +57,7 @@ runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
   for (u32 round = 1;; ++round) {
     co_await env.executor().sleep_until(next);
     next = runtime::next_round(env.now(), 1s);
+    orphan_clock_.read(env, kHoldOpenFor);
     bool orphans = true, trash = true;
     while (env.now() < next) {
       const runtime::Instant began = env.now();
@@ -86,8 +87,11 @@ bool NamespaceService::is_held(ShardId shard, InodeId inode) const {
   return false;
 }
 
-bool NamespaceService::is_old_orphan(Hlc removed, bool was_open) const {
-  return removed < hlc_before(hlc_of(service_.env().wall_now()), was_open ? kOpenOrphanAge : kOrphanAge);
+bool NamespaceService::is_old_orphan(Hlc removed, bool was_open) {
+  runtime::WallTime now = service_.env().wall_now();
+  if (was_open && !CFS_MUTANT(meta_clock_step_purges_open_file, "meta: a clock step purges an open file"))
+    now = orphan_clock_.read(service_.env(), kHoldOpenFor);
+  return removed < hlc_before(hlc_of(now), was_open ? kOpenOrphanAge : kOrphanAge);
 }
 
 std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& search) {

@@ -11,6 +11,7 @@
 #include "meta/hlc.h"
 #include "meta/retention/clock.h"
 #include "meta/service/coordinator.h"
+#include "meta/service/lagging_clock.h"
 #include "meta/service/quota_service.h"
 #include "meta/trash.h"
 
@@ -73,7 +74,7 @@ class NamespaceService {
   TrashSearch& trash_search(ShardId shard) { return trash_searches_[shard]; }
   bool is_held(ShardId shard, InodeId inode) const;
   // True if every client that has a file open which was removed then has had time to report it.
-  bool is_old_orphan(Hlc removed, bool was_open) const;
+  bool is_old_orphan(Hlc removed, bool was_open);
 
   // Leader tasks: service/leader_tasks.cpp, service/purge_volumes.cpp.
   runtime::Task<void> format(ShardId shard, Term term);
@@ -113,6 +114,7 @@ class NamespaceService {
   FloatingAddresses addresses_;
   retention::Clocks retention_clocks_;
   std::map<ShardId, InodesAhead> inodes_ahead_;
+  LaggingClock orphan_clock_;
   // When the session last sent a HoldOpen.
   std::map<std::pair<InodeId, SessionId>, runtime::Instant> held_open_;
 };

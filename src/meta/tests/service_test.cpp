@@ -205,6 +205,18 @@ TEST(Service, orphans_go_when_nobody_holds_them) {
   EXPECT_EQ(cluster.call(ShardId{0}, ShardUsage{})->inodes, 1u);
 }
 
+TEST(Service, an_open_orphan_survives_a_clock_step_before_its_client_reports_it) {
+  Cluster cluster(1, 1, 1);
+  const InodeId file = cluster.call(ShardId{0}, Create{kRootInode, "f"})->inode.id;
+  cluster.run_for(60s);
+  ASSERT_TRUE(cluster.call(ShardId{0}, Unlink{kRootInode, "f", {}, SessionId{9}}));
+  cluster.env.jump_clock(10min);
+  cluster.run_for(25s);
+  ASSERT_TRUE(cluster.call(ShardId{0}, GetAttributes{file}));
+  cluster.run_for(10s);
+  EXPECT_FALSE(cluster.call(ShardId{0}, GetAttributes{file}));
+}
+
 // A message from one shard to another is applied exactly once, even if leaders change, and then counts as
 // delivered.
 TEST(Service, messages_are_delivered_and_acknowledged) {
