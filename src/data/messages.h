@@ -107,7 +107,12 @@ struct StoredRead {  // reply payload: the bytes
   u32 offset = 0;
   u32 length = 0;
   SessionId reader{};  // 0: not known
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length, self.reader); }
+  // Compare the whole segment with its checksum in the object's header. The chunks' own checksums also hold
+  // for the bytes of another object.
+  bool verify = false;
+  static auto fields(auto& self) {
+    return std::tie(self.segment, self.offset, self.length, self.reader, self.verify);
+  }
 };
 // Segments that somebody will soon ask for. The node gets them from the object store meanwhile.
 struct StoredExpect {

@@ -48,7 +48,7 @@ constexpr runtime::Duration kReportEvery = 1s;
 struct Core {
   explicit Core(const NodeService::Parts& parts)
       : nodes(parts.env, parts.client, parts.router),
-        reader(parts.env, nodes),
+        reader(parts.env, nodes, /*verify_stored=*/true),
         throttle(parts.env),
         cold{parts.object_store, parts.tier, parts.cluster},
         data_disk(parts.env, parts.two_devices ? "its data device" : "it"),

@@ -1,6 +1,7 @@
 // Goal: cold segments lie in the object store, leave flash when room is short, and nothing is lost by that,
 // whatever the store does. Method: a cluster of fakes with real services, and a store in memory that a test
 // can let fail.
+#include "base/crc32c.h"
 #include "data/tests/tier_rig.h"
 
 namespace claudefs::data::tier_test {
@@ -268,6 +269,46 @@ TEST(Tier, WrongAnswersAreNotBelieved) {
   rig.store_->wrong_answers = 3;
   rig.read_anew(plain, stored);
   EXPECT_EQ(rig.store_->wrong_answers, 0);
+}
+
+// Every stored chunk is replaced by a valid one of the same length, as another object might have.
+void swap_in_other_chunks(MemoryObjects& store) {
+  for (auto& [name, bytes] : store.objects)
+    for (std::size_t at = kBlobHeadBytes; at < bytes.size();) {
+      const std::size_t length = *codec::stored_length(as_bytes(bytes).subspan(at));
+      bytes[at + length - 1] ^= 1;
+      const MutableByteSpan chunk = std::as_writable_bytes(std::span(bytes)).subspan(at, length);
+      const u32 checksum = crc32c(chunk.subspan(20), crc32c(chunk.first(16)));
+      std::memcpy(&chunk[16], &checksum, sizeof checksum);
+      ASSERT_TRUE(codec::check_chunk(chunk));
+      at += length;
+    }
+}
+
+TEST(Tier, BytesOfAnotherObjectAreNeverCopiedAndDoNotStayCached) {
+  for (const std::string_view use : {"read", "promotion", "compaction"}) {
+    SCOPED_TRACE(use);
+    Rig rig;
+    std::vector<Buffer> plain = noises(60, 90'000, 1);
+    StoredChunks stored = rig.store_cold(plain);
+    ASSERT_NE(rig.bytes_away(stored), 0u);
+    const auto intact = rig.store_->objects;
+    swap_in_other_chunks(*rig.store_);
+    if (use == "read") {
+      rig.io = rig.chunk_io();
+      for (const StoredChunk& chunk : stored.chunks) (void)rig.wait(rig.io->read(chunk.ref));
+    } else {
+      for (auto& [id, node] : rig.nodes) node->shards.capacity = 1_GiB;
+      rig.world.run_for(10s);
+    }
+    if (use == "promotion") rig.want(stored);
+    for (int half = 0; half < 3 && use == "compaction"; ++half)
+      rig.drop_half(std::exchange(plain, {}), std::exchange(stored, {}), plain, stored);
+    rig.world.run_for(20min);
+    for (const auto& [name, bytes] : intact)
+      if (rig.store_->objects.contains(name)) rig.store_->objects[name] = bytes;
+    rig.read_anew(plain, stored);
+  }
 }
 
 TEST(Tier, WhatFlashLosesIsMadeAnewFromTheStore) {

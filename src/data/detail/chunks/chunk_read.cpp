@@ -120,7 +120,11 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   if (plain || plain.error().code != Errc::corrupt) co_return plain;
   Result<Buffer> other = co_await open_around_lies(ref, record, range, use).result();
   if (other) co_return other;
-  co_return plain;
+  // A wrong reply of the object store may be cached.
+  stored = co_await reader_.read_stored(record->id, range, /*verify=*/true).result();
+  if (!stored) co_return plain;
+  const Buffer its_base = co_await base_of(ref, *stored, use);
+  co_return co_await open(ref, *stored, its_base).result();
 }
 
 // The content that this stored form builds on. Empty if the form is whole or damaged.

@@ -64,11 +64,11 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_pieces(SegmentPtr record, 
     if (direct_ != nullptr)
       if (const auto direct = co_await direct_->read(record->id, range.offset, range.length))
         co_return std::vector(1, *direct);
-    co_return one_piece(co_await read_stored(record->id, range).result());
+    co_return one_piece(co_await read_stored(record->id, range, verify_stored_).result());
   }
   Result<std::vector<Buffer>> got = co_await read_sealed(record, range, without).result();
   if (got || (got.error().code != Errc::corrupt && got.error().code != Errc::unavailable)) co_return got;
-  Result<Buffer> stored = co_await read_stored(record->id, range).result();
+  Result<Buffer> stored = co_await read_stored(record->id, range, verify_stored_).result();
   if (!stored) co_return got;
   CFS_PROBE(data_lost_on_flash_but_stored, "what flash has lost is read from the object store");
   co_return one_piece(std::move(stored));
@@ -111,11 +111,11 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_shards(SegmentPtr record, 
   co_return shards;
 }
 
-Task<Result<Buffer>> SegmentReader::read_stored(SegmentId segment, SegmentRange range) {
+Task<Result<Buffer>> SegmentReader::read_stored(SegmentId segment, SegmentRange range, bool verify) {
   Error last{Errc::unavailable, "no node answers that could ask the object store"};
   const SessionId reader = direct_ == nullptr ? SessionId{} : direct_->session();
   for (const NodeId node : store_readers(nodes_, segment)) {
-    StoredRead message{segment, range.offset, range.length, reader};
+    StoredRead message{segment, range.offset, range.length, reader, verify};
     auto reply = co_await nodes_.call_for_store(node, message, kStoreTimeout).result();
     if (reply && reply->payload.size() == range.length) co_return std::move(reply->payload);
     last = reply ? Error{Errc::corrupt, fmt::format("node {} answered with another length", node)}

@@ -25,8 +25,12 @@ using ShardMask = u32;
 
 class SegmentReader {
  public:
-  SegmentReader(runtime::Env& env, Nodes& nodes)
-      : env_(env), nodes_(nodes), window_(std::make_shared<TransferWindow>(env.executor(), kReadWindow)) {}
+  // `verify_stored` is for readers that copy chunks without checking their hashes: see StoredRead::verify.
+  SegmentReader(runtime::Env& env, Nodes& nodes, bool verify_stored = false)
+      : env_(env),
+        nodes_(nodes),
+        verify_stored_(verify_stored),
+        window_(std::make_shared<TransferWindow>(env.executor(), kReadWindow)) {}
   // `tell` hears of shards that their holder does not have, or that are damaged.
   using BadCopy = std::function<void(const ReportBadCopy&)>;
   void on_bad_copy(BadCopy tell) { tell_ = std::move(tell); }
@@ -46,6 +50,7 @@ class SegmentReader {
   // Returns whole shards of a sealed segment by their places: those with data, and those in `wanted`. Reads
   // any k shards that are not `lost`, each once, and makes the others from them. Errors: as read().
   runtime::Task<Result<std::vector<Buffer>>> read_shards(SegmentPtr record, ShardMask wanted, ShardMask lost);
+  runtime::Task<Result<Buffer>> read_stored(SegmentId segment, SegmentRange range, bool verify);
   u64 degraded_reads() const { return degraded_; }
 
  private:
@@ -54,7 +59,6 @@ class SegmentReader {
   runtime::Task<Result<Buffer>> read_journal(SegmentPtr record, SegmentRange range, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> read_sealed(SegmentPtr record, SegmentRange range,
                                                          ShardMask without);
-  runtime::Task<Result<Buffer>> read_stored(SegmentId segment, SegmentRange range);
   runtime::Task<Result<Buffer>> read_place(SegmentPtr record, Place place, ShardMask without);
   enum class Try : u8 { first, last };  // the first one gives up early, since other shards can help
   runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, Try which = Try::last);
@@ -68,6 +72,7 @@ class SegmentReader {
 
   runtime::Env& env_;
   Nodes& nodes_;
+  bool verify_stored_;
   std::shared_ptr<TransferWindow> window_;
   BadCopy tell_;
   DirectReader* direct_ = nullptr;  // clients have one

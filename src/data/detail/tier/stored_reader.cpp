@@ -1,5 +1,7 @@
 #include "data/detail/tier/stored_reader.h"
 
+#include "base/crc32c.h"
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "data/detail/tier/blob_format.h"
 
@@ -10,6 +12,7 @@ using runtime::Task;
 
 constexpr u32 kWholeFrom = 512_KiB;  // of one read
 constexpr u32 kWarmFrom = 2;         // a segment that was fetched so often is to come back to flash
+constexpr int kVerifyAttempts = 3;
 constexpr u64 kSegmentsAhead = 6;
 constexpr runtime::Duration kReadsFollow = 30s;   // two reads of a segment within that time: take all of it
 constexpr runtime::Duration kReadTogether = 10s;  // who reads the same within that time
@@ -31,7 +34,37 @@ Task<Result<Buffer>> StoredReader::read(StoredRead range) {
   co_return co_await read_once(range).result();
 }
 
+Task<Result<Buffer>> StoredReader::read_verified(StoredRead range) {
+  const StoredPlace place = co_await find(range.segment);
+  if (u64{range.offset} + range.length > place.length)
+    co_return fail(Errc::out_of_range, fmt::format("segment {} has {} bytes", range.segment, place.length));
+  const u32 checksum = co_await checksum_of(range.segment, place.blob);
+  for (int attempt = 0; attempt < kVerifyAttempts; ++attempt) {
+    const Buffer whole = co_await read_once(StoredRead(range.segment, 0, place.length, range.reader));
+    if (crc32c(whole) == checksum) co_return whole.slice(range.offset, range.length);
+    segments_.forget(range.segment);
+  }
+  co_return fail(Errc::corrupt, fmt::format("object {} has other bytes for segment {}",
+                                            blob_name(store_.cluster, place.blob), range.segment));
+}
+
+Task<Result<u32>> StoredReader::checksum_of(SegmentId segment, BlobId blob) {
+  for (int attempt = 0;; ++attempt) {
+    if (const u32* known = checksums_.find(segment)) co_return *known;
+    if (attempt == kVerifyAttempts)
+      co_return fail(Errc::corrupt, fmt::format("the header of object {} does not list segment {}",
+                                                blob_name(store_.cluster, blob), segment));
+    const Result<Buffer> bytes = co_await fetch_range(this, StoredPlace(blob), 0, kBlobHeadBytes).result();
+    if (!bytes && bytes.error().code != Errc::corrupt) co_return fail(bytes.error());
+    const Result<BlobHead> head = parse_blob_head(bytes.value_or(Buffer()));
+    if (!head || head->cluster != store_.cluster || head->blob != blob) continue;
+    for (const BlobHead::Part& part : head->parts) checksums_.put(part.segment, part.checksum, 1);
+  }
+}
+
 Task<Result<Buffer>> StoredReader::read_once(StoredRead range) {
+  if (range.verify && !CFS_MUTANT(data_copies_other_object, "data: another object's bytes replace a segment"))
+    co_return co_await read_verified(range).result();
   const u64 end = u64{range.offset} + range.length;
   const bool again = was_read_lately(range.segment);
   const bool in_order = was_read_lately(SegmentId{range.segment.value - 1});

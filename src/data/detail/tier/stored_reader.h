@@ -39,6 +39,8 @@ class StoredReader {
     bool several = false;
   };
   runtime::Task<Result<Buffer>> read_once(StoredRead range);
+  runtime::Task<Result<Buffer>> read_verified(StoredRead range);
+  runtime::Task<Result<u32>> checksum_of(SegmentId segment, BlobId blob);
   void read_ahead(SegmentId segment);
   runtime::Task<Result<StoredPlace>> find(SegmentId segment);
   runtime::Task<Result<Run>> find_run(SegmentId first, u32 count);
@@ -56,6 +58,7 @@ class StoredReader {
   const ColdStore& store_;
   runtime::Scope& scope_;
   Lru<SegmentId, StoredPlace> places_{65536};
+  Lru<SegmentId, u32> checksums_{65536};
   Lru<SegmentId, u32> fetches_{65536};  // of whole segments
   Lru<SegmentId, Readers> readers_{65536};
   StoredSegments segments_;

@@ -34,6 +34,7 @@ class StoredSegments {
   // Begins to get these, as far as they are neither there nor on their way, and there is memory for them.
   void expect(SegmentId first, u32 count);
   void forget() { known_.clear(); }
+  void forget(SegmentId segment) { known_.erase(segment); }
 
  private:
   struct Awaited {
