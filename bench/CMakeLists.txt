@@ -34,3 +34,7 @@ target_link_libraries(scale_fill PRIVATE cfs_node cfs_bootstrap)
 # Hit rates of the eviction policy on synthetic traces.
 add_executable(tier_replay tier_replay.cpp)
 target_link_libraries(tier_replay PRIVATE cfs_data)
+
+# Start time and memory of a strip store by its size.
+add_executable(strip_start strip_start.cpp)
+target_link_libraries(strip_start PRIVATE cfs_store PkgConfig::jemalloc)

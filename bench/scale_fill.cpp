@@ -1,7 +1,8 @@
-// For bench/scale: adds synthetic segments to the metadata store of a stopped node that replicates all
-// shards. They are evicted ones, which need no strips on the disks. Never use it on a cluster that matters.
+// For bench/scale: adds synthetic records to the metadata store of a stopped node that replicates all shards.
+// Segments are evicted ones, which need no strips. Files are empty, in directories that no path reaches.
+// Never use it on a cluster that matters.
 //
-// usage: scale_fill CLUSTER_FILE DATA_DIRECTORY SHARDS FIRST COUNT
+// usage: scale_fill CLUSTER_FILE DATA_DIRECTORY SHARDS segments|files FIRST COUNT
 #include <cstdio>
 #include <cstdlib>
 
@@ -10,7 +11,10 @@
 #include "bootstrap/cluster_file.h"
 #include "data/detail/index/records.h"
 #include "data/detail/tier/records.h"
+#include "meta/detail/keys.h"
 #include "meta/detail/overlay.h"
+#include "meta/names.h"
+#include "meta/steps.h"
 #include "node/node_keys.h"
 #include "runtime/reactor.h"
 
@@ -45,8 +49,26 @@ class Filler final : public meta::ApplyContext {
   cluster::RequestId request_;
 };
 
+constexpr u64 kFirstNumber = u64{1} << 40;  // beyond what the shard's counters give out
+
+void add_file(Filler& shard, u64 number) {
+  constexpr u64 kFilesPerDirectory = 1000;
+  const auto id = [&](u64 counter) {
+    return InodeId::make(SiteId{0}, shard.shard(), kFirstNumber + counter);
+  };
+  const meta::Inode file{.id = id(number),
+                         .type = meta::FileType::regular,
+                         .mode = 0644,
+                         .nlink = 1,
+                         .volume = meta::kDefaultVolume};
+  const meta::Dentry entry{fmt::format("file-{}", number), file.id, file.type};
+  shard.store(meta::inode_key(file.id), file);
+  shard.store(
+      meta::dentry_key(meta::as_directory(id(number / kFilesPerDirectory)), meta::cookie_of(entry.name)),
+      entry);
+}
+
 void add_segment(Filler& shard, u64 number) {
-  constexpr u64 kFirstNumber = u64{1} << 40;  // beyond what the shard's counters give out
   SegmentRecord record;
   record.id = make_segment_id(SiteId{0}, shard.shard(), kFirstNumber + number);
   record.generation = 1;
@@ -61,7 +83,7 @@ void add_segment(Filler& shard, u64 number) {
 }
 
 runtime::Task<Result<void>> fill(runtime::Env* env, std::string cluster_file, std::string data, u16 shards,
-                                 u64 first, u64 count) {
+                                 bool files, u64 first, u64 count) {
   constexpr u64 kBatch = 1024;
   const cluster::ClusterSpec spec =
       co_await bootstrap::load_cluster_file(cluster_file, [] { return "check the path"; });
@@ -78,7 +100,7 @@ runtime::Task<Result<void>> fill(runtime::Env* env, std::string cluster_file, st
     for (u64 number = first / shards; number < end;) {
       Filler filler(stored);
       for (const u64 stop = std::min(end, number + kBatch); number < stop; ++number)
-        add_segment(filler, number);
+        (files ? add_file : add_segment)(filler, number);
       co_await filler.commit();
     }
   }
@@ -94,8 +116,8 @@ runtime::Task<void> keep_outcome(runtime::Task<Result<void>> work, Result<void>*
 
 int main(int argc, char** argv) {
   using namespace claudefs;
-  if (argc != 6) {
-    fmt::print(stderr, "usage: scale_fill METADATA_DIRECTORY SHARDS FIRST COUNT\n");
+  if (argc != 7) {
+    fmt::print(stderr, "usage: scale_fill CLUSTER_FILE DATA_DIRECTORY SHARDS segments|files FIRST COUNT\n");
     return 2;
   }
   const auto reactor = runtime::Reactor::create();
@@ -103,7 +125,7 @@ int main(int argc, char** argv) {
   if (done)
     (*reactor)->run(data::keep_outcome(
         data::fill(&(*reactor)->env(), argv[1], argv[2], static_cast<u16>(std::stoul(argv[3])),
-                   std::stoull(argv[4]), std::stoull(argv[5])),
+                   std::string_view(argv[4]) == "files", std::stoull(argv[5]), std::stoull(argv[6])),
         &done));
   if (!done) fmt::print(stderr, "scale_fill: {}\n", done.error().to_string());
   return done ? 0 : 1;

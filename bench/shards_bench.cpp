@@ -79,8 +79,7 @@ Task<void> run(runtime::Env* env, std::string name, Result<std::unique_ptr<store
 Task<void> run_all(runtime::Env* env, std::string directory, u64 count) {
   auto files = co_await store::ShardStore::open(*env, directory, ~u64{0});
   co_await run(env, "directory", std::move(files), count);
-  auto device =
-      co_await store::ShardStore::open_device(*env, directory + "/device", store::DeviceId{}, ~u64{0});
+  auto device = co_await store::ShardStore::open_device(*env, directory + "/device", ~u64{0}, {});
   co_await run(env, "raw device", std::move(device), count);
 }
 

@@ -39,29 +39,35 @@ Task<Result<void>> DataDisks::measure(u64 most) {
   co_return Result<void>();
 }
 
-Task<Result<std::unique_ptr<store::ShardStore>>> DataDisks::open_shards(const Disk& disk) const {
+Task<Result<std::unique_ptr<store::ShardStore>>> DataDisks::open_shards(
+    const Disk& disk, store::StripIndexOptions index) const {
   const store::DevicePath& where = disk.found.where;
-  if (where.raw)
-    return store::ShardStore::open_device(env_, where.path, disk.found.superblock->device, disk.allowed);
-  return store::ShardStore::open(env_, where.path + "/shards", disk.allowed);
+  index.device = disk.found.superblock->device;
+  if (where.raw) return store::ShardStore::open_device(env_, where.path, disk.allowed, index);
+  return store::ShardStore::open(env_, where.path + "/shards", disk.allowed, index);
 }
 
-Task<Result<void>> DataDisks::open(u64 log_bytes) {
+Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index) {
+  index.check_wait /= static_cast<i64>(disks_.size());
+  std::vector<store::DeviceId> in_use;
   std::vector<data::ShardDisks::Disk> opened;
   for (Disk& disk : disks_) {
     if (!disk.found.superblock) continue;
     disk.allowed = is_home(disk) ? disk.total - std::min(disk.total / 2, log_bytes) : disk.total;
-    Result<std::unique_ptr<store::ShardStore>> shards = co_await open_shards(disk).result();
+    Result<std::unique_ptr<store::ShardStore>> shards = co_await open_shards(disk, index).result();
     if (!shards) {
       co_await give_up(disk, shards.error());
       continue;
     }
+    in_use.push_back(disk.found.superblock->device);
     disk.shards = shards->get();
     disk.number = opened.size();
     if (disk.found.where.raw) disk.total = disk.allowed = disk.shards->capacity_bytes();
     opened.push_back({disk.found.where.path, std::move(*shards)});
   }
   if (opened.empty()) co_return fail(Errc::io_error, disks_.front().found.fault);
+  // A disk that is missing may return.
+  if (in_use.size() == disks_.size()) co_await store::drop_other_strip_indexes(*index.kv, in_use);
   if (disks_.size() == 1) {
     shards_ = std::move(opened.front().shards);
     co_return Result<void>();
@@ -120,6 +126,8 @@ u64 DataDisks::room(const Disk& disk) const {
 
 std::string DataDisks::fault(const Disk& disk) const {
   if (disk.shards == nullptr) return disk.found.fault;
+  if (const Result<void> index = disk.shards->index_status(); !index && !disk.shards->is_checking_index())
+    return fmt::format("its data disk {} failed: {}", disk.found.where.path, index.error().text);
   return joined_ != nullptr ? joined_->fault(disk.number) : std::string();
 }
 

@@ -37,7 +37,7 @@ class DataDisks {
   // Finds out how large the disks are, of each up to `most` bytes; 0: no limit.
   runtime::Task<Result<void>> measure(u64 most);
   // Opens the shards of all disks, and leaves `log_bytes` on the home.
-  runtime::Task<Result<void>> open(u64 log_bytes);
+  runtime::Task<Result<void>> open(u64 log_bytes, store::StripIndexOptions index);
   // From now on, what others take of the disks counts.
   runtime::Task<Result<void>> watch(Logs logs);
   runtime::Task<void> stop();
@@ -62,7 +62,8 @@ class DataDisks {
     std::size_t number = 0;               // in `joined_`
     std::unique_ptr<DiskWatch> watch;     // nullptr for a raw device, which nobody shares
   };
-  runtime::Task<Result<std::unique_ptr<store::ShardStore>>> open_shards(const Disk& disk) const;
+  runtime::Task<Result<std::unique_ptr<store::ShardStore>>> open_shards(const Disk& disk,
+                                                                        store::StripIndexOptions index) const;
   // Returns the error if the node needs the disk, and else goes on without it.
   Result<void> give_up(Disk& disk, Error why);
   bool is_home(const Disk& disk) const { return has_home_ && &disk == disks_.data(); }

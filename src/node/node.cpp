@@ -189,7 +189,8 @@ runtime::Task<Result<void>> Node::open_stores() {
   if (options_.reads == 1) co_await nodes_->learn(cluster::ToldNodes{{}, net::Birth::first_release});
   co_await founding_->complete(nodes_);
   journal_ = co_await store::Journal::open(env_, directories.journal(), journal_bytes_);
-  co_return co_await data_disks_->open(journal_bytes_ + kRaftFilesMost * raft_file_bytes_).result();
+  const store::StripIndexOptions index{.kv = kv_.get(), .check_wait = options_.index_check_wait};
+  co_return co_await data_disks_->open(journal_bytes_ + kRaftFilesMost * raft_file_bytes_, index).result();
 }
 
 // Journal and Raft log get their share of the device that they are on. The rest is for the metadata store
@@ -268,6 +269,11 @@ runtime::Task<Result<void>> Node::start_services() {
                                       options_.spec.id,
                                       options_.repair_rate};
   data_ = data::NodeService::create(data_parts);
+  service_->add_alert_source([this](std::vector<cluster::Alert>& out) {
+    if (shards().is_checking_index())
+      out.push_back({"strip_index_check",
+                     fmt::format("node {}: {}", options_.self, shards().index_status().error().text), false});
+  });
   if (options_.object_store && options_.copies.every > 0ns) {
     const CopierParts parts{
         clock_->env(),         *service_,
@@ -314,6 +320,7 @@ runtime::Task<Result<void>> Node::start_serving() {
   client_->call_self_by(*server_);
   co_await restore_client_rights(*kv_, *server_);
   if (!raft_->is_whole()) {
+    while (shards().is_checking_index()) co_await env_.executor().sleep(10ms);
     const bool holds_data = journal_->live_bytes() != 0 || !shards().list({}, 1).empty();
     co_await founding_->start(options_.listen_for_others, holds_data);
   }

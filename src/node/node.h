@@ -45,6 +45,7 @@ struct Options {
   net::Identity::Tls tls = net::Identity::Tls::offered;
   runtime::Duration time_to_go_back = kTimeToGoBack;       // to the older release, after an upgrade
   runtime::Duration listen_for_others = kListenForOthers;  // before a single node begins a cluster
+  runtime::Duration index_check_wait = store::kIndexCheckWait;
   // Opens the metadata store in a directory that it makes for it.
   using OpenKv = std::function<runtime::Task<Result<std::unique_ptr<store::Kv>>>(runtime::Env& env,
                                                                                  std::string directory)>;

@@ -140,6 +140,7 @@ void Cluster::start_server(Server& server) {
     options.tier = *options_.tier;
     options.copies = kCopies;
   }
+  if (server.life % 2 == 1) options.index_check_wait = {};  // as with a large disk
   if (options_.few_proposals) options.proposals_max = 2;
   if (options_.split_at != 0) {
     options.split.split_at = options.split.split_held_at = options_.split_at;

@@ -11,10 +11,11 @@
 #include "base/lru.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/scope.h"
 #include "runtime/sync.h"
 #include "store/detail/fixed.h"
 #include "store/detail/shard_place.h"
-#include "store/detail/strip_index.h"
+#include "store/memory_kv.h"
 
 namespace claudefs::store {
 namespace {
@@ -24,6 +25,7 @@ using runtime::Task;
 // Opening a shard costs more than a small read in it. Each may take a file descriptor, and there are systems
 // on which a process gets no more than 4096.
 constexpr u64 kOpenMost = 2048;
+constexpr runtime::Duration kProgressEvery = std::chrono::seconds(10);
 
 // An open shard: all that a read needs besides the content.
 struct OpenShard {
@@ -79,15 +81,39 @@ std::string name_of(const ShardKey& key) {
 
 class PlacedShards final : public ShardStore {
  public:
-  PlacedShards(runtime::Env& env, std::unique_ptr<ShardPlace> place, u64 bytes_max)
-      : place_(std::move(place)), bytes_max_(bytes_max), in_use_(std::make_shared<InUse>(env.executor())) {}
+  PlacedShards(runtime::Env& env, DevicePath where, u64 bytes_max, const StripIndexOptions& options)
+      : env_(env),
+        index_(options.kv != nullptr ? *options.kv : own_kv_, options.device),
+        place_(where.raw ? shards_on_device(env, where.path, options.device, index_)
+                         : shards_in_directory(env, where.path, index_)),
+        bytes_max_(bytes_max),
+        in_use_(std::make_shared<InUse>(env.executor())),
+        background_(env.executor()) {}
 
-  Task<Result<void>> start() {
-    std::vector<ShardInfo> found = co_await place_->open();
-    std::ranges::sort(found, {}, &ShardInfo::key);
+  // Without an index nothing could be read, so a new one is built before the node serves.
+  Task<Result<void>> start(runtime::Duration check_wait) {
+    co_await place_->open();
     bytes_max_ = std::min(bytes_max_, place_->bytes_most());
-    for (const ShardInfo& info : found) note(info);
-    co_return Result<void>();
+    opened_ = env_.now();
+    background_.spawn(check_index());
+    for (runtime::Instant until = opened_ + check_wait; !checked_; until = env_.now() + kProgressEvery) {
+      while (!checked_ && env_.now() < until) (void)co_await in_use_->changed.wait_until(until);
+      if (checked_) break;
+      if (place_->checked_share() > 0) log::info("store", index_status().error().text);
+      if (index_.totals().built) co_return Result<void>();
+    }
+    co_return *checked_;
+  }
+
+  Result<void> index_status() const override {
+    TRY(index_.status());
+    if (checked_) return *checked_ ? Result<void>() : fail(Errc::io_error, checked_->error().text);
+    const double share = place_->checked_share();
+    const double seconds = std::chrono::duration<double>(env_.now() - opened_).count();
+    return fail(Errc::overloaded,
+                fmt::format("{}: checking the strip index after a start, {:.0f} % done{}", place_->name(),
+                            100 * share,
+                            share == 0 ? "" : fmt::format(", {:.0f} s left", seconds / share - seconds)));
   }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
@@ -98,7 +124,12 @@ class PlacedShards final : public ShardStore {
     if (length > kShardBytesMax) co_return fail(Errc::too_big, name_of(key) + " is too long");
     while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
     const ShardInfo info{key, static_cast<u32>(length)};
+    if (has_failed()) co_return index_status();
+    const bool replaces = contains(key) || !checked_;
     if (contains(key)) {
+      if (!CFS_MUTANT(store_index_trusted_unchecked,
+                      "store: a write is acknowledged by an unchecked index row"))
+        co_await index_status();
       const auto same = co_await holds_same(info, data).result();
       if (same && *same) co_return Result<void>();
       if (same) co_return fail(Errc::exists, name_of(key) + " is there with other bytes");
@@ -108,20 +139,89 @@ class PlacedShards final : public ShardStore {
       while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
     }
     const u64 bytes = place_->bytes_of(info.length);
-    if (used_ + in_use_->reserved + bytes > capacity_bytes())
-      co_return fail(Errc::no_space,
-                     fmt::format("{}: {} of {} bytes are used", place_->name(), used_, capacity_bytes()));
+    if (used_bytes() + in_use_->reserved + bytes > capacity_bytes())
+      co_return fail(Errc::no_space, fmt::format("{}: {} of {} bytes are used", place_->name(), used_bytes(),
+                                                 capacity_bytes()));
     const Writing writing(in_use_, key, bytes);
     std::vector<Buffer> image;
     image.reserve(data.size() + 1);
     image.push_back(encode_shard_head(info, block_checksums(data)));
     for (Buffer& piece : data) image.push_back(std::move(piece));
     co_await place_->put(info, std::move(image));
-    note(info);
+    if (replaces) close(key);
     co_return Result<void>();
   }
 
   Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length) override {
+    const Result<void> status = index_status();
+    Result<Buffer> bytes = co_await read_indexed(key, offset, length).result();
+    // A wrong row must not look like a lost or damaged strip.
+    if (!bytes && !status) co_return fail(status.error());
+    co_return bytes;
+  }
+
+  Task<Result<void>> verify(ShardKey key) override {
+    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
+    const Operation operation(in_use_);
+    co_await index_status();
+    const ShardInfo info = co_await find(key);
+    const Result<void> checked = co_await verify_all(info).result();
+    // If the shard is being removed right now, wait for the end: the caller then asks whether it is still
+    // held.
+    while (!checked && in_use_->writing.contains(key)) co_await in_use_->changed.wait();
+    co_return checked;
+  }
+
+  Task<Result<void>> remove(ShardKey key) override {
+    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
+    const Operation operation(in_use_);
+    while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
+    if (!checked_) co_return index_status();
+    if (!contains(key)) co_return Result<void>();
+    const ShardInfo info = co_await find(key);
+    const Writing writing(in_use_, key, 0);
+    const auto removed = co_await place_->remove(info).result();
+    if (!removed && removed.error().code != Errc::not_found) co_return fail(removed.error());
+    close(key);
+    co_return Result<void>();
+  }
+
+  std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
+    return has_failed() ? std::vector<ShardInfo>() : index_.list(after, count);
+  }
+  bool contains(ShardKey key) const override { return !has_failed() && index_.find(key); }
+  u64 used_bytes() const override { return index_.totals().bytes; }
+  u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
+  void limit_to_free(u64 bytes) override { bytes_there_ = used_bytes() + bytes; }
+
+  Task<void> stop() override {
+    stopping_ = true;
+    while (in_use_->operations != 0) co_await in_use_->changed.wait();
+    open_.reset();
+    co_await place_->stop();
+    co_await background_.join();
+  }
+
+ private:
+  Task<void> check_index() {
+    checked_ = co_await place_->check();
+    if (*checked_)
+      index_.mark_built();
+    else if (!stopping_)
+      log::error("store", "the strips of a disk cannot be listed",
+                 {log::kv("error", checked_->error().text)});
+    ++closed_;
+    in_use_->changed.notify_all();
+  }
+  bool has_failed() const { return !index_.status() || (checked_ && !*checked_); }
+
+  Result<ShardInfo> find(const ShardKey& key) const {
+    if (const std::optional<Strip> strip = index_.find(key)) return strip->info;
+    TRY(index_.status());
+    return fail(Errc::not_found, name_of(key) + " is not here");
+  }
+
+  Task<Result<Buffer>> read_indexed(ShardKey key, u32 offset, u32 length) {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
     const std::shared_ptr<OpenShard> shard = co_await open_shard(key);
@@ -147,52 +247,9 @@ class PlacedShards final : public ShardStore {
     co_return blocks.slice(offset - from, length);
   }
 
-  Task<Result<void>> verify(ShardKey key) override {
-    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
-    const Operation operation(in_use_);
-    const std::optional<u32> length = index_.find(key);
-    if (!length) co_return fail(Errc::not_found, name_of(key) + " is not here");
-    const ShardInfo info{key, *length};
-    const Result<void> checked = co_await verify_all(info).result();
-    // If the shard is being removed right now, wait for the end: the caller then asks whether it is still
-    // held.
-    while (!checked && in_use_->writing.contains(key)) co_await in_use_->changed.wait();
-    co_return checked;
-  }
-
-  Task<Result<void>> remove(ShardKey key) override {
-    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
-    const Operation operation(in_use_);
-    while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
-    const std::optional<u32> length = index_.find(key);
-    if (!length) co_return Result<void>();
-    const ShardInfo info{key, *length};
-    const Writing writing(in_use_, key, 0);
-    const auto removed = co_await place_->remove(info).result();
-    if (!removed && removed.error().code != Errc::not_found) co_return fail(removed.error());
-    forget(key);
-    co_return Result<void>();
-  }
-
-  std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const override {
-    return index_.list(after, count);
-  }
-  bool contains(ShardKey key) const override { return index_.find(key).has_value(); }
-  u64 used_bytes() const override { return used_; }
-  u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
-  void limit_to_free(u64 bytes) override { bytes_there_ = used_ + bytes; }
-
-  Task<void> stop() override {
-    stopping_ = true;
-    while (in_use_->operations != 0) co_await in_use_->changed.wait();
-    open_.reset();
-    co_await place_->stop();
-  }
-
- private:
   // Errors: corrupt and io_error mean that the existing shard cannot be trusted.
   Task<Result<bool>> holds_same(ShardInfo info, std::vector<Buffer> data) {
-    if (index_.find(info.key) != info.length) co_return false;
+    if ((co_await find(info.key)).length != info.length) co_return false;
     const Buffer present = co_await read(info.key, 0, info.length);
     std::size_t at = 0;
     for (const Buffer& piece : data) {
@@ -204,10 +261,8 @@ class PlacedShards final : public ShardStore {
 
   Task<Result<std::shared_ptr<OpenShard>>> open_shard(ShardKey key) {
     if (const auto* known = open_->find(key)) co_return *known;
-    const std::optional<u32> length = index_.find(key);
-    if (!length) co_return fail(Errc::not_found, name_of(key) + " is not here");
-    const ShardInfo info{key, *length};
-    const u64 before = forgotten_;
+    const ShardInfo info = co_await find(key);
+    const u64 before = closed_;
     auto shard = std::make_shared<OpenShard>();
     shard->image = co_await place_->find(info);
     Buffer bytes = Buffer::allocate(shard_data_at(info.length), kShardBlock);
@@ -216,7 +271,7 @@ class PlacedShards final : public ShardStore {
     if (!head) co_return fail(head.error().code, place_->name_of(info) + ": " + head.error().text);
     shard->head = std::move(*head);
     // Do not keep it if the shard may have been removed or replaced during the read.
-    if (forgotten_ != before || in_use_->writing.contains(key)) co_return shard;
+    if (!checked_ || closed_ != before || in_use_->writing.contains(key)) co_return shard;
     open_->put(key, shard, 1);
     co_return shard;
   }
@@ -232,48 +287,41 @@ class PlacedShards final : public ShardStore {
     co_return co_await place_->verify(info).result();
   }
 
-  void note(const ShardInfo& info) {
-    forget(info.key);
-    index_.insert(info);
-    used_ += place_->bytes_of(info.length);
-  }
-  void forget(const ShardKey& key) {
+  void close(const ShardKey& key) {
     open_->erase(key);
-    const std::optional<u32> length = index_.find(key);
-    if (!length) return;
-    used_ -= place_->bytes_of(*length);
-    index_.erase(key);
-    ++forgotten_;
+    ++closed_;
   }
 
+  runtime::Env& env_;
+  MemoryKv own_kv_;
+  StripIndex index_;
   std::unique_ptr<ShardPlace> place_;
   u64 bytes_max_;              // how much the store may use
   u64 bytes_there_ = ~u64{0};  // how much it could use, by the last look at the disk
   std::shared_ptr<InUse> in_use_;
-  StripIndex index_;
-  u64 used_ = 0;
+  runtime::Instant opened_{};
+  std::optional<Result<void>> checked_;                                       // the outcome of check_index()
   std::optional<Lru<ShardKey, std::shared_ptr<OpenShard>>> open_{kOpenMost};  // none after stop()
-  u64 forgotten_ = 0;  // how many shards were forgotten so far
+  u64 closed_ = 0;  // counts the events that may outdate an open shard
   bool stopping_ = false;
+  runtime::Scope background_;
 };
-}  // namespace
 
-namespace {
-Task<Result<std::unique_ptr<ShardStore>>> open_place(runtime::Env& env, std::unique_ptr<ShardPlace> place,
-                                                     u64 bytes_max) {
-  auto store = std::make_unique<PlacedShards>(env, std::move(place), bytes_max);
-  co_await store->start();
+Task<Result<std::unique_ptr<ShardStore>>> open_place(runtime::Env& env, DevicePath where, u64 bytes_max,
+                                                     StripIndexOptions index) {
+  auto store = std::make_unique<PlacedShards>(env, std::move(where), bytes_max, index);
+  co_await store->start(index.check_wait);
   co_return std::unique_ptr<ShardStore>(std::move(store));
 }
 }  // namespace
 
 Task<Result<std::unique_ptr<ShardStore>>> ShardStore::open(runtime::Env& env, std::string directory,
-                                                           u64 bytes_max) {
-  return open_place(env, shards_in_directory(env, std::move(directory)), bytes_max);
+                                                           u64 bytes_max, StripIndexOptions index) {
+  return open_place(env, {std::move(directory), false}, bytes_max, index);
 }
 Task<Result<std::unique_ptr<ShardStore>>> ShardStore::open_device(runtime::Env& env, std::string path,
-                                                                  DeviceId device, u64 bytes_max) {
-  return open_place(env, shards_on_device(env, std::move(path), device), bytes_max);
+                                                                  u64 bytes_max, StripIndexOptions index) {
+  return open_place(env, {std::move(path), true}, bytes_max, index);
 }
 
 }  // namespace claudefs::store

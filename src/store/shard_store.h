@@ -29,17 +29,36 @@ struct ShardInfo {
   u32 length = 0;
 };
 
+class Kv;
+
+inline constexpr runtime::Duration kIndexCheckWait = std::chrono::seconds(1);
+struct StripIndexOptions {
+  Kv* kv = nullptr;  // must outlive the store; nullptr: a new index in memory
+  DeviceId device{};
+  // How long opening waits for the check of an existing index. The rest of it runs in the background.
+  runtime::Duration check_wait = kIndexCheckWait;
+};
+Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices);
+
 class ShardStore {
  public:
   // Opens the store in `directory`, on one disk. It refuses writes if it would use more than `bytes_max`
   // (no_space).
   static runtime::Task<Result<std::unique_ptr<ShardStore>>> open(runtime::Env& env, std::string directory,
-                                                                 u64 bytes_max);
-  // Opens the store on the raw device `path`, which must have the superblock of `device`. The same limit
-  // applies.
+                                                                 u64 bytes_max, StripIndexOptions index = {});
+  // Opens the store on the raw device `path`, which must have the superblock of `index.device`. The same
+  // limit applies.
   static runtime::Task<Result<std::unique_ptr<ShardStore>>> open_device(runtime::Env& env, std::string path,
-                                                                        DeviceId device, u64 bytes_max);
+                                                                        u64 bytes_max,
+                                                                        StripIndexOptions index);
   virtual ~ShardStore() = default;
+  // `overloaded` while the index is being checked against the disk. Then list() and contains() may be wrong,
+  // and a call that would rely on them fails with this error. After any other error the disk is out of use.
+  virtual Result<void> index_status() const { return {}; }
+  bool is_checking_index() const {
+    const Result<void> status = index_status();
+    return !status && status.error().code == Errc::overloaded;
+  }
   // Durable when it ends. To write the same key again with the same bytes is no error (a retry).
   virtual runtime::Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) = 0;
   // Errors: not_found, corrupt (a block is damaged: rebuild it), io_error, out_of_range.

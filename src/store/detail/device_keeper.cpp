@@ -25,7 +25,8 @@ constexpr runtime::Duration kTidyAgain = 10ms;  // if somebody waits for units t
 constexpr u32 kReadAttempts = 4;
 // Pages; with more, the device is failing and nothing may be written to it.
 constexpr u32 kUnreadableMost = 16;
-constexpr u32 kReadAgainMost = 1000;  // damaged pages that are read again, per opening
+// Until the tables are read, new sequence numbers must exceed those that the index lost in a crash.
+constexpr u64 kSequenceGap = 1u << 24;
 }  // namespace
 
 Task<Result<void>> DeviceKeeper::open() {
@@ -40,43 +41,59 @@ Task<Result<void>> DeviceKeeper::open() {
   if (!CFS_MUTANT(store_device_trusts_unflushed_table,
                   "store: a node counts on entries of a raw device that a power cut may take"))
     co_await file_->flush_and_drop_cache();
+  if (index_.totals().built) sequence_ = index_.totals().max_sequence + kSequenceGap;
+  co_return Result<void>();
+}
+
+Task<Result<void>> DeviceKeeper::check() {
+  const Result<void> checked = co_await check_tables().result();
+  if (!checked && !stopping_) broken_ = Error{Errc::io_error, checked.error().text};
+  room_.notify_all();
+  changed_.notify_all();
+  co_return checked;
+}
+
+Task<Result<void>> DeviceKeeper::check_tables() {
   Pages wrong;
-  std::vector<Piece> found = co_await read_tables(wrong);
+  while (checked_units_ < units_) {
+    const Run group{checked_units_, std::min(kUnitsPerGroup, units_ - checked_units_)};
+    const std::vector<Piece> entries = co_await read_table(group, wrong);
+    if (stopping_) co_return fail(Errc::cancelled, path_ + " is stopping");
+    for (const Piece& piece : entries) sequence_ = std::max(sequence_, piece.sequence);
+    checked_units_ += group.count;
+    put_back(map_.check_group(group, entries, checked_units_ == units_));
+    co_await index_.status();
+  }
   if (!wrong.empty())
     log::warn("store",
               "parts of the table of shards do not check, as of a device that was used before, and are "
               "written anew",
               {log::kv("device", path_), log::kv("pages", wrong.size())});
-  for (const Piece& piece : found) sequence_ = std::max(sequence_, piece.sequence);
-  wrong.merge(map_.load(std::move(found)));
-  co_await write_pages(std::move(wrong));
-  for (const Run& run : map_.gaps(units_)) free_.add(run);
-  co_return Result<void>();
+  std::vector<Run> freed = map_.resolve(wrong);
+  if (wrong.empty()) co_return Result<void>();
+  dirty_.merge(wrong);
+  leaving_.push_back({units_, std::move(freed), ++asked_});
+  co_return co_await wait_for(asked_).result();
 }
 
-Task<Result<std::vector<Piece>>> DeviceKeeper::read_tables(Pages& lost) {
+Task<Result<std::vector<Piece>>> DeviceKeeper::read_table(Run group, Pages& lost) {
   std::vector<Piece> out;
-  u32 again = kReadAgainMost;
-  for (u32 group = 0; group < units_;) {
-    const u32 units = std::min(kUnitsPerGroup, units_ - group);
-    Buffer table = Buffer::allocate(round_up(u64{units} * kEntryBytes, kPageBytes), kPageBytes);
-    const auto got = co_await file_->read_at(place_of_group(group), table.mutable_span()).result();
-    const u32 first_page = group / kUnitsPerPage;
-    if (!got) co_await read_by_page(first_page, table.mutable_span(), lost);
-    for (u32 page = 0; page < table.size() / kPageBytes; ++page) {
-      const MutableByteSpan bytes = table.mutable_span().subspan(u64{page} * kPageBytes, kPageBytes);
-      const std::size_t before = out.size();
+  Buffer table = Buffer::allocate(round_up(u64{group.count} * kEntryBytes, kPageBytes), kPageBytes);
+  const auto got = co_await file_->read_at(place_of_group(group.start), table.mutable_span()).result();
+  const u32 first_page = group.start / kUnitsPerPage;
+  if (!got) co_await read_by_page(first_page, table.mutable_span(), lost);
+  for (u32 page = 0; page < table.size() / kPageBytes; ++page) {
+    const MutableByteSpan bytes = table.mutable_span().subspan(u64{page} * kPageBytes, kPageBytes);
+    const std::size_t before = out.size();
+    if (take_page(first_page + page, bytes, out)) continue;
+    // The page was read wrongly, or it is damaged. After a formatting it may have somebody else's old data.
+    if (rereads_left_ != 0) {
+      --rereads_left_;
+      out.resize(before);
+      co_await read_by_page(first_page + page, bytes, lost);
       if (take_page(first_page + page, bytes, out)) continue;
-      // The page was read wrongly, or it is damaged. After a formatting it may have somebody else's old data.
-      if (again != 0) {
-        --again;
-        out.resize(before);
-        co_await read_by_page(first_page + page, bytes, lost);
-        if (take_page(first_page + page, bytes, out)) continue;
-      }
-      lost.insert(first_page + page);
     }
-    group += units;
+    lost.insert(first_page + page);
   }
   co_return out;
 }
@@ -124,7 +141,7 @@ Task<Result<void>> DeviceKeeper::read_by_page(u32 page, MutableByteSpan into, Pa
 
 Task<Result<std::vector<Run>>> DeviceKeeper::take(u32 count) {
   while (!broken_ && free_.count() < count) {
-    if (leaving_.empty() && unused_.empty() && !discarding_)
+    if (leaving_.empty() && unused_.empty() && !discarding_ && checked_units_ == units_)
       co_return fail(Errc::no_space,
                      fmt::format("{}: {} KiB are free", path_, free_.count() * kUnitBytes / 1024));
     CFS_PROBE(store_device_waits_for_room, "a shard waits for room that is just being given back");
@@ -142,14 +159,7 @@ void DeviceKeeper::put_back(const std::vector<Run>& runs) {
 }
 
 Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs) {
-  std::vector<Piece> shard;
-  u32 before = 0;
-  const u64 sequence = ++sequence_;
-  for (const Run& run : runs) {
-    shard.push_back({info, sequence, run.start, run.count, before});
-    before += run.count;
-  }
-  ready_.push_back(std::move(shard));
+  ready_.push_back({info, ++sequence_, std::move(runs)});
   co_return co_await wait_for(++asked_).result();
 }
 
@@ -160,12 +170,10 @@ Task<Result<void>> DeviceKeeper::wait_for(u64 turn) {
   co_return Result<void>();
 }
 
-void DeviceKeeper::remove(u32 first) {
-  const std::vector<Piece> pieces = map_.pieces_of(first);
-  map_.remove(first);
-  mark(pieces, dirty_);
-  Leaving leaving{first, {}, CFS_MUTANT(store_device_reuses_at_once) ? 0 : asked_ + 1};
-  for (const Piece& piece : pieces) leaving.runs.push_back({piece.start, piece.count});
+void DeviceKeeper::remove(const Strip& strip) {
+  mark(strip.pieces(), dirty_);
+  Leaving leaving{strip.runs.front().start, strip.runs,
+                  CFS_MUTANT(store_device_reuses_at_once) ? 0 : asked_ + 1};
   if (leaving_.empty()) tidy_at_ = env_.now() + kTidyAfter;
   leaving_.push_back(std::move(leaving));
   if (CFS_MUTANT(store_device_reuses_at_once)) release();
@@ -185,33 +193,33 @@ Task<Pages> DeviceKeeper::find_wrong_pages(std::vector<Piece> pieces) {
   co_return wrong;
 }
 
-Task<Result<void>> DeviceKeeper::verify(u32 first) {
-  const std::vector<Piece> pieces = map_.pieces_of(first);
-  (void)co_await wait_for(asked_).result();  // its entries may be about to be written
+Task<Result<void>> DeviceKeeper::verify(ShardKey key) {
+  const std::vector<Piece> pieces = index_.find(key).value_or(Strip()).pieces();
   Pages wrong = co_await find_wrong_pages(pieces);
-  if (wrong.empty() || map_.find(pieces.front().shard.key) != first) co_return Result<void>();
+  if (wrong.empty() || index_.find(key).value_or(Strip()).pieces() != pieces) co_return Result<void>();
   CFS_PROBE(store_device_entry_mended, "scrubbing finds a damaged entry on a raw device");
   dirty_.merge(wrong);
   co_await wait_for(++asked_);
   co_return fail(Errc::corrupt, fmt::format("{}: the table's entry at {} did not check and was written anew",
-                                            path_, place_of_entry(first)));
+                                            path_, place_of_entry(pieces.front().start)));
 }
 
 // Flushes the bytes first, then writes the entries for them.
 Task<Result<void>> DeviceKeeper::take_turn() {
   const u64 turn = asked_;
-  const std::vector<std::vector<Piece>> ready = std::exchange(ready_, {});
+  const std::vector<Strip> ready = std::exchange(ready_, {});
   if (!ready.empty() && !CFS_MUTANT(store_device_entry_before_bytes,
                                     "store: a shard is entered on a raw device before its bytes are flushed"))
     co_await file_->flush();
-  std::vector<u32> replaced;
-  for (const std::vector<Piece>& shard : ready) {
-    mark(shard, dirty_);
-    if (const std::optional<u32> old = map_.add(shard)) replaced.push_back(*old);
+  for (const Strip& strip : ready) {
+    mark(strip.pieces(), dirty_);
+    map_.stage(strip);
   }
   co_await write_pages(std::exchange(dirty_, {}));
+  for (const Strip& strip : ready)
+    if (const std::optional<Strip> replaced = map_.commit(strip)) remove(*replaced);
+  co_await index_.status();
   done_ = turn;
-  for (const u32 old : replaced) remove(old);
   co_return Result<void>();
 }
 
@@ -223,6 +231,7 @@ Task<Result<void>> DeviceKeeper::write_pages(Pages pages) {
            (together.empty() || *at % (kUnitsPerGroup / kUnitsPerPage) != 0);
          ++at)
       together.push_back(map_.page(*at));
+    co_await index_.status();  // an incomplete page would erase strips
     co_await file_->write_at(place_of_entry(first * kUnitsPerPage), std::move(together));
   }
   if (!pages.empty() &&

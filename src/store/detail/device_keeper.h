@@ -15,17 +15,20 @@ namespace claudefs::store::detail {
 // Every frame that uses this holds a reference, because it may be destroyed after the store.
 class DeviceKeeper {
  public:
-  DeviceKeeper(runtime::Env& env, std::string path, const DeviceId& device)
+  DeviceKeeper(runtime::Env& env, std::string path, const DeviceId& device, StripIndex& index)
       : env_(env),
         path_(std::move(path)),
         device_(device),
-        map_(device),
+        index_(index),
+        map_(index, device),
         changed_(env.executor()),
         room_(env.executor()) {}
 
-  // Reads the tables. Errors: those of the disk; no_space (the device is too small).
+  // Errors: those of the disk; no_space (the device is too small).
   runtime::Task<Result<void>> open();
-  const DeviceMap& map() const { return map_; }
+  // Reads the tables and corrects the index. Meanwhile new strips go to the groups that it has read.
+  runtime::Task<Result<void>> check();
+  double checked_share() const { return static_cast<double>(checked_units_) / units_; }
   runtime::File& file() { return *file_; }
   u32 units() const { return units_; }
 
@@ -34,9 +37,9 @@ class DeviceKeeper {
   void put_back(const std::vector<Run>& runs);  // only units that were not passed to keep()
   // Call this when the shard's bytes are written. When it ends, the shard exists durably.
   runtime::Task<Result<void>> keep(ShardInfo info, std::vector<Run> runs);
-  void remove(u32 first);
+  void remove(const Strip& strip);  // that has left the index
   // Errors: corrupt (an entry of the shard was damaged, and has been written again).
-  runtime::Task<Result<void>> verify(u32 first);
+  runtime::Task<Result<void>> verify(ShardKey key);
 
   // While a shard has readers, its units are not reused.
   void begin_reading(u32 first) { ++readers_[first]; }
@@ -56,7 +59,11 @@ class DeviceKeeper {
     std::vector<Run> runs;
     u64 turn = 0;  // the turn after which its entries are gone
   };
-  runtime::Task<Result<std::vector<Piece>>> read_tables(Pages& lost);
+  static constexpr std::size_t kFreeRunsMax = 65'536;
+  static constexpr u32 kRereadsMax = 1000;  // of damaged pages, per opening
+
+  runtime::Task<Result<void>> check_tables();
+  runtime::Task<Result<std::vector<Piece>>> read_table(Run group, Pages& lost);
   bool take_page(u32 page, ByteSpan bytes, std::vector<Piece>& out) const;
   runtime::Task<Result<void>> read_by_page(u32 page, MutableByteSpan into, Pages& lost);
   runtime::Task<Pages> find_wrong_pages(std::vector<Piece> pieces);
@@ -73,13 +80,16 @@ class DeviceKeeper {
   u32 units_ = 0;
   u64 sequence_ = 0;
   u32 unreadable_ = 0;  // number of pages that could not be read when the device was opened
+  u32 rereads_left_ = kRereadsMax;
+  u32 checked_units_ = 0;
+  StripIndex& index_;
   DeviceMap map_;
-  FreeUnits free_;
+  FreeUnits free_{kFreeRunsMax};
   std::map<u32, u32> readers_;  // by the shard's first unit
 
   runtime::Condition changed_;
   runtime::Condition room_;
-  std::vector<std::vector<Piece>> ready_;  // shards whose bytes are written but not flushed yet
+  std::vector<Strip> ready_;  // shards whose bytes are written but not flushed yet
   Pages dirty_;
   u64 asked_ = 0, done_ = 0;  // numbers of turns
   std::vector<Leaving> leaving_;

@@ -1,10 +1,10 @@
-// Which shard lies where on a raw device, kept in memory; and the pages of the device's tables.
+// The entries of a raw device's tables: those of indexed strips, and a few that are kept in memory.
 #pragma once
 
 #include <map>
 #include <set>
 
-#include "store/detail/free_units.h"
+#include "store/detail/strip_index.h"
 
 namespace claudefs::store::detail {
 
@@ -12,34 +12,29 @@ using Pages = std::set<u32>;  // by number: units / kUnitsPerPage
 
 class DeviceMap {
  public:
-  explicit DeviceMap(const DeviceId& device) : device_(device) {}
-  // Takes all pieces that the tables name. If entries contradict each other, the one with the higher sequence
-  // is right. Returns the pages with invalid entries: these pages must be zeroed before anything is written
-  // to their units.
-  Pages load(std::vector<Piece> found);
-  std::vector<ShardInfo> list() const;
+  DeviceMap(StripIndex& index, const DeviceId& device) : index_(index), device_(device) {}
 
-  // A shard is identified by its first unit. If the new shard replaces another, returns that one; it stays
-  // until it is removed.
-  std::optional<u32> add(const std::vector<Piece>& shard);
-  void remove(u32 first);
-  std::optional<u32> find(const ShardKey& key) const;
-  std::vector<Piece> pieces_of(u32 first) const;
-  // The runs of units that no shard has, on a device with so many units.
-  std::vector<Run> gaps(u32 units) const;
+  // Corrects the index by the entries of one group, which are sorted by unit. Call it for the groups in
+  // ascending order. Returns the free units. From then on, the group's pages may be written.
+  std::vector<Run> check_group(Run group, const std::vector<Piece>& entries, bool is_last);
+  // After the last group: decides on the entries that are incomplete or contradict others. The higher
+  // sequence wins. Returns the units that are free once the pages that it adds to `dirty` are written.
+  std::vector<Run> resolve(Pages& dirty);
+
+  // A new strip appears in pages first, and in the index when those are durable.
+  void stage(const Strip& strip);
+  std::optional<Strip> commit(const Strip& strip);  // returns the strip that it replaces
 
   Buffer page(u32 number) const;
 
  private:
-  struct Held {
-    Piece piece;
-    std::optional<u32> next;  // where the shard's next piece begins
-  };
-  bool overlaps(const Piece& piece) const;
+  std::vector<Piece> overlapping(Run run) const;
+  bool admit(const std::vector<Piece>& pieces, std::vector<Piece>& discarded);
 
+  StripIndex& index_;
   DeviceId device_;
-  std::map<u32, Held> pieces_;     // by the first unit
-  std::map<ShardKey, u32> first_;  // first unit of each shard
+  // Entries that the index lacks, by their first unit.
+  std::map<u32, Piece> staged_, unresolved_;
 };
 
 // Adds the pages that have the entries of these pieces.

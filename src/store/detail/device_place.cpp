@@ -84,15 +84,13 @@ Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> 
 }
 
 Task<Result<void>> verify_entries(Keeper keeper, ShardKey key) {
-  const std::optional<u32> first = keeper->map().find(key);
-  if (!first) co_return Result<void>();
-  co_return co_await keeper->verify(*first).result();
+  co_return co_await keeper->verify(key).result();
 }
 
 class DeviceImage final : public ShardImage {
  public:
-  DeviceImage(Keeper keeper, u32 first) : keeper_(std::move(keeper)), first_(first) {
-    pieces_ = keeper_->map().pieces_of(first);
+  DeviceImage(Keeper keeper, const Strip& strip)
+      : keeper_(std::move(keeper)), first_(strip.runs.front().start), pieces_(strip.pieces()) {
     keeper_->begin_reading(first_);
   }
   ~DeviceImage() override { keeper_->end_reading(first_); }
@@ -128,22 +126,26 @@ class DeviceImage final : public ShardImage {
 
 class DevicePlace final : public ShardPlace {
  public:
-  DevicePlace(runtime::Env& env, std::string path, const DeviceId& device)
+  DevicePlace(runtime::Env& env, std::string path, const DeviceId& device, StripIndex& index)
       : path_(std::move(path)),
-        keeper_(std::make_shared<DeviceKeeper>(env, path_, device)),
+        index_(index),
+        keeper_(std::make_shared<DeviceKeeper>(env, path_, device, index)),
         background_(env.executor()) {}
 
   const std::string& name() const override { return path_; }
   std::string name_of(const ShardInfo& info) const override {
-    const std::optional<u32> first = keeper_->map().find(info.key);
-    return fmt::format("{}, {} at {}", path_, shard_file_name(info), first ? place_of_unit(*first) : 0);
+    const std::optional<Strip> strip = index_.find(info.key);
+    return fmt::format("{}, {} at {}", path_, shard_file_name(info),
+                       strip ? place_of_unit(strip->runs.front().start) : 0);
   }
-  Task<Result<std::vector<ShardInfo>>> open() override {
+  Task<Result<void>> open() override {
     co_await keeper_->open();
     background_.spawn(run(keeper_, &DeviceKeeper::write_tables));
     background_.spawn(run(keeper_, &DeviceKeeper::discard));
-    co_return keeper_->map().list();
+    co_return Result<void>();
   }
+  Task<Result<void>> check() override { return keeper_->check(); }
+  double checked_share() const override { return keeper_->checked_share(); }
   u64 bytes_of(u32 length) const override { return u64{units_of_shard(length)} * kUnitBytes; }
   u64 bytes_most() const override { return u64{keeper_->units()} * kUnitBytes; }
 
@@ -151,14 +153,15 @@ class DevicePlace final : public ShardPlace {
     return put_shard(keeper_, info, std::move(image));
   }
   Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) override {
-    const std::optional<u32> first = keeper_->map().find(info.key);
-    if (!first) co_return fail(Errc::not_found, name_of(info));
-    co_return std::unique_ptr<ShardImage>(new DeviceImage(keeper_, *first));
+    const std::optional<Strip> strip = index_.find(info.key);
+    if (!strip) co_return fail(Errc::not_found, name_of(info));
+    co_return std::unique_ptr<ShardImage>(new DeviceImage(keeper_, *strip));
   }
   Task<Result<void>> remove(ShardInfo info) override {
-    const std::optional<u32> first = keeper_->map().find(info.key);
-    if (!first) co_return fail(Errc::not_found, name_of(info));
-    keeper_->remove(*first);
+    const std::optional<Strip> strip = index_.erase(info.key);
+    co_await index_.status();
+    if (!strip) co_return fail(Errc::not_found, name_of(info));
+    keeper_->remove(*strip);
     co_return Result<void>();
   }
   Task<Result<void>> verify(ShardInfo info) override { return verify_entries(keeper_, info.key); }
@@ -171,13 +174,15 @@ class DevicePlace final : public ShardPlace {
   static Task<void> run(Keeper keeper, Task<void> (DeviceKeeper::*work)()) { co_await (*keeper.*work)(); }
 
   std::string path_;
+  StripIndex& index_;
   Keeper keeper_;
   runtime::Scope background_;
 };
 }  // namespace
 
-std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device) {
-  return std::make_unique<DevicePlace>(env, std::move(path), device);
+std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device,
+                                             StripIndex& index) {
+  return std::make_unique<DevicePlace>(env, std::move(path), device, index);
 }
 
 }  // namespace claudefs::store::detail

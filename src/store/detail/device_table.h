@@ -37,6 +37,9 @@ struct Piece {
   u32 start = 0;   // the first unit
   u32 count = 0;   // of units
   u32 before = 0;  // how many units of the shard are in the pieces before this one
+  static auto fields(auto& self) {
+    return std::tie(self.shard.key, self.shard.length, self.sequence, self.start, self.count, self.before);
+  }
   bool operator==(const Piece& other) const {
     return shard.key == other.shard.key && shard.length == other.shard.length && sequence == other.sequence &&
            start == other.start && count == other.count && before == other.before;

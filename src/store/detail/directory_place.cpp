@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
 
 #include "base/log.h"
@@ -13,6 +14,8 @@ using runtime::File;
 using runtime::Task;
 
 constexpr std::string_view kTemporary = "tmp.";
+constexpr unsigned kStripDirectories = 256;
+constexpr std::size_t kStripsPerYield = 1024;
 
 class FileImage final : public ShardImage {
  public:
@@ -27,52 +30,75 @@ class FileImage final : public ShardImage {
 
 class DirectoryPlace final : public ShardPlace {
  public:
-  DirectoryPlace(runtime::Env& env, std::string directory)
-      : env_(env), root_(std::move(directory) + "/shards"), syncs_(env) {}
+  DirectoryPlace(runtime::Env& env, std::string directory, StripIndex& index)
+      : env_(env),
+        index_(index),
+        root_(std::move(directory) + "/shards"),
+        own_temporary_(fmt::format("{}{}.", kTemporary, env.wall_now().ns)),
+        syncs_(env) {}
 
   const std::string& name() const override { return root_; }
   std::string name_of(const ShardInfo& info) const override { return path(info); }
   u64 bytes_of(u32 length) const override { return shard_file_bytes(length); }
   u64 bytes_most() const override { return ~u64{0}; }
 
-  // The lengths are part of the names, so opening reads only directories.
-  Task<Result<std::vector<ShardInfo>>> open() override {
+  Task<Result<void>> open() override {
     co_await env_.disk().make_directory(root_);
     const std::vector<std::string> names = co_await env_.disk().list(root_);
-    std::vector<ShardInfo> out;
-    for (const std::string& name : names) {
-      if (name.size() != 2) continue;
-      const std::vector<ShardInfo> found = co_await scan(root_ + "/" + name);
-      out.insert(out.end(), found.begin(), found.end());
-      directories_.insert(name);
-    }
+    directories_.insert(names.begin(), names.end());
     if (!directories_.empty()) co_await env_.disk().sync_directory(root_);
-    co_return out;
+    co_return Result<void>();
   }
+
+  // The lengths are part of the names, so this reads only directories.
+  Task<Result<void>> check() override {
+    for (; checked_ < kStripDirectories; ++checked_) {
+      if (stopping_) co_return fail(Errc::cancelled, root_ + " is stopping");
+      std::vector<ShardInfo> found;
+      const SegmentId sample{checked_};
+      if (directories_.contains(shard_directory_name(sample))) found = co_await scan(directory_of(sample));
+      co_await correct_index(std::move(found));
+      written_during_scan_.clear();
+    }
+    co_return Result<void>();
+  }
+  double checked_share() const override { return static_cast<double>(checked_) / kStripDirectories; }
 
   // Writes and flushes the bytes under a temporary name, then renames the file.
   Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image) override {
     co_await prepare_directory(info.key.segment);
     const std::string directory = directory_of(info.key.segment);
-    const std::string temporary = fmt::format("{}/{}{}", directory, kTemporary, ++temporaries_);
+    const std::string temporary = fmt::format("{}/{}{}", directory, own_temporary_, ++temporaries_);
     auto stored = co_await put_temporary(temporary, std::move(image)).result();
     if (stored) stored = co_await env_.disk().rename(temporary, path(info)).result();
     if (!stored) {
       (void)co_await env_.disk().remove(temporary).result();
       co_return fail(stored.error());
     }
-    if (CFS_MUTANT(store_shard_name_not_synced, "store: the name of a new shard is not made durable"))
-      co_return Result<void>();
-    co_return co_await syncs_.sync(directory).result();
+    if (!CFS_MUTANT(store_shard_name_not_synced, "store: the name of a new shard is not made durable"))
+      co_await syncs_.sync(directory);
+    if (is_being_checked(info.key) &&
+        !CFS_MUTANT(store_index_drops_new_strip,
+                    "store: the check drops a strip that is newer than its listing"))
+      written_during_scan_.insert(info.key);
+    index_.put({info});
+    co_return index_.status();
   }
 
   Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) override {
     std::unique_ptr<File> file = co_await env_.disk().open(path(info), runtime::OpenMode::read_only);
     co_return std::unique_ptr<ShardImage>(new FileImage(std::move(file)));
   }
-  Task<Result<void>> remove(ShardInfo info) override { return env_.disk().remove(path(info)); }
+  Task<Result<void>> remove(ShardInfo info) override {
+    const Result<void> removed = co_await env_.disk().remove(path(info)).result();
+    if (removed || removed.error().code == Errc::not_found) index_.erase(info.key);
+    co_return removed;
+  }
   Task<Result<void>> verify(ShardInfo) override { co_return Result<void>(); }  // the file system does that
-  Task<void> stop() override { co_return; }
+  Task<void> stop() override {
+    stopping_ = true;
+    co_return;
+  }
 
  private:
   std::string directory_of(SegmentId segment) const { return root_ + "/" + shard_directory_name(segment); }
@@ -80,13 +106,42 @@ class DirectoryPlace final : public ShardPlace {
     return directory_of(info.key.segment) + "/" + shard_file_name(info);
   }
 
+  bool is_being_checked(const ShardKey& key) const {
+    return key.segment.value % kStripDirectories == checked_;
+  }
+
+  Task<Result<void>> correct_index(std::vector<ShardInfo> found) {
+    const auto identity = [](const ShardInfo& info) { return std::pair(info.key, info.length); };
+    std::ranges::sort(found, {}, identity);
+    std::vector<bool> indexed(found.size());
+    for (std::optional<ShardKey> after;; co_await env_.executor().yield()) {
+      const std::vector<ShardInfo> page =
+          index_.list_directory(static_cast<u8>(checked_), after, kStripsPerYield);
+      for (const ShardInfo& row : page) {
+        const auto file = std::ranges::lower_bound(found, identity(row), {}, identity);
+        if (file != found.end() && identity(*file) == identity(row))
+          indexed[static_cast<std::size_t>(file - found.begin())] = true;
+        else if (!written_during_scan_.contains(row.key))
+          index_.erase(row.key);
+      }
+      if (page.size() < kStripsPerYield) break;
+      after = page.back().key;
+    }
+    for (std::size_t i = 0; i < found.size(); ++i) {
+      if (!indexed[i] && !index_.find(found[i].key)) index_.put({found[i]});
+      if ((i + 1) % kStripsPerYield == 0) co_await env_.executor().yield();
+    }
+    co_return index_.status();
+  }
+
   Task<Result<std::vector<ShardInfo>>> scan(std::string directory) {
     const std::vector<std::string> names = co_await env_.disk().list(directory);
     std::vector<ShardInfo> out;
     for (const std::string& name : names) {
+      if (name.starts_with(own_temporary_)) continue;
       if (name.starts_with(kTemporary))
         co_await env_.disk().remove(directory + "/" + name);
-      else if (const auto info = parse_shard_file_name(name))
+      else if (const auto info = parse_shard_file_name(name); info && is_being_checked(info->key))
         out.push_back(*info);
       else
         log::warn("store", "not a shard", {log::kv("file", directory + "/" + name)});
@@ -115,15 +170,20 @@ class DirectoryPlace final : public ShardPlace {
   }
 
   runtime::Env& env_;
+  StripIndex& index_;
   std::string root_;
+  std::string own_temporary_;  // tells writes in progress from leftovers
   DirectorySync syncs_;
   std::set<std::string> directories_;  // directories that exist durably
   u64 temporaries_ = 0;
+  unsigned checked_ = 0;  // directories
+  std::set<ShardKey> written_during_scan_;
+  bool stopping_ = false;
 };
 }  // namespace
 
-std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory) {
-  return std::make_unique<DirectoryPlace>(env, std::move(directory));
+std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index) {
+  return std::make_unique<DirectoryPlace>(env, std::move(directory), index);
 }
 
 }  // namespace claudefs::store::detail

@@ -38,7 +38,39 @@ void FreeUnits::add(Run run) {
       erase({end, count});
       part.count += count;
     }
-    insert(part);
+    insert(with_spilled_neighbours(part));
+  }
+  spill();
+}
+
+void FreeUnits::spill() {
+  while (runs_.size() > max_runs_) {
+    const auto [count, start] = *sizes_.begin();
+    erase({start, count});
+    std::vector<bool>& bits = spilled_.try_emplace(start / kUnitsPerGroup, kUnitsPerGroup).first->second;
+    std::fill_n(bits.begin() + start % kUnitsPerGroup, count, true);
+    spilled_count_ += count;
+  }
+}
+
+// Takes the adjacent units out of the bitmap.
+Run FreeUnits::with_spilled_neighbours(Run run) {
+  const auto group = spilled_.find(run.start / kUnitsPerGroup);
+  if (group == spilled_.end()) return run;
+  std::vector<bool>& bits = group->second;
+  u32 first = run.start % kUnitsPerGroup, end = first + run.count;
+  while (first != 0 && bits[first - 1]) bits[--first] = false;
+  while (end != kUnitsPerGroup && bits[end]) bits[end++] = false;
+  spilled_count_ -= end - first - run.count;
+  return {group->first * kUnitsPerGroup + first, end - first};
+}
+
+void FreeUnits::refill() {
+  while (runs_.size() <= max_runs_ / 2 && !spilled_.empty()) {
+    const auto& [group, bits] = *spilled_.begin();
+    for (u32 unit = 0; unit < kUnitsPerGroup; ++unit)
+      if (bits[unit]) insert(with_spilled_neighbours({group * kUnitsPerGroup + unit, 0}));
+    spilled_.erase(spilled_.begin());
   }
 }
 
@@ -49,9 +81,10 @@ std::vector<Run> FreeUnits::runs() const {
 }
 
 std::vector<Run> FreeUnits::take(u32 count) {
-  CFS_CHECK(count <= count_);
+  CFS_CHECK(count <= this->count());
   std::vector<Run> out;
   while (count != 0) {
+    refill();
     auto best = sizes_.lower_bound({count, 0});
     if (best == sizes_.end()) best = std::prev(sizes_.end());
     const Run run{best->second, best->first};

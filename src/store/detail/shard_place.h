@@ -1,12 +1,12 @@
 // Where the bytes of shards lie: in files of a directory, or in units of a raw device. ShardStore does what
-// is the same for both: which shards there are, checksums, retries, limits.
+// is the same for both: checksums, retries, limits. A place keeps the index up to date.
 #pragma once
 
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "store/detail/shard_format.h"
+#include "store/detail/strip_index.h"
 
 namespace claudefs::store::detail {
 
@@ -26,8 +26,11 @@ class ShardPlace {
   // Names for people: of the directory or device, and of a shard's place.
   virtual const std::string& name() const = 0;
   virtual std::string name_of(const ShardInfo& info) const = 0;
-  // Call this first, and once. Returns the shards that exist, and makes them durable.
-  virtual runtime::Task<Result<std::vector<ShardInfo>>> open() = 0;
+  virtual runtime::Task<Result<void>> open() = 0;  // first, and once
+  // Next, and once: makes the strips on the disk durable, and corrects the index by them. Until it ends, only
+  // find(), stop() and put() of a key that the index lacks may be called.
+  virtual runtime::Task<Result<void>> check() = 0;
+  virtual double checked_share() const = 0;
   // How many bytes a shard takes, and how many there are for all shards. If the caller keeps within that,
   // there is always room.
   virtual u64 bytes_of(u32 length) const = 0;
@@ -45,7 +48,8 @@ class ShardPlace {
   virtual runtime::Task<void> stop() = 0;
 };
 
-std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory);
-std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device);
+std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index);
+std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device,
+                                             StripIndex& index);
 
 }  // namespace claudefs::store::detail

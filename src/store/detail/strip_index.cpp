@@ -2,55 +2,164 @@
 
 #include <algorithm>
 
-#include "base/check.h"
+#include "base/log.h"
+#include "store/detail/fixed.h"
+#include "wire/codec.h"
 
-namespace claudefs::store::detail {
+namespace claudefs::store {
+namespace detail {
 namespace {
 
-constexpr std::size_t kStripsPerBlock = 256;
-constexpr std::size_t kSpareStrips = 16;  // a vector's own growth would waste up to half
+constexpr std::string_view kStripIndexes = "\xff\xffs";
+constexpr char kByKey = 'k', kByDirectory = 'd', kByUnit = 'u', kTotals = 't';
+constexpr std::size_t kStripKeyBytes = 13;
+
+std::string index_prefix(const DeviceId& device) {
+  return std::string(kStripIndexes).append(as_text(device));
+}
+
+template <class T>
+std::string ordered(T number) {
+  std::array<std::byte, sizeof(T)> bytes{};
+  put_fixed(bytes, 0, std::byteswap(number));
+  return std::string(as_text(bytes));
+}
+std::string ordered(const ShardKey& key) {
+  return ordered(key.segment.value) + ordered(key.index) + ordered(key.generation);
+}
+ShardKey key_at_end(std::string_view row) {
+  const ByteSpan bytes = as_bytes(row).last(kStripKeyBytes);
+  return {SegmentId{std::byteswap(get_fixed<u64>(bytes, 0))}, get_fixed<u8>(bytes, 8),
+          std::byteswap(get_fixed<u32>(bytes, 9))};
+}
+
+u64 bytes_on_disk(const Strip& strip) {
+  const u32 length = strip.info.length;
+  return strip.runs.empty() ? shard_file_bytes(length) : u64{units_of_shard(length)} * kUnitBytes;
+}
 
 }  // namespace
 
-std::optional<u32> StripIndex::find(const ShardKey& key) const {
-  const Block& block = std::prev(blocks_.upper_bound(key))->second;
-  const auto at = std::ranges::lower_bound(block, key, {}, &Entry::key);
-  return at != block.end() && at->key() == key ? std::optional(at->length) : std::nullopt;
-}
-
-void StripIndex::insert(const ShardInfo& strip) {
-  Block& block = std::prev(blocks_.upper_bound(strip.key))->second;
-  if (block.size() == block.capacity()) block.reserve(block.size() + kSpareStrips);
-  const u64 segment = strip.key.segment.value;
-  block.insert(std::ranges::lower_bound(block, strip.key, {}, &Entry::key),
-               {static_cast<u32>(segment >> 32), static_cast<u32>(segment), strip.key.generation,
-                strip.length, strip.key.index});
-  if (block.size() < kStripsPerBlock) return;
-  const auto middle = block.begin() + kStripsPerBlock / 2;
-  blocks_.emplace(middle->key(), Block(middle, block.end()));
-  block = Block(block.begin(), middle);
-}
-
-void StripIndex::erase(const ShardKey& key) {
-  const auto owner = std::prev(blocks_.upper_bound(key));
-  Block& block = owner->second;
-  const auto at = std::ranges::lower_bound(block, key, {}, &Entry::key);
-  CFS_CHECK(at != block.end() && at->key() == key);
-  block.erase(at);
-  if (block.empty() && owner != blocks_.begin())
-    blocks_.erase(owner);
-  else if (block.capacity() - block.size() > kSpareStrips)
-    block = Block(block.begin(), block.end());
-}
-
-std::vector<ShardInfo> StripIndex::list(std::optional<ShardKey> after, std::size_t count) const {
-  std::vector<ShardInfo> out;
-  for (auto at = std::prev(blocks_.upper_bound(after.value_or(ShardKey()))); at != blocks_.end(); ++at)
-    for (const Entry& entry : at->second) {
-      if (out.size() == count) return out;
-      if (!after || entry.key() > *after) out.push_back({entry.key(), entry.length});
-    }
+std::vector<Piece> Strip::pieces() const {
+  std::vector<Piece> out;
+  u32 before = 0;
+  for (const Run& run : runs) {
+    out.push_back({info, sequence, run.start, run.count, before});
+    before += run.count;
+  }
   return out;
 }
 
-}  // namespace claudefs::store::detail
+template <class T>
+bool StripIndex::succeeded(const Result<T>& result) const {
+  if (!result && status_) {
+    status_ = fail(Errc::io_error, "the strip index failed: " + result.error().text);
+    log::error("store", status_.error().text);
+  }
+  return result.has_value();
+}
+
+template <class Row>
+std::optional<Row> StripIndex::load(const std::string& key) const {
+  const Result<std::optional<std::string>> value = kv_.get(key);
+  if (!succeeded(value) || !*value) return std::nullopt;
+  Result<Row> row = wire::decode<Row>(as_bytes(**value));
+  return succeeded(row) ? std::optional(std::move(*row)) : std::nullopt;
+}
+
+StripIndex::StripIndex(Kv& kv, const DeviceId& device) : kv_(kv), prefix_(index_prefix(device)) {
+  totals_ = load<Totals>(prefix_ + kTotals).value_or(Totals());
+}
+
+std::optional<Strip> StripIndex::find(const ShardKey& key) const {
+  std::optional<Strip> strip = load<Strip>(prefix_ + kByKey + ordered(key));
+  if (strip) strip->info.key = key;
+  return strip;
+}
+
+std::vector<ShardInfo> StripIndex::list(std::optional<ShardKey> after, std::size_t count) const {
+  return list_rows(prefix_ + kByKey, after, count);
+}
+
+std::vector<ShardInfo> StripIndex::list_directory(u8 directory, std::optional<ShardKey> after,
+                                                  std::size_t count) const {
+  return list_rows(prefix_ + kByDirectory + ordered(directory), after, count);
+}
+
+std::vector<ShardInfo> StripIndex::list_rows(const std::string& table, std::optional<ShardKey> after,
+                                             std::size_t count) const {
+  std::vector<ShardInfo> out;
+  const std::unique_ptr<KvIterator> row = kv_.iterate();
+  row->seek(after ? table + ordered(*after) + '\0' : table, end_of_prefix(table));
+  for (; out.size() < count && row->valid(); row->next())
+    if (const auto strip = wire::decode<Strip>(as_bytes(row->value())); succeeded(strip))
+      out.push_back({key_at_end(row->key()), strip->info.length});
+  succeeded(row->status());
+  return out;
+}
+
+std::vector<Piece> StripIndex::pieces(u32 first_unit, u32 end_unit) const {
+  std::vector<Piece> out;
+  const std::string table = prefix_ + kByUnit;
+  const std::unique_ptr<KvIterator> row = kv_.iterate();
+  for (row->seek(table + ordered(first_unit), table + ordered(end_unit)); row->valid(); row->next())
+    if (const auto piece = wire::decode<Piece>(as_bytes(row->value())); succeeded(piece))
+      out.push_back(*piece);
+  succeeded(row->status());
+  return out;
+}
+
+std::vector<std::pair<std::string, std::string>> StripIndex::rows_of(const Strip& strip) const {
+  const std::string key = ordered(strip.info.key), value = wire::encode_text(strip);
+  std::vector<std::pair<std::string, std::string>> rows{{prefix_ + kByKey + key, value}};
+  if (strip.runs.empty())
+    rows.emplace_back(prefix_ + kByDirectory + ordered(static_cast<u8>(strip.info.key.segment.value)) + key,
+                      value);
+  for (const Piece& piece : strip.pieces())
+    rows.emplace_back(prefix_ + kByUnit + ordered(piece.start), wire::encode_text(piece));
+  return rows;
+}
+
+std::optional<Strip> StripIndex::replace(const ShardKey& key, const Strip* strip) {
+  KvBatch batch;
+  std::optional<Strip> old = find(key);
+  if (old) {
+    totals_.bytes -= bytes_on_disk(*old);
+    for (auto& [row, value] : rows_of(*old)) batch.remove(std::move(row));
+  }
+  if (strip != nullptr) {
+    totals_.bytes += bytes_on_disk(*strip);
+    totals_.max_sequence = std::max(totals_.max_sequence, strip->sequence);
+    for (auto& [row, value] : rows_of(*strip)) batch.put(std::move(row), std::move(value));
+  }
+  commit(std::move(batch));
+  return old;
+}
+
+void StripIndex::mark_built() {
+  if (!std::exchange(totals_.built, true)) commit({});
+}
+
+void StripIndex::commit(KvBatch batch) {
+  batch.put(prefix_ + kTotals, wire::encode_text(totals_));
+  if (status_) succeeded(kv_.write(batch));
+}
+
+}  // namespace detail
+
+Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices) {
+  using namespace detail;
+  KvBatch batch;
+  const std::unique_ptr<KvIterator> row = kv.iterate();
+  const std::string end = end_of_prefix(kStripIndexes);
+  for (row->seek(kStripIndexes, end); row->valid();) {
+    const std::string prefix(row->key().substr(0, kStripIndexes.size() + sizeof(DeviceId)));
+    if (std::ranges::count(devices, prefix, index_prefix) == 0)
+      batch.remove_range(prefix, end_of_prefix(prefix));
+    row->seek(end_of_prefix(prefix), end);
+  }
+  TRY(row->status());
+  return batch.empty() ? Result<void>() : kv.write(batch);
+}
+
+}  // namespace claudefs::store

@@ -1,29 +1,59 @@
-// The lengths of a store's strips, by key. A disk has tens of millions, so they lie in sorted arrays of 20
-// bytes each; a tree would take 64.
+// The strips of one disk, as rows of the node's key-value store: docs/formats/strip-index.md. The disk is the
+// authority. The rows may lag behind it after a crash, so each start checks them.
 #pragma once
 
-#include <map>
-
+#include "store/detail/free_units.h"
+#include "store/kv.h"
 #include "store/shard_store.h"
 
 namespace claudefs::store::detail {
 
+struct Strip {
+  ShardInfo info;
+  u64 sequence = 0;       // on a raw device
+  std::vector<Run> runs;  // on a raw device
+  std::vector<Piece> pieces() const;
+  static auto fields(auto& self) { return std::tie(self.info.length, self.sequence, self.runs); }
+};
+
 class StripIndex {
  public:
-  std::optional<u32> find(const ShardKey& key) const;
-  void insert(const ShardInfo& strip);  // of a key that it lacks; fastest in ascending order
-  void erase(const ShardKey& key);      // that it has
+  struct Totals {
+    u64 bytes = 0;
+    u64 max_sequence = 0;
+    bool built = false;  // a check has completed once
+    static auto fields(auto& self) { return std::tie(self.bytes, self.max_sequence, self.built); }
+  };
+  StripIndex(Kv& kv, const DeviceId& device);
+
+  // The first error of the store. After one, results may be incomplete and nothing is changed.
+  Result<void> status() const { return status_; }
+  const Totals& totals() const { return totals_; }
+  std::optional<Strip> find(const ShardKey& key) const;
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;
+  std::vector<ShardInfo> list_directory(u8 directory, std::optional<ShardKey> after, std::size_t count) const;
+  std::vector<Piece> pieces(u32 first_unit, u32 end_unit) const;  // that start in this range
+
+  // Both return the strip that had the key.
+  std::optional<Strip> put(const Strip& strip) { return replace(strip.info.key, &strip); }
+  std::optional<Strip> erase(const ShardKey& key) { return replace(key, nullptr); }
+  void mark_built();
 
  private:
-  struct Entry {
-    u32 segment_high = 0, segment_low = 0, generation = 0, length = 0;
-    u8 index = 0;
-    ShardKey key() const { return {SegmentId{u64{segment_high} << 32 | segment_low}, index, generation}; }
-  };
-  using Block = std::vector<Entry>;
-  // By the least key that each may hold. The first block always stays.
-  std::map<ShardKey, Block> blocks_{{ShardKey(), Block()}};
+  std::optional<Strip> replace(const ShardKey& key, const Strip* strip);
+  std::vector<std::pair<std::string, std::string>> rows_of(const Strip& strip) const;
+  std::vector<ShardInfo> list_rows(const std::string& table, std::optional<ShardKey> after,
+                                   std::size_t count) const;
+  void commit(KvBatch batch);
+  template <class Row>
+  std::optional<Row> load(const std::string& key) const;
+  template <class T>
+  bool succeeded(const Result<T>& result) const;
+
+  Kv& kv_;
+  std::string prefix_;
+  Totals totals_;
+  mutable Result<void> status_;
 };
 
 }  // namespace claudefs::store::detail

@@ -1,5 +1,6 @@
 // Goal: no bytes in the tables of a raw device can make two shards share a unit or place a shard outside of
 // the device, and written tables have the same meaning as the ones that were read.
+#include <algorithm>
 #include <cstdint>
 
 #include "base/check.h"
@@ -7,6 +8,7 @@
 #include "store/detail/device_head.h"
 #include "store/detail/device_map.h"
 #include "store/detail/fixed.h"
+#include "store/memory_kv.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace claudefs;
@@ -29,14 +31,24 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const std::optional<Piece> piece = parse_entry(entry, unit, device);
     if (piece && piece->start + piece->count <= kUnits) found.push_back(*piece);
   }
-  DeviceMap map(device);
-  map.load(found);
+  MemoryKv kv;
+  StripIndex index(kv, device);
+  DeviceMap map(index, device);
   FreeUnits free;
-  for (const Run& run : map.gaps(kUnits)) free.add(run);
+  // The second start finds an index of other entries.
+  for (const std::size_t skipped : {found.size() / 2, std::size_t{0}}) {
+    std::vector<Piece> table(found.begin() + static_cast<std::ptrdiff_t>(skipped), found.end());
+    std::ranges::sort(table, {}, &Piece::start);
+    table.erase(std::ranges::unique(table, {}, &Piece::start).begin(), table.end());
+    free = FreeUnits();
+    Pages dirty;
+    for (const Run& run : map.check_group({0, kUnits}, table, true)) free.add(run);
+    for (const Run& run : map.resolve(dirty)) free.add(run);
+  }
   u64 held = 0;
-  for (const ShardInfo& info : map.list()) {
+  for (const ShardInfo& info : index.list({}, SIZE_MAX)) {
     u32 units = 0;
-    for (const Piece& piece : map.pieces_of(*map.find(info.key))) {
+    for (const Piece& piece : index.find(info.key)->pieces()) {
       CFS_CHECK(piece.before == units && piece.shard.key == info.key);
       units += piece.count;
     }
@@ -53,7 +65,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                                          page * kUnitsPerPage + i, device))
         again.push_back(*piece);
   }
-  DeviceMap second(device);
-  CFS_CHECK(second.load(again).empty() && second.list().size() == map.list().size());
+  MemoryKv empty;
+  StripIndex rebuilt(empty, device);
+  DeviceMap second(rebuilt, device);
+  Pages dirty;
+  second.check_group({0, kUnits}, again, true);
+  CFS_CHECK(second.resolve(dirty).empty() && dirty.empty() &&
+            rebuilt.pieces(0, kUnits) == index.pieces(0, kUnits));
   return 0;
 }

@@ -12,9 +12,11 @@ struct ShardsAt {
   std::string path;
   bool raw = false;
 
-  runtime::Task<Result<std::unique_ptr<ShardStore>>> open(runtime::Env& env, u64 bytes_max) const {
-    return raw ? ShardStore::open_device(env, path, kDevice, bytes_max)
-               : ShardStore::open(env, path, bytes_max);
+  runtime::Task<Result<std::unique_ptr<ShardStore>>> open(runtime::Env& env, u64 bytes_max,
+                                                          Kv* kv = nullptr) const {
+    const StripIndexOptions index{kv, kDevice, {}};
+    return raw ? ShardStore::open_device(env, path, bytes_max, index)
+               : ShardStore::open(env, path, bytes_max, index);
   }
   u64 bytes_of(u32 length) const {
     return raw ? u64{detail::units_of_shard(length)} * detail::kUnitBytes : detail::shard_file_bytes(length);

@@ -93,7 +93,11 @@ Task<Result<void>> ask_holders(FsckRun& run, std::vector<SegmentRecord> records)
     std::map<std::size_t, unsigned> lacking;  // shards of each record
     for (auto& [node, ask] : asks) {
       if (!run.nodes.usable(node)) continue;
-      const auto reply = co_await run.nodes.call(node, std::move(ask), 10s).result();
+      auto reply = co_await run.nodes.call(node, ask, 10s).result();
+      while (!reply && reply.error().code == Errc::overloaded) {  // it is checking its strip index
+        co_await run.env.executor().sleep(1s);
+        reply = co_await run.nodes.call(node, ask, 10s).result();
+      }
       if (!reply || reply->message.held.size() != owners[node].size()) continue;
       for (std::size_t n = 0; n < owners[node].size(); ++n)
         if (reply->message.held[n] == 0) ++lacking[owners[node][n]];

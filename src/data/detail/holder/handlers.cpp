@@ -202,6 +202,7 @@ Handlers::Answer<ShardRemove> Handlers::shard_remove(ShardRemove message, Reques
 
 Handlers::Answer<ShardHolds> Handlers::shard_holds(ShardHolds message, Request) {
   if (message.keys.size() > kKeysMax) co_return fail(Errc::too_big, "too many keys in one call");
+  if (shards_.is_checking_index()) co_await shards_.index_status();
   ShardHoldsReply reply;
   for (const store::ShardKey key : message.keys)
     reply.held.push_back(shards_.contains(key) && !bad_.contains(key) ? 1 : 0);

@@ -22,6 +22,8 @@ Task<void> Scrubber::run() {
   const runtime::Instant first = background_.env.now() + std::min(every_, kAfterStart);
   while (!background_.stopping) {
     co_await wait_for_next(first);
+    while (shards_.is_checking_index() && !background_.stopping)
+      co_await background_.env.executor().sleep(1s);
     if (background_.stopping) break;
     hurry_ = is_asked();
     ++status_.pass;

@@ -39,6 +39,11 @@ class ShardDisksImpl final : public ShardDisks {
 
   const std::string& fault(std::size_t disk) const override { return disks_[disk]->health.fault(); }
   bool judges_disks() const override { return true; }
+  Result<void> index_status() const override {
+    for (const auto& disk : disks_)
+      if (disk->health.sound() && disk->shards->is_checking_index()) return disk->shards->index_status();
+    return {};
+  }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
     u64 bytes = 0;
@@ -66,13 +71,14 @@ class ShardDisksImpl final : public ShardDisks {
 
   Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length) override {
     Error error{Errc::not_found, fmt::format("segment {}'s shard {} is not here", key.segment, key.index)};
+    const Result<void> status = index_status();
     for (One* disk : holders(key)) {
       Result<Buffer> bytes = co_await disk->shards->read(key, offset, length).result();
       if (bytes) co_return bytes;
       disk->health.note_read(bytes.error());
       error = std::move(bytes.error());
     }
-    co_return fail(std::move(error));
+    co_return fail(status ? error : status.error());
   }
 
   // A disk that was away may bring back a shard that was made anew meanwhile. One good copy is enough.

@@ -40,6 +40,7 @@ Task<std::map<SegmentId, SegmentRecord>> Sweeper::records_of(std::set<SegmentId>
 // A node that was down or cut off has missed deletions, and checks everything. Otherwise a sweep checks only
 // the next part, so that an idle node does the same work at any size.
 Task<void> Sweeper::sweep_shards() {
+  while (shards_.is_checking_index() && !background_.stopping) co_await background_.env.executor().sleep(1s);
   Suspects suspects;
   std::vector<store::ShardKey> keys;
   for (const auto& [key, since] : suspects_)
