@@ -65,7 +65,11 @@ function(claudefs_fuzz name)
   file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/fuzz/*_fuzz.cpp)
   if(NOT CLAUDEFS_FUZZ)
     if(targets)
-      add_library(cfs_${id}_fuzz OBJECT EXCLUDE_FROM_ALL ${targets})
+      claudefs_units(units fuzz_${id} ${targets})
+      add_library(cfs_${id}_fuzz OBJECT EXCLUDE_FROM_ALL ${units})
+      # Each entry point gets a name of its own, so that a module's targets compile as one unit.
+      target_compile_options(cfs_${id}_fuzz PRIVATE "SHELL:-include base/result.h"
+        "-DLLVMFuzzerTestOneInput=CFS_CONCAT(fuzz_,__COUNTER__)")
       target_link_libraries(cfs_${id}_fuzz PRIVATE cfs_${id})
       target_compile_options(cfs_${id}_fuzz PRIVATE -O0 -g0)
       add_dependencies(fuzzers_compile cfs_${id}_fuzz)
