@@ -9,6 +9,7 @@
 
 #include "app/playground.h"
 #include "app/process.h"
+#include "app/server_budgets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 
@@ -85,6 +86,7 @@ runtime::Task<void> keep_result(runtime::Task<Result<void>> work, Result<void>& 
 
 Result<void> run_on_reactor(std::function<runtime::Task<Result<void>>(runtime::Reactor&)> work,
                             runtime::ReactorOptions options) {
+  options.max_offload_threads = probe_hardware().cores;
   TRY_ASSIGN(std::unique_ptr<runtime::Reactor> reactor, runtime::Reactor::create(options));
   Result<void> result;
   reactor->run(keep_result(work(*reactor), result));

@@ -4,16 +4,16 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
+#include <sstream>
 
 #include "app/process.h"
 
 namespace claudefs::app {
 namespace {
 
-// The least limit of this process's cgroup (version 2) and its ancestors.
-u64 cgroup_memory_limit() {
+// The least limit of this process's cgroup (version 2) and its ancestors. A quota is divided by its period.
+u64 cgroup_limit(const std::string& file) {
   u64 least = ~u64{0};
   const std::string groups = "\n" + read_file("/proc/self/cgroup").value_or("");
   const std::size_t line = groups.find("\n0::/");
@@ -21,10 +21,9 @@ u64 cgroup_memory_limit() {
   const std::size_t begin = line + 4;
   for (std::filesystem::path group = groups.substr(begin, groups.find('\n', begin) - begin);;
        group = group.parent_path()) {
-    const std::string text = read_file("/sys/fs/cgroup" + group.string() + "/memory.max").value_or("");
-    u64 limit = ~u64{0};
-    std::from_chars(text.data(), text.data() + text.size(), limit);  // "max" leaves it
-    least = std::min(least, limit);
+    std::istringstream text(read_file("/sys/fs/cgroup" + group.string() + "/" + file).value_or(""));
+    if (u64 limit = 0, period = 0; text >> limit)  // not "max"
+      least = std::min(least, text >> period && period != 0 ? (limit + period - 1) / period : limit);
     if (!group.has_relative_path()) return least;
   }
 }
@@ -35,10 +34,10 @@ Hardware probe_hardware() {
   Hardware hardware;
   const auto physical =
       static_cast<u64>(::sysconf(_SC_PHYS_PAGES)) * static_cast<u64>(::sysconf(_SC_PAGESIZE));
-  hardware.memory = std::min(physical, cgroup_memory_limit());
+  hardware.memory = std::min(physical, cgroup_limit("memory.max"));
   cpu_set_t allowed;
   if (::sched_getaffinity(0, sizeof allowed, &allowed) == 0)
-    hardware.cores = static_cast<unsigned>(CPU_COUNT(&allowed));
+    hardware.cores = static_cast<unsigned>(std::min<u64>(CPU_COUNT(&allowed), cgroup_limit("cpu.max")));
   return hardware;
 }
 

@@ -1,4 +1,4 @@
-// The Env of real processes: one event loop on the calling thread, with a small offload pool. It uses
+// The Env of real processes: one event loop on the calling thread, with pools of threads. It uses
 // io_uring, or epoll where that is refused. app/ creates one per process, and tests of real components create
 // one per test.
 //
@@ -18,9 +18,10 @@ namespace claudefs::runtime {
 struct ReactorOptions {
   unsigned queue_entries = 1024;
   unsigned offload_threads = 2;
-  bool device_queues = false;  // for packet devices that can be a QueuedDevice
-  bool io_uring = true;        // false: do without it, as if the kernel refused it
-  bool polls_briefly = false;  // before it sleeps, if that often saves the sleep
+  unsigned max_offload_threads = 0;  // up to so many are added when work would wait
+  bool device_queues = false;        // for packet devices that can be a QueuedDevice
+  bool io_uring = true;              // false: do without it, as if the kernel refused it
+  bool polls_briefly = false;        // before it sleeps, if that often saves the sleep
 };
 
 class Reactor {

@@ -11,6 +11,8 @@
 namespace claudefs::runtime {
 namespace {
 
+constexpr unsigned kMaxSystemCallThreads = 32;
+
 Task<void> run_to_end(Task<void> main, bool& done) {
   co_await std::move(main);
   done = true;
@@ -18,11 +20,12 @@ Task<void> run_to_end(Task<void> main, bool& done) {
 
 class UringReactor final : public Reactor, private Env {
  public:
-  UringReactor(std::unique_ptr<detail::UringLoop> loop, unsigned offload_threads)
+  UringReactor(std::unique_ptr<detail::UringLoop> loop, const ReactorOptions& options)
       : loop_(std::move(loop)),
-        pool_(*loop_, offload_threads),
-        network_(*loop_, pool_),
-        disk_(*loop_, pool_) {}
+        pool_(*loop_, options.offload_threads, options.max_offload_threads),
+        system_calls_(*loop_, 1, kMaxSystemCallThreads),
+        network_(*loop_, system_calls_),
+        disk_(*loop_, system_calls_) {}
 
   bool on_io_uring() const override { return loop_->on_io_uring(); }
   Env& env() override { return *this; }
@@ -50,6 +53,7 @@ class UringReactor final : public Reactor, private Env {
   std::unique_ptr<detail::UringLoop> loop_;
   detail::SystemRandom random_;
   detail::OffloadPool pool_;
+  detail::OffloadPool system_calls_;  // so that a hung disk or name server delays no computation
   detail::UringNetwork network_;
   detail::UringDisk disk_;
   std::unique_ptr<detail::SignalWatch> signals_;
@@ -59,7 +63,7 @@ class UringReactor final : public Reactor, private Env {
 
 Result<std::unique_ptr<Reactor>> Reactor::create(ReactorOptions options) {
   TRY_ASSIGN(auto loop, detail::UringLoop::create(options));
-  return std::unique_ptr<Reactor>(new UringReactor(std::move(loop), options.offload_threads));
+  return std::unique_ptr<Reactor>(new UringReactor(std::move(loop), options));
 }
 
 }  // namespace claudefs::runtime

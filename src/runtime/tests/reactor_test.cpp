@@ -163,6 +163,23 @@ TEST_BOTH_LOOPS(Offload, RunsOnOtherThreadsAndComesBack) {
   for (int i = 0; i < 500; ++i) EXPECT_EQ(out[i], i * i);
 }
 
+Task<void> list_while_workers_are_busy(Env& env, int workers) {
+  std::latch running(workers), listed(1);
+  Scope scope(env.executor());
+  for (int i = 0; i < workers; ++i)
+    scope.spawn(env.offload().run([&] {
+      running.arrive_and_wait();
+      listed.wait();
+    }));
+  EXPECT_TRUE(co_await env.disk().list("/"));
+  listed.count_down();
+  co_await scope.join();
+}
+TEST_BOTH_LOOPS(Offload, GrowsOnDemandAndDoesNotBlockSystemCalls) {
+  auto reactor = make_reactor({.max_offload_threads = 8});
+  reactor->run(list_while_workers_are_busy(reactor->env(), 8));
+}
+
 Task<void> use_own_frame(Env& env, std::atomic<int>& ran) {
   std::vector<int> local(1000, 1);
   co_await env.offload().run([&] {
