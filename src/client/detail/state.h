@@ -1,22 +1,22 @@
 // The parts of a FileSystem, in the order in which they are made: each uses only parts above it.
 #pragma once
 
-#include "client/detail/chunk_store.h"
-#include "client/detail/directories_ahead.h"
-#include "client/detail/file_locks.h"
-#include "client/detail/files_ahead.h"
-#include "client/detail/held_inodes.h"
-#include "client/detail/lease_session.h"
-#include "client/detail/listing_cache.h"
-#include "client/detail/names.h"
-#include "client/detail/names_ahead.h"
-#include "client/detail/open_directories.h"
-#include "client/detail/open_files.h"
-#include "client/detail/purge_guard.h"
-#include "client/detail/reader.h"
-#include "client/detail/recalls.h"
+#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/files/file_locks.h"
+#include "client/detail/files/open_files.h"
+#include "client/detail/files/purge_guard.h"
+#include "client/detail/leases/lease_session.h"
+#include "client/detail/leases/recalls.h"
+#include "client/detail/names/listing_cache.h"
+#include "client/detail/names/names.h"
+#include "client/detail/names/open_directories.h"
+#include "client/detail/prefetch/directories_ahead.h"
+#include "client/detail/prefetch/files_ahead.h"
+#include "client/detail/prefetch/names_ahead.h"
+#include "client/detail/read/reader.h"
 #include "client/detail/replay/replayer.h"
 #include "client/detail/snapshots/views.h"
+#include "client/detail/write/chunk_store.h"
 
 namespace claudefs::client {
 

@@ -1,7 +1,7 @@
 // Goal: a DirtySet contains exactly the newest byte written at every place.
 // Method: random writes, erasures and merges, compared with a plain array of all bytes. The array has no
 // ranges, so it cannot share a mistake with the DirtySet.
-#include "client/detail/dirty_set.h"
+#include "client/detail/write/dirty_set.h"
 
 #include <gtest/gtest.h>
 

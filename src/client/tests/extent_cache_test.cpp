@@ -1,5 +1,5 @@
 // Goal: what is known of a file's extents never has a hole where the file has bytes.
-#include "client/detail/extent_cache.h"
+#include "client/detail/read/extent_cache.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Goal: files come ahead for programs that read them in the order of their ids, and hardly any for others.
 // Method: lists of ids, as programs read them.
-#include "client/detail/file_runs.h"
+#include "client/detail/prefetch/file_runs.h"
 
 #include <gtest/gtest.h>
 

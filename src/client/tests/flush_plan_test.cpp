@@ -1,6 +1,6 @@
 // Goal: what is written and where it is cut depends only on the bytes, not on the individual writes.
 // Method: the same random streams, in one buffer and in random pieces, must give the same plan.
-#include "client/detail/flush_plan.h"
+#include "client/detail/write/flush_plan.h"
 
 #include <gtest/gtest.h>
 

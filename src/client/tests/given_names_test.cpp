@@ -1,6 +1,6 @@
 // Goal: another client's change of a directory waits until the kernel trusts none of its names, and no
 // longer. Method: a kernel that notes which names it has, under one of two clients of a simulated cluster.
-#include "client/detail/given_names.h"
+#include "client/detail/leases/given_names.h"
 
 #include <set>
 

@@ -1,6 +1,6 @@
 // The limit on the number of leases. A cluster would take minutes to grant so many, so the grants are made
 // up.
-#include "client/detail/lease_cache.h"
+#include "client/detail/leases/lease_cache.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Goal: the log reports an outage if and only if there is one.
-#include "client/detail/outage.h"
+#include "client/detail/session/outage.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Goal: streams get their content ahead, and other reads cause little that nobody uses. Method: the reads
 // that the kernel sends for programs of each kind.
-#include "client/detail/read_sequences.h"
+#include "client/detail/read/read_sequences.h"
 
 #include <gtest/gtest.h>
 

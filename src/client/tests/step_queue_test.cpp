@@ -1,6 +1,6 @@
 // Goal: answered changes reach the shards in their order, and what may overtake a silent shard does so.
 // Method: a queue whose shards answer when the test says so.
-#include "client/detail/step_queue.h"
+#include "client/detail/delegation/step_queue.h"
 
 #include <gtest/gtest.h>
 

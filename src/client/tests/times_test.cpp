@@ -2,7 +2,7 @@
 // Method: clients whose own clocks are wrong.
 #include <gtest/gtest.h>
 
-#include "client/detail/server_clock.h"
+#include "client/detail/session/server_clock.h"
 #include "client/tests/shared_cluster.h"
 
 namespace claudefs::client::testing {

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/mutant.h"
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {

@@ -1,8 +1,8 @@
 #include "base/log.h"
 #include "base/mutant.h"
-#include "client/detail/chunk_pins.h"
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 #include "client/detail/state.h"
+#include "client/detail/write/chunk_pins.h"
 
 namespace claudefs::client {
 

@@ -1,6 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/state.h"
-#include "client/detail/write_space.h"
+#include "client/detail/write/write_space.h"
 
 namespace claudefs::client {
 namespace {

@@ -1,4 +1,4 @@
-#include "client/detail/idle_shards.h"
+#include "client/detail/session/idle_shards.h"
 #include "client/detail/state.h"
 
 namespace claudefs::client {

@@ -1,5 +1,5 @@
 #include "client/detail/state.h"
-#include "client/detail/write_space.h"
+#include "client/detail/write/write_space.h"
 
 namespace claudefs::client {
 

@@ -1,5 +1,5 @@
 #include "base/mutant.h"
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 #include "client/detail/state.h"
 #include "meta/retention.h"
 

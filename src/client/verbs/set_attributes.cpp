@@ -1,7 +1,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 #include "client/detail/state.h"
 #include "meta/retention.h"
 

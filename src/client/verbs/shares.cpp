@@ -1,4 +1,4 @@
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 
 namespace claudefs::client {
 namespace {

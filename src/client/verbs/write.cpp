@@ -1,7 +1,7 @@
 #include "base/mutant.h"
-#include "client/detail/shares.h"
+#include "client/detail/files/shares.h"
 #include "client/detail/state.h"
-#include "client/detail/write_space.h"
+#include "client/detail/write/write_space.h"
 #include "meta/acl.h"
 #include "meta/retention.h"
 

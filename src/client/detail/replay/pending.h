@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-#include "client/detail/dirty_set.h"
+#include "client/detail/write/dirty_set.h"
 #include "meta/steps.h"
 
 namespace claudefs::client {

@@ -3,8 +3,8 @@
 
 #include <fmt/format.h>
 
-#include "client/detail/commit_parts.h"
 #include "client/detail/replay/replay_requests.h"
+#include "client/detail/write/commit_parts.h"
 #include "meta/replay.h"
 #include "meta/squash.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/mutant.h"
-#include "client/detail/commit_parts.h"
-#include "client/detail/request_kinds.h"
+#include "client/detail/replay/request_kinds.h"
+#include "client/detail/write/commit_parts.h"
 #include "meta/lease_operations.h"
 #include "meta/operation_table.h"
 #include "meta/replay.h"

@@ -5,7 +5,7 @@
 #include <fmt/format.h>
 
 #include "client/detail/replay/replay_requests.h"
-#include "client/detail/request_kinds.h"
+#include "client/detail/replay/request_kinds.h"
 
 namespace claudefs::client {
 namespace {

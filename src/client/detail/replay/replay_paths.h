@@ -3,7 +3,7 @@
 
 #include <deque>
 
-#include "client/detail/names.h"
+#include "client/detail/names/names.h"
 #include "client/detail/replay/pending.h"
 
 namespace claudefs::client {

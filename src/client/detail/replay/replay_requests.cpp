@@ -1,7 +1,7 @@
 #include "client/detail/replay/replay_requests.h"
 
-#include "client/detail/chunk_pins.h"
-#include "client/detail/commit_parts.h"
+#include "client/detail/write/chunk_pins.h"
+#include "client/detail/write/commit_parts.h"
 
 namespace claudefs::client {
 namespace {

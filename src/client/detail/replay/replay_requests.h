@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/detail/replay/pending.h"
-#include "client/detail/session.h"
+#include "client/detail/session/session.h"
 
 namespace claudefs::client {
 

@@ -8,8 +8,8 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/replay/replay_requests.h"
+#include "client/detail/replay/request_kinds.h"
 #include "client/detail/replay/reroute.h"
-#include "client/detail/request_kinds.h"
 #include "meta/replay.h"
 
 namespace claudefs::client {

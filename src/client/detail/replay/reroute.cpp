@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/probe.h"
-#include "client/detail/fragments.h"
+#include "client/detail/names/fragments.h"
 #include "meta/replay.h"
 
 namespace claudefs::client {

@@ -1,6 +1,6 @@
 #include "client/detail/snapshots/views.h"
 
-#include "client/detail/fragments.h"
+#include "client/detail/names/fragments.h"
 #include "meta/names.h"
 #include "meta/nfs_locks.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/lru.h"
-#include "client/detail/session.h"
+#include "client/detail/session/session.h"
 #include "client/detail/snapshots/inode_ids.h"
 
 namespace claudefs::client {

@@ -1,0 +1,52 @@
+#include "client/detail/files/file_locks.h"
+
+#include <algorithm>
+
+namespace claudefs::client {
+
+meta::FileLock file_lock(SessionId session, const Lock& lock) {
+  meta::FileLock out;
+  out.session = session;
+  out.owner = lock.owner;
+  out.flock = lock.flock;
+  out.exclusive = lock.exclusive;
+  out.start = lock.start;
+  out.end = std::min<u64>(lock.end, INT64_MAX);
+  out.pid = lock.pid;
+  return out;
+}
+
+void note_lock_owner(HandleId id, Handle& handle, u64 owner, bool flock) {
+  handle.lock_owners.emplace(owner, flock);
+  if (!flock) handle.file->locks.taken_through.emplace(owner, id);
+}
+
+std::set<std::pair<u64, bool>> take_lock_owners(HandleId id, Handle& handle) {
+  for (const auto& [owner, flock] : handle.lock_owners)
+    if (!flock) handle.file->locks.taken_through.erase({owner, id});
+  return std::exchange(handle.lock_owners, {});
+}
+
+Task<void> release_lock(ClusterSession* session, FilePtr file, u64 owner, bool flock) {
+  Lock all;
+  all.owner = owner;
+  all.flock = flock;
+  const SessionId of = session->id();
+  while ((session->id() == of || session->replays()) && !session->common().stopping.is_set()) {
+    meta::SetLock set;
+    set.inode = file->id();
+    set.unlock = true;
+    set.lock = file_lock(of, all);
+    const auto done = co_await session->command(file->id().shard(), std::move(set)).result();
+    if (done || !is_retryable(done.error().code)) co_return;
+  }
+}
+
+Task<void> release_locks(ClusterSession* session, FilePtr file, std::set<std::pair<u64, bool>> owners) {
+  if (owners.empty()) co_return;
+  ++file->locks.releasing;
+  for (const auto& [owner, flock] : owners) co_await release_lock(session, file, owner, flock);
+  if (--file->locks.releasing == 0) file->locks.released.notify_all();
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,285 @@
+#include "client/detail/files/open_files.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+#include "base/mutant.h"
+#include "base/probe.h"
+#include "client/detail/delegation/held_inodes.h"
+
+namespace claudefs::client {
+
+void OpenFile::learn(const Inode& inode) {
+  // Answers may overtake each other: ignore an older one.
+  if (inode.data_version < attributes.data_version) return;
+  if (inode.data_version == attributes.data_version && inode.changed < attributes.changed) return;
+  attributes = inode;
+  if (extents.version() < inode.data_version &&
+      !CFS_MUTANT(client_keeps_stale_extents, "client: a client reads by the extents of an older version"))
+    extents.reset(inode.data_version);
+}
+
+bool OpenFile::divert_stale_pages(u64 offset, const Buffer& pages) {
+  if (dropping_pages == 0) return false;
+  stale_pages.write(offset, pages);
+  failures.add({Errc::io_error, "another client changed the mapped file during an outage"});
+  return true;
+}
+
+OpenFiles::OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
+                     HeldInodes& held, ReadTimes& read_times)
+    : common_(common),
+      session_(session),
+      leases_(leases),
+      leaders_(leaders),
+      held_(held),
+      read_times_(read_times),
+      room_(common.env.executor()) {}
+
+FilePtr OpenFiles::find(InodeId inode) const {
+  auto at = files_.find(inode);
+  return at == files_.end() ? nullptr : at->second;
+}
+
+HandleId OpenFiles::add_handle(const Inode& inode, OpenFlags flags) {
+  const HandleId handle = next_handle();
+  adopt_handle(handle, inode, flags);
+  return handle;
+}
+
+Handle& OpenFiles::adopt_handle(HandleId handle, const Inode& inode, OpenFlags flags) {
+  FilePtr& file = files_[inode.id];
+  if (file == nullptr) {
+    file = std::make_shared<OpenFile>(common_.env.executor(), inode);
+    file->quota.charged_as_of = leaders_.limited_at(inode.id.shard());
+    ExtentCache* const kept = closed_extents_.find(inode.id);
+    if (kept != nullptr && kept->version() == inode.data_version) file->extents = std::move(*kept);
+    closed_extents_.erase(inode.id);
+  } else {
+    file->learn(inode);
+  }
+  ++file->handles;
+  if (flags.write) ++file->writers;
+  return handles_.emplace(handle, Handle{file, flags, file->failures.count}).first->second;
+}
+
+Result<Handle*> OpenFiles::find_handle(HandleId handle) {
+  auto at = handles_.find(handle);
+  if (at == handles_.end()) return fail(Errc::stale, "unknown file handle");
+  return &at->second;
+}
+
+Result<Handle*> OpenFiles::find_usable_handle(HandleId handle) {
+  TRY_ASSIGN(Handle* const found, find_handle(handle));
+  if (found->locks_lost)
+    return fail(Errc::io_error, "the locks taken through this handle went with the session; close it");
+  return found;
+}
+
+Result<void> OpenFiles::check_may_change(HandleId handle) const {
+  const auto found = handles_.find(handle);
+  if (found == handles_.end() || (!found->second.locks_lost && !found->second.conflicted)) return {};
+  return fail(Errc::io_error, "another client changed or locked the file during an outage; open it again");
+}
+
+Result<FilePtr> OpenFiles::file_of(HandleId handle) {
+  TRY_ASSIGN(Handle* const found, find_handle(handle));
+  return found->file;
+}
+
+void OpenFiles::remove_handle(HandleId handle) {
+  const FilePtr file = handles_.at(handle).file;
+  if (handles_.at(handle).flags.write) --file->writers;
+  const bool had_lost_locks = handles_.at(handle).locks_lost;
+  handles_.erase(handle);
+  const auto has_lost_locks = [&](const auto& other) {
+    return other.second.file == file && other.second.locks_lost;
+  };
+  if (had_lost_locks && std::ranges::none_of(handles_, has_lost_locks)) held_.unblock_companions(file->id());
+  if (--file->handles == 0) file->told_open = false;
+  drop_if_idle(file);
+}
+
+void OpenFiles::drop_if_idle(const FilePtr& file) {
+  if (file->handles != 0 || find(file->id()) != file) return;
+  if (file->is_lost_at_close()) {
+    file->dirty.clear();
+    file->changes.list.clear();
+    recount(*file);
+  }
+  if (file->is_dirty() || !file->stale_pages.empty()) return;
+  if (!file->unlinked && file->extents.size() != 0) {
+    // A copy would cost each open and close of a large file as much as all its extents.
+    const u64 version = file->extents.version();
+    keep_closed(file->id(), std::exchange(file->extents, {}));
+    file->extents.reset(version);  // tasks that read ahead may still have the file
+  }
+  const InodeId id = file->id();
+  const bool unlinked = file->unlinked;
+  files_.erase(id);
+  if (unlinked) held_.closed_without_name(id);
+}
+
+void OpenFiles::keep_closed(InodeId inode, ExtentCache extents) {
+  constexpr u64 kEntry = 320;  // bytes that a file takes there beside its extents
+  const u64 cost = kEntry + extents.memory();
+  closed_extents_.put(inode, std::move(extents), cost);
+}
+
+void OpenFiles::keep_extents(const Inode& inode, std::vector<meta::Extent> extents) {
+  ExtentCache all;
+  all.reset(inode.data_version);
+  all.learn(0, inode.size, std::move(extents));
+  keep_closed(inode.id, std::move(all));
+}
+
+const ExtentCache* OpenFiles::closed_extents(const Inode& inode) const {
+  const ExtentCache* const kept = closed_extents_.peek(inode.id);
+  return kept != nullptr && kept->version() == inode.data_version ? kept : nullptr;
+}
+
+Result<void> OpenFiles::take_failure(HandleId handle) {
+  TRY_ASSIGN(Handle* const found, find_handle(handle));
+  if (found->failures_seen == found->file->failures.count) return {};
+  found->failures_seen = found->file->failures.count;
+  return fail(found->file->failures.last);
+}
+
+void OpenFiles::forget_session() {
+  // Commits that were answered here may be lost, and another client's may get their data version.
+  closed_extents_.clear();
+  for (auto& [inode, file] : files_) {
+    file->extents.reset(file->extents.version());
+    file->only_ours = false;
+    file->quota.bytes = 0;
+    file->quota.may_be_there = false;
+    file->told_open = false;
+  }
+  room_.notify_all();
+}
+
+void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
+  forget_session();
+  for (auto& [inode, file] : files_) {
+    OpenFile::WriteBackState& state = file->write_back;
+    PendingBuffer buffer{.dirty = std::exchange(file->dirty, {}),
+                         .written_at = file->written_at,
+                         .attribute_changes = std::exchange(file->changes.list, {}),
+                         .changed_at = file->changes.made_at,
+                         .request = state.request};
+    if (state.session == expired && !state.is_one_write) {
+      buffer.flushing = file->flushing;
+      state.replayed = true;
+    }
+    buffer.conflicts = !file->stale_pages.empty();
+    if (buffer.conflicts) buffer.dirty.absorb_below(std::exchange(file->stale_pages, {}));
+    pending.files.try_emplace(inode, FileBasis::of(file->attributes));
+    if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
+    pending.buffers.emplace(inode, std::move(buffer));
+    recount(*file);
+  }
+}
+
+void OpenFiles::fail_file(OpenFile& file, const Error& error) {
+  file.failures.add(error);
+  held_.loss_is_known(file.id());
+  // What the servers say of the file is older than what is known here, and is right all the same.
+  file.attributes.data_version = 0;
+  file.attributes.changed = {};
+  file.extents.reset(0);
+}
+
+void OpenFiles::drop_what_is_not_committed() {
+  forget_session();
+  for (auto& [inode, file] : files_) {
+    if (file->dirty.empty() && file->changes.empty()) continue;  // a write-back under way finds out by itself
+    CFS_PROBE(client_bytes_lost_with_session, "buffered bytes go with their session");
+    log::warn("client", "written data is lost with its session",
+              {log::kv("inode", inode), log::kv("bytes", file->dirty.bytes())});
+    file->dirty.clear();
+    file->changes.list.clear();
+    file->failures.add(lost_with_session());
+    recount(*file);
+  }
+  for (auto& [number, handle] : handles_)
+    if (handle.file->locks.taken) handle.locks_lost = true;
+  for (auto& [inode, file] : files_) file->locks.taken = false;
+}
+
+Inode OpenFiles::learn(u64 started, const Inode& inode) {
+  leases_.learn_attributes(started, inode);
+  // A newer answer may have come before this one.
+  const Inode* known = leases_.attributes(inode.id);
+  return present(known != nullptr ? *known : inode);
+}
+
+void OpenFiles::learn_listed(u64 started, const meta::ReadDirectoryReply& page) {
+  for (const meta::ReadDirectoryReply::Entry& entry : page.entries)
+    if (entry.inode && !is_split(*entry.inode)) (void)learn(started, *entry.inode);
+}
+
+Inode OpenFiles::present(const Inode& inode) {
+  const FilePtr file = find(inode.id);
+  if (file == nullptr) return read_times_.shown(inode);
+  file->learn(inode);
+  return visible(*file);
+}
+
+Inode OpenFiles::visible(const OpenFile& file) const {
+  Inode out = read_times_.shown(file.attributes);
+  const bool flushing = !file.flushing.empty() && shows_flushing(file);
+  if (flushing || !file.dirty.empty()) {
+    out.size = std::max({out.size, file.dirty.end(), flushing ? file.flushing.end() : 0});
+    const u64 not_committed = file.dirty.bytes() + (flushing ? file.flushing.bytes() : 0);
+    out.allocated_bytes = std::min(out.size, out.allocated_bytes + not_committed);
+    out.modified = file.written_at;
+    out.changed = std::max(out.changed, file.written_at);
+  }
+  for (const meta::SetAttributes& change : file.changes.list) {
+    if (change.mode) out.mode = *change.mode & 07777;
+    if (change.uid) out.uid = *change.uid;
+    if (change.gid) out.gid = *change.gid;
+    if (change.accessed) out.accessed = *change.accessed;
+    if (change.modified) out.modified = *change.modified;
+  }
+  if (!file.changes.empty()) out.changed = std::max(out.changed, file.changes.made_at);
+  return out;
+}
+
+void OpenFiles::note_own_change(Inode inode, u64 before) {
+  if (const FilePtr file = find(inode.id)) {
+    // The commit of a closed file may come to the shard before an unlink that was answered earlier.
+    if (file->unlinked && held_.has_unlinked(inode.id)) inode.nlink = 0;
+    file->learn(inode);
+  }
+  leases_.now_is(inode);
+  pages_.changed_here(inode.id, before, inode.data_version);
+}
+
+void OpenFiles::note_nlink(InodeId inode, u32 nlink, bool in_trash) {
+  const FilePtr file = find(inode);
+  if (file == nullptr) return;
+  file->attributes.nlink = nlink;
+  file->unlinked = nlink == 0;
+  file->in_trash =
+      in_trash &&
+      !CFS_MUTANT(client_forgets_trashed_bytes,
+                  "client: what was not written yet when a file went to the trash is dropped at its close");
+  drop_if_idle(file);
+}
+
+bool OpenFiles::owns_flushing(const OpenFile& file) const {
+  return file.write_back.session == session_.id() ||
+         CFS_MUTANT(client_shows_ended_session,
+                    "client: bytes of a session that has ended are shown and committed under the next one");
+}
+
+void OpenFiles::recount(OpenFile& file) {
+  const u64 now = file.buffered_bytes();
+  dirty_bytes_ += now - file.counted_dirty;
+  const bool less = now < file.counted_dirty;
+  file.counted_dirty = now;
+  if (less) room_.notify_all();
+}
+
+}  // namespace claudefs::client

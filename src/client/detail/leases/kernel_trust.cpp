@@ -1,0 +1,286 @@
+// The messages of the kernel are in access/fuse; this keeps book of what it has.
+#include "client/detail/leases/kernel_trust.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+#include "client/detail/leases/lease_cache.h"
+
+namespace claudefs::client {
+namespace {
+
+using namespace std::chrono_literals;
+constexpr std::size_t kKernelNamesMax = 256;    // of one directory that can be searched; GivenNames has more
+constexpr std::size_t kNoticesTogether = 256;   // each may need a thread
+constexpr runtime::Duration kNameTrusted = 1s;  // how long the kernel may trust a name
+constexpr runtime::Duration kTidyNamesEvery = 10ms;
+constexpr runtime::Duration kQuestionsWithin = 1s;
+// The kernel's thread needs that long to wake up and take an answer.
+constexpr runtime::Duration kKernelTakes = 1ms;
+constexpr runtime::Duration kContendedFor = 5s;
+constexpr runtime::Duration kKernelForgets = 5s;
+// Limit while a request for the file waits for other clients (HeldUp). A kernel that has no locked pages
+// needs less.
+constexpr runtime::Duration kKernelHeldUp = 2ms;
+
+}  // namespace
+
+// Attributes are valid as long as the leases of the inode and of all its fragments.
+runtime::Duration KernelTrust::give_attributes(const LeaseCache& leases, InodeId inode) {
+  const std::vector<InodeId> parts = leases.parts_of(inode);
+  if (parts.empty()) return runtime::Duration(0);
+  runtime::Duration valid = runtime::Duration::max();
+  for (const InodeId part : parts) {
+    const std::optional<runtime::Duration> left = leases.may_promise_for(part);
+    if (!left || leases.own_attributes(part) == nullptr) return runtime::Duration(0);
+    valid = std::min(valid, *left);
+  }
+  for (const InodeId part : parts) {
+    Given& given = given_[part];
+    given.attributes_until = common_.env.now() + valid;
+    if (part != inode) given.fragment_of = inode;
+  }
+  return valid;
+}
+
+runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId parent, const std::string& name,
+                                         InodeId inode) {
+  const InodeId place = fragments_.place_of(parent, name);
+  const std::optional<runtime::Duration> left = leases.may_promise_for(place);
+  if (!left) return runtime::Duration(0);
+  // Give only a name that our own cache confirms now. The answer may have waited, and this lease may be newer
+  // than it.
+  if (!leases.confirms(place, name, inode) &&
+      !CFS_MUTANT(client_gives_old_name, "client: the kernel keeps a name from an answer that has waited"))
+    return runtime::Duration(0);
+  const runtime::Instant now = common_.env.now();
+  if (const auto contended = contended_.find(place); contended != contended_.end()) {
+    if (contended->second > now) return runtime::Duration(0);
+    contended_.erase(contended);
+  }
+  Given& given = given_[place];
+  if (place != parent) given.fragment_of = parent;
+  const runtime::Duration valid = std::min(*left, kNameTrusted);
+  if (given.names.size() >= kKernelNamesMax && now >= given.next_tidy) {
+    std::erase_if(given.names, [&](const auto& known) { return known.second <= now; });
+    given.next_tidy = now + kTidyNamesEvery;
+  }
+  if (given.names.size() < kKernelNamesMax) {
+    given.names[name] = now + valid;
+    return valid;
+  }
+  given.names_until = std::max(given.names_until, now + valid);
+  if (!more_names_.add(place, name, now, valid)) given.unlisted_until = given.names_until;
+  return valid;
+}
+
+runtime::Instant KernelTrust::name_given_until(InodeId parent, const std::string& name) const {
+  const auto given = given_.find(fragments_.place_of(parent, name));
+  if (given == given_.end()) return {};
+  const auto at = given->second.names.find(name);
+  const runtime::Instant unlisted = given->second.names_until;
+  return at == given->second.names.end() ? unlisted : std::max(at->second, unlisted);
+}
+
+void KernelTrust::moved(const LeaseCache& leases, InodeId new_parent, std::string new_name,
+                        runtime::Instant trusted_until) {
+  const runtime::Instant now = common_.env.now();
+  if (trusted_until <= now) return;
+  const InodeId place = fragments_.place_of(new_parent, new_name);
+  const auto contended = contended_.find(place);
+  // Not awaited: the invalidation needs the directory's lock, which the rename holds until it is answered.
+  if (!leases.may_promise_for(place) || (contended != contended_.end() && contended->second > now))
+    return common_.scope.spawn(forget_name(new_parent, std::move(new_name)));
+  Given& given = given_[place];
+  if (place != new_parent) given.fragment_of = new_parent;
+  runtime::Instant& until = given.names[std::move(new_name)];
+  until = std::max(until, trusted_until);
+}
+
+bool KernelTrust::has_attributes(InodeId inode) const {
+  const auto given = given_.find(inode);
+  return given != given_.end() && given->second.attributes_until >= common_.env.now();
+}
+
+bool KernelTrust::has_names(InodeId directory) const {
+  const auto given = given_.find(directory);
+  if (given == given_.end()) return false;
+  const runtime::Instant now = common_.env.now();
+  return given->second.names_until > now ||
+         std::ranges::any_of(given->second.names, [&](const auto& known) { return known.second > now; });
+}
+
+void KernelTrust::forget_attributes(InodeId inode) {
+  const auto at = given_.find(inode);
+  if (kernel_ == nullptr || at == given_.end() || at->second.attributes_until <= common_.env.now()) return;
+  Given& given = at->second;
+  given.attributes_until = {};
+  if (given.fragment_of == InodeId{}) return kernel_->forget_attributes(inode);
+  // The kernel knows this fragment as a part of its directory, so it must forget the directory's attributes.
+  if (!CFS_MUTANT(fragment_kept_by_kernel,
+                  "client: with the lease of a fragment the kernel's attributes of its directory stay"))
+    forget_attributes(given.fragment_of);
+}
+
+void KernelTrust::forget_everything() {
+  if (kernel_ != nullptr)
+    for (const auto& [inode, given] : given_) {
+      forget_attributes(inode);
+      const InodeId directory = given.fragment_of == InodeId{} ? inode : given.fragment_of;
+      for (const auto& [name, until] : given.names)
+        if (until > common_.env.now()) common_.scope.spawn(forget_name(directory, name));
+    }
+  for (const InodeId inode : std::vector(content_.begin(), content_.end()))
+    common_.scope.spawn(forget_content(inode));
+  given_.clear();
+}
+
+std::vector<InodeId> KernelTrust::known() const {
+  std::set<InodeId> out = content_;
+  out.insert(inherited_.begin(), inherited_.end());
+  for (const auto& [inode, given] : given_)
+    if (has_attributes(inode) || has_names(inode)) out.insert(inode);
+  return {out.begin(), out.end()};
+}
+
+void KernelTrust::inherit(const std::vector<InodeId>& known) {
+  const runtime::Instant now = common_.env.now();
+  for (const InodeId inode : known) {
+    inherited_.insert(inode);
+    content_.insert(inode);
+    given_[inode].attributes_until = now + meta::kLeaseTrusted;
+    given_[inode].names_until = given_[inode].unlisted_until = now + kNameTrusted;
+  }
+  // Pages are trusted without a limit. A new leader would not know of the lease, and ask nobody.
+  for (const InodeId inode : known) forget_content_soon(inode);
+}
+
+Task<void> KernelTrust::forget_inherited(InodeId inode) {
+  if (!inherited_.contains(inode)) co_return;
+  co_await forget_content_within(inode, kKernelForgets);
+  forget_attributes(inode);
+  co_await forget_names(inode, true);
+  inherited_.erase(inode);
+}
+
+void KernelTrust::forget_content_soon(InodeId inode) {
+  if (content_.contains(inode)) common_.scope.spawn(forget_content(inode));
+}
+
+Task<void> KernelTrust::forget_content(InodeId inode) {
+  while (questions_.contains(inode) || forgetting_.contains(inode)) co_await clock_.changed.wait();
+  if (content_.erase(inode) == 0 || kernel_ == nullptr) co_return;
+  forgetting_.insert(inode);
+  co_await kernel_->forget_content(inode);
+  forgetting_.erase(inode);
+  clock_.changed.notify_all();
+}
+
+Task<void> KernelTrust::forget_end(InodeId inode, u64 from) {
+  // A recall does not wait long for pages while a write is held up, so the kernel may still have them.
+  const bool are_leaving = forgetting_.contains(inode) &&
+                           !CFS_MUTANT(append_overtakes_notice,
+                                       "client: a write is answered while the kernel still drops old pages");
+  if (kernel_ != nullptr && (content_.contains(inode) || are_leaving))
+    co_await kernel_->forget_end(inode, from);
+}
+
+Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration limit) {
+  if (!content_.contains(inode) && !forgetting_.contains(inode)) co_return;
+  const auto done = std::make_shared<bool>(false);
+  common_.scope.spawn(forget_content_then_set(inode, done));
+  const runtime::Instant began = common_.env.now();
+  while (!*done) {
+    const bool held_up =
+        held_up_.contains(inode) &&
+        !CFS_MUTANT(
+            recall_waits_for_writer,
+            "client: a recall waits for pages that a write locks which waits for other clients itself");
+    const runtime::Instant end = began + (held_up ? std::min(limit, kKernelHeldUp) : limit);
+    if (common_.env.now() >= end) co_return;
+    co_await clock_.changed.wait_until(end);
+  }
+}
+
+Task<void> KernelTrust::forget_content_then_set(InodeId inode, std::shared_ptr<bool> done) {
+  co_await forget_content(inode);
+  *done = true;
+  clock_.changed.notify_all();
+}
+
+Task<void> KernelTrust::forget_name(InodeId parent, std::string name) {
+  if (kernel_ != nullptr) co_await kernel_->forget_name(parent, std::move(name));
+}
+
+// The kernel drops a name only under the lock of its directory. The holder of that lock may be a request that
+// waits for us, so do not wait longer than the kernel trusts the name.
+Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
+  if (kernel_ == nullptr) co_return;
+  const auto at = given_.find(place);
+  static const Given kNothing;
+  const Given& given = at == given_.end() ? kNothing : at->second;
+  const runtime::Instant now = common_.env.now();
+  if (was_used || !given.names.empty() || contended_.contains(place)) {
+    std::erase_if(contended_, [&](const auto& other) { return other.second <= now; });
+    contended_[place] = now + kContendedFor;
+  }
+  runtime::Instant last = std::max(now, given.names_until);
+  std::vector<std::string> names;
+  if (given.names_until > now &&
+      !CFS_MUTANT(recall_leaves_many_names,
+                  "client: the kernel keeps most names of a large directory that is recalled"))
+    names = more_names_.trusted_in(place, now);
+  for (const auto& [name, until] : given.names) {
+    if (until <= now) continue;
+    names.push_back(name);
+    last = std::max(last, until);
+  }
+  const runtime::Instant unlisted = given.unlisted_until;
+  const InodeId directory = given.fragment_of == InodeId{} ? place : given.fragment_of;
+  for (std::size_t sent = 0; sent < names.size() && common_.env.now() < last; sent += kNoticesTogether)
+    co_await forget_together(
+        directory, std::span(names).subspan(sent, std::min(kNoticesTogether, names.size() - sent)), last);
+  if (unlisted > common_.env.now()) co_await common_.env.executor().sleep_until(unlisted);
+}
+
+Task<void> KernelTrust::let_names_run_out(InodeId fragment) {
+  const auto given = given_.find(fragment);
+  if (given == given_.end() || given->second.fragment_of == InodeId{}) co_return;
+  std::vector<InodeId> places{given->second.fragment_of};
+  for (const meta::Fragment& each : fragments_.of(places.front())) places.push_back(each.inode);
+  if (std::ranges::none_of(places, [this](InodeId place) { return has_names(place); })) co_return;
+  const runtime::Instant end = common_.env.now() + kNameTrusted;
+  for (const InodeId place : places) contended_[place] = std::max(contended_[place], end + kNameTrusted);
+  co_await common_.env.executor().sleep_until(end);
+}
+
+Task<void> KernelTrust::forget_together(InodeId directory, std::span<const std::string> names,
+                                        runtime::Instant limit) {
+  const auto left = std::make_shared<std::size_t>(names.size());
+  const auto done = std::make_shared<runtime::Event>(common_.env.executor());
+  for (const std::string& name : names)
+    common_.scope.spawn([](KernelTrust* self, InodeId parent, std::string which,
+                           std::shared_ptr<std::size_t> count,
+                           std::shared_ptr<runtime::Event> all) -> Task<void> {
+      co_await self->forget_name(parent, std::move(which));
+      if (--*count == 0) all->set();
+    }(this, directory, name, left, done));
+  (void)co_await done->wait_until(limit);
+}
+
+bool KernelTrust::asked_since(InodeId inode, u64 started) const {
+  const auto open = questions_.find(inode);
+  return open != questions_.end() && open->second.newest > started &&
+         !CFS_MUTANT(
+             older_answer_overtakes,
+             "client: of two questions of the kernel the older is answered with what was asked first");
+}
+
+Task<void> KernelTrust::no_open_questions(InodeId inode) {
+  if (kernel_ == nullptr || !questions_.contains(inode)) co_return;
+  const runtime::Instant end = common_.env.now() + kQuestionsWithin;
+  while (questions_.contains(inode) && common_.env.now() < end) co_await clock_.changed.wait_until(end);
+  co_await common_.env.executor().sleep(kKernelTakes);
+}
+
+}  // namespace claudefs::client

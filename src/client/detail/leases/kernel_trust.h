@@ -1,0 +1,166 @@
+// What the kernel was given of this file system and still trusts, and how that is taken back.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+
+#include "base/id_map.h"
+#include "client/detail/common.h"
+#include "client/detail/leases/given_names.h"
+#include "client/detail/leases/lease_clock.h"
+#include "client/detail/names/fragments.h"
+#include "client/kernel_caches.h"
+
+namespace claudefs::client {
+
+class LeaseCache;
+
+class KernelTrust {
+ public:
+  KernelTrust(Common common, LeaseClock& clock, const Fragments& fragments)
+      : common_(common), clock_(clock), fragments_(fragments) {}
+  void set_kernel(KernelCaches* kernel) { kernel_ = kernel; }
+
+  // These note what the kernel is given, so that it can be taken back, and return how long the kernel may
+  // trust it. The kernel's attributes of a split directory depend on the leases of all its fragments, a name
+  // on the lease of its fragment only.
+  runtime::Duration give_attributes(const LeaseCache& leases, InodeId inode);
+  // `inode` 0 says that there is no such name.
+  runtime::Duration give_name(const LeaseCache& leases, InodeId parent, const std::string& name,
+                              InodeId inode);
+  void give_content(InodeId inode) {
+    if (kernel_ != nullptr) content_.insert(inode);
+  }
+  runtime::Instant name_given_until(InodeId parent, const std::string& name) const;
+  // After a rename the kernel trusts the new name as long as it trusted the old one. Records the name for a
+  // recall or, if no lease covers it, starts to invalidate it.
+  void moved(const LeaseCache& leases, InodeId new_parent, std::string new_name,
+             runtime::Instant trusted_until);
+  bool has_attributes(InodeId inode) const;
+  bool has_names(InodeId directory) const;
+
+  // Sends a notice only if the kernel has attributes of the inode. A notice that crosses the kernel's
+  // question for the attributes voids the answer, and a read would go on with the old size.
+  void forget_attributes(InodeId inode);
+  bool may_have_content(InodeId inode) const {
+    return content_.contains(inode) || forgetting_.contains(inode);
+  }
+  Task<void> forget_content(InodeId inode);
+  void forget_content_soon(InodeId inode);
+  Task<void> forget_end(InodeId inode, u64 from);  // the pages from the one with that byte on
+  Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
+  // The pages of a closed file may outlive its lease, because no program reaches them without an open. That
+  // open must invalidate them, unless the content still has `version`, and then call end_retention().
+  void retain_content(InodeId inode, u64 version) {
+    if (content_.contains(inode) || forgetting_.contains(inode)) retained_.try_emplace(inode, version);
+  }
+  std::optional<u64> retained_version(InodeId inode) const {
+    const auto at = retained_.find(inode);
+    return at == retained_.end() ? std::nullopt : std::optional(at->second);
+  }
+  void end_retention(InodeId inode) { retained_.erase(inode); }
+  // Of a directory, or of a fragment. `was_used`: this client knew names there.
+  Task<void> forget_names(InodeId place, bool was_used);
+  // Gives the kernel no more names of this fragment's directory, and waits until it trusts none.
+  Task<void> let_names_run_out(InodeId fragment);
+  void forget_everything();  // the leases have ended with their session
+
+  // When a mount goes to another process, the kernel keeps what it has. The leaders still count on the leases
+  // under which it was given, so a recall comes before anything of it becomes wrong.
+  std::vector<InodeId> known() const;
+  void inherit(const std::vector<InodeId>& known);
+  Task<void> forget_inherited(InodeId inode);
+  void lease_ended(InodeId inode) { given_.erase(inode); }  // nothing is trusted under it any more
+  void kernel_forgot(InodeId inode) {
+    content_.erase(inode);
+    retained_.erase(inode);
+  }
+
+  // A question of the kernel for an inode's attributes, until we answer. The kernel drops the answer if a
+  // notice about the inode, or the answer to another question about it, comes first (asked_since).
+  class [[nodiscard]] Question {
+   public:
+    Question(KernelTrust& kernel, InodeId inode) : kernel_(kernel), inode_(inode) {
+      Questions& all = kernel_.questions_[inode_];
+      ++all.open;
+      all.newest = kernel_.clock_.tick();
+    }
+    Question(const Question&) = delete;
+    Question& operator=(const Question&) = delete;
+    ~Question() {
+      if (--kernel_.questions_.at(inode_).open != 0) return;
+      kernel_.questions_.erase(inode_);
+      kernel_.clock_.changed.notify_all();
+    }
+
+   private:
+    KernelTrust& kernel_;
+    InodeId inode_;
+  };
+  // True if the kernel has asked for the attributes after `started` and still waits. Then it must not get
+  // attributes that were asked for at `started`: the kernel believes the first answer that it gets and drops
+  // the later one.
+  bool asked_since(InodeId inode, u64 started) const;
+  // Waits until the kernel has no open question for the file's attributes. A write that is answered while a
+  // question is open voids its answer, and a read would go on with the old size. Do not call this while you
+  // hold a LeaseCache::Use.
+  Task<void> no_open_questions(InodeId inode);
+
+  // A request of the kernel that waits for other clients. The kernel may hold locks on pages of the file
+  // until it is answered, so a recall cannot wait for the kernel to drop those pages.
+  class [[nodiscard]] HeldUp {
+   public:
+    HeldUp(KernelTrust& kernel, InodeId inode) : kernel_(kernel), inode_(inode) {
+      if (++kernel_.held_up_[inode_] == 1) kernel_.clock_.changed.notify_all();
+    }
+    HeldUp(const HeldUp&) = delete;
+    HeldUp& operator=(const HeldUp&) = delete;
+    ~HeldUp() {
+      const auto at = kernel_.held_up_.find(inode_);
+      if (--at->second == 0) kernel_.held_up_.erase(at);
+    }
+
+   private:
+    KernelTrust& kernel_;
+    InodeId inode_;
+  };
+  bool is_held_up(InodeId inode) const { return held_up_.contains(inode); }
+
+ private:
+  struct Given {
+    // The split directory that the kernel knows instead of this fragment; 0: not a fragment.
+    InodeId fragment_of{};
+    runtime::Instant attributes_until{};
+    std::map<std::string, runtime::Instant> names;
+    runtime::Instant names_until{};     // for names beyond kKernelNamesMax, which are not in `names`
+    runtime::Instant unlisted_until{};  // for those of them that are not in `more_names_` either
+    runtime::Instant next_tidy{};       // of `names`, if they are that many
+  };
+  struct Questions {
+    u32 open = 0;
+    u64 newest = 0;  // when the newest was asked, on `clock_`
+  };
+  Task<void> forget_content_then_set(InodeId inode, std::shared_ptr<bool> done);
+  Task<void> forget_name(InodeId parent, std::string name);
+  Task<void> forget_together(InodeId directory, std::span<const std::string> names, runtime::Instant limit);
+
+  Common common_;
+  LeaseClock& clock_;
+  const Fragments& fragments_;
+  KernelCaches* kernel_ = nullptr;
+  IdMap<InodeId, Given> given_;                    // under the lease of each inode
+  std::set<InodeId> content_;                      // files of which the kernel may have pages
+  std::set<InodeId> forgetting_;                   // files whose pages the kernel is being told to drop
+  std::map<InodeId, runtime::Instant> contended_;  // directories that others change too
+  std::map<InodeId, Questions> questions_;         // not answered yet
+  std::map<InodeId, u32> held_up_;                 // number of HeldUp by file
+  std::map<InodeId, u64> retained_;                // data version of pages that have outlived their lease
+  std::set<InodeId> inherited_;
+  GivenNames more_names_;
+};
+
+}  // namespace claudefs::client

@@ -1,0 +1,150 @@
+#include "client/detail/leases/recalls.h"
+
+#include "base/mutant.h"
+
+namespace claudefs::client {
+namespace {
+
+using namespace std::chrono_literals;
+constexpr runtime::Duration kKernelWithin = 5s;
+// Limit for the second notice about a file's pages. The kernel distrusts its attributes at once; before it
+// drops pages it may wait for requests that wait for us.
+constexpr runtime::Duration kKernelVoids = 20ms;
+
+using Wanted = HeldInodes::Wanted;
+Wanted reason_of(const meta::Recall& recall) {
+  if (recall.keep_read) return Wanted::to_look;
+  return recall.by_servers ? Wanted::by_servers : Wanted::to_change;
+}
+
+Task<void> do_then_set(Task<void> work, std::shared_ptr<runtime::Event> done) {
+  co_await std::move(work);
+  done->set();
+}
+
+// A recall does not say whether the content will change. For a closed file the next open finds out.
+bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
+  const FilePtr file = files.find(inode);
+  const std::optional<u64> version = files.pages().of(inode);
+  if (!version || (file != nullptr && (file->handles != 0 || file->is_dirty()))) return false;
+  kernel.retain_content(inode, *version);
+  return true;
+}
+
+}  // namespace
+
+Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
+                 LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
+                 WriteLeases& write_leases, WriteBack& write_back, HeldInodes& held, Promises& promises)
+    : common_(common),
+      session_(session),
+      leases_(leases),
+      clock_(clock),
+      kernel_(kernel),
+      files_(files),
+      purge_guard_(purge_guard),
+      write_leases_(write_leases),
+      write_back_(write_back),
+      held_(held),
+      promises_(promises) {
+  if (pushes == nullptr) return;
+  pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
+}
+
+// Runs on the file system's scope, because the connection that brought the recall outlives the file system.
+Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
+  const meta::Recall recall = co_await wire::decode<meta::Recall>(request.body);
+  // The session is about to end, and its leases end with it.
+  if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
+  const auto done = std::make_shared<runtime::Event>(common_.env.executor());
+  common_.scope.spawn(do_then_set(obey(recall), done));
+  co_await done->wait();
+  co_return net::Reply{wire::encode(net::Empty{}), {}};
+}
+
+Task<void> Recalls::obey(meta::Recall recall) {
+  if (recall.session != session_.id()) co_return;
+  ++leases_.counts().recalls;
+  leases_.counts().last_recalled = recall.inode;
+  leases_.void_older_grants(recall);
+  const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
+  // A split locks this fragment, and then recalls the directory. A program that waits for the fragment would
+  // keep the kernel from dropping the directory's names.
+  if (recall.by_servers && leases_.granted(recall.inode) == LeaseMode::write) {
+    co_await kernel_.let_names_run_out(recall.inode);
+    if (recall.session != session_.id()) co_return;
+  }
+  for (;;) {
+    if (leases_.granted(recall.inode) <= left) {
+      if (left == LeaseMode::none) co_await kernel_.forget_inherited(recall.inode);
+      co_return;
+    }
+    if (!leases_.is_leaving(recall.inode)) break;
+    co_await clock_.changed.wait();
+  }
+  const bool writes = leases_.granted(recall.inode) == LeaseMode::write || kernel_.is_held_up(recall.inode);
+  if (!recall.keep_read && writes) write_leases_.written_elsewhere(recall.inode);
+  co_await give_back(recall);
+}
+
+Task<void> Recalls::leave_all() {
+  for (const InodeId inode : leases_.all_granted()) {
+    while (leases_.is_leaving(inode)) co_await clock_.changed.wait();
+    if (leases_.granted(inode) == LeaseMode::none) continue;
+    leases_.begin_leaving(inode);
+    co_await leases_.end_uses(inode);
+    if (const FilePtr file = files_.find(inode); file != nullptr && file->is_buffered())
+      (void)co_await write_back_.flush(file).result();
+    co_await held_.give_back(inode, Wanted::to_change);
+    leases_.drop(inode);
+    clock_.tick();
+    clock_.changed.notify_all();
+  }
+}
+
+Task<void> Recalls::give_back(meta::Recall recall) {
+  const InodeId inode = recall.inode;
+  const SessionId session = session_.id();
+  leases_.begin_leaving(inode);
+  if (const FilePtr file = files_.find(inode)) file->only_ours = false;
+  // Do this while we still hold the lease: pages that a program has changed through a memory map come back as
+  // writes.
+  if (!recall.keep_read) co_await promises_.take_back(inode);
+  if (!recall.keep_read && !retain_pages(files_, kernel_, inode))
+    co_await kernel_.forget_content_within(inode, kKernelWithin);
+  // Names must go while lookups are still answered. A lookup that waits holds the directory's lock, and the
+  // kernel needs that lock to drop a name.
+  if (!recall.keep_read) co_await kernel_.forget_names(inode, leases_.knows_names(inode));
+  if (leases_.granted(inode) == LeaseMode::none || session != session_.id()) co_return;
+  co_await leases_.end_uses(inode);
+  for (;;) {
+    const FilePtr file = files_.find(inode);
+    if (file == nullptr || !file->is_buffered() || session != session_.id()) break;
+    const Result<void> flushed = co_await write_back_.flush(file).result();
+    if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
+  }
+  co_await held_.give_back(inode, reason_of(recall));
+  if (session != session_.id()) co_return;
+  // The next client to change the inode may give it to another owner, whose quota is another one.
+  if (const FilePtr file = files_.find(inode)) file->quota.bytes = 0;
+  if (recall.keep_read) {
+    leases_.keep(inode, LeaseMode::read);
+    clock_.changed.notify_all();
+    co_return;
+  }
+  if (!CFS_MUTANT(invalidate_skipped, "client: a recalled lease is given back but its caches stay")) {
+    // The kernel may have read pages since the first notice. Drop them before the recall is answered: a later
+    // notice would void the answer to a question that the kernel asks then.
+    if (!retain_pages(files_, kernel_, inode)) co_await kernel_.forget_content_within(inode, kKernelVoids);
+    if (session != session_.id()) co_return;
+    kernel_.forget_attributes(inode);
+    leases_.drop(inode);
+  } else {
+    leases_.keep(inode, leases_.granted(inode));
+  }
+  clock_.tick();
+  clock_.changed.notify_all();
+  co_await purge_guard_.tell(inode);
+}
+
+}  // namespace claudefs::client

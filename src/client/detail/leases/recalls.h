@@ -1,0 +1,39 @@
+// Gives a lease back when the leader asks for it: docs/architecture/leases.md#what-a-client-does-at-a-recall.
+#pragma once
+
+#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/files/purge_guard.h"
+#include "client/detail/leases/promises.h"
+#include "client/detail/leases/write_leases.h"
+#include "client/detail/write/write_back.h"
+
+namespace claudefs::client {
+
+class Recalls {
+ public:
+  Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
+          LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
+          WriteLeases& write_leases, WriteBack& write_back, HeldInodes& held, Promises& promises);
+
+  // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
+  Task<void> leave_all();
+
+ private:
+  Task<Result<net::Reply>> on_recall(net::Request request);
+  Task<void> obey(meta::Recall recall);
+  Task<void> give_back(meta::Recall recall);
+
+  Common common_;
+  ClusterSession& session_;
+  LeaseCache& leases_;
+  LeaseClock& clock_;
+  KernelTrust& kernel_;
+  OpenFiles& files_;
+  PurgeGuard& purge_guard_;
+  WriteLeases& write_leases_;
+  WriteBack& write_back_;
+  HeldInodes& held_;
+  Promises& promises_;
+};
+
+}  // namespace claudefs::client

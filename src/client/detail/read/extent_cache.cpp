@@ -1,0 +1,146 @@
+#include "client/detail/read/extent_cache.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+
+namespace claudefs::client {
+
+// Most files that are written are not read back at once, so only so much is kept for that.
+constexpr u64 kOwnExtentsMost = 256_KiB;
+// A file that is also read keeps so many times what it has learnt, because it would have to ask for that
+// again.
+constexpr u64 kTimesLearnt = 4;
+constexpr u64 kExtentMemory = 160;
+constexpr u64 kAskedLeast = 128_KiB, kAskedMost = 64_MiB, kAskedPart = 32;
+constexpr u64 kAllExtentsFit =
+    ExtentCache::kMemoryMost / kExtentMemory * 128_KiB;  // with chunks of the usual size
+
+static u64 memory_of(const meta::Extent& extent) {
+  const auto* data = std::get_if<meta::InlineData>(&extent.content);
+  return kExtentMemory + (data == nullptr ? 0 : data->bytes.size());
+}
+
+void ExtentCache::reset(u64 version) {
+  version_ = version;
+  extents_.clear();
+  known_.clear();
+  memory_ = learnt_memory_ = learnt_length_ = 0;
+}
+
+void ExtentCache::make_room() {
+  if (memory_ <= kMemoryMost) return;
+  has_overflowed_ = true;
+  reset(version_);
+}
+
+u64 ExtentCache::content_bytes() const { return memory_ - size() * kExtentMemory; }
+
+bool ExtentCache::contradicts(const meta::Extent& extent) const {
+  auto at = extents_.upper_bound(extent.offset);
+  if (at != extents_.begin()) --at;
+  for (; at != extents_.end() && at->first < extent.offset + extent.length; ++at)
+    if (at->first + at->second.length > extent.offset && at->second != extent) return true;
+  return false;
+}
+
+void ExtentCache::learn(u64 offset, u64 end, std::vector<meta::Extent> extents) {
+  // Servers put small extents together, and the same bytes keep their data version. Old and new extents do
+  // not fit together.
+  if (std::ranges::any_of(extents, [this](const meta::Extent& extent) { return contradicts(extent); }))
+    reset(version_);
+  const u64 before = memory_;
+  for (meta::Extent& extent : extents)
+    if (!extents_.contains(extent.offset)) put(std::move(extent));
+  learnt_memory_ += memory_ - before;
+  learnt_length_ += std::min(end - offset, kAskedMost);
+  note_known(offset, end);
+}
+
+void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extents) {
+  if (version <= version_) return;
+  if (CFS_MUTANT(client_commit_drops_extents, "client: each commit drops the known extents of a large file"))
+    learnt_memory_ = 0;
+  const u64 most = std::min(kOwnExtentsMost + kTimesLearnt * learnt_memory_, kMemoryMost);
+  if (version != version_ + 1 || memory_ > most) reset(version);
+  version_ = version;
+  for (const meta::Extent& extent : extents) {
+    const u64 end = extent.offset + extent.length;
+    for (const meta::Extent& old : in(extent.offset, end)) {
+      if (CFS_MUTANT(client_own_write_keeps_old_extents,
+                     "client: a client reads what was there before its own last commit"))
+        return;
+      extents_.erase(old.offset);
+      memory_ -= memory_of(old);
+      if (old.offset < extent.offset) put(meta::part_of(old, old.offset, extent.offset));
+      if (old.offset + old.length > end) put(meta::part_of(old, end, old.offset + old.length));
+    }
+    put(extent);
+    note_known(extent.offset, end);
+  }
+}
+
+void ExtentCache::put(meta::Extent extent) {
+  // Else these bytes would keep the whole message in memory that brought them.
+  if (auto* data = std::get_if<meta::InlineData>(&extent.content))
+    data->bytes = Buffer::copy_of(data->bytes.span());
+  memory_ += memory_of(extent);
+  const u64 at = extent.offset;
+  extents_.emplace(at, std::move(extent));
+}
+
+void ExtentCache::note_known(u64 offset, u64 end) {
+  if (offset >= end) return;
+  auto at = known_.upper_bound(offset);
+  if (at != known_.begin() && std::prev(at)->second >= offset) --at;
+  while (at != known_.end() && at->first <= end) {
+    offset = std::min(offset, at->first);
+    end = std::max(end, at->second);
+    at = known_.erase(at);
+  }
+  known_[offset] = end;
+}
+
+std::optional<u64> ExtentCache::first_unknown(u64 offset, u64 end) const {
+  if (offset >= end) return std::nullopt;
+  auto at = known_.upper_bound(offset);
+  if (at == known_.begin() || std::prev(at)->second <= offset) return offset;
+  const u64 reached = std::prev(at)->second;
+  return reached >= end ? std::nullopt : std::optional<u64>(reached);
+}
+
+ExtentCache::Range ExtentCache::to_ask_for(Range needed, u64 length, u64 back) const {
+  const u64 far = std::max(needed.end, needed.offset + length);
+  auto next = known_.upper_bound(needed.end);
+  if (next != known_.begin() && std::prev(next)->second > needed.end) --next;
+  // Reads in no order leave short known ranges everywhere. To stop at each would cost more than to get it
+  // again.
+  const u64 short_range = std::min(length, kAskedMost) / kAskedPart;
+  while (next != known_.end() && next->first <= far && next->second - next->first < short_range) ++next;
+  if (next == known_.end() || next->first > far) return {needed.offset, far};
+  const auto after = known_.upper_bound(needed.offset);
+  const u64 known_until = after == known_.begin() ? 0 : std::prev(after)->second;
+  return {needed.offset - std::min(back, needed.offset - known_until), std::max(needed.end, next->first)};
+}
+
+u64 ExtentCache::worth_asking_for(u64 allocated_bytes) const {
+  if (has_overflowed_ || allocated_bytes > kAllExtentsFit) return kAskedLeast;
+  return std::clamp(learnt_length_ / kAskedPart, kAskedLeast, kAskedMost);
+}
+
+const meta::Extent* ExtentCache::first_from(u64 offset) const {
+  auto at = extents_.upper_bound(offset);
+  if (at != extents_.begin() && std::prev(at)->first + std::prev(at)->second.length > offset) --at;
+  return at == extents_.end() ? nullptr : &at->second;
+}
+
+std::vector<meta::Extent> ExtentCache::in(u64 offset, u64 end) const {
+  std::vector<meta::Extent> out;
+  auto at = extents_.upper_bound(offset);
+  if (at != extents_.begin()) --at;
+  for (; at != extents_.end() && at->first < end; ++at)
+    if (at->first + at->second.length > offset) out.push_back(at->second);
+  return out;
+}
+
+}  // namespace claudefs::client

@@ -1,0 +1,138 @@
+#include <algorithm>
+
+#include "base/probe.h"
+#include "client/detail/read/reader.h"
+
+namespace claudefs::client {
+namespace {
+constexpr int kAttempts = 64;
+constexpr u64 kLookBack = 4_MiB;
+// The cache also keeps what was just read, and that is as much as what is ahead.
+constexpr u64 kCachePartAhead = 3;
+constexpr u64 kStepsAhead = 4;
+constexpr u64 kToldAhead = 64_MiB;  // for all streams together
+constexpr u64 kToldAtOnce = 16_MiB;
+}  // namespace
+
+Task<Result<void>> Reader::ensure_current(FilePtr file) {
+  // Buffered bytes are valid only under the write lease: without it another client may have written since.
+  if (file->has_buffered_bytes() && leases_.held(file->id()) != LeaseMode::write)
+    (void)co_await write_leases_.get(file->id());
+  co_await leases_.settled(file->id());
+  // A lease alone is not enough. It may have come with an answer whose attributes nobody has taken over, like
+  // a page of a listing.
+  if (leases_.attributes(file->id()) != nullptr) co_return Result<void>();
+  const u64 started = leases_.now();
+  const meta::InodeReply reply = co_await session_.ask(file->id().shard(), meta::GetAttributes(file->id()));
+  (void)files_.learn(started, reply.inode);
+  co_return Result<void>();
+}
+
+Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for) {
+  for (int attempt = 0; attempt < kAttempts; ++attempt) {
+    const std::optional<u64> unknown = file->extents.first_unknown(offset, end);
+    if (!unknown) co_return Result<void>();
+    if (attempt == 0) file->extents.make_room();
+    // Look back only once: the answer may be full before it comes to `unknown`.
+    const ExtentCache::Range asked =
+        file->extents.to_ask_for({*unknown, end}, ask_for, attempt == 0 ? kLookBack : 0);
+    meta::GetExtents get;
+    get.inode = file->id();
+    get.offset = asked.offset;
+    get.length = asked.end - asked.offset;
+    meta::GetExtentsReply reply = co_await session_.ask(file->id().shard(), std::move(get));
+    file->learn(reply.inode);
+    // A commit by this client overtook the answer, which shows the old content. Ask again.
+    if (reply.inode.data_version != file->extents.version()) {
+      CFS_PROBE(client_extents_overtaken, "a commit overtakes the answer to a question for extents");
+      continue;
+    }
+    u64 known_until = asked.end;
+    if (reply.truncated && !reply.extents.empty())
+      known_until = reply.extents.back().offset + reply.extents.back().length;
+    file->extents.learn(asked.offset, known_until, std::move(reply.extents));
+  }
+  co_return fail(Errc::busy, "the file changes faster than its extents can be read");
+}
+
+Task<Result<Buffer>> Reader::read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order) {
+  const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();  // a new session has another
+  if (!in_order) co_return co_await io->read_part(ref, offset, length).result();
+  const Buffer chunk = co_await io->read(ref);
+  if (chunk.size() < u64{offset} + length)
+    co_return fail(Errc::corrupt, "an extent reaches beyond its chunk");
+  co_return chunk.slice(offset, length);
+}
+
+void Reader::fetch_ahead(const meta::Extent& extent) {
+  const auto* ref = std::get_if<meta::ChunkRef>(&extent.content);
+  if (ref != nullptr && common_.scope.accepting()) common_.scope.spawn(fetch_chunk(*ref));
+}
+
+// The chunk store keeps what it has fetched.
+Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
+  const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();
+  (void)co_await io->read(ref).result();
+}
+
+Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {
+  if (file->reads.is_of_stream({offset, end, file->attributes.size}))
+    return load_extents(std::move(file), offset, end);
+  const u64 ask_for = file->extents.worth_asking_for(file->attributes.allocated_bytes);
+  return load_extents(std::move(file), offset, end, ask_for);
+}
+
+// Returns how far the extents in [offset, end) are known, and begins to load more.
+u64 Reader::known_ahead(const FilePtr& file, u64 offset, u64 end) {
+  const std::optional<u64> unknown =
+      file->extents.first_unknown(offset, std::min(end, file->attributes.size));
+  // Inline content comes with its extents, and would fill the cache before it is read.
+  const bool has_room = file->extents.content_bytes() < ExtentCache::kMemoryMost / 4;
+  if (unknown && has_room && common_.scope.accepting() && !std::exchange(file->loads_ahead, true))
+    common_.scope.spawn(load_ahead(file, *unknown));
+  return unknown.value_or(end);
+}
+
+// The distance is twice what was read in order so far: who stops early has not caused much.
+void Reader::tell_what_follows(const FilePtr& file, ReadSequence& sequence) {
+  const u64 read = sequence.next - sequence.begun;
+  if (read < common_.options.long_read_bytes) return;
+  const u64 from = std::max(sequence.expected, sequence.until);
+  const u64 ahead = std::min(2 * read, std::max(2 * sequence.ahead, sequence.share_of(kToldAhead)));
+  const u64 until = known_ahead(file, from, sequence.next + ahead);
+  if (until < from + std::min(ahead / 2, kToldAtOnce)) return;
+  std::vector<meta::ChunkRef> chunks;
+  for (const meta::Extent& extent : file->extents.in(from, until))
+    if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) chunks.push_back(*ref);
+  sequence.expected = until;
+  if (!chunks.empty()) session_.chunk_io()->expect(std::move(chunks));
+}
+
+Task<void> Reader::load_ahead(FilePtr file, u64 offset) {
+  (void)co_await load_extents(file, offset, offset + 1).result();
+  file->loads_ahead = false;
+}
+
+AheadBudget Reader::budget() const {
+  return {session_.chunk_io()->cache_bytes() / kCachePartAhead, all_read_};
+}
+
+bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
+  all_read_ += end - offset;
+  ReadSequence& sequence = file->reads.note({offset, end, file->attributes.size, all_read_},
+                                            {common_.options.read_ahead_bytes, budget().memory});
+  if (sequence.ahead == 0) return sequence.goes_backwards();
+  tell_what_follows(file, sequence);
+  const u64 until = known_ahead(file, sequence.until, sequence.next + sequence.ahead);
+  if (sequence.until >= until) return true;
+  // Chunks that are fetched at the same time share calls.
+  if (sequence.until > sequence.next + sequence.ahead - sequence.ahead / kStepsAhead) return true;
+  for (const meta::Extent& extent : file->extents.in(sequence.until, until)) {
+    if (extent.offset < sequence.until) continue;
+    sequence.until = extent.offset + extent.length;
+    fetch_ahead(extent);
+  }
+  return true;
+}
+
+}  // namespace claudefs::client

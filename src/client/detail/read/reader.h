@@ -1,0 +1,42 @@
+// Gets the committed content of files: which extents they consist of, and their chunks, also ahead of reads.
+#pragma once
+
+#include "client/detail/leases/write_leases.h"
+#include "client/detail/prefetch/read_pace.h"
+
+namespace claudefs::client {
+
+class Reader {
+ public:
+  Reader(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases,
+         WriteLeases& write_leases)
+      : common_(common), session_(session), files_(files), leases_(leases), write_leases_(write_leases) {}
+  // Makes sure that what is cached of the file is what the servers have.
+  Task<Result<void>> ensure_current(FilePtr file);
+  // Loads the extents in [offset, end). If some are missing, asks for `ask_for` bytes at least.
+  Task<Result<void>> load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for = 64_MiB);
+  // Loads the extents for a read, and as many more as later reads are likely to use.
+  Task<Result<void>> load_to_read(FilePtr file, u64 offset, u64 end);
+  // Returns `length` bytes of a chunk. `in_order`: a part of a sequence, which will want the rest of the
+  // chunk too.
+  Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);
+  // Notes a read. If it is part of a stream, fetches what follows, and returns true.
+  bool read_ahead(const FilePtr& file, u64 offset, u64 end);
+  void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
+  AheadBudget budget() const;
+
+ private:
+  u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
+  void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
+  Task<void> load_ahead(FilePtr file, u64 offset);
+  Task<void> fetch_chunk(meta::ChunkRef ref);
+
+  Common common_;
+  ClusterSession& session_;
+  OpenFiles& files_;
+  LeaseCache& leases_;
+  WriteLeases& write_leases_;
+  u64 all_read_ = 0;  // bytes
+};
+
+}  // namespace claudefs::client

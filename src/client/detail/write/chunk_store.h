@@ -1,0 +1,36 @@
+// Stores chunks. When only the trash fills the cluster, writes wait for the trash to be emptied.
+#pragma once
+
+#include "client/detail/session/session.h"
+
+namespace claudefs::client {
+
+// Errors: those of ChunkIo::store.
+Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks);
+// False if a node is so full that other programs on its disk could soon take even reserved space.
+bool is_roomy(const cluster::ClusterMap& map);
+Task<Result<meta::ShardUsageReply>> usage_of_all(ClusterSession* session);  // `inodes` and `trashed_bytes`
+
+// Waits on a full cluster as long as the trash, reclaiming or the object store is making space.
+class SpaceWait {
+ public:
+  SpaceWait(ClusterSession& session, u64 bytes) : session_(session), bytes_(bytes) {}
+  // Pauses before the next attempt. Returns false at once if nothing will make space.
+  Task<bool> next_attempt();
+
+ private:
+  struct Relief {
+    u64 trashed_bytes = 0;
+    u64 dead_bytes = 0;  // about to be reclaimed
+    bool has_object_store = false;
+    u64 away_bytes = 0;  // what has left flash for the object store
+  };
+  Task<Result<Relief>> find_relief();
+
+  ClusterSession& session_;
+  u64 bytes_;
+  std::optional<Relief> before_;
+  runtime::Instant give_up_{};
+};
+
+}  // namespace claudefs::client

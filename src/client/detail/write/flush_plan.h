@@ -1,0 +1,36 @@
+// Turns dirty bytes into extents: small runs inline, streams as chunks cut by content. It has no state and
+// needs much CPU, so run it on the offload pool when there is much to cut.
+#pragma once
+
+#include <vector>
+
+#include "base/buffer.h"
+#include "base/ids.h"
+#include "client/detail/write/buffer_chain.h"
+
+namespace claudefs::client {
+
+struct FlushRun {
+  u64 offset = 0;
+  BufferChain bytes;
+  bool still_written = false;  // keep the bytes after its last cut
+  bool is_awaited = false;     // by an fsync
+};
+struct PlannedExtent {
+  u64 offset = 0;
+  Buffer bytes;
+  bool in_metadata = false;  // inline, not as a chunk
+};
+struct FlushPlan {
+  std::vector<PlannedExtent> extents;  // ascending
+  std::vector<PlannedExtent> kept;     // the tail of a stream, to be written later
+};
+
+inline constexpr u64 kChunkLeast = 4 << 10;
+// A chunk takes two more round trips and one more flush. A database waits for that with each transaction.
+inline constexpr u64 kAwaitedInlineMax = 16 << 10;
+inline constexpr u64 kInlineTotalMax = 64 << 10;  // per flush, without runs that are too small for a chunk
+
+FlushPlan plan_flush(const std::vector<FlushRun>& runs);
+
+}  // namespace claudefs::client

@@ -1,0 +1,79 @@
+// Takes the bytes that programs write, and has them committed: in time, in order, and again after a failure
+// that passes.
+#pragma once
+
+#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/leases/write_leases.h"
+#include "client/detail/write/committer.h"
+
+namespace claudefs::client {
+
+class WriteBack {
+ public:
+  WriteBack(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases,
+            const ShardLeaders& leaders, KernelTrust& kernel, WriteLeases& write_leases, HeldInodes& held,
+            Allowances& allowances)
+      : common_(common),
+        session_(session),
+        files_(files),
+        leases_(leases),
+        kernel_(kernel),
+        write_leases_(write_leases),
+        held_(held),
+        quota_(session, leaders, allowances),
+        committer_(common, session, files, leases, quota_, held) {}
+
+  // Waits until `bytes` more may be buffered. Returns false if no quota is left to reserve: the write must go
+  // through then.
+  Task<Result<bool>> make_room(FilePtr file, u64 bytes);
+  void buffer(const FilePtr& file, u64 offset, Buffer data, bool append);
+  // Commits `data` alone before it returns. For files that several clients write, and where no quota is left
+  // to reserve: there the shard decides.
+  Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped);
+
+  // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
+  Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }
+  Task<Result<void>> flush(FilePtr file, FlushMode mode);
+  // Waits for the file's write_back.lock.
+  auto turn_of(OpenFile& file) {
+    if (file.write_back.running) held_.hurry();
+    return file.write_back.lock.lock();
+  }
+  // As flush(), with that lock held.
+  Task<Result<void>> flush_locked(FilePtr file) {
+    return flush_locked(std::move(file), FlushMode::everything);
+  }
+  // For a close: begins to commit the file at its place in the order of changes (StepQueue), or has done so.
+  // Returns false if the caller must wait for a flush.
+  bool flush_behind(const FilePtr& file);
+  // Commits the changes of attributes that wait. Call it before any operation that the servers judge by the
+  // attributes.
+  Task<Result<void>> flush_attributes(InodeId inode);
+  // A sticky directory goes by the owner of a file. If `refusal` may be due to a change of owner that still
+  // waits here, this commits it and returns true: then ask again.
+  Task<bool> flush_owners(Errc refusal);
+  void flush_soon(FilePtr file);
+  Task<void> release_quota(FilePtr file) { return quota_.release(std::move(file)); }
+
+ private:
+  Task<Result<void>> flush_locked(FilePtr file, FlushMode mode);
+  Task<Result<void>> flush_once(FilePtr file, FlushMode mode);
+  void flush_now(FilePtr file);
+  Task<void> run_now(FilePtr file);
+  Task<void> run_behind(FilePtr file, runtime::Mutex::Guard lock);
+  Task<void> run_later(FilePtr file);
+  Task<Result<void>> wait_for_room(FilePtr file, u64 bytes);
+
+  Common common_;
+  ClusterSession& session_;
+  OpenFiles& files_;
+  LeaseCache& leases_;
+  KernelTrust& kernel_;
+  WriteLeases& write_leases_;
+  HeldInodes& held_;
+  runtime::Instant behind_again_{};  // closes wait until then, because content could not be stored
+  QuotaReserve quota_;
+  Committer committer_;
+};
+
+}  // namespace claudefs::client
