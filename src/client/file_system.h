@@ -66,7 +66,8 @@ struct Options {
   // With names fast: a shard that does not answer for so long no longer holds up what was done later
   // elsewhere.
   runtime::Duration overtaken_after{5'000'000'000};
-  u64 held_names_bytes = 96_MiB;  // with names fast: memory for the entries of directories that it holds
+  u64 held_names_bytes = 96_MiB;   // with names fast: memory for the entries of directories that it holds
+  bool random_delegation = false;  // for tests: random choices replace the heuristics of delegation
 };
 
 // Makes the ChunkIo when the session is open.

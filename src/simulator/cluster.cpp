@@ -317,6 +317,7 @@ client::ClusterMount::Settings Cluster::mount_settings(std::string volume, clien
   settings.files.long_read_bytes = 1;  // files are small, and seldom read in order
   settings.files.volume = std::move(volume);
   settings.files.names = names;
+  settings.files.random_delegation = options_.random_delegation;
   settings.files.overtaken_after = 24h;  // the oracle knows one order of a client's changes
   settings.files.replay = false;         // and a replay changes that order; OutageJob judges replays
   if (options_.flush_run_bytes != 0) settings.files.flush_run_bytes = options_.flush_run_bytes;

@@ -41,6 +41,7 @@ struct ClusterOptions {
   u32 older_servers = 0;        // bit set of the servers that begin with the first release
   // Clients write a sequential stream back as soon as it has this length; 0: as in production.
   u64 flush_run_bytes = 0;
+  bool random_delegation = false;
   u32 fast_names = 0;     // bit set of the clients that mount with NameSync::fast
   bool kills = false;     // half of the times a server ends, its machine keeps running (sim::Node::kill)
   u32 disk_caches = 0;    // bit set of the clients that have one, on a disk with the world's faults

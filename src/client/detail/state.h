@@ -1,7 +1,7 @@
 // The parts of a FileSystem, in the order in which they are made: each uses only parts above it.
 #pragma once
 
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 #include "client/detail/files/file_locks.h"
 #include "client/detail/files/open_files.h"
 #include "client/detail/files/purge_guard.h"
@@ -40,7 +40,7 @@ class State {
   LeaseCache leases;
   ClusterSession session;
   Allowances allowances;
-  HeldInodes held;
+  Delegations held;
   Names names;
   ListingCache listings;
   ReadTimes read_times;

@@ -29,8 +29,8 @@ Result<void> with_either_reason(Result<void> done) {
 
 class Program {
  public:
-  Program(u64 seed, NameSync names, u16 shards)
-      : random_(seed), names_(names), cluster_(cluster_with(shards)) {
+  Program(u64 seed, Options options, u16 shards)
+      : random_(seed), options_(std::move(options)), cluster_(cluster_with(shards)) {
     cluster_.raise_level();
     first_.chunks->chunks_of = second_.chunks.get();
     second_.chunks->chunks_of = first_.chunks.get();
@@ -232,10 +232,11 @@ class Program {
   static constexpr std::array<std::string_view, 6> kXattrs{
       meta::kAccessAcl, meta::kDefaultAcl, meta::kCapability, meta::kPinXattr, "user.x", "trusted.x"};
   std::mt19937_64 random_;
-  NameSync names_;
+  Options options_;
   SharedCluster cluster_;
-  SharedCluster::Client& first_ = cluster_.add_client("first", names_ == NameSync::fast ? fast() : Options());
-  SharedCluster::Client& second_ = cluster_.add_client("second");
+  SharedCluster::Client& first_ = cluster_.add_client("first", options_);
+  SharedCluster::Client& second_ =
+      cluster_.add_client("second", options_.random_delegation ? options_ : Options());
   InodeId top_{};
   Place last_;
   FileSystem* fs_ = nullptr;
@@ -244,17 +245,17 @@ class Program {
 };
 
 // CFS_PROGRAMS asks for more of them.
-void compare_programs(u16 shards) {
+void compare_programs(u16 shards, bool random_policy = false) {
   const char* const wanted = std::getenv("CFS_PROGRAMS");
   const u64 programs = wanted != nullptr ? std::stoul(wanted) : 20;
   u64 steps = 0;
   for (u64 seed = 1; seed <= programs; ++seed) {
     std::vector<std::string> expected(300);
     {
-      Program waiting(seed, NameSync::sync, shards);
+      Program waiting(seed, {}, shards);
       for (std::string& line : expected) line = waiting.next();
     }
-    Program holding(seed, NameSync::fast, shards);
+    Program holding(seed, {.names = NameSync::fast, .random_delegation = random_policy}, shards);
     for (auto line = expected.begin(); line != expected.end(); ++line)
       ASSERT_EQ(holding.next(), *line)
           << fmt::format("{}\nseed {}", fmt::join(expected.begin(), line, "\n"), seed);
@@ -266,6 +267,8 @@ void compare_programs(u16 shards) {
 
 TEST(SameAnswers, with_and_without_held_inodes) { compare_programs(1); }
 TEST(SameAnswers, in_split_directories) { compare_programs(4); }
+TEST(SameAnswers, with_a_random_policy) { compare_programs(1, true); }
+TEST(SameAnswers, with_a_random_policy_in_split_directories) { compare_programs(4, true); }
 
 }  // namespace
 }  // namespace claudefs::client::testing

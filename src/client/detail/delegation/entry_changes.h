@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "meta/types.h"
+#include "client/detail/session/operation.h"
 
 namespace claudefs::client {
 
@@ -17,7 +17,7 @@ struct EntryChange {
 using EntryBefore = std::function<std::optional<meta::Dentry>(InodeId directory, const std::string& name)>;
 
 // Of each directory this returns all changes, or none if they cannot be told.
-std::vector<EntryChange> entries_changed_by(u16 kind, const Buffer& body, const Buffer& reply,
+std::vector<EntryChange> entries_changed_by(const Operation& op, const Buffer& reply,
                                             const EntryBefore& before);
 
 }  // namespace claudefs::client

@@ -46,6 +46,7 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
   const auto place = step.kind == meta::CommitWrite::kKind ? places_.find(inodes.front()) : places_.end();
   if (place != places_.end()) {
     Item& item = at(place->second);
+    CFS_CHECK(item.stage == Stage::kept);
     places_.erase(place);
     item.bytes = step.body.size();
     bytes_ += item.bytes;
@@ -79,6 +80,7 @@ void StepQueue::push(Item item) {
   ++open_;
   ++counts_.made;
   items_.push_back(std::move(item));
+  CFS_CHECK(counts_.durable + items_.size() == counts_.made);
   if (!running_) {
     running_ = true;
     common_.scope.spawn(run());
@@ -87,6 +89,7 @@ void StepQueue::push(Item item) {
 }
 
 void StepQueue::keep_place(InodeId file, u64 bytes) {
+  CFS_CHECK(!has_place(file));
   places_[file] = counts_.made + 1;
   push({file.shard(), {}, 0, {file}, {{}, bytes}, common_.env.now(), Stage::kept});
 }
@@ -222,6 +225,7 @@ Task<void> StepQueue::run() {
 }
 
 meta::ApplySteps StepQueue::message_of(const Batch& batch) const {
+  CFS_CHECK(!batch.empty() && std::ranges::is_sorted(batch));
   meta::ApplySteps out;
   for (const u64 number : batch) {
     out.steps.push_back(at(number).step);
@@ -271,6 +275,7 @@ void StepQueue::applied(const Batch& batch) {
   std::vector<InodeId> settled;
   for (const u64 number : batch) {
     Item& item = at(number);
+    CFS_CHECK(item.stage != Stage::applied);
     item.stage = Stage::applied;
     for (const InodeId inode : item.inodes)
       if (const auto touched = touched_.find(inode); --touched->second == 0) {
@@ -287,6 +292,10 @@ void StepQueue::applied(const Batch& batch) {
     item.basis = {};
   }
   for (; !items_.empty() && items_.front().stage == Stage::applied; ++counts_.durable) items_.pop_front();
+  if (items_.empty()) {
+    CFS_CHECK(touched_.empty() && places_.empty());
+    CFS_CHECK(open_ == 0 && bytes_ == 0 && content_bytes_ == 0 && copies_ == 0);
+  }
   shrank_.notify_all();
   for (const InodeId inode : settled) settled_(inode);
 }

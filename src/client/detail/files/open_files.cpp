@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 
 namespace claudefs::client {
 
@@ -27,7 +27,7 @@ bool OpenFile::divert_stale_pages(u64 offset, const Buffer& pages) {
 }
 
 OpenFiles::OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
-                     HeldInodes& held, ReadTimes& read_times)
+                     Delegations& held, ReadTimes& read_times)
     : common_(common),
       session_(session),
       leases_(leases),

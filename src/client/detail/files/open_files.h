@@ -10,12 +10,12 @@
 
 namespace claudefs::client {
 
-class HeldInodes;
+class Delegations;
 
 class OpenFiles {
  public:
   OpenFiles(Common common, ClusterSession& session, LeaseCache& leases, const ShardLeaders& leaders,
-            HeldInodes& held, ReadTimes& read_times);
+            Delegations& held, ReadTimes& read_times);
 
   FilePtr find(InodeId inode) const;  // null: not open
   const std::map<InodeId, FilePtr>& all() const { return files_; }
@@ -81,7 +81,7 @@ class OpenFiles {
   ClusterSession& session_;
   LeaseCache& leases_;
   const ShardLeaders& leaders_;
-  HeldInodes& held_;
+  Delegations& held_;
   ReadTimes& read_times_;
   PageVersions pages_;
   std::map<InodeId, FilePtr> files_;

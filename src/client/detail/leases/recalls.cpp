@@ -11,7 +11,7 @@ constexpr runtime::Duration kKernelWithin = 5s;
 // drops pages it may wait for requests that wait for us.
 constexpr runtime::Duration kKernelVoids = 20ms;
 
-using Wanted = HeldInodes::Wanted;
+using Wanted = Delegations::Wanted;
 Wanted reason_of(const meta::Recall& recall) {
   if (recall.keep_read) return Wanted::to_look;
   return recall.by_servers ? Wanted::by_servers : Wanted::to_change;
@@ -35,7 +35,7 @@ bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
 
 Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
                  LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
-                 WriteLeases& write_leases, WriteBack& write_back, HeldInodes& held, Promises& promises)
+                 WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises)
     : common_(common),
       session_(session),
       leases_(leases),

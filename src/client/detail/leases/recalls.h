@@ -1,7 +1,7 @@
 // Gives a lease back when the leader asks for it: docs/architecture/leases.md#what-a-client-does-at-a-recall.
 #pragma once
 
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 #include "client/detail/files/purge_guard.h"
 #include "client/detail/leases/promises.h"
 #include "client/detail/leases/write_leases.h"
@@ -13,7 +13,7 @@ class Recalls {
  public:
   Recalls(Common common, net::MethodTable* pushes, ClusterSession& session, LeaseCache& leases,
           LeaseClock& clock, KernelTrust& kernel, OpenFiles& files, PurgeGuard& purge_guard,
-          WriteLeases& write_leases, WriteBack& write_back, HeldInodes& held, Promises& promises);
+          WriteLeases& write_leases, WriteBack& write_back, Delegations& held, Promises& promises);
 
   // Has everything written back, and uses no lease any more. The leaders still count on them, and will ask.
   Task<void> leave_all();
@@ -32,7 +32,7 @@ class Recalls {
   PurgeGuard& purge_guard_;
   WriteLeases& write_leases_;
   WriteBack& write_back_;
-  HeldInodes& held_;
+  Delegations& held_;
   Promises& promises_;
 };
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/lru.h"
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 #include "client/detail/prefetch/file_runs.h"
 #include "client/detail/prefetch/listed_page.h"
 #include "client/detail/read/reader.h"
@@ -16,7 +16,7 @@ namespace claudefs::client {
 class FilesAhead {
  public:
   FilesAhead(Common common, ClusterSession& session, LeaseCache& leases, OpenFiles& files,
-             const HeldInodes& held, Reader& reader)
+             const Delegations& held, Reader& reader)
       : common_(common), session_(session), leases_(leases), files_(files), held_(held), reader_(reader) {}
 
   void listed(HandleId listing, const std::vector<DirectoryEntry>& entries);
@@ -53,7 +53,7 @@ class FilesAhead {
   ClusterSession& session_;
   LeaseCache& leases_;
   OpenFiles& files_;
-  const HeldInodes& held_;
+  const Delegations& held_;
   Reader& reader_;
   ListedPages pages_;
   FileRuns runs_;  // for files that are in no page

@@ -16,7 +16,7 @@ constexpr u64 kLookupsLeast = 2;  // a path leads through a directory with one
 }  // namespace
 
 void NamesAhead::looked_up(InodeId directory, InodeId place, bool found, const Caller& caller) {
-  // With the write lease, HeldInodes learns the names when that pays.
+  // With the write lease, Delegations learns the names when that pays.
   if (leases_.held(place) != LeaseMode::read || !common_.scope.accepting()) return;
   const Inode* const known = leases_.own_attributes(place);
   if (known == nullptr || known->size > kPagedMost) return;

@@ -54,7 +54,7 @@ Task<Result<Buffer>> ClusterSession::send_to_servers(ShardId shard, u16 kind, cl
   co_return reply;
 }
 
-Task<Result<Buffer>> ClusterSession::ask_again(ShardId shard, cluster::RequestId id, Buffer body, Error why) {
+Task<Result<Buffer>> ClusterSession::ask_again(const Operation& op, cluster::RequestId id, Error why) {
   const runtime::Instant began = common_.env.now();
   while (is_silence(why.code) &&
          !CFS_MUTANT(client_append_sent_as_another,
@@ -62,11 +62,10 @@ Task<Result<Buffer>> ClusterSession::ask_again(ShardId shard, cluster::RequestId
     if (!co_await may_try_again(began, why))
       co_return fail(Errc::io_error, "a write was not answered, and may have been done: " + why.text);
     CFS_PROBE(client_append_asked_again, "an append that was not answered is asked for as the same request");
-    const u16 kind = meta::TimedWrite::kKind;
     const bool as_new =
         filter_ == nullptr || CFS_MUTANT(client_append_repeated_as_step,
                                          "client: an append that was not answered is done again here");
-    auto again = as_new ? pass(shard, kind, id, body) : filter_->pass_to_servers(shard, kind, id, body);
+    auto again = as_new ? execute(op, id) : filter_->resend(op, id);
     Result<Buffer> reply = co_await std::move(again).result();
     if (reply) co_return reply;
     why = reply.error();

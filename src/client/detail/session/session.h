@@ -6,6 +6,7 @@
 
 #include "client/detail/common.h"
 #include "client/detail/leases/lease_cache.h"
+#include "client/detail/session/operation.h"
 #include "client/detail/session/outage.h"
 #include "client/detail/session/request_sequence.h"
 #include "client/detail/session/server_clock.h"
@@ -57,11 +58,10 @@ class RequestFilter {
  public:
   virtual ~RequestFilter() = default;
   // `store_again`: set for a commit that refers to stored content.
-  virtual Task<Result<Buffer>> pass(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
-                                    StoreAgain store_again) = 0;
+  virtual Task<Result<Buffer>> execute(const Operation& op, cluster::RequestId id,
+                                       StoreAgain store_again) = 0;
   // For a request that is repeated: only the servers know whether they have done it.
-  virtual Task<Result<Buffer>> pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id,
-                                               Buffer body) = 0;
+  virtual Task<Result<Buffer>> resend(const Operation& op, cluster::RequestId id) = 0;
 };
 
 class ClusterSession {
@@ -154,14 +154,13 @@ class ClusterSession {
 
  private:
   Task<Result<Buffer>> send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
-  Task<Result<Buffer>> pass(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
-                            StoreAgain store_again = {}) {
-    if (filter_ == nullptr) return send_to_servers(shard, kind, id, std::move(body));
-    return filter_->pass(shard, kind, id, std::move(body), std::move(store_again));
+  Task<Result<Buffer>> execute(const Operation& op, cluster::RequestId id, StoreAgain store_again = {}) {
+    if (filter_ == nullptr) return send_to_servers(op.shard, op.kind, id, op.body);
+    return filter_->execute(op, id, std::move(store_again));
   }
   // Repeats a write that was not answered, as the same request. It may have been done, and another request
   // would do it twice.
-  Task<Result<Buffer>> ask_again(ShardId shard, cluster::RequestId id, Buffer body, Error why);
+  Task<Result<Buffer>> ask_again(const Operation& op, cluster::RequestId id, Error why);
   template <class Reply>
   Result<Reply> answered(const Buffer& body) {
     Result<Reply> reply = wire::decode<Reply>(body);
@@ -211,8 +210,8 @@ Task<Result<typename Op::Reply>> ClusterSession::ask(ShardId shard, Op op) {
   for (int attempt = 1;; ++attempt) {
     const SessionId used = id_;
     if constexpr (std::is_same_v<Op, meta::TestLock>) op.lock.session = used;
-    const Buffer body = wire::encode(op);
-    auto call = is_about_snapshot(op) ? snapshot_reader_(Op::kKind, body) : pass(shard, Op::kKind, {}, body);
+    const Operation request(shard, &op);
+    auto call = is_about_snapshot(op) ? snapshot_reader_(Op::kKind, request.body) : execute(request, {});
     Result<Buffer> reply = co_await std::move(call).result();
     if (reply) co_return answered<typename Op::Reply>(*reply);
     if (reply.error().code != Errc::fenced || (attempt >= 2 && !replays()))
@@ -237,15 +236,15 @@ Task<Result<typename Op::Reply>> ClusterSession::command(ShardId shard, Op op,
     const SessionId used = id_;
     if constexpr (kIsLock)
       if (replays()) op.lock.session = used;
-    const Buffer body = wire::encode(op);
+    const Operation request(shard, &op);
     Result<Buffer> reply;
     {
       RequestSequence::Number number = sequence_.next();
       if (store_again.sequence != nullptr) *store_again.sequence = number.id(used).sequence;
-      reply = co_await pass(shard, Op::kKind, number.id(used), body, store_again).result();
+      reply = co_await execute(request, number.id(used), store_again).result();
       if constexpr (std::is_same_v<Op, meta::TimedWrite>)
         if ((op.appended_from || never_twice) && !reply)
-          reply = co_await ask_again(shard, number.id(used), body, reply.error()).result();
+          reply = co_await ask_again(request, number.id(used), reply.error()).result();
       if (store_again.sequence != nullptr) *store_again.sequence = 0;
     }
     if (kIsLock && reply && id_ != used && replays()) continue;  // it may have been revoked since

@@ -1,7 +1,7 @@
 // Commits what a file has buffered: plans parts, stores their chunks, and commits one part after another.
 #pragma once
 
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 #include "client/detail/files/open_files.h"
 #include "client/detail/quota/quota_reserve.h"
 #include "client/detail/write/commit_parts.h"
@@ -11,7 +11,7 @@ namespace claudefs::client {
 class Committer {
  public:
   Committer(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases, QuotaReserve& quota,
-            HeldInodes& held)
+            Delegations& held)
       : common_(common), session_(session), files_(files), leases_(leases), quota_(quota), held_(held) {}
   // Commits `flushing`, and with its last part the changes of attributes that wait for it.
   Task<Result<void>> commit_bytes(FilePtr file, FlushMode mode);
@@ -37,7 +37,7 @@ class Committer {
   OpenFiles& files_;
   LeaseCache& leases_;
   QuotaReserve& quota_;
-  HeldInodes& held_;
+  Delegations& held_;
   u64 inlined_ = 0;
 };
 

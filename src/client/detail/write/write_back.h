@@ -2,7 +2,7 @@
 // that passes.
 #pragma once
 
-#include "client/detail/delegation/held_inodes.h"
+#include "client/detail/delegation/delegations.h"
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/write/committer.h"
 
@@ -11,7 +11,7 @@ namespace claudefs::client {
 class WriteBack {
  public:
   WriteBack(Common common, ClusterSession& session, OpenFiles& files, LeaseCache& leases,
-            const ShardLeaders& leaders, KernelTrust& kernel, WriteLeases& write_leases, HeldInodes& held,
+            const ShardLeaders& leaders, KernelTrust& kernel, WriteLeases& write_leases, Delegations& held,
             Allowances& allowances)
       : common_(common),
         session_(session),
@@ -70,7 +70,7 @@ class WriteBack {
   LeaseCache& leases_;
   KernelTrust& kernel_;
   WriteLeases& write_leases_;
-  HeldInodes& held_;
+  Delegations& held_;
   runtime::Instant behind_again_{};  // closes wait until then, because content could not be stored
   QuotaReserve quota_;
   Committer committer_;

@@ -1,22 +1,24 @@
-// What HeldInodes does when the servers execute a change: it sends the request behind its own steps, and
-// keeps what it knows right.
+// Sends operations to the servers, behind the queued ones, and keeps the cached rows current.
 #include <algorithm>
 
 #include "base/mutant.h"
-#include "client/detail/delegation/held_inodes.h"
-#include "client/detail/replay/request_kinds.h"
+#include "client/detail/delegation/delegations.h"
 #include "meta/names.h"
 
 namespace claudefs::client {
 namespace {
 
-constexpr u64 kEntriesWorthAsking = 256;  // a smaller directory is cheaper to list again
-
-bool shows_entries(u16 kind) { return kind == meta::Lookup::kKind || kind == meta::ReadDirectory::kKind; }
+// True if the request is only about inodes of its own shard, so that it need not wait for other shards.
+bool may_overtake(const Operation& op, const std::optional<meta::Claims>& claims) {
+  if (!claims || (op.changes_names() && !op.creates)) return false;  // a name may lead to any shard
+  const auto is_here = [&op](InodeId inode) { return inode.shard() == op.shard; };
+  return std::ranges::all_of(claims->changes, is_here) && std::ranges::all_of(claims->named, is_here);
+}
 
 // Of these inodes the answer to a lookup or listing keeps only the ids. Then the caller asks for them.
-Result<Buffer> without_attributes(u16 kind, const Buffer& reply, const std::vector<InodeId>& inodes) {
-  if (kind == meta::Lookup::kKind) {
+Result<Buffer> without_attributes(const Operation& op, const Buffer& reply,
+                                  const std::vector<InodeId>& inodes) {
+  if (op.is<meta::Lookup>()) {
     TRY_ASSIGN(const meta::InodeReply found, wire::decode<meta::InodeReply>(reply));
     if (!std::ranges::binary_search(inodes, found.inode.id)) return reply;
     meta::InodeReply only_id;
@@ -33,122 +35,118 @@ Result<Buffer> without_attributes(u16 kind, const Buffer& reply, const std::vect
 
 // A change that servers execute. Until it has ended, nothing is answered here about the inodes that it
 // changes.
-class HeldInodes::ChangeElsewhere {
+class Delegations::SynchronousChange {
  public:
-  ChangeElsewhere(HeldInodes& held, const meta::Claims& claims) : held_(held), inodes_(claims.changes) {
+  SynchronousChange(Delegations& held, const meta::Claims& claims) : held_(held), inodes_(claims.changes) {
     for (const InodeId inode : claims.named)
       if (std::ranges::find(inodes_, inode) == inodes_.end()) inodes_.push_back(inode);
     for (const InodeId inode : inodes_) {
-      held_.elsewhere_.insert(inode);
-      if (const auto at = held_.loading_.find(inode); at != held_.loading_.end())
-        at->second->disturbed = true;
+      held_.in_flight_.insert(inode);
+      held_.invalidate_load(inode);
     }
   }
-  ChangeElsewhere(const ChangeElsewhere&) = delete;
-  ChangeElsewhere& operator=(const ChangeElsewhere&) = delete;
-  ~ChangeElsewhere() {
-    for (const InodeId inode : inodes_) held_.elsewhere_.erase(held_.elsewhere_.find(inode));
+  SynchronousChange(const SynchronousChange&) = delete;
+  SynchronousChange& operator=(const SynchronousChange&) = delete;
+  ~SynchronousChange() {
+    for (const InodeId inode : inodes_) {
+      const auto at = held_.in_flight_.find(inode);
+      CFS_CHECK(at != held_.in_flight_.end());
+      held_.in_flight_.erase(at);
+    }
   }
 
  private:
-  HeldInodes& held_;
+  Delegations& held_;
   std::vector<InodeId> inodes_;
 };
 
 // True if the servers must have all changes before they get this request.
-bool HeldInodes::comes_behind(u16 kind, bool changes, const std::optional<meta::Claims>& claims) const {
+bool Delegations::must_flush_before(const Operation& op, bool changes,
+                                    const std::optional<meta::Claims>& claims) const {
   if (steps_.empty()) return false;
-  // These may show what they do not name.
-  if (changes || kind == meta::TestLock::kKind || kind == meta::ListTrash::kKind) return true;
-  if (shows_entries(kind) && !claims) return true;
+  if (changes || op.reads_unnamed) return true;
+  if (op.returns_entries && !claims) return true;
   return claims &&
          std::ranges::any_of(claims->named, [this](InodeId inode) { return steps_.touches(inode); });
 }
 
 // Each fragment has a copy of its directory's mode, owner and access lists. The servers change these, too,
 // and recall nothing from the client that asks for it.
-void HeldInodes::claim_fragments(u16 kind, meta::Claims& claims) const {
-  if ((kind != meta::SetAttributes::kKind && !is_of_xattrs(kind)) ||
-      CFS_MUTANT(client_fragment_keeps_old_rights,
-                 "client: after its own chmod it judges by a fragment's old mode"))
+void Delegations::claim_fragments(const Operation& op, meta::Claims& claims) const {
+  if (!op.sets_permissions || CFS_MUTANT(client_fragment_keeps_old_rights,
+                                         "client: after its own chmod it judges by a fragment's old mode"))
     return;
   for (const auto& [fragment, directory] : fragments_)
     if (directory == claims.named.front()) claims.changes.push_back(fragment);
 }
 
-// True if the request is only about inodes of its own shard, so that it need not wait for steps of others.
-bool HeldInodes::may_overtake(ShardId shard, u16 kind, const std::optional<meta::Claims>& claims) const {
-  // These change what is behind a name, wherever it is.
-  if (kind == meta::Unlink::kKind || kind == meta::RemoveDirectory::kKind || kind == meta::Rename::kKind ||
-      kind == meta::Link::kKind || !claims)
-    return false;
-  const auto is_here = [shard](InodeId inode) { return inode.shard() == shard; };
-  return std::ranges::all_of(claims->changes, is_here) && std::ranges::all_of(claims->named, is_here);
-}
-
-Task<Result<Buffer>> HeldInodes::pass_to_servers(ShardId shard, u16 kind, cluster::RequestId id,
-                                                 Buffer body) {
+Task<Result<Buffer>> Delegations::resend(const Operation& op, cluster::RequestId id) {
+  CFS_CHECK(id.sequence != 0);
   if (id.session != session_.id()) co_return fail(Errc::fenced, "the session has expired");
-  const std::optional<meta::Claims> claims = claims_of(shard, kind, body);
-  Result<Buffer> reply = co_await send(shard, kind, id, body, claims).result();
+  const std::optional<meta::Claims> claims = claims_of(op);
+  Result<Buffer> reply = co_await send(op, id, claims).result();
   // The answer may be that of the first attempt, and older than steps that came since.
   if (claims)
-    for (const InodeId inode : claims->changes) forget(inode);
+    for (const InodeId inode : claims->changes) evict(inode);
   co_return reply;
 }
 
-Task<Result<Buffer>> HeldInodes::send(ShardId shard, u16 kind, cluster::RequestId id, Buffer body,
-                                      std::optional<meta::Claims> claims) {
+Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId id,
+                                       std::optional<meta::Claims> claims) {
   const bool changes = id.sequence != 0;
-  if (changes && claims) claim_fragments(kind, *claims);
-  std::optional<ChangeElsewhere> elsewhere;
-  if (changes && claims) elsewhere.emplace(*this, *claims);
+  if (changes && claims) claim_fragments(op, *claims);
+  std::optional<SynchronousChange> in_flight;
+  if (changes && claims) in_flight.emplace(*this, *claims);
   std::optional<Counted> renaming;
-  if (kind == meta::Rename::kKind) renaming.emplace(renames_elsewhere_);
+  if (op.is<meta::Rename>()) renaming.emplace(renames_in_flight_);
   std::vector<InodeId> overtaken;  // the answer may show these as they were before the steps
-  if (comes_behind(kind, changes, claims)) {
-    auto ahead = has_place(kind, claims)             ? steps_.flush_before_place(claims->changes.front())
-                 : may_overtake(shard, kind, claims) ? steps_.flush_before(shard)
-                                                     : steps_.flush();
+  if (must_flush_before(op, changes, claims)) {
+    auto ahead = has_place(op)              ? steps_.flush_before_place(op.as<meta::TimedWrite>()->inode)
+                 : may_overtake(op, claims) ? steps_.flush_before(op.shard)
+                                            : steps_.flush();
     const Result<void> flushed = co_await std::move(ahead).result();
     // This request itself was not sent: the caller sends it again with the new session.
     if (!flushed && flushed.error().code == Errc::io_error)
       co_return fail(Errc::fenced, "the session has expired");
     co_await Result<void>(flushed);
-  } else if (shows_entries(kind)) {
+  } else if (op.returns_entries) {
     overtaken = steps_.touched();
   }
-  Result<Buffer> reply = co_await session_.send_to_servers(shard, kind, id, body).result();
+  Result<Buffer> reply = co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
   // Perhaps this client itself has the rest of the quota.
   if (!reply && reply.error().code == Errc::quota_exceeded && co_await allowances_.give_back_all())
-    reply = co_await session_.send_to_servers(shard, kind, id, body).result();
-  elsewhere.reset();
+    reply = co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
+  in_flight.reset();
   std::vector<EntryChange> entries;
-  if (reply && changes_names(kind))
-    entries = entries_changed_by(kind, body, *reply, std::bind_front(&HeldInodes::known_entry, this));
-  if (reply && claims && kind == meta::Rename::kKind && entries.empty()) {
-    const ChangeElsewhere still(*this, *claims);
-    entries = (co_await ask_for_entries(kind, body).result()).value_or(entries);
+  if (reply && op.changes_names())
+    entries = entries_changed_by(op, *reply, std::bind_front(&Delegations::known_entry, this));
+  if (reply && claims && op.is<meta::Rename>() && entries.empty()) {
+    const SynchronousChange still(*this, *claims);
+    entries = (co_await fetch_entries(op).result()).value_or(entries);
   }
   // A commit in its queue slot comes before the steps that wait.
-  if (reply && kind == meta::CommitWrite::kKind && claims && id.session == session_.id())
+  if (reply && op.is<meta::CommitWrite>() && claims && id.session == session_.id())
     if (const auto file = files_.find(claims->named.front()); file != files_.end())
-      file->second.data_version += sets_only_attributes(kind, body) ? 0 : 1;
-  if (changes) follow(kind, body, claims, reply, entries);
+      file->second.data_version += op.attributes_only ? 0 : 1;
+  if (changes) follow(op, claims, reply, entries);
   if (reply && !overtaken.empty() &&
       !CFS_MUTANT(client_listing_shows_old_inodes,
                   "client: a listing shows inodes without their last changes"))
-    co_return without_attributes(kind, *reply, overtaken);
+    co_return without_attributes(op, *reply, overtaken);
   co_return reply;
 }
 
 // Asks the shards what the two names of a rename lead to now. That is cheaper than to forget a large
 // directory and list it again.
-Task<Result<std::vector<EntryChange>>> HeldInodes::ask_for_entries(u16 kind, Buffer body) {
+Task<Result<std::vector<EntryChange>>> Delegations::fetch_entries(const Operation& op) {
   std::vector<EntryChange> out;
-  for (const auto& [directory, name] : names_changed_by(kind, body)) {
-    const std::optional<Inode> known = rows_.find_inode(directory);
-    if (!known || (known->size < kEntriesWorthAsking && !is_split(*known) && !is_fragment(*known))) continue;
+  // Decided once: a directory that stays cached must learn of both names.
+  std::set<InodeId> refreshed;
+  for (const auto& [directory, name] : op.old_names)
+    if (const auto known = rows_.find_inode(directory); known && policy_->should_refresh(*known))
+      refreshed.insert(directory);
+  for (const auto& [directory, name] : op.old_names) {
+    if (!refreshed.contains(directory)) continue;
     const meta::ReadDirectory read{
         .directory = directory, .after_cookie = meta::cookie_of(name) - 1, .entries_max = 1};
     const Buffer reply = co_await session_.send_to_servers(directory.shard(), meta::ReadDirectory::kKind, {},
@@ -165,35 +163,35 @@ Task<Result<std::vector<EntryChange>>> HeldInodes::ask_for_entries(u16 kind, Buf
 }
 
 // Keeps what is known right after servers have changed it.
-void HeldInodes::follow(u16 kind, const Buffer& body, const std::optional<meta::Claims>& claims,
-                        const Result<Buffer>& reply, const std::vector<EntryChange>& entries) {
-  if (kind == meta::NoteAccessed::kKind) return note_accessed(body);
-  if (kind == meta::SetLock::kKind && claims) return follow_lock(body, claims->changes.front());
+void Delegations::follow(const Operation& op, const std::optional<meta::Claims>& claims,
+                         const Result<Buffer>& reply, const std::vector<EntryChange>& entries) {
+  if (const auto* reads = op.as<meta::NoteAccessed>()) return follow_access_times(*reads);
+  if (const auto* lock = op.as<meta::SetLock>()) return follow_lock(*lock);
   if (!claims) return;
-  if (kind == meta::CreateUnnamed::kKind) return worth_.changed(claims->named.front());
+  if (op.is<meta::CreateUnnamed>()) return policy_->on_synchronous(claims->named.front());
   if (!reply && !is_retryable(reply.error().code) && reply.error().code != Errc::fenced)
     return;  // nothing was changed
-  if (reply && kind == meta::CommitWrite::kKind && follow_commit(*reply)) return;
-  if (changes_names(kind))
-    for (const InodeId directory : claims->named) worth_.changed(directory);
-  if (changes_names(kind)) forget_behind(kind, body, reply);
+  if (reply && op.is<meta::CommitWrite>() && follow_commit(*reply)) return;
+  if (op.changes_names())
+    for (const InodeId directory : claims->named) policy_->on_synchronous(directory);
+  if (op.changes_names()) evict_targets(op, reply);
   // To forget a directory would cost a listing of all of it.
   std::vector<InodeId> kept;
   for (const EntryChange& change : entries) {
-    if (kind == meta::MakeDirectory::kKind) worth_.made(change.now.inode);
+    if (op.is<meta::MakeDirectory>()) policy_->on_new_directory(change.now.inode);
     if (follow_entry(change)) kept.push_back(change.directory);
   }
   for (const std::vector<InodeId>* inodes : {&claims->changes, &claims->named})
     for (const InodeId inode : *inodes) {
       if (std::ranges::find(kept, inode) != kept.end()) continue;
-      if (const Held* held = find(inode); held != nullptr && held->directory)
-        worth_.changed(inode, held->steps);
-      forget(inode);
+      if (const Delegation* held = find(inode); held != nullptr && held->directory)
+        policy_->on_synchronous(inode, held->changes);
+      evict(inode);
     }
 }
 
 // The answer has the whole inode, and a commit changes no locks. So a database goes on locking its file here.
-bool HeldInodes::follow_commit(const Buffer& reply) {
+bool Delegations::follow_commit(const Buffer& reply) {
   const Result<meta::InodeReply> now = wire::decode<meta::InodeReply>(reply);
   if (!now || has_unlinked(now->inode.id)) return false;
   const InodeId file = now->inode.id;
@@ -210,11 +208,10 @@ bool HeldInodes::follow_commit(const Buffer& reply) {
 }
 
 // The inodes behind the names have changed, too. The claims lack them where the directory was not known.
-void HeldInodes::forget_behind(u16 kind, const Buffer& body, const Result<Buffer>& reply) {
+void Delegations::evict_targets(const Operation& op, const Result<Buffer>& reply) {
   // The answer to an exchange does not name the inode that had the new name.
-  const std::optional<InodeId> target = exchanges_into(kind, body);
   const bool hides_inode =
-      target && !knows_entries(*target) &&
+      op.exchanges && !knows_entries(op.new_name->first) &&
       !CFS_MUTANT(client_exchange_leaves_old_inode, "client: it keeps an inode that an exchange has moved");
   if (!reply || hides_inode) {  // nobody knows which
     std::vector<InodeId> all;
@@ -222,32 +219,32 @@ void HeldInodes::forget_behind(u16 kind, const Buffer& body, const Result<Buffer
       if (!steps_.touches(inode)) all.push_back(inode);
       if (held.directory) held.current = false;  // it may have another parent
     }
-    for (const auto& [inode, loading] : loading_) loading->disturbed = true;
-    for (const InodeId inode : all) forget(inode);
-  } else if (kind == meta::Rename::kKind) {
+    for (const auto& [inode, loading] : loading_) loading->invalidated = true;
+    for (const InodeId inode : all) evict(inode);
+  } else if (op.is<meta::Rename>()) {
     if (const Result<meta::RenameReply> done = wire::decode<meta::RenameReply>(*reply)) {
-      forget(done->moved);
-      forget(done->replaced);
+      evict(done->moved);
+      evict(done->replaced);
     }
-  } else if (kind == meta::Unlink::kKind || kind == meta::RemoveDirectory::kKind) {
-    if (const Result<meta::UnlinkReply> done = wire::decode<meta::UnlinkReply>(*reply)) forget(done->inode);
+  } else if (!op.old_names.empty()) {
+    if (const Result<meta::UnlinkReply> done = wire::decode<meta::UnlinkReply>(*reply)) evict(done->inode);
   }
 }
 
 // A read lease keeps the entries right. But while servers do other changes, nobody knows which is the last.
-bool HeldInodes::knows_entries(InodeId directory) const {
+bool Delegations::knows_entries(InodeId directory) const {
   const auto held = held_.find(directory);
-  return held != held_.end() && !elsewhere_.contains(directory) &&
+  return held != held_.end() && !in_flight_.contains(directory) &&
          leases_.has_lasted(directory, held->second.since);
 }
 
-std::optional<meta::Dentry> HeldInodes::known_entry(InodeId directory, const std::string& name) const {
+std::optional<meta::Dentry> Delegations::known_entry(InodeId directory, const std::string& name) const {
   if (!knows_entries(directory)) return std::nullopt;
   return rows_.find_entry(directory, name).value_or(meta::Dentry{name});
 }
 
 // The directory's other entries are still known; its attributes are not.
-bool HeldInodes::follow_entry(const EntryChange& change) {
+bool Delegations::follow_entry(const EntryChange& change) {
   if (!knows_entries(change.directory)) return false;
   rows_.remove_entry(change.directory, change.now.name);
   if (change.now.inode != InodeId{}) rows_.put_entry(change.directory, change.now);
@@ -257,17 +254,14 @@ bool HeldInodes::follow_entry(const EntryChange& change) {
 
 // Who waits for a lock hears from the shard that it is free. So locks of a file that somebody waits for stay
 // there.
-void HeldInodes::follow_lock(const Buffer& body, InodeId inode) {
-  const Result<meta::SetLock> op = wire::decode<meta::SetLock>(body);
-  if (const auto held = held_.find(inode); held != held_.end()) held->second.locks = false;
-  worth_.changed(inode);
-  if (op && op->waits) worth_.leave_to_others(inode);
+void Delegations::follow_lock(const meta::SetLock& op) {
+  if (const auto held = held_.find(op.inode); held != held_.end()) held->second.locks = false;
+  policy_->on_synchronous(op.inode);
+  if (op.waits) policy_->on_refused(op.inode);
 }
 
-void HeldInodes::note_accessed(const Buffer& body) {
-  const Result<meta::NoteAccessed> op = wire::decode<meta::NoteAccessed>(body);
-  if (!op) return;
-  for (const meta::NoteAccessed::Read& read : op->reads)
+void Delegations::follow_access_times(const meta::NoteAccessed& op) {
+  for (const meta::NoteAccessed::Read& read : op.reads)
     if (std::optional<Inode> inode = rows_.find_inode(read.inode); inode && inode->accessed < read.at) {
       inode->accessed = read.at;
       rows_.put_inode(*inode);

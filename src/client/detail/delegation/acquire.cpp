@@ -1,10 +1,9 @@
-// How HeldInodes gets what it holds: with a lease, from the servers.
+// Acquires delegations: the write lease, and the rows that local operations need.
 #include <algorithm>
 
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "client/detail/delegation/held_inodes.h"
-#include "client/detail/replay/request_kinds.h"
+#include "client/detail/delegation/delegations.h"
 #include "meta/get_files.h"
 
 namespace claudefs::client {
@@ -13,14 +12,6 @@ namespace {
 using namespace std::chrono_literals;
 constexpr u32 kIdsTogether = 1024;
 constexpr runtime::Duration kAskForIdsAgain = 10s;
-constexpr std::size_t kFilesAhead = 256;
-constexpr std::size_t kAheadForRemoval = 4;
-constexpr u32 kStreakOfAscendingIds = 4;  // rm and find sort a large directory by inode number
-constexpr runtime::Duration kStreakWithin = 100ms;
-constexpr u32 kStreakOfSmallChanges = 3;
-constexpr u32 kStreakOfOlderFiles = 3;
-constexpr std::size_t kOlderFilesAhead = 128;
-constexpr u32 kStreakOfRemovals = 3;  // from so many on, the program is taken to remove a tree
 constexpr u32 kHasLists = meta::kHasAccessAcl | meta::kHasDefaultAcl;
 
 bool can_be_held(const Inode& inode) {
@@ -30,104 +21,63 @@ bool can_be_held(const Inode& inode) {
 
 }  // namespace
 
-Task<bool> HeldInodes::get(InodeId inode, Also also) {
+Task<bool> Delegations::acquire_one(InodeId inode, Needs needs) {
   if (const auto at = loading_.find(inode); at != loading_.end()) {
     const std::shared_ptr<Loading> other = at->second;
     co_await other->done.wait();
     co_return find(inode) != nullptr;
   }
-  if (elsewhere_.contains(inode)) co_return false;
+  if (in_flight_.contains(inode)) co_return false;
   const auto own = std::make_shared<Loading>(common_.env.executor());
   loading_[inode] = own;
-  const Result<bool> got = co_await load(inode, own.get(), also).result();
-  if (!held_.contains(inode)) forget(inode);  // a load that fails may leave some rows
+  const Result<bool> got = co_await load(inode, own.get(), needs).result();
+  if (!held_.contains(inode)) evict(inode);  // a load that fails may leave some rows
+  CFS_CHECK(loading_.at(inode) == own);
   loading_.erase(inode);
   own->done.set();
   co_return got && *got;
 }
 
-void HeldInodes::Streak::go_on(runtime::Instant now) {
-  length = now - last < kStreakWithin ? length + 1 : 0;
-  last = now;
-}
-
-void HeldInodes::Streak::keep(runtime::Instant now) {
-  if (now - last < kStreakWithin) last = now;
-}
-
-void HeldInodes::Removed::add(InodeId file) {
-  ++since_get;
-  ascending = std::exchange(last, file) < file ? ascending + 1 : 0;
-}
-
-// To commit the first change there would also make the program wait for all the steps before. A first mkdir
-// is left to the servers, so that the trees of many clients lie in many shards.
-bool HeldInodes::comes_to_next_directory(u16 kind, InodeId directory) {
-  if (!changes_names(kind) || kind == meta::MakeDirectory::kKind || worth_.knows(directory)) return false;
-  const bool removes_tree = kind == meta::Unlink::kKind && removals_.length >= kStreakOfRemovals &&
-                            common_.env.now() - removals_.last < kStreakWithin;
-  return removes_tree || !steps_.empty();
-}
-
-bool HeldInodes::goes_on_with_small_changes(InodeId file, u16 kind, const Buffer& body) {
-  // Clients that write to one file together do so without its lease.
-  const bool writes_alone = leases_.write_since(file) != 0 && !leases_.is_leaving(file);
-  const bool writes = kind == meta::CommitWrite::kKind || kind == meta::SetAttributes::kKind;
-  const bool lacks_file = writes && writes_alone && find(file) == nullptr && !worth_.is_left_to_others(file);
-  if (!lacks_file && !sets_only_attributes(kind, body)) return false;
-  small_changes_.go_on(common_.env.now());
-  return small_changes_.length >= kStreakOfSmallChanges;
-}
-
-Task<bool> HeldInodes::get_behind_name(InodeId file, u16 kind, Buffer body) {
-  if (kind != meta::Unlink::kKind) co_return co_await get_with_next(file, Also::nothing);
-  const meta::Unlink unlink = *wire::decode<meta::Unlink>(body);  // its claims are known, so it is right
-  removals_.go_on(common_.env.now());
-  // Only files that were of use pay for more. So a program that picks a few of many causes little.
-  const std::size_t most = std::min(kFilesAhead, kAheadForRemoval * std::exchange(removed_.since_get, 0));
-  if (removals_.length != 0) {
-    meta::AcquireFree wanted;
-    const auto is_known = [this](InodeId next) { return find(next) != nullptr; };
-    wanted.files = removed_.ascending >= kStreakOfAscendingIds
-                       ? rows_.unknown_files_after(unlink.parent, file, most, is_known)
-                       : rows_.unknown_files_after(unlink.parent, unlink.name, most, is_known);
-    wanted.files.push_back(file);
-    // Others may use these files, and two removals say little about the next ones.
-    wanted.recall = removals_.length >= kStreakOfRemovals;
-    co_await get_free(file.shard(), std::move(wanted), Also::nothing);
-    if (find(file) != nullptr) co_return true;
+std::vector<InodeId> Delegations::files_for(const DelegationMiss& miss, const DelegationBatch& batch) {
+  if (batch.size == 0 || miss.is_delegated || miss.op.needs == Needs::locks) return {};
+  const auto* unlink = miss.is_target ? miss.op.as<meta::Unlink>() : nullptr;
+  if (unlink == nullptr || batch.order == DelegationBatch::Order::nearby) {
+    std::vector<InodeId> files = leases_.files_read_near(miss.inode, batch.size);
+    std::erase_if(files, [this](InodeId file) { return policy_->is_contended(file); });
+    return files;
   }
-  co_return co_await get(file, Also::nothing);
+  const auto is_delegated = [this](InodeId next) { return find(next) != nullptr; };
+  return batch.order == DelegationBatch::Order::inode_number
+             ? rows_.unknown_files_after(unlink->parent, miss.inode, batch.size, is_delegated)
+             : rows_.unknown_files_after(unlink->parent, unlink->name, batch.size, is_delegated);
 }
 
-// Only files that this client has looked at are asked for, and none is taken from another client.
-Task<bool> HeldInodes::get_with_next(InodeId inode, Also also) {
-  if (also == Also::locks || find(inode) != nullptr) co_return co_await get(inode, also);
-  older_files_.go_on(common_.env.now());
-  if (older_files_.length < kStreakOfOlderFiles) co_return co_await get(inode, also);
-  const std::size_t most = std::min(kOlderFilesAhead, std::size_t{1} << std::min(older_files_.length, 16u));
-  meta::AcquireFree wanted;
-  wanted.files = leases_.files_read_near(inode, most);
-  std::erase_if(wanted.files, [this](InodeId file) { return worth_.is_left_to_others(file); });
-  if (wanted.files.empty()) co_return co_await get(inode, also);
-  wanted.files.push_back(inode);
-  co_await get_free(inode.shard(), std::move(wanted), also);
-  if (find(inode) != nullptr) co_return true;
-  older_files_.length = 0;  // others use these files
-  co_return co_await get(inode, also);
+Task<bool> Delegations::acquire(DelegationMiss miss, DelegationBatch batch) {
+  // With its extended attributes cached, an emptied file is as good as a new one.
+  const Needs needs = miss.op.needs == Needs::locks ? Needs::locks
+                      : miss.op.truncates_to_zero   ? Needs::xattrs
+                                                    : Needs::attributes;
+  meta::AcquireFree wanted{files_for(miss, batch), batch.recall};
+  if (!wanted.files.empty()) {
+    wanted.files.push_back(miss.inode);
+    co_await acquire_uncontended(miss.inode.shard(), std::move(wanted), needs);
+    if (find(miss.inode) != nullptr) co_return true;
+    policy_->on_batch_refused();
+  }
+  co_return co_await acquire_one(miss.inode, needs);
 }
 
-// Gets those that nobody else has.
-Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also also) {
+Task<void> Delegations::acquire_uncontended(ShardId shard, meta::AcquireFree wanted, Needs needs) {
+  CFS_CHECK(!wanted.files.empty() && wanted.files.size() <= meta::kAcquireMost);
   const InodeId first = wanted.files.back();
   std::erase_if(wanted.files, [this](InodeId file) {
-    return find(file) != nullptr || loading_.contains(file) || elsewhere_.contains(file) ||
+    return find(file) != nullptr || loading_.contains(file) || in_flight_.contains(file) ||
            steps_.touches(file);
   });
   if (wanted.files.empty() || wanted.files.back() != first) co_return;
   const auto own = std::make_shared<Loading>(common_.env.executor());
   for (const InodeId file : wanted.files) {
-    if (held_.contains(file)) forget(file);  // what was known under an earlier lease
+    if (held_.contains(file)) evict(file);  // what was known under an earlier lease
     loading_[file] = own;
   }
   const Result<Buffer> body =
@@ -138,8 +88,8 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
   if (reply)
     for (const Inode& now : reply->inodes) since[now.id] = leases_.write_since(now.id);
   Result<std::map<InodeId, meta::KnownXattrs>> xattrs;
-  if (reply) xattrs = co_await load_xattrs(reply->inodes, also).result();
-  if (reply && xattrs && !own->disturbed) {
+  if (reply) xattrs = co_await load_xattrs(reply->inodes, needs).result();
+  if (reply && xattrs && !own->invalidated) {
     CFS_PROBE(client_files_ahead, "a client that changes or removes files gets the next ones ahead");
     for (const Inode& now : reply->inodes) {
       const u64 lease = leases_.write_since(now.id);
@@ -154,36 +104,37 @@ Task<void> HeldInodes::get_free(ShardId shard, meta::AcquireFree wanted, Also al
   }
   for (const InodeId file : wanted.files) loading_.erase(file);
   own->done.set();
-  make_room();
+  trim();
 }
 
-Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also also) {
+Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Needs needs) {
   // This question would overtake the steps.
   if (steps_.touches(inode)) co_await steps_.flush_before(inode.shard());
-  meta::AcquireLease acquire;
-  acquire.inode = inode;
-  acquire.write = true;
-  acquire.only_if_free = also == Also::locks && !worth_.pays_to_recall(inode, leases_.attributes(inode));
+  meta::AcquireLease request;
+  request.inode = inode;
+  request.write = true;
+  request.only_if_free =
+      needs == Needs::locks && !policy_->should_recall_for_locks(inode, leases_.attributes(inode));
   const Buffer reply =
-      co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(acquire));
+      co_await session_.send_to_servers(inode.shard(), meta::AcquireLease::kKind, {}, wire::encode(request));
   Inode now = (co_await wire::decode<meta::InodeReply>(reply)).inode;
   session_.server_clock().saw(now.changed);
   rows_.set_shard_count(session_.router().shard_count());
   const u64 since = leases_.write_since(inode);
-  const auto is_unchanged = [&] { return !loading->disturbed && leases_.write_since(inode) == since; };
-  const bool is_shared = acquire.only_if_free && leases_.granted(inode) == LeaseMode::read;
-  if (!can_be_held(now) || is_shared) worth_.leave_to_others(inode);  // else each change would ask again
+  const auto is_unchanged = [&] { return !loading->invalidated && leases_.write_since(inode) == since; };
+  const bool is_shared = request.only_if_free && leases_.granted(inode) == LeaseMode::read;
+  if (!can_be_held(now) || is_shared) policy_->on_refused(inode);  // else each change would ask again
   if (since == 0 || !is_unchanged() || !can_be_held(now)) co_return false;
-  Held held;
+  Delegation held;
   if (const auto before = held_.find(inode); before != held_.end() && before->second.since == since) {
     held = before->second;
   } else {
-    const std::optional<Held> loaded = co_await load_anew(&now, also);
+    const std::optional<Delegation> loaded = co_await load_anew(&now, needs);
     if (!loaded) co_return false;
     held = *loaded;
     held.since = since;
   }
-  if (also == Also::locks && !held.locks) {
+  if (needs == Needs::locks && !held.locks) {
     held.locks = co_await load_locks(inode);
     if (!held.locks) co_return false;
   }
@@ -193,35 +144,36 @@ Task<Result<bool>> HeldInodes::load(InodeId inode, const Loading* loading, Also 
   held.current = true;
   held.used = common_.env.now();
   held_[inode] = held;
-  make_room();
+  trim();
   co_return true;
 }
 
-Task<Result<std::optional<HeldInodes::Held>>> HeldInodes::load_anew(Inode* now, Also also) {
+Task<Result<std::optional<Delegations::Delegation>>> Delegations::load_anew(Inode* now, Needs needs) {
   const InodeId inode = now->id;
   const bool directory = now->type == FileType::directory;
-  if (directory && !worth_.pays_to_list(*now)) co_return std::optional<Held>();
+  if (directory && (!policy_->should_list(*now) || now->size > kMaxDelegatedEntries))
+    co_return std::optional<Delegation>();
   held_.erase(inode);  // what was known under an earlier lease
   rows_.forget(inode);
   std::optional<u64> first_cookie = 0;
   if (is_split(*now) || is_fragment(*now)) first_cookie = co_await load_range(now);
-  if (!first_cookie) co_return std::optional<Held>();
-  const std::map<InodeId, meta::KnownXattrs> xattrs = co_await load_xattrs(std::vector(1, *now), also);
+  if (!first_cookie) co_return std::optional<Delegation>();
+  const std::map<InodeId, meta::KnownXattrs> xattrs = co_await load_xattrs(std::vector(1, *now), needs);
   if (xattrs.empty()) {  // its lists are too long
-    worth_.leave_to_others(inode);
-    co_return std::optional<Held>();
+    policy_->on_refused(inode);
+    co_return std::optional<Delegation>();
   }
   rows_.put_lists(inode, xattrs.at(inode).lists);
   if (directory && now->size != 0) co_await load_entries(inode, *first_cookie);
   co_return std::optional(
-      Held{.directory = directory, .whole = directory, .xattrs = xattrs.at(inode).are_all});
+      Delegation{.directory = directory, .whole = directory, .xattrs = xattrs.at(inode).are_all});
 }
 
-Task<Result<std::optional<u64>>> HeldInodes::load_range(Inode* now) {
+Task<Result<std::optional<u64>>> Delegations::load_range(Inode* now) {
   const InodeId inode = now->id;
   if (is_fragment(*now)) {
     // From here on a chmod of the directory disturbs this load. The answer below shows an earlier one.
-    if (elsewhere_.contains(now->parent)) co_return std::optional<u64>();
+    if (in_flight_.contains(now->parent)) co_return std::optional<u64>();
     fragments_[inode] = now->parent;
   }
   meta::ReadFragments::Reply range;
@@ -231,7 +183,7 @@ Task<Result<std::optional<u64>>> HeldInodes::load_range(Inode* now) {
     range = co_await wire::decode<meta::ReadFragments::Reply>(body);
   }
   if (range.first == range.end) {  // there is no room, or the leader runs the first release
-    worth_.leave_to_others(inode);
+    policy_->on_refused(inode);
     co_return std::optional<u64>();
   }
   CFS_PROBE(client_range_held, "a client gets a range of a split directory");
@@ -242,13 +194,13 @@ Task<Result<std::optional<u64>>> HeldInodes::load_range(Inode* now) {
   co_return std::optional(range.first);
 }
 
-Task<Result<std::map<InodeId, meta::KnownXattrs>>> HeldInodes::load_xattrs(std::vector<Inode> inodes,
-                                                                           Also also) {
+Task<Result<std::map<InodeId, meta::KnownXattrs>>> Delegations::load_xattrs(std::vector<Inode> inodes,
+                                                                            Needs needs) {
   std::map<InodeId, meta::KnownXattrs> out;
   meta::GetFiles get;
   for (const Inode& inode : inodes) {
     if (!can_be_held(inode)) continue;
-    if (also == Also::xattrs || (inode.flags & kHasLists) != 0)
+    if (needs == Needs::xattrs || (inode.flags & kHasLists) != 0)
       get.inodes.push_back(inode.id);
     else
       out[inode.id] = {};
@@ -271,7 +223,7 @@ Task<Result<std::map<InodeId, meta::KnownXattrs>>> HeldInodes::load_xattrs(std::
   co_return out;
 }
 
-Task<Result<void>> HeldInodes::load_entries(InodeId directory, u64 first_cookie) {
+Task<Result<void>> Delegations::load_entries(InodeId directory, u64 first_cookie) {
   meta::ReadDirectory read;
   read.directory = directory;
   if (first_cookie != 0) read.after_cookie = first_cookie - 1;
@@ -289,7 +241,7 @@ Task<Result<void>> HeldInodes::load_entries(InodeId directory, u64 first_cookie)
 
 // All locks on the file. The question is for a lock that every other one is in the way of, also those of this
 // client's programs. Returns false if other clients have locks: these go without a word to this one.
-Task<Result<bool>> HeldInodes::load_locks(InodeId inode) {
+Task<Result<bool>> Delegations::load_locks(InodeId inode) {
   std::vector<meta::FileLock> all;
   for (const bool flock : {false, true}) {
     meta::TestLock test;
@@ -308,12 +260,12 @@ Task<Result<bool>> HeldInodes::load_locks(InodeId inode) {
   co_return true;
 }
 
-Task<Result<void>> HeldInodes::get_ids(ShardId shard) {
+Task<Result<void>> Delegations::get_ids(ShardId shard) {
   const Result<Buffer> reply =
       co_await session_
           .send_to_servers(shard, meta::GrantInodes::kKind, {}, wire::encode(meta::GrantInodes{kIdsTogether}))
           .result();
-  Granted& granted = granted_[shard];
+  IdGrant& granted = granted_[shard];
   if (!reply) {
     // Perhaps the cluster is being upgraded.
     granted.not_before = common_.env.now() + kAskForIdsAgain;

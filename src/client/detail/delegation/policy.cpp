@@ -1,0 +1,172 @@
+#include "client/detail/delegation/policy.h"
+
+#include <algorithm>
+
+#include "base/mutant.h"
+
+namespace claudefs::client {
+namespace {
+
+using namespace std::chrono_literals;
+// List a directory after one change for each so many entries. They take about half as long as a commit.
+constexpr u64 kEntriesPerChange = 256;
+constexpr u32 kMaxChanges = 1 << 20;    // changes: enough for any directory
+constexpr u64 kCheapToReread = 64_KiB;  // to read it again takes less than a commit
+constexpr runtime::Duration kBackoffAfterRead = 100ms;
+constexpr runtime::Duration kMinBackoff = 2s;  // twice as long each time
+constexpr runtime::Duration kMaxBackoff = 60s;
+constexpr u32 kInodesPerShard = 16'384;  // created within kSpreadInterval; then new directories go elsewhere
+constexpr runtime::Duration kSpreadInterval = 10min;
+// A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
+constexpr u32 kInodesPerSpread = 256;
+
+}  // namespace
+
+void DelegationPolicy::Streak::go_on(runtime::Instant now) {
+  length = now - last < 100ms ? length + 1 : 0;
+  last = now;
+}
+
+void DelegationPolicy::Streak::keep(runtime::Instant now) {
+  if (now - last < 100ms) last = now;
+}
+
+std::optional<DelegationBatch> DelegationPolicy::should_acquire(const DelegationMiss& miss) {
+  using enum DelegationBatch::Order;
+  if (!is_worthwhile(miss)) return std::nullopt;
+  if (miss.is_target && miss.op.is<meta::Unlink>()) {
+    removals_.go_on(env_.now());
+    const std::size_t size = std::min<std::size_t>(256, 4 * std::exchange(removed_, 0));
+    return DelegationBatch{removals_.length == 0 ? 0 : size, ascending_ >= 4 ? inode_number : listing,
+                           removals_.length >= 3};
+  }
+  if (miss.op.locks || miss.is_delegated) return DelegationBatch();
+  older_files_.go_on(env_.now());
+  return DelegationBatch{older_files_.length < 3 ? 0 : 1u << std::min(older_files_.length, 7u)};
+}
+
+bool DelegationPolicy::is_worthwhile(const DelegationMiss& miss) {
+  const Operation& op = miss.op;
+  if (miss.is_stale || miss.is_target) return true;  // cheaper than a commit
+  if (!op.writes && !op.attributes_only) return is_changed_often(miss.inode) || enters_next_directory(miss);
+  if (!op.attributes_only && is_contended(miss.inode)) return false;
+  if (op.truncates_to_zero) return true;  // it is about to be rewritten
+  small_changes_.go_on(env_.now());
+  return small_changes_.length >= 3;
+}
+
+// A synchronous first change there would also wait for the whole queue. A first mkdir is left to the servers,
+// so that the trees of many clients lie in many shards.
+bool DelegationPolicy::enters_next_directory(const DelegationMiss& miss) {
+  if (!miss.op.changes_names() || miss.op.is<meta::MakeDirectory>() || has_history(miss.inode)) return false;
+  return miss.queue_is_busy ||
+         (miss.op.is<meta::Unlink>() && removals_.length >= 3 && env_.now() - removals_.last < 100ms);
+}
+
+void DelegationPolicy::on_batch_refused() { older_files_.length = 0; }
+
+void DelegationPolicy::on_local(const Operation& op, InodeId target) {
+  if (op.is<meta::Unlink>()) {
+    ++removed_;
+    ascending_ = std::exchange(last_removed_, target) < target ? ascending_ + 1 : 0;
+  }
+  if (!op.creates) {
+    small_changes_.keep(env_.now());
+    return older_files_.keep(env_.now());
+  }
+  ++created_[op.shard].inodes;
+  spread_credit_ = std::min(spread_credit_ + 1, kInodesPerShard);
+}
+
+bool DelegationPolicy::should_spread(ShardId shard) {
+  Created& created = created_[shard];
+  if (env_.now() - created.since >= kSpreadInterval) created = {0, env_.now()};
+  if (created.inodes < kInodesPerShard || spread_credit_ < kInodesPerSpread) return false;
+  spread_credit_ -= kInodesPerSpread;
+  return true;
+}
+
+bool DelegationPolicy::should_refresh(const meta::Inode& directory) {
+  return directory.size >= kEntriesPerChange || is_split(directory) || is_fragment(directory);
+}
+
+// Batches leave one at a time, but synchronous commits run concurrently.
+bool DelegationPolicy::should_queue_sync(bool can_share) { return can_share; }
+
+DelegationPolicy::History& DelegationPolicy::history(InodeId inode) {
+  if (History* known = history_.find(inode)) return *known;
+  history_.put(inode, {}, 1);
+  return *history_.find(inode);
+}
+
+bool DelegationPolicy::is_changed_often(InodeId inode) {
+  const History* known = history_.find(inode);
+  if (known == nullptr || env_.now() < known->not_before) return false;
+  return known->changes != 0 && known->changes * kEntriesPerChange + listing_credit_ >= known->entries;
+}
+
+bool DelegationPolicy::is_contended(InodeId inode) {
+  const History* known = history_.find(inode);
+  return known != nullptr && env_.now() < known->not_before;
+}
+
+bool DelegationPolicy::should_list(const meta::Inode& directory) {
+  History& known = history(directory.id);
+  // In a split directory a change by the servers takes some four times as long: most are transactions.
+  const u64 entries = is_split(directory) || is_fragment(directory) ? directory.size / 4 : directory.size;
+  known.entries = entries;
+  const u64 unpaid = entries - std::min(entries, (u64{known.changes} + 1) * kEntriesPerChange);
+  if (directory.size > kMaxDelegatedEntries || unpaid > listing_credit_) return false;
+  listing_credit_ -= unpaid;
+  // These changes have paid for one listing. Else each change that makes this client forget the directory
+  // would cost another.
+  if (!CFS_MUTANT(client_lists_again_and_again,
+                  "client: a directory is listed anew after each change by the servers"))
+    known.changes = std::min(known.changes, 1u);
+  return true;
+}
+
+// Other clients would lose their cached pages, so a large file needs many locks, and more each time.
+bool DelegationPolicy::should_recall_for_locks(InodeId file, const meta::Inode* attributes) {
+  if (attributes != nullptr && attributes->size <= kCheapToReread) return true;
+  if (CFS_MUTANT(client_lock_recalls_readers, "client: each lock takes the file's pages from other clients"))
+    return true;
+  History& known = history(file);
+  if (known.changes < known.recall_at) return false;
+  known.changes = 1;
+  known.recall_at = std::min(4 * known.recall_at, kMaxChanges);
+  return true;
+}
+
+void DelegationPolicy::on_synchronous(InodeId inode, u32 changes) {
+  u32& total = history(inode).changes;
+  total = static_cast<u32>(std::min<u64>(u64{total} + changes, kMaxChanges));
+}
+
+void DelegationPolicy::on_split(InodeId directory, u32 changes) {
+  on_synchronous(directory);
+  listing_credit_ = std::min(listing_credit_ + changes * kEntriesPerChange, kMaxDelegatedEntries);
+}
+
+void DelegationPolicy::on_new_directory(InodeId directory) { history(directory).changes = kMaxChanges; }
+
+void DelegationPolicy::on_refused(InodeId inode) { history(inode).not_before = env_.now() + kMinBackoff; }
+
+void DelegationPolicy::on_remote_read(InodeId inode) {
+  History& known = history(inode);
+  known.changes = std::max(known.changes, 1u);
+  known.entries = 0;  // they need not be listed again, if they were known
+  known.not_before = std::max(known.not_before, env_.now() + kBackoffAfterRead);
+}
+
+// Two clients that change a directory in turns would hand it to and fro, so each time it is left alone for
+// longer. After a quiet minute this begins anew.
+void DelegationPolicy::on_remote_write(InodeId inode) {
+  History& known = history(inode);
+  known.changes = 1;
+  if (env_.now() > known.not_before + kMaxBackoff) known.backoff = {};
+  known.backoff = std::clamp(known.backoff * 2, kMinBackoff, kMaxBackoff);
+  known.not_before = env_.now() + known.backoff;
+}
+
+}  // namespace claudefs::client

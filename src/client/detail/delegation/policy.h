@@ -1,0 +1,101 @@
+// All heuristics of delegation. They affect only speed: Delegations must be correct whatever they decide.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "base/lru.h"
+#include "client/detail/session/operation.h"
+#include "runtime/env.h"
+
+namespace claudefs::client {
+
+inline constexpr u64 kMaxDelegatedEntries = 131'072;  // of a directory; larger ones are split
+
+// An operation cannot run locally, because too little of this inode is cached.
+struct DelegationMiss {
+  const Operation& op;
+  InodeId inode{};
+  bool is_target = false;     // one of the operation's names leads to it
+  bool is_delegated = false;  // but something else is missing, such as its locks
+  bool is_stale = false;      // delegated, but its attributes must be fetched again
+  bool queue_is_busy = false;
+};
+
+// Further files to acquire in the same request.
+struct DelegationBatch {
+  // `nearby`: files with adjacent inode numbers and read leases. The others follow an unlink's directory.
+  enum class Order : u8 { nearby, listing, inode_number };
+  std::size_t size = 0;
+  Order order = Order::nearby;
+  bool recall = false;
+};
+
+class DelegationPolicy {
+ public:
+  explicit DelegationPolicy(runtime::Env& env) : env_(env) {}
+  virtual ~DelegationPolicy() = default;
+
+  // --- Decisions.
+  virtual std::optional<DelegationBatch> should_acquire(const DelegationMiss& miss);
+  virtual bool should_list(const meta::Inode& directory);  // otherwise it is not delegated
+  // Whether to take a file from its readers, to grant its locks locally. `attributes` may be null.
+  virtual bool should_recall_for_locks(InodeId file, const meta::Inode* attributes);
+  virtual bool should_spread(ShardId shard);  // whether the servers place the next directory
+  // After a synchronous rename with an unclear result: whether to look up its names, or evict the directory.
+  virtual bool should_refresh(const meta::Inode& directory);
+  // For the commit of an fsync. `can_share`: operations that nobody waits for yet would go with it.
+  virtual bool should_queue_sync(bool can_share);
+  virtual bool is_contended(InodeId inode);
+
+  // --- Observations.
+  void on_local(const Operation& op, InodeId target);
+  void on_synchronous(InodeId inode, u32 changes = 1);
+  void on_new_directory(InodeId directory);
+  void on_refused(InodeId inode);
+  void on_batch_refused();
+  void on_remote_read(InodeId inode);
+  void on_remote_write(InodeId inode);
+  void on_split(InodeId directory, u32 changes);  // or a merge, after so many local changes
+  bool has_history(InodeId inode) { return history_.find(inode) != nullptr; }
+  void clear() { history_.clear(); }
+
+ protected:
+  runtime::Env& env_;
+
+ private:
+  struct History {
+    u32 changes = 0;
+    u32 recall_at = 256;  // changes
+    u64 entries = 0;
+    runtime::Instant not_before{};
+    runtime::Duration backoff{};
+  };
+  struct Created {
+    u32 inodes = 0;
+    runtime::Instant since{};
+  };
+  struct Streak {
+    u32 length = 0;
+    runtime::Instant last{};
+    void go_on(runtime::Instant now);
+    void keep(runtime::Instant now);
+  };
+  History& history(InodeId inode);
+  bool is_changed_often(InodeId inode);
+  bool enters_next_directory(const DelegationMiss& miss);
+  bool is_worthwhile(const DelegationMiss& miss);
+
+  Streak removals_, small_changes_, older_files_;
+  std::size_t removed_ = 0, ascending_ = 0;
+  InodeId last_removed_{};
+  Lru<InodeId, History> history_{4096};
+  u64 listing_credit_ = 0;  // entries that may be listed in any directory
+  std::map<ShardId, Created> created_;
+  u32 spread_credit_ = 0;  // inodes created here, less the cost of directories in other shards
+};
+
+// For Options::random_delegation.
+std::unique_ptr<DelegationPolicy> make_random_policy(runtime::Env& env);
+
+}  // namespace claudefs::client
