@@ -42,6 +42,10 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   counter("claudefs_lease_answers_total", "Lookups, listings, attributes and opens that needed no message.",
           leases.answered_here);
   counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
+  const client::PrefetchStats prefetch = client.files().prefetch_stats();
+  counter("claudefs_prefetch_issued_total", "Inodes prefetched for scans.", prefetch.issued);
+  counter("claudefs_prefetch_hits_total", "Prefetched inodes that were then accessed.", prefetch.hits);
+  counter("claudefs_prefetch_wasted_total", "Prefetched inodes not accessed in time.", prefetch.wasted);
   counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.",
           client.rpc().stats().calls_made);
   if (disk_cache) add_disk_cache(*disk_cache, counter, gauge);

@@ -266,6 +266,7 @@ class FileSystem {
   Task<Result<bool>> may_have_set_id(InodeId inode);
 
   const Options& options() const;
+  PrefetchStats prefetch_stats() const;
   u64 dirty_bytes() const;
   std::size_t open_files() const;
 

@@ -134,6 +134,13 @@ struct LeaseStats {
   InodeId last_recalled{};
 };
 
+// Totals of inodes that were fetched before an application asked for them.
+struct PrefetchStats {
+  u64 issued = 0;
+  u64 hits = 0;
+  u64 wasted = 0;  // not accessed within about a minute
+};
+
 // Changes of names, attributes and content, numbered from 1 in the order in which they were made. With
 // Options::names fast, calls return before their changes are durable.
 struct ChangeCounts {

@@ -10,9 +10,7 @@
 #include "client/detail/names/listing_cache.h"
 #include "client/detail/names/names.h"
 #include "client/detail/names/open_directories.h"
-#include "client/detail/prefetch/directories_ahead.h"
-#include "client/detail/prefetch/files_ahead.h"
-#include "client/detail/prefetch/names_ahead.h"
+#include "client/detail/prefetch/prefetcher.h"
 #include "client/detail/read/reader.h"
 #include "client/detail/replay/replayer.h"
 #include "client/detail/snapshots/views.h"
@@ -40,6 +38,7 @@ class State {
   LeaseCache leases;
   ClusterSession session;
   Allowances allowances;
+  ScanDetector scans{env};
   Delegations held;
   Names names;
   ListingCache listings;
@@ -52,9 +51,7 @@ class State {
   Promises promises;
   WriteLeases write_leases;
   Reader reader;
-  FilesAhead ahead;
-  NamesAhead names_ahead;
-  DirectoriesAhead directories_ahead;
+  Prefetcher prefetch;
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;

@@ -1,7 +1,7 @@
 // Goal: a program that looks up many names in a directory causes few questions, and never sees anything old
 // for that. Method: one client of a simulated cluster makes the files, and another one looks for them.
 #include "client/detail/leases/known_names.h"
-#include "client/detail/prefetch/lookup_locality.h"
+#include "client/detail/prefetch/scan_detector.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -116,11 +116,13 @@ TEST_F(NamesAheadTest, a_page_that_a_rename_has_overtaken_counts_for_nothing) {
 
 TEST(LookupLocality, beyond_the_cache_only_lookups_that_stay_in_a_fragment_count) {
   const auto counted = [](u64 entries, u64 run_length) {
-    LookupLocality locality;
+    sim::World world(1);
+    ScanDetector scans(world.add_node("client"));
     u64 count = 0;
     for (u64 i = 0; i < 1000; ++i)
       for (const u64 directory : {1u, 2u})
-        count += locality.counts(InodeId{directory}, InodeId{100 * directory + i / run_length % 64}, entries);
+        count +=
+            scans.counts_lookup(InodeId{directory}, InodeId{100 * directory + i / run_length % 64}, entries);
     return count;
   };
   EXPECT_EQ(counted(kMaxLeases, 1), 2000u);

@@ -72,7 +72,7 @@ Task<void> complete_page(State* state, InodeId place, const meta::ReadDirectoryR
         state->leases.attributes(inode) == nullptr)
       wanted.push_back(inode);
   }
-  co_await state->ahead.get_attributes(std::move(wanted));
+  co_await state->prefetch.get_attributes(std::move(wanted));
 }
 
 // Fills the handle's page with the entries that follow `after`.
@@ -89,7 +89,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
       from = std::max(from, directory.page_to);
   }
   const InodeId inode = read.directory;
-  if (read.opener && after == 0) co_await state.directories_ahead.begins_to_list(read);
+  if (read.opener && after == 0) co_await state.prefetch.on_list(read);
   const u64 started = state.leases.now();
   InodeId place{};
   meta::ReadDirectoryReply reply = co_await ask_page(state, read, &from, &place);
@@ -130,8 +130,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   // Time has passed, so only what a lease covers is sure to be right.
   if (completes) refresh(state, place, directory.page);
   if (is_in_snapshot(inode)) co_return Result<void>();  // prefetching needs leases
-  state.ahead.listed(handle, directory.page);
-  state.directories_ahead.listed(handle, read, directory.page);
+  state.scans.on_listed(handle, directory.page);
   co_return Result<void>();
 }
 

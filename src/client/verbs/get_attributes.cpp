@@ -64,6 +64,7 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
   for (int round = 1;; ++round) {
     co_await state.leases.settled(inode);
     if (const Inode* known = state.leases.attributes(inode)) {
+      state.scans.on_cached(ScanKind::stat, inode);
       ++state.leases.counts().answered_here;
       co_return state.files.present(*known);
     }
@@ -73,7 +74,7 @@ Task<Result<Inode>> FileSystem::get_attributes(InodeId inode) {
     }
     if (round == 1 && state.names.fragments().is_split(inode) && co_await ask_changed_fragment(&state, inode))
       continue;
-    if (round == 1 && co_await state.ahead.misses_attributes(inode)) continue;
+    if (round == 1 && co_await state.prefetch.on_attribute_miss(inode)) continue;
     meta::GetAttributes get;
     get.inode = inode;
     const u64 started = state.leases.now();

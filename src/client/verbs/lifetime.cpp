@@ -89,6 +89,7 @@ ChangeCounts FileSystem::changes() const {
   counts.durable -= state_->replayer.pending_changes();
   return counts;
 }
+PrefetchStats FileSystem::prefetch_stats() const { return state_->scans.budget().stats(); }
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
   return {state_->leases.size(), counts.recalls, counts.answered_here, counts.sessions_lost,

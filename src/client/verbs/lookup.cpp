@@ -26,6 +26,7 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
     if (const std::optional<InodeId> known = state.leases.name(place, name)) {
       ++state.leases.counts().answered_here;
       if (*known == InodeId{}) co_return fail(Errc::not_found);
+      state.scans.budget().use(ScanKind::lookup, *known);
       state.names.note_link(*known, {parent, name});
       Result<Inode> inode = co_await get_attributes(*known).result();
       if (inode || inode.error().code != Errc::stale) co_return inode;
@@ -37,7 +38,7 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
     lookup.caller = state_->session.known_as(caller);
     const auto found = co_await state.names.ask(std::move(lookup), &meta::Lookup::parent, name);
     if (!found.reply && found.reply.error().code != Errc::not_found) co_return fail(found.reply.error());
-    state.names_ahead.looked_up(parent, found.place, found.reply.has_value(), caller);
+    state.prefetch.on_lookup_miss(parent, found.place, found.reply.has_value(), caller);
     if (!found.reply) {
       state.leases.learn_name(found.started, found.place, name, InodeId{});
       co_return fail(found.reply.error());

@@ -144,7 +144,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
 
 Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 length) {
   const runtime::Instant began = state_->env.now();
-  if (offset == 0) state_->ahead.begins_to_read(*co_await state_->files.file_of(handle));
+  if (offset == 0) state_->prefetch.on_first_read(*co_await state_->files.file_of(handle));
   for (;;) {
     const SessionId session = state_->session.id();
     Result<ReadResult> got = co_await read_once(*state_, handle, offset, length).result();

@@ -36,7 +36,7 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
   if (name == kCapability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
   // Everybody may read these, and ls asks for them with each file. For others the shard judges.
   const bool is_list = meta::is_acl_name(name), is_label = name.starts_with("security.");
-  if (is_list || is_label) co_await state_->ahead.asks_for_xattrs(inode);
+  if (is_list || is_label) co_await state_->prefetch.on_xattr_read(inode);
   if (is_label && state_->leases.knows_no_other_xattrs(inode)) co_return fail(Errc::no_data);
   co_await state_->write_back.flush_attributes(inode);  // a new mode changes the access list
   if (const meta::AccessLists* lists = is_list ? state_->leases.lists(inode) : nullptr) {
@@ -53,7 +53,7 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
 }
 
 Task<Result<std::vector<std::string>>> FileSystem::list_xattrs(InodeId inode, Caller caller) {
-  co_await state_->ahead.asks_for_xattrs(inode);
+  co_await state_->prefetch.on_xattr_read(inode);
   if (state_->leases.knows_no_other_xattrs(inode)) co_return names_of(*state_->leases.lists(inode));
   meta::ListXattrs list;
   list.inode = inode;

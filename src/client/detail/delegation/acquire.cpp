@@ -59,6 +59,7 @@ Task<bool> Delegations::acquire(DelegationMiss miss, DelegationBatch batch) {
                                                     : Needs::attributes;
   meta::AcquireFree wanted{files_for(miss, batch), batch.recall};
   if (!wanted.files.empty()) {
+    policy_->on_batch(miss.op, wanted.files);
     wanted.files.push_back(miss.inode);
     co_await acquire_uncontended(miss.inode.shard(), std::move(wanted), needs);
     if (find(miss.inode) != nullptr) co_return true;

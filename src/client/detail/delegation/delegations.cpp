@@ -19,7 +19,7 @@ bool has_holes(const Inode& file) {
 }  // namespace
 
 Delegations::Delegations(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
-                         Allowances& allowances)
+                         Allowances& allowances, ScanDetector& scans)
     : common_(common),
       session_(session),
       leases_(leases),
@@ -31,8 +31,8 @@ Delegations::Delegations(Common common, ClusterSession& session, LeaseCache& lea
             return session_.apply_steps(shard, std::move(batch));
           },
           [this](InodeId inode) { settled(inode); }, &session.refusal()),
-      policy_(common.options.random_delegation ? make_random_policy(common.env)
-                                               : std::make_unique<DelegationPolicy>(common.env)) {
+      policy_(common.options.random_delegation ? make_random_policy(common.env, scans)
+                                               : std::make_unique<DelegationPolicy>(common.env, scans)) {
   session.set_filter(this);
 }
 

@@ -20,7 +20,7 @@ namespace claudefs::client {
 class Delegations final : public RequestFilter {
  public:
   Delegations(Common common, ClusterSession& session, LeaseCache& leases, ShardLeaders& leaders,
-              Allowances& allowances);
+              Allowances& allowances, ScanDetector& scans);
 
   Task<Result<Buffer>> execute(const Operation& op, cluster::RequestId id, StoreAgain store_again) override;
   Task<Result<Buffer>> resend(const Operation& op, cluster::RequestId id) override;

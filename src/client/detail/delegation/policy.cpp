@@ -20,60 +20,50 @@ constexpr runtime::Duration kSpreadInterval = 10min;
 // A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
 constexpr u32 kInodesPerSpread = 256;
 
+ScanKind scan_kind_of(const Operation& op) {
+  return op.is<meta::Unlink>() ? ScanKind::remove : ScanKind::modify;
+}
+
 }  // namespace
-
-void DelegationPolicy::Streak::go_on(runtime::Instant now) {
-  length = now - last < 100ms ? length + 1 : 0;
-  last = now;
-}
-
-void DelegationPolicy::Streak::keep(runtime::Instant now) {
-  if (now - last < 100ms) last = now;
-}
 
 std::optional<DelegationBatch> DelegationPolicy::should_acquire(const DelegationMiss& miss) {
   using enum DelegationBatch::Order;
-  if (!is_worthwhile(miss)) return std::nullopt;
-  if (miss.is_target && miss.op.is<meta::Unlink>()) {
-    removals_.go_on(env_.now());
-    const std::size_t size = std::min<std::size_t>(256, 4 * std::exchange(removed_, 0));
-    return DelegationBatch{removals_.length == 0 ? 0 : size, ascending_ >= 4 ? inode_number : listing,
-                           removals_.length >= 3};
-  }
-  if (miss.op.locks || miss.is_delegated) return DelegationBatch();
-  older_files_.go_on(env_.now());
-  return DelegationBatch{older_files_.length < 3 ? 0 : 1u << std::min(older_files_.length, 7u)};
-}
-
-bool DelegationPolicy::is_worthwhile(const DelegationMiss& miss) {
   const Operation& op = miss.op;
-  if (miss.is_stale || miss.is_target) return true;  // cheaper than a commit
-  if (!op.writes && !op.attributes_only) return is_changed_often(miss.inode) || enters_next_directory(miss);
-  if (!op.attributes_only && is_contended(miss.inode)) return false;
-  if (op.truncates_to_zero) return true;  // it is about to be rewritten
-  small_changes_.go_on(env_.now());
-  return small_changes_.length >= 3;
+  if (miss.is_stale) return DelegationBatch();
+  const bool modifies = op.writes || op.attributes_only;
+  if (op.writes && !op.attributes_only && is_contended(miss.inode)) return std::nullopt;
+  // A name's target is always cheaper to acquire than a commit.
+  if (!modifies && !miss.is_target) {
+    if (!is_changed_often(miss.inode) && !enters_next_directory(miss)) return std::nullopt;
+    if (!op.is<meta::Link>()) return DelegationBatch();
+  }
+  const ScanKind kind = scan_kind_of(op);
+  const std::size_t size = scans_.batch_size(kind, miss.inode);
+  // rm and find sort a large directory by inode number.
+  if (kind == ScanKind::remove)
+    return DelegationBatch{size, scans_.follows_inode_numbers(kind) ? inode_number : listing, true};
+  // A single change is not worth it, unless the file is about to be rewritten.
+  if (modifies && !op.truncates_to_zero && !scans_.is_scanning(kind)) return std::nullopt;
+  return DelegationBatch{size};
 }
 
 // A synchronous first change there would also wait for the whole queue. A first mkdir is left to the servers,
 // so that the trees of many clients lie in many shards.
 bool DelegationPolicy::enters_next_directory(const DelegationMiss& miss) {
   if (!miss.op.changes_names() || miss.op.is<meta::MakeDirectory>() || has_history(miss.inode)) return false;
-  return miss.queue_is_busy ||
-         (miss.op.is<meta::Unlink>() && removals_.length >= 3 && env_.now() - removals_.last < 100ms);
+  return miss.queue_is_busy;
 }
 
-void DelegationPolicy::on_batch_refused() { older_files_.length = 0; }
+void DelegationPolicy::on_batch(const Operation& op, const std::vector<InodeId>& files) {
+  for (const InodeId file : files) scans_.budget().spend(scan_kind_of(op), file);
+}
+
+// Other clients use these files. A removal goes on, because it has recalled them.
+void DelegationPolicy::on_batch_refused() { scans_.budget().forfeit(ScanKind::modify); }
 
 void DelegationPolicy::on_local(const Operation& op, InodeId target) {
-  if (op.is<meta::Unlink>()) {
-    ++removed_;
-    ascending_ = std::exchange(last_removed_, target) < target ? ascending_ + 1 : 0;
-  }
-  if (!op.creates) {
-    small_changes_.keep(env_.now());
-    return older_files_.keep(env_.now());
-  }
+  if (const auto* link = op.as<meta::Link>()) target = link->inode;
+  if (!op.creates) return scans_.on_cached(scan_kind_of(op), target);
   ++created_[op.shard].inodes;
   spread_credit_ = std::min(spread_credit_ + 1, kInodesPerShard);
 }

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "base/lru.h"
+#include "client/detail/prefetch/scan_detector.h"
 #include "client/detail/session/operation.h"
 #include "runtime/env.h"
 
@@ -33,7 +34,7 @@ struct DelegationBatch {
 
 class DelegationPolicy {
  public:
-  explicit DelegationPolicy(runtime::Env& env) : env_(env) {}
+  DelegationPolicy(runtime::Env& env, ScanDetector& scans) : env_(env), scans_(scans) {}
   virtual ~DelegationPolicy() = default;
 
   // --- Decisions.
@@ -53,6 +54,7 @@ class DelegationPolicy {
   void on_synchronous(InodeId inode, u32 changes = 1);
   void on_new_directory(InodeId directory);
   void on_refused(InodeId inode);
+  void on_batch(const Operation& op, const std::vector<InodeId>& files);
   void on_batch_refused();
   void on_remote_read(InodeId inode);
   void on_remote_write(InodeId inode);
@@ -75,20 +77,11 @@ class DelegationPolicy {
     u32 inodes = 0;
     runtime::Instant since{};
   };
-  struct Streak {
-    u32 length = 0;
-    runtime::Instant last{};
-    void go_on(runtime::Instant now);
-    void keep(runtime::Instant now);
-  };
   History& history(InodeId inode);
   bool is_changed_often(InodeId inode);
   bool enters_next_directory(const DelegationMiss& miss);
-  bool is_worthwhile(const DelegationMiss& miss);
 
-  Streak removals_, small_changes_, older_files_;
-  std::size_t removed_ = 0, ascending_ = 0;
-  InodeId last_removed_{};
+  ScanDetector& scans_;
   Lru<InodeId, History> history_{4096};
   u64 listing_credit_ = 0;  // entries that may be listed in any directory
   std::map<ShardId, Created> created_;
@@ -96,6 +89,6 @@ class DelegationPolicy {
 };
 
 // For Options::random_delegation.
-std::unique_ptr<DelegationPolicy> make_random_policy(runtime::Env& env);
+std::unique_ptr<DelegationPolicy> make_random_policy(runtime::Env& env, ScanDetector& scans);
 
 }  // namespace claudefs::client

@@ -29,8 +29,8 @@ class RandomPolicy final : public DelegationPolicy {
 
 }  // namespace
 
-std::unique_ptr<DelegationPolicy> make_random_policy(runtime::Env& env) {
-  return std::make_unique<RandomPolicy>(env);
+std::unique_ptr<DelegationPolicy> make_random_policy(runtime::Env& env, ScanDetector& scans) {
+  return std::make_unique<RandomPolicy>(env, scans);
 }
 
 }  // namespace claudefs::client

@@ -1,5 +1,5 @@
-// Notices programs that read files in the order in which these were made, and says which files follow:
-// docs/architecture/client.md#file-prefetch. Files that are made one after the other have consecutive ids.
+// The ScanDetector's sequences for files that are read without a listing, in the order of their creation.
+// Such files have consecutive inode numbers.
 #pragma once
 
 #include <array>
@@ -10,14 +10,14 @@
 namespace claudefs::client {
 
 // How many files are fetched ahead of a program.
-inline constexpr std::size_t kWindowLeast = 4;  // a smaller window fetches nothing
-inline constexpr std::size_t kWindowMost = 32;
+inline constexpr std::size_t kMaxReadWindow = 32;
 
-class FileRuns {
+class InodeRuns {
  public:
   // A program begins to read the file. Returns the ids that are likely to follow, each only once. They are
   // guesses: there may be no such inode.
   std::vector<InodeId> note_read(InodeId file, const AheadBudget& budget);
+  bool is_in_run() const { return runs_.front().window != 0; }  // the last read
 
  private:
   struct Run {

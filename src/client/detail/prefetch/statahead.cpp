@@ -1,30 +1,30 @@
-#include "client/detail/prefetch/names_ahead.h"
-
+// Lists a directory in which applications look up many names.
 #include <algorithm>
+#include "client/detail/prefetch/prefetcher.h"
 
 #include "base/mutant.h"
 #include "base/probe.h"
 
 namespace claudefs::client {
 namespace {
-constexpr u32 kListedMost = 4096;    // one answer holds so many entries, and shows them as of one moment
-constexpr u64 kPagedMost = 150'000;  // a range is split before it has so many
+constexpr u32 kMaxAtomicListing = 4096;    // one reply holds so many entries, and shows them as of one moment
+constexpr u64 kMaxPagedListing = 150'000;  // a range is split before it has so many
 // A listing brings a lease on each file, which a writer has to ask back. So a client gets at most so many
 // times the leases that it has asked for.
-constexpr u64 kEntriesForALookup = 8;
-constexpr u64 kLookupsLeast = 2;  // a path leads through a directory with one
+constexpr u64 kEntriesPerLookup = 8;
+constexpr u64 kMinLookups = 2;  // a path leads through a directory with one
 }  // namespace
 
-void NamesAhead::looked_up(InodeId directory, InodeId place, bool found, const Caller& caller) {
+void Prefetcher::on_lookup_miss(InodeId directory, InodeId place, bool found, const Caller& caller) {
   // With the write lease, Delegations learns the names when that pays.
   if (leases_.held(place) != LeaseMode::read || !common_.scope.accepting()) return;
   const Inode* const known = leases_.own_attributes(place);
-  if (known == nullptr || known->size > kPagedMost) return;
-  const bool at_once = place == directory && !is_split(*known) && known->size <= kListedMost;
+  if (known == nullptr || known->size > kMaxPagedListing) return;
+  const bool at_once = place == directory && !is_split(*known) && known->size <= kMaxAtomicListing;
   if (!at_once && !found) return;  // pages do not tell that a name is absent
   const u64 estimated_entries = known->size * (fragments_.of(directory).size() + 1);
-  if (!locality_.counts(directory, place, estimated_entries)) return;
-  if (!leases_.is_time_to_list(place, std::max(kLookupsLeast, known->size / kEntriesForALookup))) return;
+  if (!scans_.counts_lookup(directory, place, estimated_entries)) return;
+  if (!leases_.is_time_to_list(place, std::max(kMinLookups, known->size / kEntriesPerLookup))) return;
   meta::ReadDirectory read;
   read.directory = place;
   read.with_inodes = true;
@@ -34,20 +34,21 @@ void NamesAhead::looked_up(InodeId directory, InodeId place, bool found, const C
   common_.scope.spawn(at_once ? list_at_once(std::move(read)) : list_by_pages(std::move(read)));
 }
 
-Task<void> NamesAhead::list_at_once(meta::ReadDirectory read) {
+Task<void> Prefetcher::list_at_once(meta::ReadDirectory read) {
   const InodeId directory = read.directory;
-  read.entries_max = kListedMost;
+  read.entries_max = kMaxAtomicListing;
   const u64 started = leases_.now();
   const Result<meta::ReadDirectoryReply> reply =
       co_await session_.ask(directory.shard(), std::move(read)).result();
   // Whoever needs a name asks for it, and hears the error. The directory may also have grown meanwhile.
   if (!reply || !reply->end || reply->range_end != 0) co_return;
   CFS_PROBE(client_names_ahead, "a client lists a directory because names in it are looked up");
+  count_new_names(directory, *reply);
   leases_.learn_all_names(started, directory, *reply);
   files_.learn_listed(started, *reply);
 }
 
-Task<void> NamesAhead::list_by_pages(meta::ReadDirectory read) {
+Task<void> Prefetcher::list_by_pages(meta::ReadDirectory read) {
   const InodeId place = read.directory;
   read.entries_max = meta::kGetFilesMost;
   const u64 began = leases_.now();
@@ -59,16 +60,22 @@ Task<void> NamesAhead::list_by_pages(meta::ReadDirectory read) {
     if (!page || page->entries.empty()) co_return;
     CFS_PROBE(client_pages_ahead,
               "a client lists a large or split directory because names in it are looked up");
-    co_await files_ahead_.get_attributes(learn_page(started, place, *page));
+    co_await get_attributes(learn_page(started, place, *page));
     if (page->end) co_return;
     read.after_cookie = page->entries.back().cookie;
   }
 }
 
-std::vector<InodeId> NamesAhead::learn_page(u64 started, InodeId place,
+void Prefetcher::count_new_names(InodeId place, const meta::ReadDirectoryReply& page) {
+  for (const meta::ReadDirectoryReply::Entry& entry : page.entries)
+    if (!leases_.name(place, entry.dentry.name)) scans_.budget().spend(ScanKind::lookup, entry.dentry.inode);
+}
+
+std::vector<InodeId> Prefetcher::learn_page(u64 started, InodeId place,
                                             const meta::ReadDirectoryReply& page) {
   if (CFS_MUTANT(client_believes_old_page, "client: a page that is older than a change brings a name back"))
     started = leases_.now();
+  count_new_names(place, page);
   files_.learn_listed(started, page);
   std::vector<InodeId> elsewhere;
   for (const meta::ReadDirectoryReply::Entry& entry : page.entries) {
