@@ -17,7 +17,7 @@ struct SplitFigures {  // of shards that this process leads
 struct SplitPolicy {
   u64 split_at = 16384;  // entries of a directory, or of one of its fragments
   // The same for a range that clients use one at a time. They hold none with more entries than this
-  // (client/detail/worth_holding.cpp).
+  // (client/detail/delegation/policy.cpp).
   u64 split_held_at = 131'072;
   u64 seen_most = 32'768;  // entries at the end of a range that are looked at, to find where to split it
   u64 merge_below = 4096;  // of a fragment and the range before it, together

@@ -24,7 +24,7 @@ constexpr u64 kBytesMoved = 1_MiB;  // the size of one move, roughly: it is one 
 // Changes a second; a fragment with more is not merged, however small it is.
 constexpr u64 kBusyFragment = 50;
 constexpr std::size_t kMergesAtOnce = 4;
-// A client takes a directory after one change for each 256 entries (client/detail/worth_holding.cpp).
+// A client takes a directory after one change for each 256 entries (client/detail/delegation/policy.cpp).
 // The leader waits for eight times as many changes.
 constexpr u64 kEntriesPerChange = 32;
 
