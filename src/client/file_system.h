@@ -128,7 +128,8 @@ class FileSystem {
   Task<Result<Inode>> make_directory(NewNode node);
   // The shard checks an `if_` precondition atomically with the change; it needs names=sync and level 3.
   // Errors: exists, if it does not hold.
-  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode = {});
+  Task<Result<void>> unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode = {},
+                            std::optional<u64> if_data_version = {});
   Task<Result<void>> remove_directory(InodeId parent, std::string name, Caller caller,
                                       std::optional<meta::Time> if_unchanged_since = {});
   Task<Result<void>> rename(RenameRequest request);

@@ -76,6 +76,7 @@ struct RenameRequest {
   bool whiteout = false;
   Caller caller;
   InodeId if_target{};  // see FileSystem::unlink
+  std::optional<u64> if_data_version = {};
 };
 
 struct DirectoryEntry {

@@ -232,9 +232,10 @@ struct Unlink {
   // Unless 0, the name must lead to this inode. A precondition fails with exists, and is ignored below
   // level 3.
   InodeId if_inode{};
+  std::optional<u64> if_data_version = {};  // of that inode, after other clients have written back
   static auto fields(auto& self) {
     return std::tie(self.parent, self.name, self.caller.uid, self.caller.gid, self.held_open_by,
-                    self.caller.groups, self.to_trash, self.if_inode);
+                    self.caller.groups, self.to_trash, self.if_inode, self.if_data_version);
   }
 };
 struct RemoveDirectory {  // to the parent's shard; spans shards. not_empty, not_directory, not_found
@@ -268,11 +269,12 @@ struct Rename {
   Caller caller;
   SessionId replaced_held_open_by{};
   bool whiteout = false;  // leave a character device 0:0 under the old name
-  InodeId if_target{};    // a precondition on the new name, as in Unlink
+  InodeId if_target{};    // preconditions on the new name, as in Unlink
+  std::optional<u64> if_data_version = {};
   static auto fields(auto& self) {
     return std::tie(self.old_parent, self.old_name, self.new_parent, self.new_name, self.mode,
                     self.caller.uid, self.caller.gid, self.replaced_held_open_by, self.caller.groups,
-                    self.whiteout, self.if_target);
+                    self.whiteout, self.if_target, self.if_data_version);
   }
 };
 // To the new parent's shard; may span shards. too_many_links, exists, not_permitted (directory).

@@ -48,6 +48,7 @@ constexpr UnitTest kUnitTests[] = {
     {"client_keeps_old_routes", "test_simulator", "LargeCluster.keep_alives_follow*", true},
     {"client_detaches_with_leases", "test_simulator", "LargeCluster.a_session_detaches*", true},
     {"meta_change_log_spans_snapshot", "test_meta", "ChangeLog.*", true},
+    {"meta_ignores_data_version", "test_access_s3", "S3MountRace.*", true},
     {"meta_ignores_preconditions", "test_access_s3", "S3Fencing.*", true},
     {"data_floods_line", "test_data", "TransferWindow.*", true},
     {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},

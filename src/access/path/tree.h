@@ -23,6 +23,12 @@ inline constexpr std::string_view kTemporaryPrefix = ".claudefs-tmp-";
 enum class Follow : bool { no, yes };  // a symbolic link in the last component
 enum class Replace : bool { no, yes };
 
+// The precondition of a change that takes a file's name away.
+struct ExpectedFile {
+  InodeId inode{};                       // 0: any
+  std::optional<u64> data_version = {};  // empty: it may have been written
+};
+
 // Where a path leads.
 struct Resolved {
   Inode directory;             // that has, or would have, the entry
@@ -66,9 +72,9 @@ class Tree {
   Task<Result<File>> open(std::string path, Caller caller, int flags, u16 mode = 0666);
   // Gives a file from O_TMPFILE its name, atomically. Content and name are durable on return. The file stays
   // open. A symbolic link at `path` is replaced, not followed. Errors: exists (without `replace`, or
-  // if `if_target` is set and the name does not lead to it).
+  // if the name does not lead to what is `expected`).
   Task<Result<void>> publish(File file, std::string path, Caller caller, Replace replace,
-                             InodeId if_target = {});
+                             ExpectedFile expected = {});
   Task<Result<Directory>> open_directory(std::string path, Caller caller);
 
   Task<Result<Inode>> make_directory(std::string path, Caller caller, u16 mode = 0777);
@@ -76,7 +82,7 @@ class Tree {
   Task<Result<Inode>> make_directories(std::string path, Caller caller, u16 mode = 0777);
   Task<Result<Inode>> make_symlink(std::string target, std::string path, Caller caller);
   Task<Result<Inode>> link(std::string existing, std::string path, Caller caller);
-  Task<Result<void>> unlink(std::string path, Caller caller, InodeId if_inode = {});
+  Task<Result<void>> unlink(std::string path, Caller caller, ExpectedFile expected = {});
   Task<Result<void>> remove_directory(std::string path, Caller caller,
                                       std::optional<meta::Time> if_unchanged_since = {});
   Task<Result<void>> rename(std::string from, std::string to, Caller caller,

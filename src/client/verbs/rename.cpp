@@ -34,6 +34,7 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   rename.caller = state_->session.known_as(std::move(request.caller));
   rename.whiteout = request.whiteout;
   rename.if_target = request.if_target;
+  rename.if_data_version = request.if_data_version;
   meta::RenameReply reply;
   Names::Asked old_place, new_place;
   const auto unknown = [&] {

@@ -2,13 +2,15 @@
 
 namespace claudefs::client {
 
-Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode) {
+Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode,
+                                      std::optional<u64> if_data_version) {
   const Promises::Change alone = co_await change_what_is_named(this, &state_->promises, parent, name, caller);
   meta::Unlink unlink;
   unlink.held_open_by = co_await state_->purge_guard.holder_of(&state_->names, parent, name);
   unlink.parent = parent;
   unlink.name = name;
   unlink.if_inode = if_inode;
+  unlink.if_data_version = if_data_version;
   unlink.to_trash = state_->options.keep_removed;
   unlink.caller = state_->session.known_as(std::move(caller));
   auto tried = co_await state_->names.change(unlink, &meta::Unlink::parent, name).result();

@@ -382,12 +382,26 @@ struct StoreRetentionPolicy {
   void perform(ApplyContext& context) const;
 };
 
+// Checks that the file was not written. Must come before a part that locks and changes the inode, so that
+// buffered writes are committed first; from level 3.
+struct ExpectDataVersion {
+  InodeId inode{};
+  u64 data_version = 0;
+  static auto fields(auto& self) { return std::tie(self.inode, self.data_version); }
+
+  ShardId shard() const { return inode.shard(); }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext& context) const;
+  void perform(ApplyContext&) const {}
+};
+
 // The order is part of the wire format.
 using Part =
     std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
                  TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
                  SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, Unused, PromiseSteps,
-                 ExpectUnchanged, RecordEvents, ExpectReplica, StoreRetentionPolicy>;
+                 ExpectUnchanged, RecordEvents, ExpectReplica, StoreRetentionPolicy, ExpectDataVersion>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

@@ -43,6 +43,14 @@ Checked ExpectUnchanged::check(const ReadContext& context) const {
   return std::nullopt;
 }
 
+Checked ExpectDataVersion::check(const ReadContext& context) const {
+  TRY_ASSIGN(const Inode now, load_inode(context, inode));
+  if (now.data_version != data_version &&
+      !CFS_MUTANT(meta_ignores_data_version, "meta: a conditional change destroys a write into the file"))
+    return unmet_precondition();
+  return std::nullopt;
+}
+
 // Both claim a change, so that other clients write back before the check.
 void register_preconditions(OperationTable& table) {
   table.command<RequireName>(apply_require_name, claims_change<&RequireName::parent>);

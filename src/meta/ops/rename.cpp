@@ -104,6 +104,8 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
   if (directory_of(old_parent) != directory_of(new_parent) && !context.is_answered())
     TRY(check_same_quota(old_parent.quota_directory, new_parent.quota_directory));
   const InodeId there = target ? target->inode : InodeId{};
+  if (target && op.if_data_version && checks_preconditions(context))
+    plan.parts.push_back(ExpectDataVersion{there, *op.if_data_version});
   if (target && !exchange) leave(plan.parts, *target, new_parent, op, now);
   plan.event = entry_event(exchange ? EventKind::exchanged : EventKind::renamed, new_parent,
                            {op.new_name, moved.inode, moved.type}, op.caller.uid);
@@ -225,8 +227,9 @@ runtime::Task<Result<Buffer>> run_rename(NamespaceService& leader, Asked<Rename>
     co_return co_await leader.gather_and_plan_again(std::move(removed)).result();
   // Since the look-up somebody made the new name, or removed an inode that one of the names led to: plan
   // again.
-  const bool overtaken = !done && (done.error().code == Errc::stale ||
-                                   (done.error().code == Errc::exists && op.mode != RenameMode::no_replace));
+  const bool exists_is_final = op.mode == RenameMode::no_replace || op.if_data_version;
+  const bool overtaken =
+      !done && (done.error().code == Errc::stale || (done.error().code == Errc::exists && !exists_is_final));
   if (overtaken) co_return fail(Errc::busy, "an entry is being changed by another request");
   co_return std::move(done);
 }

@@ -99,9 +99,10 @@ Task<Result<Inode>> Tree::link(std::string existing, std::string path, Caller ca
   co_return co_await files_.link(source.id, at.directory.id, at.name, caller).result();
 }
 
-Task<Result<void>> Tree::unlink(std::string path, Caller caller, InodeId if_inode) {
+Task<Result<void>> Tree::unlink(std::string path, Caller caller, ExpectedFile expected) {
   const Resolved at = co_await resolve_entry(std::move(path), caller);
-  co_return co_await files_.unlink(at.directory.id, at.name, caller, if_inode).result();
+  co_return co_await files_.unlink(at.directory.id, at.name, caller, expected.inode, expected.data_version)
+      .result();
 }
 
 Task<Result<void>> Tree::remove_directory(std::string path, Caller caller,

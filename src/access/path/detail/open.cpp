@@ -91,7 +91,7 @@ Task<Result<File>> Tree::open(std::string path, Caller caller, int flags, u16 mo
 }
 
 Task<Result<void>> Tree::publish(File file, std::string path, Caller caller, Replace replace,
-                                 InodeId if_target) {
+                                 ExpectedFile expected) {
   const Resolved at = co_await resolve(std::move(path), caller, Follow::no);
   if (at.inode && replace == Replace::no) co_return fail(Errc::exists, fmt::format("'{}' exists", at.name));
   if (at.trailing_slash || (at.inode && at.inode->type == FileType::directory))
@@ -100,15 +100,22 @@ Task<Result<void>> Tree::publish(File file, std::string path, Caller caller, Rep
   co_await file.sync();
   const InodeId inode = file.inode().id, directory = at.directory.id;
   Result<Inode> linked = fail(Errc::exists);
-  if (!at.inode && if_target == InodeId{})
+  if (!at.inode && expected.inode == InodeId{})
     linked = co_await files_.link(inode, directory, at.name, caller).result();
   if (!linked) {
     if (linked.error().code != Errc::exists || replace == Replace::no) co_return fail(linked.error());
     // A link cannot replace a name; a rename can.
     const std::string temporary = fmt::format("{}{:x}", kTemporaryPrefix, inode.value);
     co_await files_.link(inode, directory, temporary, caller);
-    const client::RenameRequest request{directory, temporary, directory, at.name, meta::RenameMode::replace,
-                                        false,     caller,    if_target};
+    const client::RenameRequest request{directory,
+                                        temporary,
+                                        directory,
+                                        at.name,
+                                        meta::RenameMode::replace,
+                                        false,
+                                        caller,
+                                        expected.inode,
+                                        expected.data_version};
     const Result<void> renamed = co_await files_.rename(request).result();
     if (!renamed) {
       (void)co_await files_.unlink(directory, temporary, caller).result();

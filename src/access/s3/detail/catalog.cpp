@@ -22,7 +22,8 @@ bool is_access_key(std::string_view name) {
 Task<Result<void>> fill_and_publish(path::Tree& tree, path::File file, Buffer content, std::string name,
                                     InodeId replaced) {
   co_await file.write(0, std::move(content));
-  co_return co_await publish_over(tree, file, std::move(name), Caller(), replaced).result();
+  co_return co_await publish_over(tree, file, std::move(name), Caller(), path::ExpectedFile(replaced))
+      .result();
 }
 
 }  // namespace
@@ -137,7 +138,9 @@ Task<Result<void>> Catalog::add_bucket(Bucket bucket) {
     }
   }
   co_await write_record("buckets", bucket.name, wire::encode(bucket));
-  if (before) (void)co_await tree_.unlink("removed/" + bucket.name, Caller(), before->file).result();
+  if (before)
+    (void)co_await tree_.unlink("removed/" + bucket.name, Caller(), path::ExpectedFile(before->file))
+        .result();
   co_return Result<void>();
 }
 
@@ -158,7 +161,8 @@ Task<Result<void>> Catalog::remove_bucket(std::string name, std::optional<i64> i
   }
   const std::optional<Bucket> bucket = co_await find_bucket(name);
   if (!bucket || bucket->created != *if_created) co_return fail(Errc::not_found, "the bucket is gone");
-  co_return busy_if_overtaken(co_await tree_.unlink("buckets/" + name, Caller(), bucket->file).result());
+  co_return busy_if_overtaken(
+      co_await tree_.unlink("buckets/" + name, Caller(), path::ExpectedFile(bucket->file)).result());
 }
 
 Task<Result<std::optional<AccessKey>>> Catalog::find_key(std::string name) {

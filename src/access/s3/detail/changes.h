@@ -30,7 +30,7 @@ Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, s
 
 // For the files of this module that make these changes.
 Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
-                                  InodeId replaced = {});
+                                  path::ExpectedFile replaced = {});
 // Removes the empty directories above the key that were created only for objects.
 Task<void> prune_parents(const OpenBucket& bucket, Location at);
 

@@ -29,6 +29,12 @@ Result<void> WriteConditions::check(const std::optional<Object>& current) const 
   return {};
 }
 
+path::ExpectedFile WriteConditions::expected_at(const Location& at) const {
+  if (!at.entry) return {};
+  if (!at.has_file() || if_match.empty() || if_match == "*") return {at.entry->id};
+  return {at.entry->id, at.entry->data_version};
+}
+
 Result<bool> check_read_conditions(const http::Request& request, const std::string& prefix,
                                    const Object& object) {
   const i64 modified = object.inode.modified.seconds;

@@ -11,6 +11,8 @@ struct WriteConditions {
   std::string if_match, if_none_match;
   static WriteConditions of(const http::Request& request);
   Result<void> check(const std::optional<Object>& current) const;
+  // What must still be at the key when the shard changes it. Mounts write without the key's lock.
+  path::ExpectedFile expected_at(const Location& at) const;
 };
 
 // `prefix` precedes the names of the headers. False: not modified. Errors: PreconditionFailed.

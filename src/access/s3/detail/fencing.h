@@ -14,8 +14,9 @@ inline Result<void> busy_if_overtaken(Result<void> outcome) {
 
 // Errors: exists, if `replaced` is 0 and the name is taken; busy, if the name no longer leads to `replaced`.
 inline runtime::Task<Result<void>> publish_over(path::Tree& tree, path::File file, std::string name,
-                                                client::Caller caller, InodeId replaced) {
-  if (replaced == InodeId{}) co_return co_await tree.publish(file, name, caller, path::Replace::no).result();
+                                                client::Caller caller, path::ExpectedFile replaced) {
+  if (replaced.inode == InodeId{})
+    co_return co_await tree.publish(file, name, caller, path::Replace::no).result();
   co_return busy_if_overtaken(
       co_await tree.publish(file, name, caller, path::Replace::yes, replaced).result());
 }

@@ -44,7 +44,8 @@ Task<Result<Location>> make_parents(const OpenBucket& bucket, std::string key) {
 }
 
 // Without a file, only creates the parents.
-Task<Result<void>> try_publish(const OpenBucket& bucket, std::string key, FilePtr file, InodeId replaced) {
+Task<Result<void>> try_publish(const OpenBucket& bucket, std::string key, FilePtr file,
+                               path::ExpectedFile replaced) {
   co_await make_parents(bucket, key);
   if (file) co_await publish_over(bucket.tree, *file, std::move(key), bucket.caller, replaced);
   co_return Result<void>();
@@ -72,7 +73,7 @@ Task<Result<void>> replace_locked(const OpenBucket& bucket, std::string key, Fil
   if (versioning != Versioning::off || !conditions.if_match.empty() || !conditions.if_none_match.empty())
     current = co_await current_object(bucket, at);
   co_await conditions.check(current);
-  const InodeId replaced = at.entry ? at.entry->id : InodeId{};
+  const path::ExpectedFile replaced = conditions.expected_at(at);
   if (versioning == Versioning::off) co_return co_await publish_object(bucket, key, file, replaced).result();
 
   History history = co_await History::load(bucket, at, current);
@@ -86,7 +87,7 @@ Task<Result<void>> replace_locked(const OpenBucket& bucket, std::string key, Fil
       at.has_file() && (versioning == Versioning::enabled || current->version() != kNullVersion);
   if (keeps_current) co_await history.archive(*current);
   co_await publish_object(bucket, key, file, replaced);
-  if (!keeps_current) co_await history.remove(replaced);
+  if (!keeps_current) co_await history.remove(replaced.inode);
   if (superseded) co_await history.remove(superseded->inode);
   co_return Result<void>();
 }
@@ -127,7 +128,8 @@ Task<Result<Object>> seal_object(client::FileSystem& files, FilePtr file, Object
   co_return Object{std::move(inode), std::move(record)};
 }
 
-Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file, InodeId replaced) {
+Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, FilePtr file,
+                                  path::ExpectedFile replaced) {
   Result<void> done;
   for (int attempt = 0; attempt < kPutAttempts; ++attempt) {
     done = co_await try_publish(bucket, key, file, replaced).result();

@@ -24,9 +24,10 @@ Task<Result<bool>> prune_parent(const OpenBucket& bucket, const Location& at, st
   co_return true;
 }
 
-Task<Result<void>> unlink_entry(const OpenBucket& bucket, const Location& at) {
+Task<Result<void>> unlink_entry(const OpenBucket& bucket, const Location& at, WriteConditions conditions) {
   if (!at.entry || at.entry->type == FileType::directory) co_return Result<void>();
-  co_return busy_if_overtaken(co_await bucket.tree.unlink(at.key, bucket.caller, at.entry->id).result());
+  co_return busy_if_overtaken(
+      co_await bucket.tree.unlink(at.key, bucket.caller, conditions.expected_at(at)).result());
 }
 
 Task<Result<void>> delete_directory(const OpenBucket& bucket, Location at, Object directory) {
@@ -46,7 +47,7 @@ Task<Result<void>> delete_directory(const OpenBucket& bucket, Location at, Objec
 }
 
 Task<Result<Deleted>> add_delete_marker(const OpenBucket& bucket, const Location& at, History& history,
-                                        std::optional<Object> current) {
+                                        std::optional<Object> current, WriteConditions conditions) {
   const bool is_enabled = bucket.record.versioning == Versioning::enabled;
   const std::string id = is_enabled ? random_hex(bucket.context.env, 16) : kNullVersion;
   const std::optional<ArchivedVersion> superseded = is_enabled ? std::nullopt : history.find(kNullVersion);
@@ -55,7 +56,7 @@ Task<Result<Deleted>> add_delete_marker(const OpenBucket& bucket, const Location
                               (co_await history.load_version(*superseded)).inode.uid);
   const bool keeps_current = at.has_file() && (is_enabled || current->version() != kNullVersion);
   if (keeps_current) co_await history.archive(*current);
-  co_await unlink_entry(bucket, at);
+  co_await unlink_entry(bucket, at, conditions);
   co_await history.add_delete_marker(id);
   if (at.has_file() && !keeps_current) co_await history.remove(at.entry->id);
   if (superseded) co_await history.remove(superseded->inode);
@@ -64,13 +65,12 @@ Task<Result<Deleted>> add_delete_marker(const OpenBucket& bucket, const Location
 
 // Makes an archived version current again. Returns false if there is none, or the key is taken.
 Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at, History& history,
-                                   std::size_t index) {
+                                   std::size_t index, path::ExpectedFile replaced = {}) {
   if (index >= history.versions().size() || history.versions()[index].is_delete_marker) co_return false;
   const ArchivedVersion version = history.versions()[index];
   const Object object = co_await history.load_version(version);
   co_await allow_moving(bucket.files(), object.inode);
   const FilePtr file = co_await open_content(bucket, object);
-  const InodeId replaced = at.has_file() ? at.entry->id : InodeId{};
   const Result<void> restored = co_await publish_object(bucket, at.key, file, replaced).result();
   if (!restored && (restored.error().code == Errc::exists || fault_of(restored.error()).status == 409))
     co_return false;
@@ -80,8 +80,9 @@ Task<Result<bool>> restore_version(const OpenBucket& bucket, const Location& at,
   const History now = co_await History::load(bucket, at, std::nullopt);
   const auto is_new = [&](const ArchivedVersion& each) { return !history.find(each.id); };
   if (std::ranges::none_of(now.versions(), is_new)) co_return true;
-  co_await ignoring(co_await bucket.tree.unlink(at.key, bucket.caller, version.inode).result(),
-                    Errc::not_found, Errc::exists);
+  co_await ignoring(
+      co_await bucket.tree.unlink(at.key, bucket.caller, path::ExpectedFile(version.inode)).result(),
+      Errc::not_found, Errc::exists);
   co_return false;
 }
 
@@ -91,8 +92,8 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
   if (current && current->version() == id) {
     co_await conditions.check(current);
     co_await unlock_for_delete(bucket, *at.entry, bypass_governance);
-    if (!at.has_file() || !co_await restore_version(bucket, at, history, 0))
-      co_await unlink_entry(bucket, at);
+    if (!at.has_file() || !co_await restore_version(bucket, at, history, 0, conditions.expected_at(at)))
+      co_await unlink_entry(bucket, at, conditions);
     co_await history.remove(at.entry->id);
     co_return Deleted{id, false};
   }
@@ -120,7 +121,7 @@ Task<Result<Deleted>> delete_versioned(const OpenBucket& bucket, const Location&
   // A delete marker has no ETag that could match.
   if (!current && !history.versions().empty() && !conditions.if_match.empty() && conditions.if_match != "*")
     co_return precondition_failed();
-  co_return co_await add_delete_marker(bucket, at, history, current);
+  co_return co_await add_delete_marker(bucket, at, history, current, conditions);
 }
 
 }  // namespace
@@ -146,7 +147,7 @@ Task<Result<Deleted>> delete_object(const OpenBucket& bucket, std::string key, s
     if (at.name.empty() || !conditions.if_match.empty()) current = co_await current_object(bucket, at);
     if (current) co_await conditions.check(current);
     if (current && at.name.empty()) co_await delete_directory(bucket, at, *current);
-    co_await ignoring(co_await unlink_entry(bucket, at).result(), Errc::not_found);
+    co_await ignoring(co_await unlink_entry(bucket, at, conditions).result(), Errc::not_found);
   }
   if (at.entry) co_await prune_parents(bucket, at);
   co_return deleted;

@@ -1,6 +1,8 @@
 // Goal: a gateway that resumes after it has lost its locks destroys no later write.
 // Method: freeze it after each of its requests to the shards in turn, and write through another one
 // meanwhile.
+#include <fcntl.h>
+
 #include "access/s3/tests/gateway_fixture.h"
 #include "base/tests/with_mutant.h"
 #include "client/tests/shared_cluster.h"
@@ -170,6 +172,135 @@ TEST_F(S3Fencing, CreatingADirectory) {
               [&] { other.put(key + "/", "later"); });
     EXPECT_EQ(other.type_of(key + "/"), "later");
   });
+}
+
+// A mount takes no key lock and keeps the inode. Here the gateway keeps its session: only one reply is late.
+class S3MountRace : public S3Fencing {
+ protected:
+  using Request = std::function<Task<http::Response>(const std::string& key, http::Fields stored)>;
+
+  // With the file in its directory's shard or another one, and the write committed or still buffered.
+  void expect_writes_survive(const Request& request) {
+    for (const bool is_remote : {false, true})
+      for (const bool is_buffered : {false, true}) {
+        SCOPED_TRACE(fmt::format("remote {}, buffered {}", is_remote, is_buffered));
+        u64 refused_by_shard = 0;
+        for (step = 1; !HasFailure(); ++step) {
+          const std::string key = fmt::format("key{}", ++keys);
+          const std::optional<unsigned> status = race(key, request(key, store(key, is_remote)), is_buffered);
+          if (!status) break;
+          EXPECT_TRUE(*status == 412 || *status == 503) << *status << " at step " << step;
+          EXPECT_EQ(content_of(key), "mount");
+          refused_by_shard += *status == 503;
+        }
+        EXPECT_GT(refused_by_shard, 0u);
+      }
+  }
+
+  http::Fields store(const std::string& key, bool is_remote) {
+    other.put(key, "older");
+    if (!is_remote) return other.put(key, "first");
+    for (int directory = 0;; ++directory) {
+      const std::string name = fmt::format("d{}/{}", directory, key);
+      if (ok(tree.make_directories(fmt::format("d{}", directory), {})).id.shard() == ShardId{0}) continue;
+      http::Fields stored = other.put(name, "first");
+      ok(tree.rename(name, key, {}));
+      return stored;
+    }
+  }
+
+  // Returns the request's status, or nothing if it took the file's name away before the write.
+  std::optional<unsigned> race(const std::string& key, Task<http::Response> request, bool is_buffered) {
+    path::File file = ok(tree.open(key, {}, O_WRONLY));
+    std::optional<http::Response> response;
+    runtime::Scope scope(frozen.client.node.executor());
+    const u64 until = cluster.requests + step - 1;
+    scope.spawn(sim::detail::keep_value(std::move(request), response));
+    cluster.world.run_until([&] { return response || cluster.requests >= until; }, 1min);
+    cluster.next_answer_after = 400ms;
+    cluster.world.run_for(100ms);
+    const Result<Inode> named = cluster.run(mount, tree.stat(key, {}));
+    ok(file.write(0, Buffer::copy_of("mount")));
+    if (!is_buffered) ok(file.sync());
+    cluster.world.run_until([&] { return response.has_value(); }, 1min);
+    ok(file.close());
+    if (named && named->id == file.inode().id) return response.value().status;
+    EXPECT_LT(response.value().status, 300u);
+    return std::nullopt;
+  }
+
+  std::string content_of(const std::string& key) { return text_of(other.send("GET", key)); }
+  std::string text_of(Task<http::Response> request) {
+    const http::Response response = other.run(std::move(request));
+    return response.stream ? other.run(http::read_all(response.stream)).value()
+                           : std::string(response.body.text());
+  }
+  template <class T>
+  T ok(Task<Result<T>> task) {
+    return cluster.run(mount, std::move(task)).value();
+  }
+  Request conditional(const char* method, http::Fields headers = {}) {
+    return [=, this](const std::string& key, http::Fields stored) mutable {
+      headers["if-match"] = stored["ETag"];
+      return frozen.send(method, key, {}, headers);
+    };
+  }
+
+  SharedCluster::Client& mount = cluster.add_client("mount", {.names = client::NameSync::sync});
+  path::Tree tree{*mount.fs, meta::kRootInode};
+};
+
+TEST_F(S3MountRace, PutAndDelete) {
+  for (const char* method : {"PUT", "DELETE"}) expect_writes_survive(conditional(method));
+}
+
+TEST_F(S3MountRace, Versioned) {
+  enable_versioning();
+  for (const char* method : {"PUT", "DELETE"}) expect_writes_survive(conditional(method));
+  expect_writes_survive([&](const std::string& key, http::Fields stored) {
+    return frozen.send("DELETE", key, version_in(stored), {{"if-match", stored["ETag"]}});
+  });
+}
+
+TEST_F(S3MountRace, Copy) {
+  other.put("source", "copied");
+  expect_writes_survive(conditional("PUT", {{"x-amz-copy-source", "data/source"}}));
+}
+
+TEST_F(S3MountRace, CompleteUpload) {
+  expect_writes_survive([&](const std::string& key, http::Fields stored) {
+    std::string id = text_of(other.send("POST", key, {{"uploads", ""}}));
+    id.erase(id.find("</UploadId>"));
+    id.erase(0, id.rfind('>') + 1);
+    http::Fields part =
+        other.succeed(other.send("PUT", key, {{"uploadId", id}, {"partNumber", "1"}}, {}, "part"));
+    return frozen.send("POST", key, {{"uploadId", id}}, {{"if-match", stored["ETag"]}},
+                       "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + part["ETag"] +
+                           "</ETag></Part></CompleteMultipartUpload>");
+  });
+}
+
+TEST_F(S3MountRace, CopyOntoItself) {
+  for (step = 1;; ++step) {
+    const std::string key = fmt::format("key{}", step);
+    other.put(key, "first");
+    const http::Fields headers{{"x-amz-copy-source", "data/" + key}, {"x-amz-metadata-directive", "REPLACE"}};
+    const std::optional<unsigned> status = race(key, frozen.send("PUT", key, {}, headers), true);
+    if (!status) break;
+    EXPECT_TRUE(*status == 200 || *status == 503) << *status;
+    EXPECT_EQ(content_of(key), "mount");
+  }
+  EXPECT_GT(step, 4u);
+}
+
+TEST_F(S3MountRace, AnUnconditionalPutIsNotRefused) {
+  std::optional<unsigned> status = 200;
+  for (step = 1; status; ++step) {
+    EXPECT_EQ(status, 200u);
+    other.put("key", "first");
+    status = race("key", frozen.send("PUT", "key"), true);
+  }
+  EXPECT_GT(step, 4u);
 }
 
 }  // namespace

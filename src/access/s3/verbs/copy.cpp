@@ -110,17 +110,25 @@ Reply copy_object(Call& call) {
   Algorithm algorithm = co_await parse_algorithm(call.request.header("x-amz-checksum-algorithm"));
   if (algorithm == record.content.checksum.algorithm) algorithm = Algorithm::none;
   const ObjectLock lock = co_await lock_from_headers(call.request, call.bucket->record);
-  const WriteConditions conditions = WriteConditions::of(call.request);
+  WriteConditions conditions = WriteConditions::of(call.request);
   const FilePtr file = co_await stage_object(*call.bucket, call.key, conditions);
   const ByteRange whole{0, source.object.size()};
   if (!file && whole.length != 0)
     co_return invalid_argument("a key that ends with a slash cannot have content");
-  if (file && &source.bucket.tree == &call.bucket->tree && source.key == call.key)
+  const bool is_in_place = file && &source.bucket.tree == &call.bucket->tree && source.key == call.key;
+  if (is_in_place)
     co_await path::inherit_permissions(call.bucket->files(), source.object.inode, *file, call.bucket->caller);
   const Checksum checksum = co_await copy_content(call, source, whole, file, algorithm);
   if (algorithm != Algorithm::none) record.content.checksum = checksum;
-  const Object copy =
-      co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions, lock);
+  // Tools copy an object onto itself to change its metadata. That must not bring back older content.
+  const bool expects_source =
+      is_in_place && source.version.empty() && (conditions.if_match.empty() || conditions.if_match == "*");
+  if (expects_source) conditions.if_match = source.object.record.content.etag;
+  Result<Object> committed =
+      co_await commit_object(*call.bucket, call.key, file, std::move(record), conditions, lock).result();
+  if (expects_source && !committed && fault_of(committed.error()).status == 412)
+    co_return fail(Errc::busy, "the object was written during the copy; try again");
+  const Object copy = co_await std::move(committed);
   call.add_version_header(copy);
   co_return copy_response("CopyObjectResult", copy);
 }
