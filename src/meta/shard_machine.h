@@ -51,6 +51,8 @@ class ShardMachine : public raft::StateMachine {
   virtual void set_leadership_listener(std::function<void(bool leader, Term term)> listener) = 0;
   // Called after each applied batch that has put something into the outbox. `soon`: somebody waits for it.
   virtual void set_outbox_listener(std::function<void(bool soon)> listener) = 0;
+  // Called when a command stores a row of Table::retention, before the reader shows it.
+  virtual void set_retention_listener(std::function<void()> /*listener*/) {}
   // Direct read access for leader tasks (after a barrier). Valid until the next suspension.
   virtual const ReadContext& reader() const = 0;
   // Calls `take` once, with the state as it was between the last command of the time up to `order.at` and the

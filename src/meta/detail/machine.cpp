@@ -40,6 +40,8 @@ class Machine::Context final : public ApplyContext {
     machine_.may_have_snapshots_ |= history::table_of(key) == Table::snapshot;
     machine_.may_have_feed_ |=
         history::table_of(key) == Table::feed || history::table_of(key) == Table::replica;
+    if (history::table_of(key) == Table::retention && machine_.retention_listener_)
+      machine_.retention_listener_();
     batch_.overlay.put(std::move(key), std::move(value));
   }
   void remove(std::string key) override { batch_.overlay.remove(std::move(key)); }

@@ -39,6 +39,9 @@ class Machine final : public ShardMachine {
   void set_leadership_listener(std::function<void(bool, Term)> listener) override {
     leadership_listener_ = std::move(listener);
   }
+  void set_retention_listener(std::function<void()> listener) override {
+    retention_listener_ = std::move(listener);
+  }
   void set_outbox_listener(std::function<void(bool)> listener) override {
     outbox_listener_ = std::move(listener);
   }
@@ -86,6 +89,7 @@ class Machine final : public ShardMachine {
   std::optional<std::pair<CutOrder, Cut>> cut_;
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;
+  std::function<void()> retention_listener_;
 };
 
 // Pieces of a snapshot: docs/formats/metadata.md.

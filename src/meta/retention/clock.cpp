@@ -1,6 +1,5 @@
 #include "meta/retention/clock.h"
 
-#include "meta/history/rows.h"
 #include "meta/retention/rows.h"
 #include "meta/service/namespace_service.h"
 #include "runtime/rounds.h"
@@ -12,10 +11,13 @@ using namespace std::chrono_literals;
 constexpr u64 kStoreEveryMs = 60'000;  // a change of leader extends all periods by at most this
 constexpr std::size_t kBatchSize = 256;
 
+bool has_deadlines(const ReadContext& state) {
+  return !expiring_by(state, ~u64{0}, 1).empty() || !candidates_due_by(state, INT64_MAX, 1).empty();
+}
+
 // Returns true if more is due.
 runtime::Task<Result<bool>> advance_shard(NamespaceService& leader, ShardId shard) {
   const ReadContext& state = leader.state(shard);
-  if (!history::is_used(state, Table::retention)) co_return false;
   const runtime::Instant now = leader.service().env().now();
   const u64 clock = leader.retention_clocks().read(*leader.service().machine(shard), now);
   AdvanceRetention op{.expiring = expiring_by(state, clock, kBatchSize)};
@@ -45,7 +47,10 @@ u64 Clocks::read(const ShardMachine& machine, runtime::Instant now) {
 runtime::Task<void> run_clock(NamespaceService* leader, ShardId shard) {
   runtime::Executor& executor = leader->service().env().executor();
   while (!co_await leader->service().barrier(shard)) co_await executor.sleep(1s);
+  const auto stored = std::make_shared<runtime::Condition>(executor);
+  leader->service().machine(shard)->set_retention_listener([stored] { stored->notify_all(); });
   for (;;) {
+    if (!has_deadlines(leader->state(shard))) co_await stored->wait();
     co_await runtime::sleep_until_round(executor, 1s);
     while ((co_await advance_shard(*leader, shard)).value_or(false)) co_await executor.sleep(5ms);
   }

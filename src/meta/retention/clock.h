@@ -24,7 +24,8 @@ class Clocks {
   std::map<ShardId, Start> started_;
 };
 
-// The leader's task: stores the clock now and then, ends periods, and applies volumes' defaults.
+// The leader's task: stores the clock now and then, ends periods, and applies volumes' defaults. It sleeps
+// while the shard has neither a period nor a file that waits for one.
 runtime::Task<void> run_clock(NamespaceService* leader, ShardId shard);
 
 }  // namespace claudefs::meta::retention
