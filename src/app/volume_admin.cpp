@@ -205,4 +205,17 @@ runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string n
   co_return co_await describe_volume(admin.router, volume);
 }
 
+runtime::Task<Result<meta::Volume>> remove_volume(VolumeAdmin admin, std::string name, bool purge) {
+  for (const VolumeInfo& info : co_await describe_volumes(admin.router)) {
+    if (info.volume.name != name || info.volume.state != meta::VolumeState::active || !info.audited) continue;
+    const Result<void> recorded =
+        co_await audit::record_changes(feed::Source(admin.env, admin.router, info.volume)).result();
+    if (!recorded)
+      co_return fail(recorded.error().code,
+                     fmt::format("'{}' is not deleted, because it has unrecorded changes: {}", name,
+                                 recorded.error().text));
+  }
+  co_return co_await admin.files.delete_volume(std::move(name), purge).result();
+}
+
 }  // namespace claudefs::app

@@ -52,5 +52,7 @@ Result<void> check_soft_limits(const meta::QuotaLimits& limits);
 // Creates the volume with its whole policy, or not at all.
 runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string name, PolicyWords policy);
 runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string name, PolicyWords policy);
+// An audited volume stays if its pending changes cannot be recorded.
+runtime::Task<Result<meta::Volume>> remove_volume(VolumeAdmin admin, std::string name, bool purge);
 
 }  // namespace claudefs::app

@@ -53,6 +53,18 @@ def acts(pg: Playground) -> None:
     check(shown.count("POST /volumes") == 1 and shown.count("volume create") == 1, f"the API shows {shown}")
 
 
+def endings(pg: Playground) -> None:
+    """Each way to end auditing first records what is pending."""
+    for name, words in {"off": ["volume", "set", "off", "audit=off"], "gone": ["volume", "delete", "--purge", "gone"],
+                        "unread": ["changes", "unread", "--delete-consumer", "claudefs.audit"]}.items():
+        top = Path(new_volume(pg, name, "audit=on"))
+        refused(pg, "another name", "changes", name, "--consumer", "claudefs.audit")
+        (top / "last").mkdir()
+        pg.umount(str(top))
+        admin(pg, *words)
+        check([each["path"] for each in records(pg, name)] == ["/last"], f"{words} drops a change")
+
+
 def tampering(pg: Playground) -> None:
     for name in ("one", "two"):
         admin(pg, "snapshot", "create", f"default@{name}")
@@ -112,7 +124,7 @@ def failures(pg: Playground) -> None:
 def run(context) -> None:
     pg = Playground(context.work, size="1GiB").up()
     pg.wait_level()
-    for step in (acts, tampering, failures):
+    for step in (acts, endings, tampering, failures):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=300)
     pg.destroy()

@@ -1,4 +1,5 @@
 #include "app/api/api.h"
+#include "app/audit/changes.h"
 #include "app/change_records.h"
 #include "meta/hlc.h"
 
@@ -50,7 +51,7 @@ web::Reply get_consumers(const feed::Source* source, web::Call call) {
 }
 
 web::Reply post_consumer_delete(const feed::Source* source, web::Call call) {
-  co_await source->update_consumer(*call.text("name"), meta::UpdateConsumer::Action::remove);
+  co_await audit::delete_consumer(*source, *call.text("name"));
   co_return web::Json::object();
 }
 

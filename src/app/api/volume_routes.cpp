@@ -50,7 +50,7 @@ Reply patch_volume(VolumeAdmin admin, Call call) {
 }
 
 Reply delete_volume(VolumeAdmin admin, Call call) {
-  co_await admin.files.delete_volume(call.id, call.query["purge"] == "true");
+  co_await remove_volume(admin, call.id, call.query["purge"] == "true");
   co_return Json::object();
 }
 

@@ -7,7 +7,6 @@ namespace claudefs::app::audit {
 namespace {
 
 using ConsumerAction = meta::UpdateConsumer::Action;
-constexpr u64 kMaxChangeRecords = 5'000'000;  // of one log, which lies in one shard: about 2 GB
 constexpr std::size_t kAppendBytes = 256 << 10;
 constexpr runtime::Duration kRecordInterval = std::chrono::seconds(5);
 
@@ -20,8 +19,11 @@ Task<std::optional<meta::FeedConsumer>> find_audit_consumer(const feed::Source* 
 
 class ChangeRecorder {
  public:
-  ChangeRecorder(const feed::Source& source, feed::Cursor cursor)
-      : source_(source), log_{source.router, source.volume.name}, cursor_(cursor) {}
+  ChangeRecorder(const feed::Source& source, feed::Cursor cursor, u64 max_records)
+      : source_(source),
+        log_{source.router, source.volume.name},
+        max_records_(max_records),
+        cursor_(cursor) {}
   feed::Cursor cursor() const { return cursor_; }
 
   Task<void> catch_up() {
@@ -57,7 +59,7 @@ class ChangeRecorder {
   }
 
   Task<void> append(std::vector<std::string> records, feed::Cursor to) {
-    if (head_.next - head_.first >= kMaxChangeRecords)
+    if (head_.next - head_.first >= max_records_)
       co_return fail(Errc::no_space,
                      "its audit log is full; run `claudefs audit export` and `claudefs audit trim`");
     meta::AppendAudit op{log_.name, std::move(records), source_.volume.id, cursor_, to};
@@ -68,6 +70,7 @@ class ChangeRecorder {
 
   const feed::Source& source_;
   const Log log_;
+  const u64 max_records_;
   feed::Cursor cursor_;
   meta::AuditHead head_;
 };
@@ -91,10 +94,10 @@ Result<std::vector<meta::Volume>> audited_volumes(meta::ShardMachine& machine) {
 
 }  // namespace
 
-Task<void> record_changes(feed::Source source) {
+Task<void> record_changes(feed::Source source, u64 max_records) {
   const std::optional<meta::FeedConsumer> before = co_await find_audit_consumer(&source);
   if (!before) co_return Result<void>();
-  ChangeRecorder recorder(source, before->cursor);
+  ChangeRecorder recorder(source, before->cursor, max_records);
   Result<void> done = fail(Errc::conflict);
   while (!done && done.error().code == Errc::conflict) done = co_await recorder.catch_up().result();
   // `claudefs status` alerts on a consumer's error, and on its lag.
@@ -105,11 +108,14 @@ Task<void> record_changes(feed::Source source) {
   co_return done;
 }
 
-Task<void> set_audited(feed::Source source, bool on) {
+Task<void> set_audited(feed::Source source, bool on, u64 max_records) {
   if (on == (co_await find_audit_consumer(&source)).has_value()) co_return Result<void>();
   if (!on) {
-    const Result<void> recorded = co_await record_changes(source).result();
-    if (!recorded && recorded.error().code != Errc::no_space) co_return recorded;
+    const Result<void> recorded = co_await record_changes(source, max_records).result();
+    if (!recorded)
+      co_return fail(recorded.error().code,
+                     fmt::format("auditing stays on, because '{}' has unrecorded changes: {}",
+                                 source.volume.name, recorded.error().text));
     co_return co_await source.update_consumer(meta::kAuditConsumer, ConsumerAction::remove).result();
   }
   const Result<meta::Feed> existing = co_await source.describe().result();
@@ -117,6 +123,11 @@ Task<void> set_audited(feed::Source source, bool on) {
     co_await source.set_retention(meta::kDefaultFeedSeconds);
   const meta::FeedConsumer state{co_await source.now()};
   co_return co_await source.update_consumer(meta::kAuditConsumer, ConsumerAction::reset, state).result();
+}
+
+Task<void> delete_consumer(feed::Source source, std::string name) {
+  if (name == meta::kAuditConsumer) co_return co_await set_audited(source, false).result();
+  co_return co_await source.update_consumer(std::move(name), ConsumerAction::remove).result();
 }
 
 runtime::Task<void> record_all_changes(meta::ShardService* service, cluster::Router* router) {

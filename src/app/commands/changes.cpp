@@ -2,9 +2,11 @@
 #include <cstdio>
 
 #include "app/admin_access.h"
+#include "app/audit/changes.h"
 #include "app/change_records.h"
 #include "app/cli.h"
 #include "app/text.h"
+#include "base/log.h"
 #include "bootstrap/host.h"
 #include "client/cluster_mount.h"
 #include "feed/webhook.h"
@@ -200,7 +202,7 @@ Task<void> dispatch(runtime::Env* env, cluster::Router* router, const cluster::C
   if (flags->list_consumers)
     done = co_await list_consumers(&source, flags->json).result();
   else if (!flags->delete_consumer.empty())
-    done = co_await source.update_consumer(flags->delete_consumer, Action::remove).result();
+    done = co_await audit::delete_consumer(source, flags->delete_consumer).result();
   else
     done = co_await delivery.run(flags->target.substr(find.name.size())).result();
   if (done) co_return done;
@@ -221,6 +223,9 @@ Task<void> connected(const cluster::ClusterSpec* spec, const ChangesFlags* flags
 
 Result<void> execute(Cli& cli, const ChangesFlags& flags) {
   log::set_level(log::Level::error);
+  if (flags.consumer == meta::kAuditConsumer)
+    return fail(Errc::invalid_argument,
+                "the audit log would miss what this consumer reads; choose another name");
   TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(flags.file));
   Result<void> done = run_on_reactor(std::bind_front(connected, &spec, &flags));
   if (done || done.error().code != Errc::stale) return done;

@@ -96,7 +96,7 @@ runtime::Task<Result<void>> set(VolumeAdmin admin, VolumeFlags options) {
 }
 
 runtime::Task<Result<void>> remove(VolumeAdmin admin, VolumeFlags options) {
-  const meta::Volume volume = co_await admin.files.delete_volume(options.name, options.purge);
+  const meta::Volume volume = co_await remove_volume(admin, options.name, options.purge);
   fmt::print(
       "volume '{}' is deleted; what was in it goes in the background, `claudefs volume list` shows how "
       "far that is\n",
