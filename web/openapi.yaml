@@ -703,6 +703,61 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /site-tokens:
+    post:
+      operationId: createPairToken
+      summary: Create a token with which another site can pair once
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewSiteToken"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SiteToken"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /site-verification:
+    get:
+      operationId: getPairVerification
+      summary: This gateway's latest comparison of two sites
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Verification"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: createPair
+      summary: Pair the volume with the site that made the token; one side must be new or empty
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewPair"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Paired"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    patch:
+      operationId: changePair
+      summary: Change a pair's bandwidth limit or address
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/PairChange"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites/unpair:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: deletePair
+      summary: End a pair for good; both sites keep their files
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Unpair"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Unpaired"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /volumes/{volume}/sites/verify:
+    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
+    post:
+      operationId: verifyPair
+      summary: Start to compare both sites; /site-verification has the result
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/VerifyPair"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Verification"}}}}
+        default: {$ref: "#/components/responses/Error"}
   /volumes/{volume}/sites/pause:
     parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
     post:
@@ -1312,6 +1367,88 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/SitePair"}}
         total: {type: integer}
+    NewSiteToken:
+      type: object
+      properties:
+        volume: {type: string, description: "Without it, the token's holder chooses the volume"}
+        conduit: {type: string, description: "HOST:PORT of a relay that both sites dial"}
+    SiteToken:
+      type: object
+      required: [token, valid_seconds, address]
+      properties:
+        token: {type: string}
+        valid_seconds: {type: integer}
+        address: {type: string, description: For the other site to dial}
+    NewPair:
+      type: object
+      required: [address, token]
+      properties:
+        address: {type: string, description: "HOST:PORT of a node there, or of the token's conduit"}
+        token: {type: string}
+        read_only: {type: boolean, description: The new or empty side refuses changes until it is promoted}
+        bandwidth: {type: integer, description: Bytes a second in each direction; 0 is no limit}
+        uid_map: {type: string, description: "LOCAL:REMOTE[:COUNT],..."}
+        gid_map: {type: string}
+    Paired:
+      type: object
+      required: [volume, site, is_replica]
+      properties:
+        volume: {type: string}
+        site: {type: string}
+        is_replica: {type: boolean, description: The files are copied to this site}
+    PairChange:
+      type: object
+      properties:
+        site: {type: string}
+        bandwidth: {type: integer, description: Bytes a second in each direction; 0 is no limit}
+        address: {type: string}
+    Unpair:
+      type: object
+      properties:
+        site: {type: string}
+        dry_run: {type: boolean}
+    Unpaired:
+      type: object
+      required: [volume, site, was_in_sync, other_site_told]
+      properties:
+        volume: {type: string}
+        site: {type: string}
+        was_in_sync: {type: boolean}
+        other_site_told: {type: boolean, description: "If not, unpair there too"}
+    VerifyPair:
+      type: object
+      properties:
+        site: {type: string}
+        quick: {type: boolean, description: Do not read content}
+    Verification:
+      type: object
+      required: [state]
+      properties:
+        state: {type: string, enum: [none, running, done, failed]}
+        started: {type: integer}
+        volume: {type: string}
+        site: {type: string}
+        phase: {type: string}
+        done: {type: integer}
+        total: {type: integer}
+        in_sync: {type: boolean, description: "If not, pending changes show as differences"}
+        error: {type: string}
+        report:
+          type: object
+          required: [files, bytes, different, differences]
+          properties:
+            files: {type: integer}
+            bytes: {type: integer}
+            different: {type: integer}
+            differences:
+              type: array
+              description: The first of them
+              items:
+                type: object
+                required: [path, difference]
+                properties:
+                  path: {type: string}
+                  difference: {type: string}
     ChooseSite:
       type: object
       properties:

@@ -58,6 +58,25 @@ nlohmann::json pair_json(const site::PairStatus& pair) {
           {"outgoing", direction_json(pair.outgoing, pair.sent_bytes)}};
 }
 
+nlohmann::json site_token_json(const std::string& token) {
+  return {{"token", token}, {"valid_seconds", site::kTokenSeconds}};
+}
+
+nlohmann::json unpaired_json(const Unpaired& done) {
+  return {{"volume", done.pair.volume},
+          {"site", done.pair.peer},
+          {"was_in_sync", done.was_in_sync},
+          {"other_site_told", done.other_site_told}};
+}
+
+nlohmann::json verified_json(const site::Pair& pair, const site::Verified& done) {
+  nlohmann::json differences = nlohmann::json::array();
+  for (const auto& [path, what] : done.differences)
+    differences.push_back({{"path", path}, {"difference", what}});
+  return {{"volume", pair.volume_name}, {"site", pair.peer_name},      {"files", done.files},
+          {"bytes", done.bytes},        {"different", done.different}, {"differences", differences}};
+}
+
 nlohmann::json conflict_json(const std::string& volume, const ConflictEntry& entry) {
   constexpr std::array kKinds{"content", "same_name", "attribute", "rename",  "deletion",
                               "rmdir",   "cycle",     "no_name",   "journal", "unknown"};

@@ -4,11 +4,14 @@
 #include <nlohmann/json.hpp>
 
 #include "app/conflict_admin.h"
-#include "site/admin.h"
+#include "app/site_admin.h"
 
 namespace claudefs::app {
 
 nlohmann::json pair_json(const site::PairStatus& pair);
+nlohmann::json site_token_json(const std::string& token);
+nlohmann::json unpaired_json(const Unpaired& done);
+nlohmann::json verified_json(const site::Pair& pair, const site::Verified& done);
 nlohmann::json conflict_json(const std::string& volume, const ConflictEntry& entry);
 
 }  // namespace claudefs::app

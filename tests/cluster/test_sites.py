@@ -167,6 +167,43 @@ def replica(a, b):
     refused(b, "no such pair", "site", "status", "--volume", "archive")
 
 
+def by_api(a: Playground, b: Playground) -> None:
+    web, route = Gateway(a).sign_in(), "/volumes/lab/sites"
+    top = Path(new_volume(a, "lab"))
+    admin(b, "volume", "create", "theirs")
+    made = web.api("POST", "/site-tokens", volume="theirs")
+    words = ["site", "pair", "--with", made["address"], "--token", made["token"], "--volume"]
+    refused(b, "token is for the volume", *words, "lab")
+    admin(b, *words, "theirs")
+    check("dials" in web.api("PATCH", "/volumes/theirs/sites", 400, address=b.address(1)), "the address is accepted")
+    web.api("POST", "/volumes/theirs/sites/unpair")
+
+    pairing = {"address": b.address(1), "token": admin(b, "site", "token").out.strip()}
+    for bad in ({"bandwidth": 1}, {"uid_map": "x"}, {"address": ""}, {"token": "x"}):
+        web.api("POST", route, 400, **{**pairing, **bad})
+    check(not web.api("POST", route, **pairing)["is_replica"], "the wrong side is the replica")
+    web.api("PATCH", route, 400)
+    web.api("PATCH", route, bandwidth=2**20, address=b.address(2))
+    check(web.api("GET", "/sites?q=lab")["items"][0]["bandwidth"] == 2**20, "the limit is not set")
+
+    def differences() -> list[str]:
+        web.api("POST", f"{route}/verify")
+        wait_for(lambda: web.api("GET", "/site-verification")["state"] != "running", 90, "the verification")
+        return [each["path"] for each in web.api("GET", "/site-verification")["report"]["differences"]]
+
+    check(differences() == [], "equal sites differ")
+    web.api("POST", f"{route}/pause")
+    (top / "late").write_text("x")
+    a.umount(str(top))
+    check(differences() == ["/late"], "the new file is no difference")
+    check(not web.api("POST", f"{route}/unpair", dry_run=True)["was_in_sync"], "the plan hides pending changes")
+    check(web.api("POST", f"{route}/unpair")["other_site_told"], "the other site is not told")
+    web.api("POST", f"{route}/unpair", 404)
+    log = web.send("GET", "/api/v1/audit/export")[1].decode()
+    check(all(f'"{action}"' in log for action in ("POST /site-tokens", f"POST {route}", f"POST {route}/unpair")), log)
+    check(made["token"] not in log and pairing["token"] not in log, "the audit log has a token")
+
+
 def node_death(a, b):
     """The node that was named at pairing dies, and then each other one."""
     for node in (1, 2, 3):
@@ -246,7 +283,7 @@ def run(context):
     a, b = Playground(context.work), Playground(context.work, "pg/site-2")
     a.verb("up", "--sites", "2", "--mount", a.mount, "--size", "1GiB")
     b.mount = a.mount + "-2"
-    for step in (changes, conflicting, churn, replica, node_death, site_loss, late_changes):
+    for step in (changes, conflicting, churn, replica, by_api, node_death, site_loss, late_changes):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, a, b, limit=300)
     b.fsck()

@@ -7,6 +7,7 @@ from gateway import Gateway, browse, light_load, need_browser
 from identity_provider import IdentityProvider
 from lib import IS_ROOT, Playground, check, free_ports, must
 from site_tools import conflicts, wait_for_sync
+from snapshot_tools import admin
 from stores import Store
 
 SCENARIO = {"area": "admin", "limit": 1200, "gate": False}
@@ -70,7 +71,9 @@ def two_sites(work: str) -> None:
         for name in ("report.txt", MARKUP_NAME):
             Path(pg.mount, name).write_text(text)
         must(["sync", pg.mount])
-    browse(web, "sites")
+    admin(b, "volume", "create", "archive")
+    token = admin(b, "site", "token").out.strip()
+    browse(web, "sites", pairing={"volume": "archive", "address": b.address(1), "token": token})
     wait_for_sync(a, b)
     check(Path(b.mount, "report.txt").read_text() == "first", "the UI did not keep the losing version")
     check(len(conflicts(b)) == 1, "the UI did not resolve exactly one conflict")

@@ -8,14 +8,16 @@ import { Audit } from "./pages/audit";
 import { Buckets } from "./pages/buckets";
 import { Changes } from "./pages/changes";
 import { Clients } from "./pages/clients";
+import { Conflicts } from "./pages/conflicts";
 import { Exports } from "./pages/exports";
 import { Keys } from "./pages/keys";
 import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
 import { Quotas } from "./pages/quotas";
+import { Retention } from "./pages/retention";
 import { Search } from "./pages/search";
-import { Conflicts, Sites } from "./pages/sites";
+import { Sites } from "./pages/sites";
 import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
 import { Tier } from "./pages/tier";
@@ -39,6 +41,7 @@ const sections: Record<string, Page[]> = {
     { hash: "#/search", title: "Search", View: Search, needs: "admin" },
     { hash: "#/quotas", title: "Usage and quotas", View: Quotas },
     { hash: "#/snapshots", title: "Snapshots", View: Snapshots },
+    { hash: "#/retention", title: "Retention", View: Retention },
     { hash: "#/sites", title: "Sites", View: Sites },
     { hash: "#/conflicts", title: "Conflicts", View: Conflicts, needs: "admin" },
     { hash: "#/changes", title: "Change feed", View: Changes },

@@ -9,6 +9,7 @@ import { chromium } from "playwright-core";
 type Settings = Record<"port" | "password" | "state" | "part" | "chromium" | "screenshots", string> & {
   proxyPort?: number;
   store?: Record<string, string>;
+  pairing?: Record<string, string>;
   problem?: string;
   kind?: string;
 };
@@ -337,6 +338,15 @@ async function sitesAndConflicts() {
   await page.goto(`https://127.0.0.1:${settings.port}/#/sites`);
   await confirm({ name: "admin", password: settings.password });
   await see("Site paused");
+  await press("Verify", row("paused"));
+  await confirm();
+  await see("2 differences");
+  await see("<img src=x onerror=alert(1)>");
+  await shoot("site-verification");
+  await press("Unpair", row("paused"));
+  await see("The sites are not in sync");
+  await shoot("unpair-dialog");
+  await page.keyboard.press("Escape");
   await press("Resume", row("paused"));
   await confirm();
   await row("default").getByRole("button", { name: "Pause" }).waitFor();
@@ -353,6 +363,52 @@ async function sitesAndConflicts() {
   await shoot("conflict-dialog");
   await confirm();
   await row("report.txt").waitFor({ state: "detached" });
+}
+
+async function pairing() {
+  await visit("Sites");
+  await press("New token");
+  await confirm({ volume: "archive" });
+  await see(/claudefs site pair --with 127.0.0.1:\d+ --token \S+ --volume archive/);
+  await press("Close");
+  await press("Pair a volume");
+  await page.getByLabel("read-only").check();
+  await shoot("pair-dialog");
+  await confirm(settings.pairing);
+  await see("being copied from");
+  await press("Close");
+  await press("Edit", row("archive (read-only)"));
+  await confirm({ bandwidth: "10 MiB/s" });
+  await shoot("pairs");
+  await press("Edit", row("archive"));
+  await page.getByPlaceholder("10.0 MiB/s").waitFor();
+  await page.keyboard.press("Escape");
+  await press("Unpair", row("archive"));
+  await confirm({ confirmation: "archive" });
+  await row("archive").waitFor({ state: "detached" });
+}
+
+async function retention() {
+  await visit("Retention");
+  await press("Set a policy");
+  await confirm({ volume: "archive", retention: "on", "retention-max": "30d", confirmation: "retention" });
+  await visit("Snapshots");
+  await page.getByRole("combobox", { name: "Volume" }).selectOption("archive");
+  await press("Take snapshot");
+  await confirm({ name: "monday" });
+  await visit("Retention");
+  for (const [action, fields, text] of [
+    ["Retain", { period: "1d", confirmation: "retain" }, /governance mode until .* No legal hold/],
+    ["Hold", {}, /governance mode until .* Under legal hold/],
+    ["Clear", {}, "No retention period. Under legal hold"],
+    ["Show", {}, "No retention period. Under legal hold"],
+  ] as const) {
+    await press(action, row("archive"));
+    await confirm({ snapshot: "monday", ...fields });
+    await see(text);
+    await press("Close");
+  }
+  await shoot("retention");
 }
 
 async function alertsNameTheProblem() {
@@ -379,7 +435,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
     viewerSeesNoActions,
   ],
   outage: [outageInDarkModeAndOnAPhone],
-  sites: [sitesAndConflicts],
+  sites: [sitesAndConflicts, pairing, retention],
   diagnosis: [alertsNameTheProblem],
 };
 try {

@@ -7,13 +7,11 @@
 #include "app/site_report.h"
 #include "app/text.h"
 #include "base/progress_line.h"
-#include "cluster/address.h"
 
 namespace claudefs::app {
 namespace site_command {
 namespace {
 
-using namespace std::chrono_literals;
 using nlohmann::json;
 using site::Admin;
 using site::Task;
@@ -23,6 +21,7 @@ struct SiteFlags {
   std::string volume, peer, address, token, conduit, bandwidth, users, groups;
   bool json = false, read_only = false, wait = false, quick = false;
   unsigned timeout = 0;
+  PairFilter filter() const { return {volume, peer}; }
 };
 
 struct SiteOutput {
@@ -38,47 +37,8 @@ Result<u64> parse_bandwidth(std::string_view text) {
   return parse_capacity("--bwlimit", text, site::kMinBandwidth);
 }
 
-// A cluster takes some seconds after its first start to reach its format level.
-template <class F>
-auto when_ready(Admin admin, F attempt) -> decltype(attempt()) {
-  for (int second = 0;; ++second) {
-    auto done = co_await attempt().result();
-    if (done || done.error().code != Errc::unsupported || second == 30) co_return done;
-    co_await admin.env.executor().sleep(1s);
-  }
-}
-
-Task<std::vector<site::PairStatus>> chosen_status(Admin admin, SiteFlags flags) {
-  std::vector<site::PairStatus> pairs = co_await admin.status();
-  std::erase_if(pairs, [&](const site::PairStatus& pair) {
-    return (!flags.volume.empty() && pair.volume != flags.volume) ||
-           (!flags.peer.empty() && pair.peer != flags.peer);
-  });
-  co_return pairs;
-}
-
-// False after the timeout. Two polls must agree, because the two sites are not asked at the same moment.
-Task<bool> wait_for_sync(Admin admin, SiteFlags flags) {
-  ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
-  const runtime::Instant began = admin.env.now();
-  u64 most = 0;
-  int quiet = 0;
-  while (flags.timeout == 0 || admin.env.now() - began < std::chrono::seconds(flags.timeout)) {
-    u64 pending = 0;
-    std::string what = "replicating changes";
-    ++quiet;
-    for (const site::PairStatus& pair : co_await chosen_status(admin, flags)) {
-      pending += pair.incoming.pending + pair.outgoing.pending;
-      if (pair.state != "in_sync") quiet = 0;
-      if (!pair.problem.empty()) what = pair.state;
-    }
-    if (quiet == 2) break;
-    most = std::max(most, pending);
-    line.show(what, most - pending, most);
-    co_await admin.env.executor().sleep(250ms);
-  }
-  line.end();
-  co_return quiet == 2;
+SiteProgress shown_on(ProgressLine& line) {
+  return [&line](const std::string& what, u64 done, u64 total) { line.show(what, done, total); };
 }
 
 Task<SiteOutput> report(Admin admin, SiteFlags flags) {
@@ -91,7 +51,7 @@ Task<SiteOutput> report(Admin admin, SiteFlags flags) {
   };
   std::vector<std::vector<std::string>> rows{
       {"volume", "other site", "state", "to receive", "to send", "conflicts"}};
-  for (site::PairStatus& pair : co_await chosen_status(admin, flags)) {
+  for (site::PairStatus& pair : co_await pair_statuses(admin, flags.filter())) {
     out.data["pairs"].push_back(pair_json(pair));
     std::ranges::replace(pair.state, '_', ' ');
     rows.push_back({pair.volume + (pair.read_only ? " (read-only)" : ""), pair.peer, pair.state,
@@ -112,33 +72,27 @@ Task<SiteOutput> report(Admin admin, SiteFlags flags) {
 Task<SiteOutput> status(Admin admin, SiteFlags flags) {
   if (flags.wait || !flags.volume.empty() || !flags.peer.empty())
     co_await admin.select(flags.volume, flags.peer);
-  const bool timed_out = flags.wait && !co_await wait_for_sync(admin, flags);
+  ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
+  const bool timed_out =
+      flags.wait && !co_await wait_for_sync(admin, flags.filter(), flags.timeout, shown_on(line));
+  line.end();
   SiteOutput out = co_await report(admin, flags);
   out.left_wrong = timed_out;
   co_return out;
 }
 
 Task<SiteOutput> token(Admin admin, SiteFlags flags) {
-  if (!flags.conduit.empty()) co_await cluster::check_node_address(flags.conduit);
-  const std::string text =
-      co_await when_ready(admin, std::bind_front(&Admin::make_token, &admin, flags.volume, flags.conduit));
-  co_return SiteOutput{{{"token", text}, {"valid_seconds", site::kTokenSeconds}}, text + "\n"};
+  const std::string text = co_await create_site_token(admin, flags.volume, flags.conduit);
+  co_return SiteOutput{site_token_json(text), text + "\n"};
 }
 
 Task<SiteOutput> pair(Admin admin, SiteFlags flags) {
-  co_await cluster::check_node_address(flags.address);
   site::PairRequest request{flags.address, flags.token, flags.volume, flags.read_only};
   request.bandwidth = co_await parse_bandwidth(flags.bandwidth);
   request.ids.users = co_await site::parse_id_ranges(flags.users);
   request.ids.groups = co_await site::parse_id_ranges(flags.groups);
-  const site::Paired paired = co_await when_ready(admin, std::bind_front(&Admin::pair, &admin, request));
+  const site::Paired paired = co_await pair_volume(admin, request);
   flags.peer = paired.peer;
-  const auto is_connecting = [](const site::PairStatus& each) {
-    return each.state == "starting" || each.state == "disconnected";
-  };
-  for (int poll = 0; poll < 100 && std::ranges::any_of(co_await chosen_status(admin, flags), is_connecting);
-       ++poll)
-    co_await admin.env.executor().sleep(200ms);
   SiteOutput out = co_await report(admin, flags);
   out.text = fmt::format(
       "paired '{}' with {}; its files are being copied {}, where it is {}\n`claudefs site status --wait` "
@@ -155,26 +109,13 @@ Task<SiteOutput> set_paused(Admin admin, SiteFlags flags) {
   co_return co_await report(admin, flags).result();
 }
 
-Task<std::pair<u64, site::Pair>> select_one(Admin admin, SiteFlags flags) {
-  const std::map<u64, site::Pair> pairs = co_await admin.select(flags.volume, flags.peer);
-  if (pairs.size() == 1) co_return *pairs.begin();
-  co_return fail(Errc::invalid_argument,
-                 "there are several pairs; choose one from `claudefs site status` with --volume and --site");
-}
-
 Task<SiteOutput> set(Admin admin, SiteFlags flags) {
   if (flags.bandwidth.empty() && flags.address.empty())
     co_return fail(Errc::invalid_argument, "give --bwlimit or --with");
-  const auto [link, before] = co_await select_one(admin, flags);
-  if (!flags.address.empty()) co_await cluster::check_node_address(flags.address);
-  if (!flags.address.empty() && before.addresses.empty())
-    co_return fail(Errc::invalid_argument, "the other site dials this one; run this there");
-  const u64 bandwidth = co_await parse_bandwidth(flags.bandwidth);
-  const auto edit = [&](site::Pair& each) {
-    if (!flags.bandwidth.empty()) each.bandwidth = bandwidth;
-    if (!flags.address.empty()) each.addresses = {flags.address};
-  };
-  co_await admin.change(link, edit);
+  PairChange change;
+  if (!flags.bandwidth.empty()) change.bandwidth = co_await parse_bandwidth(flags.bandwidth);
+  if (!flags.address.empty()) change.address = flags.address;
+  co_await change_pair(admin, flags.filter(), change);
   co_return co_await report(admin, flags).result();
 }
 
@@ -188,53 +129,29 @@ Task<SiteOutput> promote(Admin admin, SiteFlags flags) {
 }
 
 Task<SiteOutput> unpair(Admin admin, SiteFlags flags) {
-  const auto [link, each] = co_await select_one(admin, flags);
-  const bool was_in_sync =
-      std::ranges::count(co_await chosen_status(admin, flags), "in_sync", &site::PairStatus::state) != 0;
-  const bool told = co_await admin.unpair(link);
+  const Unpaired done = co_await unpair_volume(admin, flags.filter(), false);
   co_return SiteOutput{
-      {{"volume", each.volume_name},
-       {"site", each.peer_name},
-       {"was_in_sync", was_in_sync},
-       {"other_site_told", told}},
-      fmt::format("unpaired '{}' from {}; both sites keep their files\n{}{}", each.volume_name,
-                  each.peer_name,
-                  was_in_sync ? "" : "they were not in sync: each may have changes that the other lacks\n",
-                  told ? "" : "the other site is not connected: run `claudefs site unpair` there too\n")};
+      unpaired_json(done),
+      fmt::format(
+          "unpaired '{}' from {}; both sites keep their files\n{}{}", done.pair.volume, done.pair.peer,
+          done.was_in_sync ? "" : "they were not in sync: each may have changes that the other lacks\n",
+          done.other_site_told ? ""
+                               : "the other site is not connected: run `claudefs site unpair` there too\n")};
 }
 
 Task<SiteOutput> verify(Admin admin, SiteFlags flags) {
   const std::map<u64, site::Pair> pairs = co_await admin.select(flags.volume, flags.peer);
-  if (flags.timeout == 0) flags.timeout = 30;
-  const bool is_paused = std::ranges::any_of(co_await chosen_status(admin, flags), [](const auto& each) {
-    return each.state.starts_with("paused");
-  });
-  const bool in_sync = !is_paused && co_await wait_for_sync(admin, flags);
+  ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
+  const bool in_sync = co_await wait_before_verify(admin, flags.filter(), flags.timeout, shown_on(line));
+  line.end();
   SiteOutput out{json::array(),
                  in_sync ? "" : "the sites are not in sync, so pending changes show as differences\n"};
   for (const auto& [link, each] : pairs) {
-    meta::QuotaState usage{{meta::QuotaKind::volume, each.volume}};
-    usage.with_use = true;
-    const auto total = static_cast<u64>(
-        (co_await admin.router.call(meta::home_of(usage.subject, admin.router.shard_count()), usage))
-            .use.inodes);
-    ProgressLine line(::isatty(STDERR_FILENO) == 1, monotonic_seconds);
-    const auto show = [&](const site::Verified& so_far) {
-      line.show("comparing files", so_far.files, std::max(total, so_far.files));
-    };
-    const site::Verified done = co_await admin.verify(link, !flags.quick, show);
+    const site::Verified done = co_await verify_pair(admin, link, each.volume, !flags.quick, shown_on(line));
     line.end();
-    json differences = json::array();
-    for (const auto& [path, what] : done.differences) {
-      differences.push_back({{"path", path}, {"difference", what}});
+    for (const auto& [path, what] : done.differences)
       out.text += fmt::format("{} {}\n", printable_path(path), what);
-    }
-    out.data.push_back({{"volume", each.volume_name},
-                        {"site", each.peer_name},
-                        {"files", done.files},
-                        {"bytes", done.bytes},
-                        {"different", done.different},
-                        {"differences", differences}});
+    out.data.push_back(verified_json(each, done));
     out.text += fmt::format("'{}' with {}: {} names and {} compared, {} differ\n", each.volume_name,
                             each.peer_name, done.files, format_size(done.bytes), done.different);
     out.left_wrong |= done.different != 0;

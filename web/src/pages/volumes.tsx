@@ -19,6 +19,7 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
         <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
         <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
         <Input label="Change feed (on, off, or such as 7d)" name="changes" placeholder={current.changes} />
+        <Input label="Audit log of file changes (on or off)" name="audit" placeholder={current.audit} />
         <Input label="Cache size (deletes files beyond it)" name="cache" placeholder={current.cache} />
         <Input label="Cache TTL (off, or such as 12h)" name="ttl" placeholder={current.ttl} />
       </More>

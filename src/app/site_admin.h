@@ -1,0 +1,43 @@
+// The administration of pairs, for `claudefs site` and the REST API.
+#pragma once
+
+#include "site/admin.h"
+
+namespace claudefs::app {
+
+struct PairFilter {  // an empty name matches all
+  std::string volume, peer;
+};
+
+struct PairChange {
+  std::optional<u64> bandwidth;  // 0: no limit
+  std::optional<std::string> address;
+};
+
+struct Unpaired {
+  PairFilter pair;
+  bool was_in_sync = false, other_site_told = false;
+};
+
+using SiteProgress = std::function<void(const std::string& what, u64 done, u64 total)>;
+
+site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairFilter filter);
+// Errors: not_found; invalid_argument, if several match.
+site::Task<std::pair<u64, site::Pair>> select_pair(site::Admin admin, PairFilter filter);
+
+site::Task<std::string> create_site_token(site::Admin admin, std::string volume, std::string conduit);
+// Waits some seconds for the sites to connect.
+site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest request);
+site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange change);
+site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run);
+
+// False after the timeout; 0: no limit.
+site::Task<bool> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                               SiteProgress progress);
+// The same, but it does not wait for a paused pair, and 0 is a default timeout.
+site::Task<bool> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                    SiteProgress progress);
+site::Task<site::Verified> verify_pair(site::Admin admin, u64 link, VolumeId volume, bool with_content,
+                                       SiteProgress progress);
+
+}  // namespace claudefs::app
