@@ -30,9 +30,7 @@ struct Peer final : Volumes {
 
   Task<http::Response> send(std::string method, std::string name, http::Fields query = {},
                             http::Fields headers = {}, std::string body = "") {
-    http::Request request = S3Gateway::signed_request(client.node, key, method, name, query, body);
-    request.headers.merge(headers);
-    return gateway->handle(std::move(request));
+    return gateway->handle(S3Gateway::signed_request(client.node, key, method, name, query, body, headers));
   }
   http::Fields succeed(Task<http::Response> request) {
     const http::Response response = run(std::move(request));
@@ -174,31 +172,24 @@ TEST_F(S3Fencing, CreatingADirectory) {
   });
 }
 
-// A mount takes no key lock and keeps the inode. Here the gateway keeps its session: only one reply is late.
+// A mount takes no key lock and keeps the inode. It writes while the gateway's rename or unlink is held back.
 class S3MountRace : public S3Fencing {
  protected:
   using Request = std::function<Task<http::Response>(const std::string& key, http::Fields stored)>;
 
   // With the file in its directory's shard or another one, and the write committed or still buffered.
-  void expect_writes_survive(const Request& request) {
+  void expect_writes_survive(const Request& request, u16 held_back = meta::Rename::kKind) {
     for (const bool is_remote : {false, true})
       for (const bool is_buffered : {false, true}) {
         SCOPED_TRACE(fmt::format("remote {}, buffered {}", is_remote, is_buffered));
-        u64 refused_by_shard = 0;
-        for (step = 1; !HasFailure(); ++step) {
-          const std::string key = fmt::format("key{}", ++keys);
-          const std::optional<unsigned> status = race(key, request(key, store(key, is_remote)), is_buffered);
-          if (!status) break;
-          EXPECT_TRUE(*status == 412 || *status == 503) << *status << " at step " << step;
-          EXPECT_EQ(content_of(key), "mount");
-          refused_by_shard += *status == 503;
-        }
-        EXPECT_GT(refused_by_shard, 0u);
+        const std::string key = fmt::format("key{}", ++keys);
+        EXPECT_EQ(race(key, request(key, store(key, is_remote)), held_back, is_buffered), 503u);
+        EXPECT_EQ(content_of(key), "mount");
       }
   }
 
   http::Fields store(const std::string& key, bool is_remote) {
-    other.put(key, "older");
+    for (const char* version : {"oldest", "older"}) other.put(key, version);
     if (!is_remote) return other.put(key, "first");
     for (int directory = 0;; ++directory) {
       const std::string name = fmt::format("d{}/{}", directory, key);
@@ -209,24 +200,23 @@ class S3MountRace : public S3Fencing {
     }
   }
 
-  // Returns the request's status, or nothing if it took the file's name away before the write.
-  std::optional<unsigned> race(const std::string& key, Task<http::Response> request, bool is_buffered) {
+  // Returns the request's status.
+  unsigned race(const std::string& key, Task<http::Response> request, u16 held_back, bool is_buffered) {
     path::File file = ok(tree.open(key, {}, O_WRONLY));
     std::optional<http::Response> response;
     runtime::Scope scope(frozen.client.node.executor());
-    const u64 until = cluster.requests + step - 1;
+    cluster.loses_requests_of = held_back;
     scope.spawn(sim::detail::keep_value(std::move(request), response));
-    cluster.world.run_until([&] { return response || cluster.requests >= until; }, 1min);
-    cluster.next_answer_after = 400ms;
-    cluster.world.run_for(100ms);
-    const Result<Inode> named = cluster.run(mount, tree.stat(key, {}));
+    cluster.world.run_for(1s);
+    const u64 written = cluster.requests_of[meta::CommitWrite::kKind];
     ok(file.write(0, Buffer::copy_of("mount")));
     if (!is_buffered) ok(file.sync());
+    EXPECT_EQ(cluster.requests_of[meta::CommitWrite::kKind] == written, is_buffered);
+    EXPECT_FALSE(response);
+    cluster.loses_requests_of = 0;
     cluster.world.run_until([&] { return response.has_value(); }, 1min);
     ok(file.close());
-    if (named && named->id == file.inode().id) return response.value().status;
-    EXPECT_LT(response.value().status, 300u);
-    return std::nullopt;
+    return response.value().status;
   }
 
   std::string content_of(const std::string& key) { return text_of(other.send("GET", key)); }
@@ -251,12 +241,14 @@ class S3MountRace : public S3Fencing {
 };
 
 TEST_F(S3MountRace, PutAndDelete) {
-  for (const char* method : {"PUT", "DELETE"}) expect_writes_survive(conditional(method));
+  expect_writes_survive(conditional("PUT"));
+  expect_writes_survive(conditional("DELETE"), meta::Unlink::kKind);
 }
 
 TEST_F(S3MountRace, Versioned) {
   enable_versioning();
-  for (const char* method : {"PUT", "DELETE"}) expect_writes_survive(conditional(method));
+  expect_writes_survive(conditional("PUT"));
+  expect_writes_survive(conditional("DELETE"), meta::Unlink::kKind);
   expect_writes_survive([&](const std::string& key, http::Fields stored) {
     return frozen.send("DELETE", key, version_in(stored), {{"if-match", stored["ETag"]}});
   });
@@ -281,26 +273,18 @@ TEST_F(S3MountRace, CompleteUpload) {
 }
 
 TEST_F(S3MountRace, CopyOntoItself) {
-  for (step = 1;; ++step) {
-    const std::string key = fmt::format("key{}", step);
-    other.put(key, "first");
-    const http::Fields headers{{"x-amz-copy-source", "data/" + key}, {"x-amz-metadata-directive", "REPLACE"}};
-    const std::optional<unsigned> status = race(key, frozen.send("PUT", key, {}, headers), true);
-    if (!status) break;
-    EXPECT_TRUE(*status == 200 || *status == 503) << *status;
-    EXPECT_EQ(content_of(key), "mount");
-  }
-  EXPECT_GT(step, 4u);
+  expect_writes_survive([&](const std::string& key, const http::Fields&) {
+    return frozen.send("PUT", key, {},
+                       {{"x-amz-copy-source", "data/" + key}, {"x-amz-metadata-directive", "REPLACE"}});
+  });
 }
 
-TEST_F(S3MountRace, AnUnconditionalPutIsNotRefused) {
-  std::optional<unsigned> status = 200;
-  for (step = 1; status; ++step) {
-    EXPECT_EQ(status, 200u);
-    other.put("key", "first");
-    status = race("key", frozen.send("PUT", "key"), true);
+TEST_F(S3MountRace, APutThatNamesNoETagIsNotRefused) {
+  other.put("key", "first");
+  for (const http::Fields& headers : {http::Fields(), http::Fields{{"if-match", "*"}}}) {
+    EXPECT_EQ(race("key", frozen.send("PUT", "key", {}, headers, "later"), meta::Rename::kKind, true), 200u);
+    EXPECT_EQ(content_of("key"), "later");
   }
-  EXPECT_GT(step, 4u);
 }
 
 }  // namespace

@@ -50,7 +50,8 @@ class S3Gateway : public ::testing::Test, public Volumes {
     return signed_request(node, key, method, name, query, body);
   }
   static http::Request signed_request(runtime::Env& node, const AccessKey& key, std::string method,
-                                      std::string name, http::Fields query, std::string body) {
+                                      std::string name, http::Fields query, std::string body,
+                                      http::Fields headers = {}) {
     http::Request request{.method = method, .path = "/data/" + name, .query = query};
     request.raw_path = uri_encode(request.path, true);
     Claim claim{.signed_at = seconds_of(node.wall_now())};
@@ -58,17 +59,23 @@ class S3Gateway : public ::testing::Test, public Volumes {
     std::string parameters;
     for (const auto& [parameter, value] : query)
       parameters += (parameters.empty() ? "" : "&") + parameter + "=" + uri_encode(value, false);
+    headers["host"] = "h";
+    std::string lines, names;
+    for (const auto& [header, value] : headers) {
+      lines += fmt::format("{}:{}\n", header, value);
+      names += (names.empty() ? "" : ";") + header;
+    }
     const std::string signature =
         ChunkSigner(claim, key.secret)
-            .sign_request(fmt::format("{}\n{}\n{}\nhost:h\n\nhost\nUNSIGNED-PAYLOAD", method,
-                                      request.raw_path, parameters));
+            .sign_request(fmt::format("{}\n{}\n{}\n{}\n{}\nUNSIGNED-PAYLOAD", method, request.raw_path,
+                                      parameters, lines, names));
     request.headers = {
-        {"host", "h"},
         {"date", http_date(claim.signed_at)},
         {"content-length", std::to_string(body.size())},
         {"x-amz-content-sha256", "UNSIGNED-PAYLOAD"},
-        {"authorization", fmt::format("AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders=host, Signature={}",
-                                      key.name, claim.scope, signature)}};
+        {"authorization", fmt::format("AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={}, Signature={}",
+                                      key.name, claim.scope, names, signature)}};
+    request.headers.merge(headers);
     request.body = [body]() mutable { return piece(std::exchange(body, "")); };
     return request;
   }
