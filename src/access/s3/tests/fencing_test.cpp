@@ -1,6 +1,8 @@
 // Goal: a gateway that resumes after it has lost its locks destroys no later write.
 // Method: freeze it after each of its requests to the shards in turn, and write through another one
 // meanwhile.
+#include <fcntl.h>
+
 #include "access/s3/tests/gateway_fixture.h"
 #include "base/tests/with_mutant.h"
 #include "client/tests/shared_cluster.h"
@@ -28,9 +30,7 @@ struct Peer final : Volumes {
 
   Task<http::Response> send(std::string method, std::string name, http::Fields query = {},
                             http::Fields headers = {}, std::string body = "") {
-    http::Request request = S3Gateway::signed_request(client.node, key, method, name, query, body);
-    request.headers.merge(headers);
-    return gateway->handle(std::move(request));
+    return gateway->handle(S3Gateway::signed_request(client.node, key, method, name, query, body, headers));
   }
   http::Fields succeed(Task<http::Response> request) {
     const http::Response response = run(std::move(request));
@@ -170,6 +170,121 @@ TEST_F(S3Fencing, CreatingADirectory) {
               [&] { other.put(key + "/", "later"); });
     EXPECT_EQ(other.type_of(key + "/"), "later");
   });
+}
+
+// A mount takes no key lock and keeps the inode. It writes while the gateway's rename or unlink is held back.
+class S3MountRace : public S3Fencing {
+ protected:
+  using Request = std::function<Task<http::Response>(const std::string& key, http::Fields stored)>;
+
+  // With the file in its directory's shard or another one, and the write committed or still buffered.
+  void expect_writes_survive(const Request& request, u16 held_back = meta::Rename::kKind) {
+    for (const bool is_remote : {false, true})
+      for (const bool is_buffered : {false, true}) {
+        SCOPED_TRACE(fmt::format("remote {}, buffered {}", is_remote, is_buffered));
+        const std::string key = fmt::format("key{}", ++keys);
+        EXPECT_EQ(race(key, request(key, store(key, is_remote)), held_back, is_buffered), 503u);
+        EXPECT_EQ(content_of(key), "mount");
+      }
+  }
+
+  http::Fields store(const std::string& key, bool is_remote) {
+    for (const char* version : {"oldest", "older"}) other.put(key, version);
+    if (!is_remote) return other.put(key, "first");
+    for (int directory = 0;; ++directory) {
+      const std::string name = fmt::format("d{}/{}", directory, key);
+      if (ok(tree.make_directories(fmt::format("d{}", directory), {})).id.shard() == ShardId{0}) continue;
+      http::Fields stored = other.put(name, "first");
+      ok(tree.rename(name, key, {}));
+      return stored;
+    }
+  }
+
+  // Returns the request's status.
+  unsigned race(const std::string& key, Task<http::Response> request, u16 held_back, bool is_buffered) {
+    path::File file = ok(tree.open(key, {}, O_WRONLY));
+    std::optional<http::Response> response;
+    runtime::Scope scope(frozen.client.node.executor());
+    cluster.loses_requests_of = held_back;
+    scope.spawn(sim::detail::keep_value(std::move(request), response));
+    cluster.world.run_for(1s);
+    const u64 written = cluster.requests_of[meta::CommitWrite::kKind];
+    ok(file.write(0, Buffer::copy_of("mount")));
+    if (!is_buffered) ok(file.sync());
+    EXPECT_EQ(cluster.requests_of[meta::CommitWrite::kKind] == written, is_buffered);
+    EXPECT_FALSE(response);
+    cluster.loses_requests_of = 0;
+    cluster.world.run_until([&] { return response.has_value(); }, 1min);
+    ok(file.close());
+    return response.value().status;
+  }
+
+  std::string content_of(const std::string& key) { return text_of(other.send("GET", key)); }
+  std::string text_of(Task<http::Response> request) {
+    const http::Response response = other.run(std::move(request));
+    return response.stream ? other.run(http::read_all(response.stream)).value()
+                           : std::string(response.body.text());
+  }
+  template <class T>
+  T ok(Task<Result<T>> task) {
+    return cluster.run(mount, std::move(task)).value();
+  }
+  Request conditional(const char* method, http::Fields headers = {}) {
+    return [=, this](const std::string& key, http::Fields stored) mutable {
+      headers["if-match"] = stored["ETag"];
+      return frozen.send(method, key, {}, headers);
+    };
+  }
+
+  SharedCluster::Client& mount = cluster.add_client("mount", {.names = client::NameSync::sync});
+  path::Tree tree{*mount.fs, meta::kRootInode};
+};
+
+TEST_F(S3MountRace, PutAndDelete) {
+  expect_writes_survive(conditional("PUT"));
+  expect_writes_survive(conditional("DELETE"), meta::Unlink::kKind);
+}
+
+TEST_F(S3MountRace, Versioned) {
+  enable_versioning();
+  expect_writes_survive(conditional("PUT"));
+  expect_writes_survive(conditional("DELETE"), meta::Unlink::kKind);
+  expect_writes_survive([&](const std::string& key, http::Fields stored) {
+    return frozen.send("DELETE", key, version_in(stored), {{"if-match", stored["ETag"]}});
+  });
+}
+
+TEST_F(S3MountRace, Copy) {
+  other.put("source", "copied");
+  expect_writes_survive(conditional("PUT", {{"x-amz-copy-source", "data/source"}}));
+}
+
+TEST_F(S3MountRace, CompleteUpload) {
+  expect_writes_survive([&](const std::string& key, http::Fields stored) {
+    std::string id = text_of(other.send("POST", key, {{"uploads", ""}}));
+    id.erase(id.find("</UploadId>"));
+    id.erase(0, id.rfind('>') + 1);
+    http::Fields part =
+        other.succeed(other.send("PUT", key, {{"uploadId", id}, {"partNumber", "1"}}, {}, "part"));
+    return frozen.send("POST", key, {{"uploadId", id}}, {{"if-match", stored["ETag"]}},
+                       "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + part["ETag"] +
+                           "</ETag></Part></CompleteMultipartUpload>");
+  });
+}
+
+TEST_F(S3MountRace, CopyOntoItself) {
+  expect_writes_survive([&](const std::string& key, const http::Fields&) {
+    return frozen.send("PUT", key, {},
+                       {{"x-amz-copy-source", "data/" + key}, {"x-amz-metadata-directive", "REPLACE"}});
+  });
+}
+
+TEST_F(S3MountRace, APutThatNamesNoETagIsNotRefused) {
+  other.put("key", "first");
+  for (const http::Fields& headers : {http::Fields(), http::Fields{{"if-match", "*"}}}) {
+    EXPECT_EQ(race("key", frozen.send("PUT", "key", {}, headers, "later"), meta::Rename::kKind, true), 200u);
+    EXPECT_EQ(content_of("key"), "later");
+  }
 }
 
 }  // namespace
