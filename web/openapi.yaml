@@ -665,6 +665,57 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotRestored"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /tenants:
+    get:
+      operationId: listTenants
+      summary: Tenants, with their usage by volume
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TenantPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: createTenant
+      summary: Create a tenant
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewTenant"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /tenants/{tenant}:
+    parameters: [{name: tenant, in: path, required: true, schema: {type: string}}]
+    patch:
+      operationId: changeTenant
+      summary: Change a tenant's quota. 0 removes a limit
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TenantQuota"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteTenant
+      summary: Delete a tenant that has no volumes
+      x-role: admin
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /qos:
+    get:
+      operationId: listQosRules
+      summary: QoS rules, with current rates and attainment
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QosStatusPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    patch:
+      operationId: changeQosRule
+      summary: Add or change a QoS rule. 0 removes a setting
+      x-role: admin
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QosRule"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
   /retention:
     get:
       operationId: listRetention
@@ -862,6 +913,7 @@ components:
       properties:
         name: {type: string}
         role: {$ref: "#/components/schemas/Role"}
+        tenant: {type: string, description: The user manages only this tenant. Fixed at creation}
     Session:
       allOf:
         - {$ref: "#/components/schemas/User"}
@@ -1029,7 +1081,8 @@ components:
       properties:
         compression: {type: string}
         encryption: {type: string, enum: ["on", "off"]}
-        dedupe: {type: string, enum: [cluster, volume, "off"]}
+        dedupe: {type: string, enum: [cluster, tenant, volume, "off"]}
+        tenant: {type: string, description: Fixed at creation}
         names: {type: string, enum: [sync, fast]}
         trash: {type: string}
         ec: {type: string}
@@ -1375,6 +1428,68 @@ components:
         legal_hold: {type: boolean}
         immutable: {type: boolean}
         append_only: {type: boolean}
+    TenantQuota:
+      type: object
+      properties:
+        limit_bytes: {type: integer}
+        limit_inodes: {type: integer}
+    NewTenant:
+      allOf:
+        - {$ref: "#/components/schemas/TenantQuota"}
+        - type: object
+          required: [name]
+          properties:
+            name: {type: string}
+    TenantUsage:
+      allOf:
+        - {$ref: "#/components/schemas/NewTenant"}
+        - type: object
+          required: [bytes, inodes]
+          properties:
+            bytes: {type: integer}
+            inodes: {type: integer}
+    Tenant:
+      allOf:
+        - {$ref: "#/components/schemas/TenantUsage"}
+        - type: object
+          required: [volumes]
+          properties:
+            volumes: {type: array, items: {$ref: "#/components/schemas/TenantUsage"}}
+    TenantPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Tenant"}}
+        total: {type: integer}
+    QosRule:
+      type: object
+      description: Rates are bytes or operations per second
+      required: [scope]
+      properties:
+        scope: {type: string, enum: [total, background, tenant, volume, client]}
+        name: {type: string}
+        max_read: {type: integer}
+        max_write: {type: integer}
+        max_ops: {type: integer}
+        min_read: {type: integer}
+        min_write: {type: integer}
+        min_ops: {type: integer}
+        weight: {type: integer}
+        p99_us: {type: integer}
+    QosStatus:
+      allOf:
+        - {$ref: "#/components/schemas/QosRule"}
+        - type: object
+          required: [granted]
+          properties:
+            granted: {type: object, properties: {read: {type: integer}, write: {type: integer}, ops: {type: integer}}}
+            attainment: {type: number, description: Share of the last minute's operations that met the target}
+    QosStatusPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/QosStatus"}}
+        total: {type: integer}
     VolumeRetention:
       type: object
       required: [volume, retention, retention-max, files, snapshots]

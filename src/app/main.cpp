@@ -18,6 +18,7 @@
 #include "app/commands/sites.h"
 #include "app/commands/smb.h"
 #include "app/commands/sync.h"
+#include "app/commands/tenants.h"
 #include "app/daemonizer.h"
 #include "app/large_blocks.h"
 #include "app/signals.h"
@@ -84,6 +85,8 @@ int main(int argc, char** argv) {
   add_repair(cli);
   add_scrub(cli);
   add_volume(cli);
+  add_tenant(cli);
+  add_qos(cli);
   add_snapshot(cli);
   add_retention(cli);
   add_audit(cli);

@@ -1,6 +1,7 @@
 #include "app/server_metrics.h"
 
 #include "app/process.h"
+#include "app/qos_admin.h"
 #include "meta/cache_metrics.h"
 #include "store/inspect.h"
 
@@ -34,6 +35,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
     set.add(MetricKind::gauge, name, help, static_cast<double>(value));
   };
   admin::add_process_metrics(set, "server", resident_bytes(), cpu_seconds());
+  collect_qos(node.qos().status(), set);
   const node::NodeKeyStatus keys = node.keys().status();
   gauge("claudefs_node_key_version", "Version of the key of metadata and Raft log; 0 if unencrypted.",
         keys.version);

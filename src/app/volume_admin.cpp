@@ -37,8 +37,10 @@ struct Told {
   u64 feed_seconds = 0;
   bool indexed = false, audited = false;
   meta::RetentionPolicy retention;
+  VolumeOwner owner;
   VolumeInfo of(meta::Volume volume) const {
-    return {std::move(volume), redundancy, tier, cache, snapshots, feed_seconds, indexed, audited, retention};
+    return {std::move(volume), redundancy, tier,    cache,     snapshots,
+            feed_seconds,      indexed,    audited, retention, owner};
   }
 };
 using ToldOfVolumes = std::map<VolumeId, Told>;
@@ -80,6 +82,8 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
   }
   for (const auto& [volume, row] : co_await read_retention_policies(router))
     out[volume].retention = row.policy;
+  const TenantAdmin tenants{router};
+  for (const auto& [volume, owner] : co_await tenants.owners()) out[volume].owner = owner;
   co_return out;
 }
 
@@ -185,8 +189,18 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
   if (policy.change.cache && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::off;
   // What it shares with others would go to the store with theirs.
   if (policy.tier == meta::TierUse::off && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::volume;
+  const bool shares_key = policy.tenant && !policy.change.dedupe;
+  if (policy.dedupe_in_tenant && !shares_key)
+    co_return fail(Errc::invalid_argument,
+                   "dedupe=tenant needs tenant=NAME, and excludes cache and tier=off");
+  if (shares_key) policy.change.dedupe = meta::Dedupe::volume;
   const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);
   Result<void> asked = check_names_taken(policy.change, volume);
+  if (asked && policy.tenant) {
+    const meta::JoinTenant join{volume.id, *policy.tenant, shares_key};
+    if (const auto joined = co_await admin.router.call(ShardId{0}, join).result(); !joined)
+      asked = fail(joined.error());
+  }
   if (asked) asked = co_await tell(admin.env, admin.router, name, volume.id, policy).result();
   // Last, because it keeps the volume from being deleted.
   if (asked) asked = co_await change_retention_policy(admin.router, volume.id, policy.retention).result();
@@ -198,6 +212,9 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
 }
 
 runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string name, PolicyWords policy) {
+  if (policy.tenant || policy.dedupe_in_tenant)
+    co_return fail(Errc::not_permitted,
+                   "a volume's tenant and dedupe domain are fixed: create a new volume and copy the files");
   const meta::Volume volume = co_await admin.files.set_volume(name, policy.change);
   co_await check_names_taken(policy.change, volume);
   co_await tell(admin.env, admin.router, name, volume.id, policy);

@@ -7,6 +7,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 
+#include "app/tenant_admin.h"
 #include "app/volume_policy.h"
 #include "client/file_system.h"
 
@@ -21,11 +22,15 @@ struct VolumeInfo {
   u64 feed_seconds = 0;
   bool indexed = false, audited = false;
   meta::RetentionPolicy retention;
+  VolumeOwner owner;
   auto policy() const {
     auto all = policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds);
     all.emplace_back("index", indexed ? "on" : "");
     all.emplace_back("audit", audited ? "on" : "");
     for (auto& word : retention_policy_text(retention)) all.push_back(std::move(word));
+    for (auto& [key, value] : all)
+      if (key == "dedupe" && owner.shares_key) value = "tenant";
+    all.emplace_back("tenant", owner.tenant);
     return all;
   }
 };

@@ -130,6 +130,8 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   if (key == "encryption") return take(out.change.encrypt, switch_of(value));
   if (key == "index") return take(out.index, switch_of(value));
   if (key == "audit") return take(out.audit, switch_of(value));
+  if (key == "tenant") return take(out.tenant, std::optional<std::string>(value));
+  if (key == "dedupe" && value == "tenant") return out.dedupe_in_tenant = true;
   if (key == "dedupe") return take(out.change.dedupe, dedupe_of(value));
   if (key == "names") return take(out.change.names, name_sync_of(value));
   if (key == "trash") return take(out.change.trash_hours, trash_of(value));
@@ -170,7 +172,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
         fmt::format("'{}' is no policy; there are compression=off|lz4|zstd[:1-{}], "
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
-                    "cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
+                    "tenant=NAME, cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
                     "changes=on|off|TIME, index=on|off, audit=on|off, retention=off|on|MODE:PERIOD, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
@@ -214,7 +216,10 @@ std::string policy_help(bool of_a_new_volume) {
       "ttl=off|TIME: a cache volume also deletes files unused for so long, such as 30m or 7d\n"
       "tier=cache|tiered|off: what goes to the object store: all, what is unused, nothing\n"
       "tier-after=DAYS: for how long it is unused then, with tier=tiered (30)";
-  if (of_a_new_volume) out += "\ndedupe=cluster|volume|off: who shares stored content with it, for good";
+  if (of_a_new_volume)
+    out +=
+        "\ntenant=NAME: its owner, for good\ndedupe=cluster|tenant|volume|off: who shares stored content "
+        "with it, for good";
   return out;
 }
 

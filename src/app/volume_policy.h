@@ -24,6 +24,8 @@ struct PolicyWords {  // only the given keys are set
   std::optional<u64> cache_bytes, ttl_seconds, feed_seconds;
   std::optional<meta::Schedule> snapshots;
   RetentionWords retention;
+  std::optional<std::string> tenant;
+  bool dedupe_in_tenant = false;
   // What the volume is to have, if anything of it is to change. Errors: invalid_argument.
   Result<std::optional<meta::TierPolicy>> tier_policy(const meta::TierPolicy& now) const;
 };

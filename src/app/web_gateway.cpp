@@ -75,6 +75,7 @@ runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptio
   http::ServerOptions http_options{.address = options.listen};
   http_options.tls = co_await load_web_tls(options);
   web::Users users(env, options.state);
+  users.set_tenant_lookup(std::bind_front(api::find_tenant_id, &context));
   if ((co_await users.list()).empty()) {
     co_await reset_web_admin(env, options.state);
     log::info("web", "sign in as admin", {log::kv("password_file", options.state + kInitialPasswordFile)});

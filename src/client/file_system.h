@@ -24,6 +24,7 @@
 #include "meta/lease_operations.h"
 #include "meta/trash.h"
 #include "meta/volumes.h"
+#include "qos/gate.h"
 #include "runtime/env.h"
 
 namespace claudefs::client {
@@ -265,6 +266,7 @@ class FileSystem {
   Task<Result<bool>> may_have_set_id(InodeId inode);
 
   const Options& options() const;
+  qos::Gate& gate();  // for work that bypasses these verbs
   u64 dirty_bytes() const;
   std::size_t open_files() const;
 

@@ -70,6 +70,7 @@ class NodeService {
     net::ClusterId cluster = {};  // objects say whose they are
     // Bytes a second of background work while clients are active. 0: by the node's capacity.
     u64 repair_rate = 0;
+    std::function<runtime::Task<void>(u64 bytes)> admit_background = {};  // waits for QoS; may be empty
   };
   static std::unique_ptr<NodeService> create(Parts parts);
   virtual ~NodeService() = default;

@@ -9,13 +9,13 @@
 namespace claudefs::meta {
 
 // Stored: never renumber.
-enum class QuotaKind : u8 { volume = 1, user = 2, group = 3, directory = 4 };
+enum class QuotaKind : u8 { volume = 1, user = 2, group = 3, directory = 4, tenant = 5 };
 
 // Who pays: a volume, a user or group in it (by owner), or a directory that has a quota.
 struct QuotaSubject {
   QuotaKind kind = QuotaKind::volume;
   VolumeId volume{};
-  u64 id = 0;  // uid, gid or inode; 0 for a volume
+  u64 id = 0;  // uid, gid, inode or tenant; 0 for a volume
   auto operator<=>(const QuotaSubject&) const = default;
   static auto fields(auto& self) { return std::tie(self.kind, self.volume, self.id); }
 };

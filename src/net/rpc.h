@@ -98,6 +98,9 @@ class MethodTable {
     std::string_view name;  // for traces; may be empty
   };
   const Row* find(u16 method) const;
+  // Puts `interceptor` in front of the handler of a method that was added. `next` lives as long as the table.
+  using Interceptor = std::function<runtime::Task<Result<Reply>>(const Handler& next, Request)>;
+  void intercept(u16 method, Interceptor interceptor);
 
   // For typed messages: `M` has `static constexpr u16 kMethod`, `using Reply` and fields(). The handler is a
   // callable (M, Request) -> Task<Result<M::Reply>>; `Request` has the payload, the deadline and the peer.

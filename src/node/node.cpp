@@ -250,6 +250,8 @@ runtime::Task<Result<void>> Node::start_services() {
   object_store_->answer(methods_);
   if (!options_.object_store && options_.open_http)
     options_.object_store = [this] { return object_store_->store(); };
+  qos_ = qos::Service::create(
+      {env_, *client_, *router_, *service_, table_, [this] { return membership_->map(); }});
   data::NodeService::Parts data_parts{clock_->env(),
                                       *client_,
                                       *router_,
@@ -266,8 +268,10 @@ runtime::Task<Result<void>> Node::start_services() {
                                       options_.object_store,
                                       options_.tier,
                                       options_.spec.id,
-                                      options_.repair_rate};
+                                      options_.repair_rate,
+                                      [this](u64 bytes) { return qos_->admit_background(bytes); }};
   data_ = data::NodeService::create(data_parts);
+  qos_->serve(methods_);
   if (options_.object_store && options_.copies.every > 0ns) {
     const CopierParts parts{
         clock_->env(),         *service_,
@@ -422,6 +426,7 @@ void Node::keep_level() {
 
 runtime::Task<void> Node::stop() {
   background_.reset();
+  if (qos_) qos_->stop();
   if (shard_copier_) shard_copier_->stop();
   if (object_store_) object_store_->stop();
   if (founding_) co_await founding_->stop();

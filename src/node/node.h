@@ -17,6 +17,7 @@
 #include "node/level_keeper.h"
 #include "node/metadata_copier.h"
 #include "node/object_store_keeper.h"
+#include "qos/service.h"
 #include "raft/host.h"
 #include "site/service.h"
 #include "store/devices.h"
@@ -104,6 +105,7 @@ class Node {
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
   data::NodeService& data() { return *data_; }
+  const qos::Service& qos() const { return *qos_; }
   const ObjectStoreKeeper& object_store() const { return *object_store_; }
   const MetadataCopier* copier() const { return copier_.get(); }  // nullptr: it copies nothing
   // The time on which the cluster agrees.
@@ -160,6 +162,7 @@ class Node {
   std::unique_ptr<Founding> founding_;
   std::unique_ptr<raft::Host> raft_;
   std::unique_ptr<cluster::Router> router_;
+  std::unique_ptr<qos::Service> qos_;
   std::unique_ptr<meta::ShardService> service_;
   std::unique_ptr<ObjectStoreKeeper> object_store_;
   std::unique_ptr<data::NodeService> data_;

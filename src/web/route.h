@@ -46,6 +46,7 @@ struct Route {
   Role role;
   std::function<Reply(Call)> handler;
   std::vector<Field> fields;
+  bool for_tenants = false;  // the handler confines a user who belongs to a tenant
 };
 
 // Returns the segment that stands for {}, or an empty string, if the path is the route's.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -24,9 +25,13 @@ struct User {
   u32 scrypt_cost = 0;
   std::string salt;  // new with each password
   std::array<std::byte, 32> hash{};
+  std::string tenant;  // to which the user is confined; empty: none
+  u32 tenant_id = 0;   // tells it from a later tenant of that name
+  bool may_see(const std::string& owner) const { return tenant.empty() || tenant == owner; }
   bool is_local() const { return !salt.empty(); }  // otherwise an identity provider vouches for the user
   static auto fields(auto& self) {
-    return std::tie(self.name, self.role, self.scrypt_cost, self.salt, self.hash);
+    return std::tie(self.name, self.role, self.scrypt_cost, self.salt, self.hash, self.tenant,
+                    self.tenant_id);
   }
 };
 
@@ -42,13 +47,18 @@ class Users {
         changing_(env.executor()),
         hashing_(env.executor()) {}
 
+  using TenantLookup = std::function<runtime::Task<Result<u32>>(std::string name)>;
+  void set_tenant_lookup(TenantLookup lookup) { find_tenant_ = std::move(lookup); }
+
   runtime::Task<Result<std::vector<User>>> list();
   runtime::Task<Result<User>> find(std::string name);
   // Returns nothing for an unknown name and for a wrong password, after the same time.
   runtime::Task<std::optional<User>> verify(std::string name, std::string password);
   // With both a role and a password, creates or replaces the user. With less, the user must exist.
+  // So must one whose `tenant` is nullopt, which keeps the tenant.
   runtime::Task<Result<User>> save(std::string name, std::optional<Role> role,
-                                   std::optional<std::string> password);
+                                   std::optional<std::string> password,
+                                   std::optional<std::string> tenant = "");
   runtime::Task<Result<void>> erase(std::string name);
 
  private:
@@ -58,6 +68,7 @@ class Users {
   runtime::Env& env_;
   const std::string directory_;
   const u32 scrypt_cost_;
+  TenantLookup find_tenant_;
   runtime::Mutex changing_;
   runtime::Mutex hashing_;  // sign-in attempts must not occupy all worker threads
 };

@@ -9,8 +9,9 @@ std::vector<web::Route> all_routes(Context* context) {
   std::vector<web::Route> all;
   for (const auto routes_of : {cluster_routes, maintenance_routes, volume_routes, quota_routes, client_routes,
                                export_routes, s3_routes, search_routes, feed_routes, tier_routes,
-                               snapshot_routes, retention_routes, site_routes, key_routes})
+                               snapshot_routes, retention_routes, site_routes, key_routes, tenant_routes})
     for (web::Route& route : routes_of(context)) all.push_back(std::move(route));
+  for (web::Route& route : all) open_to_tenants(context, route);
   return all;
 }
 

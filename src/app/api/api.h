@@ -35,6 +35,11 @@ std::vector<web::Route> snapshot_routes(Context* context);     // snapshots, clo
 std::vector<web::Route> retention_routes(Context* context);    // periods, legal holds
 std::vector<web::Route> site_routes(Context* context);         // pairs, conflicts
 std::vector<web::Route> key_routes(Context* context);          // encryption at rest
+std::vector<web::Route> tenant_routes(Context* context);       // tenants, QoS
+
+// If a tenant's users may call the route, opens it to them and confines them to their volumes.
+void open_to_tenants(Context* context, web::Route& route);
+runtime::Task<Result<u32>> find_tenant_id(Context* context, std::string name);
 
 runtime::Task<Result<admin::Cluster>> with_fresh_map(Context* context);
 

@@ -30,6 +30,7 @@ Reply list_volumes(Context* context, Call call) {
   std::map<VolumeId, VolumeUsage> usage = co_await read_volume_usage(context->router);
   Json items = Json::array();
   for (const VolumeInfo& info : volumes) {
+    if (!call.user.may_see(info.owner.tenant)) continue;
     const meta::QuotaUse used = usage[info.volume.id].used, limit = usage[info.volume.id].limit;
     items.emplace_back(volume_json(info))
         .update({{"bytes", used.bytes}, {"inodes", used.inodes}, {"limit_bytes", limit.bytes}});

@@ -21,8 +21,8 @@ constexpr runtime::Duration kRecordTimeout = std::chrono::seconds(3);
 
 // A group stands for all its commands but those that only read. So a new command is recorded by default.
 constexpr std::string_view kRecordedGroups[] = {
-    "audit", "client",    "clone", "cluster", "conflict", "export", "keys",   "node",    "quota",
-    "s3",    "retention", "site",  "tier",    "snapshot", "trash",  "volume", "changes", "fsck"};
+    "audit",     "client", "clone", "cluster",  "conflict", "export", "keys",    "node", "quota", "s3",
+    "retention", "site",   "tier",  "snapshot", "trash",    "volume", "changes", "fsck", "qos",   "tenant"};
 constexpr std::string_view kUnrecordedVerbs[] = {"advise", "certificate", "diff",   "export", "init",
                                                  "list",   "open",        "report", "serve",  "show",
                                                  "status", "test",        "tokens", "verify"};

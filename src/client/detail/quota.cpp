@@ -37,6 +37,7 @@ Task<Result<QuotaTable>> read_quotas(cluster::Router& router) {
     co_await add_use(router, ShardId{number}, out);
     co_await add_limits(router, ShardId{number}, out);
   }
+  std::erase_if(out, [](const auto& line) { return line.first.kind == meta::QuotaKind::tenant; });
   co_return out;
 }
 

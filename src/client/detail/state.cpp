@@ -42,6 +42,7 @@ State::State(FileSystem::Parts parts, Options given)
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
            }}),
+      gate(env, parts.router, parts.pushes),
       scope(env.executor()) {
   if (parts.pushes != nullptr)
     parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));

@@ -17,6 +17,7 @@
 #include "client/detail/recalls.h"
 #include "client/detail/replay/replayer.h"
 #include "client/detail/snapshots/views.h"
+#include "qos/gate.h"
 
 namespace claudefs::client {
 
@@ -59,6 +60,7 @@ class State {
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;
+  qos::Gate gate;
   Lru<InodeId, std::shared_ptr<CaseIndex>> case_indexes{4'000'000};  // the cost is CaseIndex::max_names()
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};

@@ -7,6 +7,7 @@ namespace {
 constexpr runtime::Duration kNoCapabilityFor{1'000'000'000};  // after a file was made here
 
 Task<Result<Inode>> make(State& state, NewNode node) {
+  const auto timer = co_await state.gate.admit();
   if (node.name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   if (node.target.size() > meta::kSymlinkMax)
     co_return fail(Errc::name_too_long, "a target has at most 4095 bytes");
@@ -57,6 +58,7 @@ Task<Result<Opened>> FileSystem::create_file(NewNode node, OpenFlags flags) {
 }
 
 Task<Result<Opened>> FileSystem::create_unnamed(NewNode node, OpenFlags flags, bool linkable) {
+  const auto timer = co_await state_->gate.admit();
   meta::CreateUnnamed create;
   create.parent = node.parent;
   create.mode = node.mode;

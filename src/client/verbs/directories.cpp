@@ -163,6 +163,7 @@ Task<Result<HandleId>> FileSystem::open_directory(InodeId directory, Caller call
 
 Task<Result<DirectoryPage>> FileSystem::read_directory(HandleId handle, u64 after_cookie,
                                                        bool with_attributes) {
+  const auto timer = co_await state_->gate.admit();
   State& state = *state_;
   if (!state.directories.handles.contains(handle)) co_return fail(Errc::stale, "unknown directory handle");
   // A read from the start (after rewinddir) must show the directory as it is now.

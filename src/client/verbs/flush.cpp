@@ -28,6 +28,7 @@ Task<Result<void>> FileSystem::flush(HandleId handle) {
 }
 
 Task<Result<void>> FileSystem::fsync(HandleId handle) {
+  const auto timer = state_->gate.timer();
   co_await write_back(*state_, handle, FlushMode::awaited);
   const FilePtr file = co_await state_->files.file_of(handle);
   const Result<void> flushed = co_await state_->held.flush(file->id()).result();

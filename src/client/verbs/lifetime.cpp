@@ -42,6 +42,7 @@ Task<Result<void>> FileSystem::stop() {
 
 void FileSystem::set_patience(runtime::Duration patience) { state_->options.patience = patience; }
 const Options& FileSystem::options() const { return state_->options; }
+qos::Gate& FileSystem::gate() { return state_->gate; }
 u64 FileSystem::dirty_bytes() const { return state_->files.dirty_bytes() + state_->replayer.pending_bytes(); }
 std::size_t FileSystem::open_files() const { return state_->files.handles().size(); }
 

@@ -4,6 +4,7 @@
 namespace claudefs::client {
 
 Task<Result<Inode>> FileSystem::link(InodeId inode, InodeId new_parent, std::string new_name, Caller caller) {
+  const auto timer = co_await state_->gate.admit();
   if (new_name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   const Promises::Change alone = co_await state_->promises.change(inode);
   co_await state_->write_back.flush_attributes(inode);

@@ -31,6 +31,7 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
       if (inode || inode.error().code != Errc::stale) co_return inode;
       state.leases.now_unknown(place, name);
     }
+    const auto timer = co_await state.gate.admit();
     meta::Lookup lookup;
     lookup.parent = parent;
     lookup.name = name;

@@ -4,6 +4,7 @@
 namespace claudefs::client {
 
 Task<Result<Inode>> FileSystem::make_directory(NewNode node) {
+  const auto timer = co_await state_->gate.admit();
   if (node.name.size() > meta::kNameMax) co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   meta::MakeDirectory make;
   make.parent = node.parent;

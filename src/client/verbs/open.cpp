@@ -79,6 +79,7 @@ void update_access_time_early(State& state, const Inode& inode) {
 }  // namespace
 
 Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
+  const auto timer = co_await state_->gate.admit();
   State& state = *state_;
   if (flags.truncate) co_await truncate(*this, inode, flags);
   meta::InodeReply reply = co_await attributes_to_open(state, inode, flags);

@@ -143,6 +143,9 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
 }  // namespace
 
 Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 length) {
+  const u64 size = state_->files.visible(*co_await state_->files.file_of(handle)).size;
+  const auto timer =
+      co_await state_->gate.admit(qos::Resource::read, std::min(length, size - std::min(size, offset)));
   const runtime::Instant began = state_->env.now();
   if (offset == 0) state_->ahead.begins_to_read(*co_await state_->files.file_of(handle));
   for (;;) {

@@ -4,6 +4,7 @@ namespace claudefs::client {
 
 Task<Result<void>> FileSystem::remove_directory(InodeId parent, std::string name, Caller caller,
                                                 std::optional<meta::Time> if_unchanged_since) {
+  const auto timer = co_await state_->gate.admit();
   meta::RemoveDirectory remove;
   remove.parent = parent;
   remove.name = name;

@@ -18,6 +18,7 @@ Task<InodeId> exchanged_inode(State* state, InodeId directory, std::string name,
 }  // namespace
 
 Task<Result<void>> FileSystem::rename(RenameRequest request) {
+  const auto timer = co_await state_->gate.admit();
   if (request.new_name.size() > meta::kNameMax)
     co_return fail(Errc::name_too_long, "a name has at most 255 bytes");
   const Promises::Change moved = co_await change_what_is_named(this, &state_->promises, request.old_parent,

@@ -130,6 +130,7 @@ Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& c
 }  // namespace
 
 Task<Result<Inode>> FileSystem::set_attributes(InodeId inode, AttributeChange change) {
+  const auto timer = co_await state_->gate.admit();
   if (change.size && *change.size > meta::kFileSizeMax)
     co_return fail(Errc::file_too_big, "beyond the largest file");
   if (change.size) co_await check_write_share(*state_, inode, change.handle);

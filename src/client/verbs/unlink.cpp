@@ -3,6 +3,7 @@
 namespace claudefs::client {
 
 Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller caller, InodeId if_inode) {
+  const auto timer = co_await state_->gate.admit();
   const Promises::Change alone = co_await change_what_is_named(this, &state_->promises, parent, name, caller);
   meta::Unlink unlink;
   unlink.held_open_by = co_await state_->purge_guard.holder_of(&state_->names, parent, name);

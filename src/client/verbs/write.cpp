@@ -50,6 +50,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   State& state = *state_;
   const FilePtr file = co_await state.files.file_of(handle);
   const PendingWrites::Write pending(file->pending_writes, offset, data.size());
+  const auto timer = co_await state.gate.admit(qos::Resource::write, data.size());
   if (mapped && state.session.is_replaying()) co_await state.session.replayed();
   if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   Handle* const found = co_await state.files.find_usable_handle(handle);

@@ -49,7 +49,7 @@ struct Core {
   explicit Core(const NodeService::Parts& parts)
       : nodes(parts.env, parts.client, parts.router),
         reader(parts.env, nodes),
-        throttle(parts.env),
+        throttle(parts.env, parts.admit_background),
         cold{parts.object_store, parts.tier, parts.cluster},
         data_disk(parts.env, parts.two_devices ? "its data device" : "it"),
         fast_disk(parts.env, "its fast device"),

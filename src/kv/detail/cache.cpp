@@ -53,6 +53,7 @@ class ClusterCache final : public Cache {
 
  private:
   Task<Result<void>> run_all(Job job) {
+    co_await files_.gate().admit(qos::Resource::ops, job.batch->entries.size());
     const bool is_put = job.batch->operation == Operation::put;
     std::vector<Task<void>> groups;
     Items items;
@@ -102,6 +103,9 @@ class ClusterCache final : public Cache {
 
   Task<void> put(Job job, Items items, u64 bytes) {
     const auto memory = co_await putting_.acquire(std::min(bytes, kInFlightBytes));
+    u64 value_bytes = 0;
+    for (const Item& item : items) value_bytes += item.entry->buffer.size();
+    const auto timer = co_await files_.gate().admit(qos::Resource::write, value_bytes);
     if (const Result<void> stored = co_await store(job, &items); !stored)
       co_return fail_all(items, stored.error());
     co_await route(job, std::move(items));
@@ -176,6 +180,7 @@ class ClusterCache final : public Cache {
     if (length > entry->buffer.size() || begin > file.size || length > file.size - begin)
       co_return fail(Errc::out_of_range, fmt::format("the value has {} bytes", file.size));
     const auto memory = co_await getting_.acquire(std::min(length, kInFlightBytes));
+    const auto timer = co_await files_.gate().admit(qos::Resource::read, length);
     std::vector<Task<Result<Buffer>>> reads;
     for (const meta::Extent& extent : file.extents)
       if (extent.offset < begin + length && extent.offset + extent.length > begin)
@@ -205,7 +210,7 @@ class ClusterCache final : public Cache {
   }
 
   runtime::Env& env_;
-  const client::FileSystem& files_;
+  client::FileSystem& files_;
   std::unique_ptr<data::ChunkIo> chunks_;
   Index index_;
   runtime::Semaphore putting_, getting_;

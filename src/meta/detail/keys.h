@@ -58,6 +58,7 @@ enum class Table : u8 {
   replica = 0x37,
   retention = 0x39,
   audit_log = 0x3a,
+  tenant = 0x3d,
 };
 
 class Key {

@@ -9,6 +9,7 @@
 #include "meta/detail/allowance.h"
 #include "meta/hlc.h"
 #include "meta/names.h"
+#include "meta/tenants.h"
 
 namespace claudefs::meta {
 namespace {
@@ -127,6 +128,8 @@ std::string to_string(const QuotaSubject& subject) {
       return fmt::format("group {} in volume {}", subject.id, subject.volume);
     case QuotaKind::directory:
       return fmt::format("directory {:#x}", subject.id);
+    case QuotaKind::tenant:
+      return fmt::format("tenant {}", subject.id);
   }
   return "unknown";
 }
@@ -148,6 +151,7 @@ std::vector<QuotaSubject> subjects_of(const ReadContext& context, const Payers& 
                                 {QuotaKind::group, payers.volume, payers.gid}};
   const std::vector<QuotaSubject> directories = directories_around(context, payers.volume, payers.directory);
   out.insert(out.end(), directories.begin(), directories.end());
+  if (const u32 tenant = tenant_of(context, payers.volume)) out.push_back({QuotaKind::tenant, {}, tenant});
   return out;
 }
 

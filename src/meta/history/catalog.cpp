@@ -8,6 +8,7 @@
 #include "meta/retention/checks.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
+#include "meta/tenants.h"
 #include "meta/tier_policy.h"
 
 namespace claudefs::meta {
@@ -203,13 +204,8 @@ Result<Nothing> apply_set_schedule(ApplyContext& context, const SetSchedule& op)
 
 // The chunks are named under the source's key, and stored as its policies say.
 void inherit_policies(ApplyContext& context, VolumeId source, const Volume& clone) {
-  if (auto key = context.get(domain_key_key(source))) {
-    context.put(domain_key_key(clone.id), std::move(*key));
-    const VolumeId origin = load_catalog(context, source).key_origin;
-    for (const VolumeId volume : {source, clone.id})
-      update_catalog(context, volume,
-                     [&](Catalog& catalog) { catalog.key_origin = origin == VolumeId{} ? source : origin; });
-  }
+  copy_domain_key(context, source, clone.id);
+  inherit_tenant(context, source, clone.id);
   tell_shards(context, clone);
   if (const Redundancy redundancy = redundancy_of(context, source); redundancy.is_set())
     broadcast(context, TellRedundancy{clone.id, redundancy});
@@ -237,7 +233,7 @@ Result<Volume> apply_create_clone(ApplyContext& context, const CreateClone& op) 
   context.store(row_key(Section::flattening, clone.id), op.source);
   ++snapshot.clones;
   save(context, snapshot);
-  update_catalog(context, source.id, [](Catalog& catalog) { catalog.shares_content = true; });
+  note_shared_content(context, source.id);
   context.store(row_key(Section::catalog, clone.id),
                 Catalog{.shares_content = true, .clone_token = op.token});
   inherit_policies(context, source.id, clone);
@@ -287,6 +283,20 @@ void add_request(OperationTable& table, OperationTable::Apply<Op> apply) {
 
 Catalog load_catalog(const ReadContext& state, VolumeId volume) {
   return state.load<Catalog>(row_key(Section::catalog, volume)).value_or(Catalog{});
+}
+
+void copy_domain_key(ApplyContext& context, VolumeId source, VolumeId target) {
+  if (auto key = context.get(domain_key_key(source))) {
+    context.put(domain_key_key(target), std::move(*key));
+    const VolumeId origin = load_catalog(context, source).key_origin;
+    for (const VolumeId volume : {source, target})
+      update_catalog(context, volume,
+                     [&](Catalog& catalog) { catalog.key_origin = origin == VolumeId{} ? source : origin; });
+  }
+}
+
+void note_shared_content(ApplyContext& context, VolumeId volume) {
+  update_catalog(context, volume, [](Catalog& catalog) { catalog.shares_content = true; });
 }
 
 void drop_unused_catalog(ApplyContext& context, VolumeId volume) {

@@ -11,5 +11,8 @@ std::vector<Snapshot> all_snapshots(const ReadContext& state, VolumeId volume);
 Result<void> check_volume_deletable(const ReadContext& state, const Volume& volume, bool purge);
 // Removes the catalog row if the volume and all its snapshots are gone.
 void drop_unused_catalog(ApplyContext& context, VolumeId volume);
+// For clones, and for the volumes of a tenant.
+void copy_domain_key(ApplyContext& context, VolumeId source, VolumeId target);
+void note_shared_content(ApplyContext& context, VolumeId volume);
 
 }  // namespace claudefs::meta::history

@@ -66,7 +66,7 @@ struct Catalog {
   std::map<u32, i64> last_run;  // by interval, in seconds since 1970
   std::string error;            // of the last creation that failed
   bool schedule_fails = false;
-  bool shares_content = false;  // it is a clone or has had one
+  bool shares_content = false;  // it is a clone, has had one, or is in a tenant's domain
   u64 clone_token = 0;
   Time last_taken;
   VolumeId key_origin{};  // the first volume that had its domain key, once that was copied to a clone

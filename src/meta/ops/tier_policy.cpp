@@ -48,8 +48,8 @@ Result<Nothing> apply_set_tier_policy(ApplyContext& context, const SetTierPolicy
   const bool was_off = tier_policy_of(context, volume->id).use == TierUse::off;
   if (was_off != (op.policy.use == TierUse::off) && history::load_catalog(context, volume->id).shares_content)
     return fail(Errc::not_permitted,
-                "a clone shares its content with its source, so neither can change to or from tier=off; copy "
-                "the files to a new volume");
+                "a volume that shares its content with a clone, a source or a tenant cannot change to or "
+                "from tier=off; copy the files to a new volume");
   context.store(policy_key(volume->id), op.policy);
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellTierPolicy{volume->id, op.policy});

@@ -29,6 +29,7 @@
 #include "meta/operations.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/ops/spanning_steps.h"
+#include "meta/qos.h"
 #include "meta/quota_directory.h"
 #include "meta/redundancy.h"
 #include "meta/remove_node.h"
@@ -40,6 +41,7 @@
 #include "meta/session_routes.h"
 #include "meta/shard_machine.h"
 #include "meta/steps.h"
+#include "meta/tenants.h"
 #include "meta/tier.h"
 #include "meta/tier_policy.h"
 #include "meta/timed_write.h"
@@ -50,6 +52,7 @@
   X(Feed) X(FeedCommit) X(EntryName) X(feed::Head) \
   X(Snapshot) X(AttachReply) X(history::Head) X(history::Cut) X(history::Version) X(history::Catalog) X(history::CloneState) X(history::Stub) \
   X(AuditHead) X(Retention) X(VolumeRetention) X(RetentionChange) X(RetentionStatus) \
+  X(QosRules) X(Tenant) \
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
@@ -63,6 +66,7 @@
   X(AppendAudit) X(ReadAudit) X(TrimAudit) \
   X(SetRetention) X(SetRetentionPolicy) X(ListRetention) X(retention::AdvanceRetention) \
   X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
+  X(SetQos) X(CreateTenant) X(DeleteTenant) X(ListTenants) X(JoinTenant) X(TenantVolume) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
   X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \

@@ -8,6 +8,12 @@ void MethodTable::add(u16 method, Handler handler, Subject::Kind least) {
   CFS_CHECK(fresh);
 }
 
+void MethodTable::intercept(u16 method, Interceptor interceptor) {
+  CFS_CHECK(rows_.contains(method));
+  Handler& handler = rows_[method].handler;
+  handler = std::bind_front(std::move(interceptor), std::move(handler));
+}
+
 const MethodTable::Row* MethodTable::find(u16 method) const {
   const auto at = rows_.find(method);
   return at == rows_.end() ? nullptr : &at->second;

@@ -86,7 +86,9 @@ bool is_cross_site(const Request& request) {
   return !origin.empty() && origin != fmt::format("https://{}", request.header("host"));
 }
 
-Result<void> check_role(const User& user, Role needed) {
+Result<void> check_role(const User& user, Role needed, bool for_tenants = false) {
+  if (!user.tenant.empty() && !for_tenants)
+    return fail(Errc::access_denied, "this concerns the whole cluster, and your account belongs to a tenant");
   if (user.role >= needed) return {};
   return fail(Errc::access_denied,
               fmt::format("this needs the role {}, and yours is {}", name_of(needed), name_of(user.role)));
@@ -156,7 +158,7 @@ class SiteImpl final : public Site {
       Call call{*user, *id, request.query, Json::object()};
       if (route.method != "GET")
         co_return json_response(co_await run_change(route, request, std::move(call)));
-      co_await check_role(*user, route.role);
+      co_await check_role(*user, route.role, route.for_tenants);
       co_return json_response(co_await route.handler(std::move(call)));
     }
     co_return error_response({Errc::not_found, "no such operation: see /api/v1/openapi.json"},
@@ -166,7 +168,7 @@ class SiteImpl final : public Site {
   // The record is written before the change, so that neither a crash nor a full disk can hide one.
   Reply run_change(const Route& route, const Request& request, Call call) {
     Json record = record_of(request, call.user);
-    if (const Result<void> allowed = check_role(call.user, route.role); !allowed) {
+    if (const Result<void> allowed = check_role(call.user, route.role, route.for_tenants); !allowed) {
       co_await record_outcome(std::move(record), "denied", allowed.error().text);
       co_return fail(allowed.error());
     }

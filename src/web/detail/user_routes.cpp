@@ -28,16 +28,19 @@ Reply list_users(Users* users, Call call) {
 Reply add_user(Users* users, Call call) {
   const std::string name = *call.text("name");
   const Role role = co_await parse_role(*call.text("role"));
+  if (call.text("tenant") == "")
+    co_return fail(Errc::invalid_argument, "'tenant' is empty: leave it out for a user of the whole cluster");
   if (co_await users->find(name).result())
     co_return fail(Errc::exists, "a user of this name exists: choose another");
-  co_return user_json(co_await users->save(name, role, call.text("password")));
+  co_return user_json(
+      co_await users->save(name, role, call.text("password"), call.text("tenant").value_or("")));
 }
 
 Reply change_user(Users* users, Call call) {
   co_await check_not_self(call);
   const User user = co_await users->find(call.id);
   const Role role = co_await parse_role(call.text("role").value_or(std::string(name_of(user.role))));
-  co_return user_json(co_await users->save(call.id, role, call.text("password")));
+  co_return user_json(co_await users->save(call.id, role, call.text("password"), std::nullopt));
 }
 
 Reply delete_user(Users* users, Call call) {
@@ -48,24 +51,30 @@ Reply delete_user(Users* users, Call call) {
 
 }  // namespace
 
-Json user_json(const User& user) { return {{"name", user.name}, {"role", name_of(user.role)}}; }
+Json user_json(const User& user) {
+  Json out = {{"name", user.name}, {"role", name_of(user.role)}};
+  if (!user.tenant.empty()) out["tenant"] = user.tenant;
+  return out;
+}
 
 std::vector<Route> user_routes(Users& users, Sessions& sessions) {
+  constexpr bool kForTenants = true;
   const auto required = [](const char* name) { return Field{name, Field::text, true}; };
   const auto secret = [](const char* name) { return Field{name, Field::secret, true}; };
   return {
-      {"GET", "/session", Role::viewer, show_self},
+      {"GET", "/session", Role::viewer, show_self, {}, kForTenants},
       {"PUT",
        "/session/password",
        Role::viewer,
        std::bind_front(change_own_password, &users, &sessions),
-       {secret("old_password"), secret("password")}},
+       {secret("old_password"), secret("password")},
+       kForTenants},
       {"GET", "/users", Role::admin, std::bind_front(list_users, &users)},
       {"POST",
        "/users",
        Role::admin,
        std::bind_front(add_user, &users),
-       {required("name"), required("role"), secret("password")}},
+       {required("name"), required("role"), secret("password"), {"tenant"}}},
       {"PATCH",
        "/users/{}",
        Role::admin,

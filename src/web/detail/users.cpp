@@ -75,14 +75,18 @@ Task<std::optional<User>> Users::verify(std::string name, std::string password) 
 }
 
 Task<Result<User>> Users::save(std::string name, std::optional<Role> role,
-                               std::optional<std::string> password) {
+                               std::optional<std::string> password, std::optional<std::string> tenant) {
   const std::string path = co_await path_of(name);
   if (password && password->size() < kMinPasswordBytes)
     co_return fail(Errc::invalid_argument,
                    fmt::format("a password needs at least {} characters", kMinPasswordBytes));
+  User user{.name = name, .tenant = tenant.value_or("")};
+  if (!user.tenant.empty()) {
+    if (!find_tenant_) co_return fail(Errc::unsupported, "this gateway knows no tenants");
+    user.tenant_id = co_await find_tenant_(user.tenant);
+  }
   const auto lock = co_await changing_.lock();
-  User user{.name = name};
-  if (!role || !password) user = co_await find(name);
+  if (!role || !password || !tenant) user = co_await find(name);
   user.role = role.value_or(user.role);
   if (password) {
     user.scrypt_cost = scrypt_cost_;

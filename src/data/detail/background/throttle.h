@@ -9,7 +9,8 @@ namespace claudefs::data {
 
 class Throttle {
  public:
-  explicit Throttle(runtime::Env& env) : env_(env) {}
+  using Admit = std::function<runtime::Task<void>(u64 bytes)>;
+  explicit Throttle(runtime::Env& env, Admit admit = {}) : env_(env), admit_(std::move(admit)) {}
   static constexpr u64 kBusyRate = 48_MiB;  // bytes a second; the least default
   static constexpr u64 kIdleRate = 2_GiB;
   static constexpr runtime::Duration kBusyFor = std::chrono::milliseconds(300);
@@ -23,6 +24,7 @@ class Throttle {
   bool busy() const { return env_.now() - foreground_at_ < kBusyFor; }
   // Waits until background work on so many bytes may begin.
   runtime::Task<void> pay(u64 bytes) {
+    if (admit_) co_await admit_(bytes);
     const u64 rate = busy() ? busy_rate_ : std::max(busy_rate_, kIdleRate);
     const runtime::Duration cost(static_cast<i64>(bytes * 1'000'000'000 / rate));
     const runtime::Instant begin = std::max(env_.now(), next_);
@@ -32,6 +34,7 @@ class Throttle {
 
  private:
   runtime::Env& env_;
+  Admit admit_;
   u64 busy_rate_ = kBusyRate;
   runtime::Instant foreground_at_{INT64_MIN / 2};
   runtime::Instant next_{INT64_MIN / 2};

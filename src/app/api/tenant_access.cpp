@@ -1,0 +1,74 @@
+// What a tenant's users may do. Routes and policies that are not listed here are closed to them.
+#include <fmt/format.h>
+
+#include "app/api/api.h"
+#include "app/tenant_admin.h"
+
+namespace claudefs::app::api {
+namespace {
+
+// The handlers of the first line filter their lists.
+// clang-format off
+constexpr std::string_view kTenantRoutes[] = {
+    "GET /tenants", "GET /qos", "GET /volumes",
+    "POST /volumes", "PATCH /volumes/{}", "DELETE /volumes/{}", "POST /volumes/{}/clones",
+    "GET /volumes/{}/directories", "PATCH /volumes/{}/quota",
+    "GET /volumes/{}/trash", "POST /volumes/{}/trash/empty", "POST /volumes/{}/trash/restore",
+    "GET /volumes/{}/snapshots", "POST /volumes/{}/snapshots", "POST /volumes/{}/snapshots/delete",
+    "POST /volumes/{}/snapshots/diff", "POST /volumes/{}/snapshots/restore"};
+// clang-format on
+constexpr std::string_view kTenantVolumeFields[] = {"name",  "compression", "dedupe", "names",
+                                                    "trash", "snapshots",   "cache",  "ttl"};
+
+// Another tenant's volume looks like one that does not exist.
+runtime::Task<Result<void>> check_own_volume(TenantAdmin admin, std::string tenant, std::string name) {
+  const Result<meta::Volume> volume = co_await admin.router.call(ShardId{0}, meta::FindVolume(name)).result();
+  if (!volume && volume.error().code != Errc::not_found) co_return fail(volume.error());
+  std::map<VolumeId, VolumeOwner> owners = co_await admin.owners();
+  if (volume && owners[volume->id].tenant == tenant) co_return Result<void>();
+  co_return fail(Errc::not_found, "your tenant has no volume of this name");
+}
+
+// A clone is exempt from quotas while it is filled, so clones could multiply a tenant's usage.
+runtime::Task<Result<void>> check_quota_left(TenantAdmin admin, meta::Tenant tenant) {
+  const meta::QuotaSubject subject = tenant.quota_subject();
+  const meta::QuotaStateReply quota = co_await admin.router.call(
+      meta::home_of(subject, admin.router.shard_count()), meta::QuotaState(subject));
+  for (const auto figure : {&meta::QuotaUse::bytes, &meta::QuotaUse::inodes})
+    if (quota.limits.hard.*figure != 0 && quota.use.*figure >= quota.limits.hard.*figure)
+      co_return fail(Errc::conflict, "your tenant has reached its quota: delete files or volumes first");
+  co_return Result<void>();
+}
+
+web::Reply run_confined(TenantAdmin admin, web::Route route, web::Call call) {
+  if (call.user.tenant.empty()) co_return co_await route.handler(std::move(call));
+  const Result<meta::Tenant> tenant = co_await admin.find(call.user.tenant).result();
+  if (!tenant && tenant.error().code != Errc::not_found) co_return fail(tenant.error());
+  if (!tenant || tenant->id != call.user.tenant_id)
+    co_return fail(Errc::access_denied, "your tenant was deleted");
+  if (route.path.contains("{}")) co_await check_own_volume(admin, tenant->name, call.id);
+  if (route.path == "/volumes" || route.path == "/volumes/{}")
+    for (const auto& [field, value] : call.body.items())
+      if (std::ranges::count(kTenantVolumeFields, field) == 0)
+        co_return fail(Errc::access_denied,
+                       fmt::format("only the cluster's administrators can set '{}'", field));
+  const bool creates = route.method == "POST" && route.path == "/volumes";
+  if (creates || route.path.ends_with("/clones")) co_await check_quota_left(admin, *tenant);
+  if (creates) call.body["tenant"] = tenant->name;
+  co_return co_await route.handler(std::move(call));
+}
+
+}  // namespace
+
+void open_to_tenants(Context* context, web::Route& route) {
+  if (std::ranges::count(kTenantRoutes, route.method + " " + route.path) == 0) return;
+  route.handler = std::bind_front(run_confined, TenantAdmin{context->router}, route);
+  route.for_tenants = true;
+}
+
+runtime::Task<Result<u32>> find_tenant_id(Context* context, std::string name) {
+  const TenantAdmin admin{context->router};
+  co_return (co_await admin.find(std::move(name))).id;
+}
+
+}  // namespace claudefs::app::api

@@ -1,0 +1,93 @@
+// `claudefs qos`: caps, minimums, weights and latency targets. docs/qos.md
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "app/admin_access.h"
+#include "app/commands/tenants.h"
+#include "app/qos_admin.h"
+
+namespace claudefs::app {
+namespace {
+
+struct QosFlags {
+  std::string file = kClusterFile;
+  std::map<meta::QosScope, std::string> subjects;
+  std::map<meta::QosSetting, std::string> values;
+  bool json = false;
+};
+using QosWork = runtime::Task<Result<void>> (*)(cluster::Router&, QosFlags);
+
+runtime::Task<Result<void>> list_qos(cluster::Router& router, QosFlags flags) {
+  const qos::GetStatus::Reply status = co_await router.call(ShardId{0}, qos::GetStatus());
+  fmt::print("{}", flags.json ? qos_json(status).dump(2) + "\n" : qos_text(status));
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> set_qos(cluster::Router& router, QosFlags flags) {
+  if (flags.subjects.size() != 1)
+    co_return fail(Errc::invalid_argument,
+                   "give one of --tenant, --volume, --client, --background and --total");
+  if (flags.values.empty())
+    co_return fail(Errc::invalid_argument, "give a setting, such as --max-write 100MiB");
+  meta::SetQos op{flags.subjects.begin()->first, flags.subjects.begin()->second, {}};
+  for (const QosOption& option : kQosOptions) {
+    if (!flags.values.contains(option.setting)) continue;
+    const u64 value = co_await parse_qos_value(option, flags.values[option.setting]);
+    op.changes[option.setting] = value;
+  }
+  co_await router.call(ShardId{0}, std::move(op));
+  co_return co_await list_qos(router, std::move(flags)).result();
+}
+
+runtime::Task<Result<void>> clear_qos(cluster::Router& router, QosFlags flags) {
+  for (const QosOption& option : kQosOptions) flags.values[option.setting] = "0";
+  return set_qos(router, std::move(flags));
+}
+
+void add_qos_subjects(CLI::App* verb, const std::shared_ptr<QosFlags>& flags) {
+  using enum meta::QosScope;
+  const auto named = [&](const char* flag, meta::QosScope scope, const char* help) {
+    verb->add_option_function<std::string>(
+        flag, [flags, scope](const std::string& name) { flags->subjects[scope] = name; }, help);
+  };
+  named("--tenant", tenant, "all volumes of this tenant together");
+  named("--volume", volume, "all clients of this volume together");
+  named("--client", client, "all mounts and gateways of this enrolled client, or else of this host");
+  verb->add_flag_callback(
+      "--background", [flags] { flags->subjects[background] = ""; },
+      "repair, scrub, compaction and other work of the servers");
+  verb->add_flag_callback(
+      "--total", [flags] { flags->subjects[total] = ""; },
+      "the cluster's capacity, which minimums and weights divide");
+}
+
+}  // namespace
+
+void add_qos(Cli& cli) {
+  const auto flags = std::make_shared<QosFlags>();
+  CLI::App* group =
+      cli.root.add_subcommand("qos", "limit, reserve and share throughput; set latency targets");
+  group->require_subcommand(1);
+  const auto add = [&](const char* name, const char* help, QosWork work) {
+    CLI::App* verb = group->add_subcommand(name, help);
+    const AdminWork bound = [flags, work](runtime::Env&, ClusterClient& cluster) {
+      return work(*cluster.router, *flags);
+    };
+    verb->final_callback(
+        [&cli, flags, bound] { cli.run = [flags, bound] { return run_as_admin(flags->file, bound); }; });
+    add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+    verb->add_flag("--json", flags->json, "for scripts");
+    return verb;
+  };
+  add("list", "all rules, with current rates and attainment", list_qos);
+  CLI::App* set = add("set", "add or change a rule; 0 removes a setting", set_qos);
+  add_qos_subjects(set, flags);
+  for (const QosOption& option : kQosOptions)
+    set->add_option_function<std::string>(
+        fmt::format("--{}", option.flag),
+        [flags, setting = option.setting](const std::string& text) { flags->values[setting] = text; },
+        option.help);
+  add_qos_subjects(add("clear", "remove a rule", clear_qos), flags);
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,32 @@
+// Administration of tenants, for `claudefs tenant` and the REST API. docs/tenants.md
+#pragma once
+
+#include <map>
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "cluster/shard_call.h"
+#include "meta/tenants.h"
+
+namespace claudefs::app {
+
+struct VolumeOwner {
+  std::string tenant;  // empty: none
+  bool shares_key = false;
+};
+struct TenantQuota {  // changes what is set; 0 removes a limit
+  std::optional<i64> bytes, inodes;
+};
+
+struct TenantAdmin {
+  cluster::Router& router;
+
+  runtime::Task<Result<meta::Tenant>> find(std::string name) const;
+  runtime::Task<Result<std::map<VolumeId, VolumeOwner>>> owners() const;
+  runtime::Task<Result<void>> create(std::string name, TenantQuota quota) const;
+  runtime::Task<Result<void>> set_quota(std::string name, TenantQuota quota) const;
+  runtime::Task<Result<void>> erase(std::string name) const;
+  runtime::Task<Result<nlohmann::json>> usage() const;  // an array of tenants, each with its volumes
+};
+
+}  // namespace claudefs::app

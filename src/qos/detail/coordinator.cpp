@@ -1,0 +1,150 @@
+#include "qos/detail/coordinator.h"
+
+#include <fmt/format.h>
+
+#include "base/mutant.h"
+
+namespace claudefs::qos {
+using namespace std::chrono_literals;
+using meta::QosScope;
+namespace {
+
+constexpr runtime::Duration kMaxQueueTime = 1s;  // the router resends a request after 2 s
+constexpr u64 kMaxReported = u64{1} << 40;       // keeps clients' numbers from overflowing sums
+
+struct Queued {
+  Queued(Scheduler& in, Scheduler::Request& added) : scheduler(in), request(added) { scheduler.add(request); }
+  Queued(const Queued&) = delete;
+  ~Queued() { scheduler.remove(request); }
+  Scheduler& scheduler;
+  Scheduler::Request& request;
+};
+
+}  // namespace
+
+void Coordinator::configure(const meta::QosRules& rules) {
+  if (rules.version == version_ && rules.all.size() == rules_.size()) return;
+  version_ = rules.version;
+  has_targets_ = false;
+  for (Scheduler& scheduler : schedulers_) scheduler.flush();  // requests point into the old rules
+  auto old = std::exchange(rules_, {});
+  for (const meta::QosRule& rule : rules.all) {
+    const RuleKey key{rule.scope, rule.id, rule.scope == QosScope::client ? rule.name : ""};
+    ActiveRule& active = rules_[key];
+    if (old[key].rule.settings == rule.settings) active = std::move(old[key]);
+    active.rule = rule;
+    has_targets_ |= active.target_us() != 0;
+    for (const Resource resource : meta::kQosResources) {
+      active.classes[std::to_underlying(resource)].max = static_cast<double>(rule.max(resource));
+      active.classes[std::to_underlying(resource)].min = static_cast<double>(rule.min(resource));
+    }
+  }
+  const ActiveRule* total = find(QosScope::total);
+  for (std::size_t i = 0; i < schedulers_.size(); ++i) {
+    schedulers_[i].total.max = total == nullptr ? 0 : total->classes[i].max;
+    if (has_targets_) continue;
+    schedulers_[i].best_effort = {};
+    backoffs_[i] = {};
+  }
+  if (scope_.running() == 0) scope_.spawn(run());
+}
+
+Coordinator::ActiveRule* Coordinator::find(QosScope scope, u32 id, const std::string& name) {
+  const auto found = rules_.find({scope, id, name});
+  return found == rules_.end() ? nullptr : &found->second;
+}
+
+Scheduler::Request Coordinator::classify(const Consumer& consumer, std::size_t resource) {
+  Scheduler::Request request;
+  const auto level = [&](u64 id, ActiveRule* active) {
+    if (active != nullptr) request.classes.push_back(&active->classes[resource]);
+    const u64 weight = active == nullptr ? 0 : active->rule.get(meta::QosSetting::weight);
+    return Scheduler::Level{id, static_cast<double>(weight == 0 ? meta::kDefaultQosWeight : weight)};
+  };
+  auto& [top, volume, session] = request.path;
+  if (consumer.session == SessionId{}) {
+    top = level(0, find(QosScope::background));
+    return request;
+  }
+  top = volume = level(consumer.volume.value, find(QosScope::volume, consumer.volume.value));
+  if (consumer.tenant != 0) top = level(u64{consumer.tenant} << 32, find(QosScope::tenant, consumer.tenant));
+  session = level(consumer.session.value, find(QosScope::client, 0, consumer.client.value_or("")));
+  return request;
+}
+
+runtime::Task<AcquireCredit::Reply> Coordinator::acquire(Consumer consumer, AcquireCredit request) {
+  AcquireCredit::Reply reply{.granted = std::min(request.amount, kMaxReported), .version = version_};
+  if (ActiveRule* volume = find(QosScope::volume, consumer.volume.value)) {
+    reply.target_us = volume->target_us();
+    const u64 operations = std::min(request.latency.operations, kMaxReported);
+    volume->latency.add({operations, std::min(request.latency.slow, operations)});
+  }
+  Scheduler& scheduler = schedulers_.at(std::to_underlying(request.resource));
+  Scheduler::Request waiting = classify(consumer, std::to_underlying(request.resource));
+  if (!has_targets_ && scheduler.total.max == 0 &&
+      std::ranges::all_of(waiting.classes, [](const RateClass* each) { return each->max == 0; })) {
+    reply.unlimited = !has_rules() || consumer.client || consumer.session == SessionId{};
+    co_return reply;
+  }
+  runtime::Promised<u64> granted(executor_);
+  waiting.best_effort = reply.target_us == 0;
+  waiting.wanted = reply.granted;
+  waiting.grant = [&granted](u64 amount) { granted.set(amount); };
+  const Queued queued(scheduler, waiting);
+  wake_.notify_all();
+  reply.granted = (co_await granted.wait_until(executor_.now() + kMaxQueueTime)).value_or(0);
+  co_return reply;
+}
+
+runtime::Task<void> Coordinator::run() {
+  for (runtime::Instant sampled = executor_.now(); has_rules();) {
+    const runtime::Instant now = executor_.now();
+    if (now - sampled >= 1s) sample(now - std::exchange(sampled, now));
+    runtime::Instant next = sampled + 1s;
+    for (Scheduler& scheduler : schedulers_) next = std::min(next, scheduler.dispatch(now));
+    co_await wake_.wait_until(next);
+  }
+}
+
+void Coordinator::sample(runtime::Duration elapsed) {
+  bool missed = false;
+  for (auto& [key, active] : rules_) {
+    for (RateClass& each : active.classes) each.sample(elapsed);
+    if (active.target_us() != 0) missed |= active.latency.end_second();
+  }
+  if (CFS_MUTANT(qos_never_backs_off, "qos: a missed latency target slows nothing")) missed = false;
+  for (std::size_t i = 0; i < schedulers_.size(); ++i) {
+    RateClass& others = schedulers_[i].best_effort;
+    others.sample(elapsed);
+    others.max = backoffs_[i].update(missed, static_cast<double>(others.rate), meta::kQosResources[i]);
+    schedulers_[i].total.sample(elapsed);
+    schedulers_[i].forget_idle();
+  }
+}
+
+GetStatus::Reply Coordinator::status() const {
+  GetStatus::Reply reply;
+  for (const auto& [key, active] : rules_) {
+    reply.rules.push_back({active.rule, {}, active.latency.sum()});
+    for (std::size_t i = 0; i < schedulers_.size(); ++i)
+      reply.rules.back().rates[meta::kQosResources[i]] =
+          (active.rule.scope == QosScope::total ? schedulers_[i].total : active.classes[i]).rate;
+  }
+  for (const Scheduler& scheduler : schedulers_) reply.backing_off |= scheduler.best_effort.max != 0;
+  return reply;
+}
+
+void Coordinator::add_alerts(std::vector<cluster::Alert>& alerts) const {
+  for (const auto& [key, active] : rules_)
+    if (active.latency.needs_alert())
+      alerts.push_back(
+          {"latency_target_missed",
+           fmt::format(
+               "volume '{}' misses its p99 target of {} ms: {:.1f} % of the last minute's operations met it. "
+               "Reduce its load, add nodes, or raise the target with `claudefs qos set`",
+               active.rule.name, static_cast<double>(active.target_us()) / 1000,
+               100 * active.latency.sum().attainment()),
+           false});
+}
+
+}  // namespace claudefs::qos

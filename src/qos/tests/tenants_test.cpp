@@ -1,0 +1,58 @@
+// Goal: a tenant's volumes share one quota and one key, and share neither with others. Method: simulated
+// nodes.
+#include "qos/tests/rig.h"
+#include "simulator/invariants.h"
+
+namespace claudefs::qos {
+namespace tenants_test {
+
+TEST(Tenants, one_quota_covers_all_volumes) {
+  TenantRig rig({.servers = 3, .clients = 0, .shards = 4});
+  const meta::QuotaSubject subject = rig.tenants["a"].quota_subject();
+  ASSERT_TRUE(rig.admin(meta::SetQuota{subject, {.hard = {3 << 20, 0}}}, meta::home_of(subject, 4)));
+  for (const char* volume : {"a1", "b1"}) {
+    rig.mount(volume);
+    rig.write("f", Buffer::zeros(2_MiB));
+  }
+  rig.cluster.restart_server(*rig.cluster.servers()[0]);
+  rig.world.run_for(std::chrono::seconds(15));
+  rig.add_volume("a3");
+  rig.mount("a3");
+  rig.write("fits", Buffer::zeros(512_KiB));
+  const Result<void> beyond = rig.run(rig.files().write(rig.create("f"), 0, Buffer::zeros(1_MiB)));
+  ASSERT_FALSE(beyond);
+  EXPECT_EQ(beyond.error().code, Errc::quota_exceeded);
+
+  ASSERT_TRUE(rig.admin(meta::DeleteVolume{"a1", true}));
+  rig.world.run_for(std::chrono::seconds(15));
+  rig.write("fits-now", Buffer::zeros(2_MiB));
+  rig.world.run_for(std::chrono::seconds(15));
+  simulator::check_quota(rig.cluster, [](const std::string& text) { ADD_FAILURE() << text; });
+}
+
+TEST(Tenants, a_key_is_shared_within_a_tenant_and_ends_with_its_last_volume) {
+  TenantRig rig;
+  const auto key = [&](const char* name) {
+    return rig.admin(meta::OpenSession{"test", false, rig.volumes[name]}).value().domain_key.bytes;
+  };
+  const auto first = key("a1");
+  EXPECT_EQ(key("a2"), first);
+  EXPECT_NE(key("b1"), first);
+  EXPECT_NE(key("unbound"), first);
+  EXPECT_EQ(rig.admin(meta::JoinTenant{rig.volumes["b1"], "a", true}).error().code, Errc::not_permitted);
+  EXPECT_EQ(rig.admin(meta::DeleteTenant{"a"}).error().code, Errc::not_empty);
+  for (const char* name : {"a1", "a2"}) ASSERT_TRUE(rig.admin(meta::DeleteVolume{name, true}));
+  rig.add_volume("a3");
+  EXPECT_NE(key("a3"), first);
+}
+
+TEST(Tenants, a_volume_that_was_mounted_keeps_its_key) {
+  TenantRig rig;
+  const VolumeId used = rig.admin(meta::CreateVolume{"used", {.dedupe = meta::Dedupe::volume}}).value().id;
+  rig.mount("used");
+  for (const VolumeId volume : {used, meta::kDefaultVolume})
+    EXPECT_EQ(rig.admin(meta::JoinTenant{volume, "a", true}).error().code, Errc::not_permitted);
+}
+
+}  // namespace tenants_test
+}  // namespace claudefs::qos
