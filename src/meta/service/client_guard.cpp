@@ -74,6 +74,13 @@ Result<void> check_queue_read(const Rights& rights, const cluster::ShardRequest&
   return fail(not_for(rights));
 }
 
+Result<void> check_quota_subject(const Rights& rights, const cluster::ShardRequest& request) {
+  if (request.kind != QuotaState::kKind) return {};
+  const QuotaSubject subject = wire::decode<QuotaState>(request.body).value_or(QuotaState()).subject;
+  if (subject == QuotaSubject() || rights.may_mount(subject.volume)) return {};
+  return fail(Errc::access_denied, fmt::format("client {} may see only its volumes' quotas", rights.name));
+}
+
 // These name no inode, so nothing else holds them to the client's users and volumes.
 template <class Op>
 Result<void> confine_trash(const Rights& rights, cluster::ShardRequest& request) {
@@ -119,9 +126,16 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   TRY(check_snapshot_volume<FindSnapshot>(rights, request));
   TRY(check_snapshot_volume<ListSnapshots>(rights, request));
   TRY(check_snapshot_volume<ReadSnapshot>(rights, request));
+  TRY(check_quota_subject(rights, request));
   TRY(confine_trash<ListTrash>(rights, request));
   TRY(confine_trash<EmptyTrash>(rights, request));
   return rights.uids.empty() ? Result<void>() : check_callers(rights, table, request);
+}
+
+void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply& reply) {
+  if (kind != FindVolume::kKind || reply.code != Errc::not_found || from.knows_secret()) return;
+  if (!parse_rights(from.rights).value_or(Rights()).volumes.empty())
+    reply.text = "there is no volume of this name: ask the cluster's administrator";
 }
 
 void open_to_clients(OperationTable& table) {

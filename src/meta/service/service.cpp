@@ -94,8 +94,10 @@ Service::Service(Parts parts, u16 shard_count)
           std::min(message.seen_hlc, hlc_after(hlc_of(self->env().wall_now()), kMaxClientLeadMs).value);
     self->parts_.router.observe_hlc(message.seen_hlc);
     const ShardId shard = message.shard;
+    const u16 kind = message.kind;
     cluster::ShardReply reply =
         allowed ? co_await self->execute(std::move(message)) : reply_of(fail(allowed.error()));
+    hide_other_volumes(*asked.from, kind, reply);
     reply.hlc = self->feed_clock(shard).value;
     co_return net::Reply{wire::encode(reply), {}};
   };

@@ -107,16 +107,17 @@ runtime::Task<void> Coordinator::run() {
 }
 
 void Coordinator::sample(runtime::Duration elapsed) {
-  bool missed = false;
+  Pressure pressure = Pressure::none;
   for (auto& [key, active] : rules_) {
     for (RateClass& each : active.classes) each.sample(elapsed);
-    if (active.target_us() != 0) missed |= active.latency.end_second();
+    if (active.target_us() != 0) pressure = std::max(pressure, active.latency.end_second());
   }
-  if (CFS_MUTANT(qos_never_backs_off, "qos: a missed latency target slows nothing")) missed = false;
+  if (CFS_MUTANT(qos_never_backs_off, "qos: a missed latency target slows nothing"))
+    pressure = Pressure::none;
   for (std::size_t i = 0; i < schedulers_.size(); ++i) {
     RateClass& others = schedulers_[i].best_effort;
     others.sample(elapsed);
-    others.max = backoffs_[i].update(missed, static_cast<double>(others.rate), meta::kQosResources[i]);
+    others.max = backoffs_[i].update(pressure, static_cast<double>(others.rate), meta::kQosResources[i]);
     schedulers_[i].total.sample(elapsed);
     schedulers_[i].forget_idle();
   }

@@ -8,14 +8,17 @@
 
 namespace claudefs::qos {
 
+enum class Pressure : u8 { none, hold, back_off };
+
 class LatencyWindow {
  public:
   void add(const LatencyCounts& counts) { current_ += counts; }
-  // Returns true if the target was missed in that second.
-  bool end_second() {
+  // Others are left alone until half of the minute's allowance of slow operations is used.
+  Pressure end_second() {
     seconds_.push_back(std::exchange(current_, {}));
     if (seconds_.size() > kSeconds) seconds_.pop_front();
-    return seconds_.back().misses_target();
+    if (const LatencyCounts all = sum(); all.slow * 200 <= all.operations) return Pressure::none;
+    return seconds_.back().misses_target() ? Pressure::back_off : Pressure::hold;
   }
   LatencyCounts sum() const {
     LatencyCounts all;
@@ -37,12 +40,12 @@ class LatencyWindow {
 class Backoff {
  public:
   // Returns the new cap for best-effort work, which has run at `rate`. 0: none.
-  double update(bool missed, double rate, Resource resource) {
+  double update(Pressure pressure, double rate, Resource resource) {
     const double lowest = resource == Resource::ops ? kMinOperations : kMinBytes;
-    if (missed && rate > lowest) {
+    if (pressure == Pressure::back_off && rate > lowest) {
       peak_ = std::max(peak_, rate);
       cap_ = std::max({(cap_ == 0 ? rate : std::min(cap_, rate)) / 2, peak_ / kMaxSlowdown, lowest});
-    } else if (!missed) {
+    } else if (pressure == Pressure::none) {
       cap_ *= kRecovery;
       if (cap_ > 2 * peak_) *this = {};
     }
@@ -52,7 +55,7 @@ class Backoff {
  private:
   // An impossible target must not stop the cluster.
   static constexpr double kMaxSlowdown = 16, kMinOperations = 50, kMinBytes = 1 << 20;
-  static constexpr double kRecovery = 1.05;
+  static constexpr double kRecovery = 1.1;
   double cap_ = 0, peak_ = 0;
 };
 

@@ -276,7 +276,7 @@ TEST(Qos, a_latency_target_slows_others_and_alerts_if_that_does_not_help) {
   run_with_capacity(0, 15);
   EXPECT_EQ(alerts(), 1);
   EXPECT_GT(4 * rig.done["a1"], 1_MiB);
-  run_with_capacity(1_GiB, 60);
+  run_with_capacity(1_GiB, 80);
   EXPECT_EQ(alerts(), 0);
   EXPECT_GT(4 * rig.done["a1"], 8_MiB);
 }

@@ -1,5 +1,6 @@
 // Goal: a tenant's volumes share one quota and one key, and share neither with others. Method: simulated
 // nodes.
+#include "meta/rights.h"
 #include "qos/tests/rig.h"
 #include "simulator/invariants.h"
 
@@ -52,6 +53,28 @@ TEST(Tenants, a_volume_that_was_mounted_keeps_its_key) {
   rig.mount("used");
   for (const VolumeId volume : {used, meta::kDefaultVolume})
     EXPECT_EQ(rig.admin(meta::JoinTenant{volume, "a", true}).error().code, Errc::not_permitted);
+}
+
+TEST(Tenants, a_confined_client_learns_no_names_or_usage_of_others) {
+  TenantRig rig({.servers = 1, .clients = 0, .shards = 1, .tls = true, .enrolled = true});
+  auto settings = rig.cluster.mount_settings("a1");
+  const net::Subject subject{
+      net::Subject::Kind::client, {}, 7, meta::format_rights({"confined", {rig.volumes["a1"]}})};
+  settings.identity.enrolled = std::make_shared<const net::Credentials>(
+      net::Authority::of(rig.cluster.spec().id, rig.cluster.spec().secret).issue_own(subject));
+  const auto mount = rig.run(simulator::mount_at(rig.machines.back().node, settings));
+  cluster::RequestId id;
+  const auto call = [&](auto op) { return rig.run(mount->router().call({}, op, id)); };
+  EXPECT_FALSE(call(meta::FindVolume{"typo"}).error().text.contains("b1"));
+  id.session = call(meta::OpenSession{"test", true, rig.volumes["a1"]}).value().session;
+  EXPECT_TRUE(rig.run(mount->files().usage(mount->files().volume().root)));
+  EXPECT_TRUE(call(AcquireCredit()));
+  for (const auto& other :
+       {rig.tenants["b"].quota_subject(), meta::QuotaSubject{.volume = rig.volumes["b1"]}})
+    EXPECT_EQ(call(meta::QuotaState{other, true}).error().code, Errc::access_denied);
+  EXPECT_EQ(call(meta::ListTenants()).error().code, Errc::access_denied);
+  EXPECT_EQ(call(meta::SetQos()).error().code, Errc::access_denied);
+  EXPECT_EQ(call(GetStatus()).error().code, Errc::access_denied);
 }
 
 }  // namespace tenants_test
