@@ -118,16 +118,19 @@ def missed_target(pg: Playground, flooding: str, mount: str) -> None:
 
 
 def recall(pg: Playground, writer: str, reader: str) -> None:
-    """At the cap, these pages would take two minutes."""
-    content = noise("mapped", 8 * MIB)
+    """At the cap, these pages take longer than a recall may."""
+    content = noise("mapped", 2 * MIB)
     admin(pg, "qos set --volume a1 --max-write 64KiB")
     time.sleep(1)
     with open(f"{writer}/mapped", "w+b") as file:
         file.truncate(len(content))
         with mmap.mmap(file.fileno(), len(content)) as pages:
             pages[:] = content
-            check(Path(reader, "mapped").read_bytes() == content, "the other mount reads old data")
-            os.fsync(file.fileno())
+            began = time.monotonic()
+            Path(reader, "mapped").chmod(0o600)
+            note(f"a recall from the throttled mount: {time.monotonic() - began:.1f} s")
+            pages.flush()
+    check(Path(reader, "mapped").read_bytes() == content, "the other mount reads old data")
     check("expired" not in Path(pg.directory, "m0.log").read_text(), "the throttled mount lost its session")
 
 

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from gateway import Gateway
+from key_steps import keys
 from lib import Failure, Playground, check, noise, wait_for
 from test_domains import grown, write
 
-SCENARIO = {"area": "admin", "limit": 300, "gate": True}
+SCENARIO = {"area": "admin", "limit": 600, "gate": True}
 
 PASSWORD = "a long enough password"
 MIB = 1 << 20
@@ -32,10 +33,10 @@ def volumes(web: Gateway) -> None:
     command(web, "volume create x tenant=a dedupe=cluster", "cannot have dedupe=cluster")
     command(web, "volume set default tenant=a", "fixed")
     mounts, content = {}, noise("same", 2 * MIB)
-    for name, stored in (("a1", 2), ("a2", 0), ("b1", 2)):
+    for name in ("a1", "a2", "b1"):
         command(web, f"volume create {name} tenant={name[0]}")
         mounts[name] = web.pg.mount_again(name, volume=name)
-        check(round(grown(web.pg, mounts[name], "same", content) / MIB) == stored, f"{name} deduplicates wrongly")
+        write(f"{mounts[name]}/same", content)
     command(web, "volume set a1 tier=off", "shares its content")
     command(web, "tenant delete a", "still has volumes")
     rows = csv.DictReader(command(web, "tenant list --csv").splitlines())
@@ -54,14 +55,25 @@ def volumes(web: Gateway) -> None:
     began = time.monotonic()
     write(f"{capped}/more", content)
     check(time.monotonic() - began > 1.5, "the cap does not hold")
-
-    # The shared chunks were written through a1, so their key must outlive it.
     web.pg.umount(mounts["a1"])
     command(web, "volume delete --purge a1")
-    wait_for(lambda: "\na1 " not in command(web, "volume list"), 60, "the purge")
-    command(web, "keys rotate")
-    command(web, "keys reencrypt")
-    check(Path(web.pg.mount_again("again", volume="a2"), "same").read_bytes() == content, "a2 reads other data")
+
+
+def shared_key(web: Gateway) -> None:
+    """Chunks are shared only within a tenant, and their key outlives the volume that wrote them."""
+    content = noise("shared", 2 * MIB)
+    for tenant in "de":
+        command(web, f"tenant create {tenant}")
+    for name, stored in (("d1", 2), ("d2", 0), ("e1", 2)):
+        command(web, f"volume create {name} tenant={name[0]}")
+        mount = web.pg.mount_again(name, volume=name)
+        check(round(grown(web.pg, mount, "same", content) / MIB) == stored, f"{name} deduplicates wrongly")
+        web.pg.umount(mount)
+    command(web, "volume delete --purge d1")
+    wait_for(lambda: "\nd1 " not in command(web, "volume list"), 60, "the purge")
+    keys(web.pg, "rotate")
+    check(keys(web.pg, "reencrypt")["data"]["oldest_epoch"] == 1, "re-encryption has not ended")
+    check(Path(web.pg.mount_again("d2", volume="d2"), "same").read_bytes() == content, "d2 reads other data")
 
 
 def sample_body(web: Gateway, schema: dict[str, Any]) -> dict[str, Any]:
@@ -111,6 +123,8 @@ def run(context: Any) -> None:
     pg = Playground(context.work, size="1GiB").up()
     pg.wait_level()
     web = Gateway(pg).sign_in()
+    if context.pick(False, True, True):
+        shared_key(web)
     volumes(web)
     administrators(web)
     check("qos set" in command(web, "audit show"), "the audit log lacks a QoS change")

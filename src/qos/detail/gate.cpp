@@ -75,7 +75,7 @@ struct Gate::State {
 
   Account& account_of(Resource resource) { return accounts.at(std::to_underlying(resource)); }
 
-  // A waiting call may hold a kernel lock that the recall needs, and a late reply would end the session.
+  // A waiting call may hold a kernel lock that the recall needs, and other clients wait for that.
   bool is_recall_late() {
     drop_ended_recalls();
     return !recalls.empty() && executor.now() - *recalls.front().lock() >= kRecallGrace &&

@@ -44,7 +44,10 @@ class ServiceImpl final : public Service {
     connections_.intercept_requests(methods);
   }
 
-  Task<void> admit_background(u64 bytes) override { co_await background_.admit(Resource::write, bytes); }
+  Task<void> admit_background(u64 bytes) override {
+    const auto turn = co_await background_order_.lock();
+    co_await background_.admit(Resource::write, bytes);
+  }
 
   GetStatus::Reply status() const override {
     const auto coordinator = coordinator_.lock();
@@ -128,6 +131,7 @@ class ServiceImpl final : public Service {
 
   Parts parts_;
   Gate background_;
+  runtime::Mutex background_order_{parts_.env.executor()};  // repair starts the most urgent segments first
   Connections connections_;
   std::weak_ptr<Coordinator> coordinator_;
   runtime::Condition reloaded_;

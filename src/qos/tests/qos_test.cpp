@@ -163,9 +163,17 @@ TEST(Qos, a_rebuild_and_clients_get_their_shares) {
   };
   rig.world.run_until([&] { return rebuilt() > 2_MiB; }, 120s);
   const double before = rebuilt();
-  EXPECT_RATE(rig.rates(13)["a1"], 1_MiB);
-  // With 2+1, each rebuilt byte costs three. Strips of 1 MiB complete in groups.
-  EXPECT_NEAR(rebuilt() - before, 15_MiB, 4_MiB);
+  std::vector<u64> written;
+  for (int second = 0; second < 15; ++second) {
+    rig.done["a1"] = 0;
+    rig.world.run_for(1s);
+    written.push_back(rig.done["a1"]);
+  }
+  // Repair pauses for up to 1.5 s after 5 s of work, and clients then use its share.
+  std::ranges::sort(written);
+  EXPECT_RATE(written[written.size() / 2], 1_MiB);
+  // With 2+1, each rebuilt byte costs three.
+  EXPECT_RATE(rebuilt() - before, 15_MiB * 5 / 6.5);
 }
 
 // Writes its dirty pages when it must drop them, as Linux does for a memory map.
@@ -195,11 +203,12 @@ TEST(Qos, a_recall_does_not_wait_for_credit_and_the_debt_is_repaid) {
   const Buffer content = kernel.dirty = simulator::noise_for("mapped", 3_MiB);
   rig.mount("a1");
   const runtime::Instant began = rig.machines.back().node->now();
-  EXPECT_TRUE(rig.read("mapped").text() == content.text());
+  ASSERT_TRUE(rig.run(rig.files().set_attributes(rig.find("mapped").value().id, {.mode = 0600})));
   EXPECT_LT(rig.machines.back().node->now() - began, 5s);
   EXPECT_EQ(rig.rates(30)["later"], 0);
   rig.world.run_for(30s);
   EXPECT_RATE(rig.rates()["later"], 64_KiB);
+  EXPECT_TRUE(rig.read("mapped").text() == content.text());
 }
 
 TEST(Qos, a_cap_on_an_enrolled_client_survives_failovers_and_ends_with_its_rule) {
