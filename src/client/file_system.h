@@ -24,6 +24,7 @@
 #include "meta/lease_operations.h"
 #include "meta/trash.h"
 #include "meta/volumes.h"
+#include "qos/gate.h"
 #include "runtime/env.h"
 
 namespace claudefs::client {
@@ -268,6 +269,7 @@ class FileSystem {
 
   const Options& options() const;
   PrefetchStats prefetch_stats() const;
+  qos::Gate& gate();  // for work that bypasses these verbs
   u64 dirty_bytes() const;
   std::size_t open_files() const;
 

@@ -15,6 +15,7 @@
 #include "client/detail/replay/replayer.h"
 #include "client/detail/snapshots/views.h"
 #include "client/detail/write/chunk_store.h"
+#include "qos/gate.h"
 
 namespace claudefs::client {
 
@@ -56,6 +57,7 @@ class State {
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;
+  qos::Gate gate;
   Lru<InodeId, std::shared_ptr<CaseIndex>> case_indexes{4'000'000};  // the cost is CaseIndex::max_names()
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};
