@@ -71,7 +71,7 @@ runtime::Task<Result<void>> list(runtime::Env& env, ClusterClient& cluster, Clie
 
 runtime::Task<Result<void>> evict(runtime::Env& env, ClusterClient& cluster, ClientFlags options) {
   co_await admin::evict_session(admin_of(env, cluster), options.session);
-  fmt::print("Session {} has ended: its locks are free, and what it had not written is lost.\n",
+  fmt::print("Session {} has ended: its locks are free. If the mount still runs, it replays its changes.\n",
              options.session);
   co_return Result<void>();
 }
