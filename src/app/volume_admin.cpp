@@ -84,25 +84,26 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
 }
 
 // Sets what every shard has to know.
-runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, std::string name,
-                                 VolumeId volume, PolicyWords policy) {
+runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, meta::Volume volume,
+                                 PolicyWords policy) {
   if (policy.cache_bytes || policy.ttl_seconds)
-    co_await router.call(ShardId{0}, meta::SetCachePolicy{name, policy.cache_bytes, policy.ttl_seconds});
-  if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume, *policy.snapshots});
-  const feed::Source source{env, router, {.id = volume, .name = name}};
+    co_await router.call(ShardId{0},
+                         meta::SetCachePolicy{volume.name, policy.cache_bytes, policy.ttl_seconds});
+  if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume.id, *policy.snapshots});
+  const feed::Source source{env, router, volume};
   if (policy.index == false) co_await search::set_indexed(source, false);
   if (policy.audit == false) co_await audit::set_audited(source, false);
   if (policy.feed_seconds) co_await source.set_retention(*policy.feed_seconds);
   if (policy.index == true) co_await search::set_indexed(source, true);
   if (policy.audit == true) co_await audit::set_audited(source, true);
   if (policy.redundancy) {
-    co_await router.call(ShardId{0}, meta::SetRedundancy{name, *policy.redundancy});
+    co_await router.call(ShardId{0}, meta::SetRedundancy{volume.name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);
   }
   if (!policy.tier && !policy.tier_after_seconds) co_return Result<void>();
   ToldOfVolumes now = co_await read_told(router);
-  const std::optional<meta::TierPolicy> tier = co_await policy.tier_policy(now[volume].tier);
-  co_await router.call(ShardId{0}, meta::SetTierPolicy{name, *tier});
+  const std::optional<meta::TierPolicy> tier = co_await policy.tier_policy(now[volume.id].tier);
+  co_await router.call(ShardId{0}, meta::SetTierPolicy{volume.name, *tier});
   co_return co_await wait_until_told<meta::ReadTierPolicies>(env, router).result();
 }
 
@@ -187,7 +188,7 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
   if (policy.tier == meta::TierUse::off && !policy.change.dedupe) policy.change.dedupe = meta::Dedupe::volume;
   const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);
   Result<void> asked = check_names_taken(policy.change, volume);
-  if (asked) asked = co_await tell(admin.env, admin.router, name, volume.id, policy).result();
+  if (asked) asked = co_await tell(admin.env, admin.router, volume, policy).result();
   // Last, because it keeps the volume from being deleted.
   if (asked) asked = co_await change_retention_policy(admin.router, volume.id, policy.retention).result();
   if (!asked) {  // create the volume completely or not at all
@@ -200,7 +201,7 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
 runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string name, PolicyWords policy) {
   const meta::Volume volume = co_await admin.files.set_volume(name, policy.change);
   co_await check_names_taken(policy.change, volume);
-  co_await tell(admin.env, admin.router, name, volume.id, policy);
+  co_await tell(admin.env, admin.router, volume, policy);
   co_await change_retention_policy(admin.router, volume.id, policy.retention);
   co_return co_await describe_volume(admin.router, volume);
 }

@@ -62,7 +62,8 @@ def endings(pg: Playground) -> None:
         (top / "last").mkdir()
         pg.umount(str(top))
         admin(pg, *words)
-        check([each["path"] for each in records(pg, name)] == ["/last"], f"{words} drops a change")
+        found = records(pg, name)
+        check([each.get("path") for each in found] == ["/last"], f"after {words} the log has {found}")
 
 
 def tampering(pg: Playground) -> None:
