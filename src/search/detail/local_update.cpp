@@ -39,7 +39,8 @@ constexpr const char* kStagingSql = R"(
   CREATE VIEW no_entries AS
     SELECT * EXCLUDE (present, sequence) FROM names JOIN inodes USING (inode) LIMIT 0)";
 
-// A new name without attributes is left out: its inode is gone already.
+// A new name without attributes is left out: its inode is gone already. In order of creation, neighbours
+// have similar names and times, so the files are smaller and faster to decompress.
 constexpr const char* kMergeSql = R"(
   WITH changed AS (FROM names WHERE {1}),
        latest AS (SELECT * EXCLUDE (sequence) FROM inodes
@@ -51,7 +52,8 @@ constexpr const char* kMergeSql = R"(
   UNION ALL
   FROM (SELECT parent, inode, name, name_bytes FROM kept
         UNION ALL SELECT parent, inode, name, name_bytes FROM changed WHERE present)
-    JOIN latest USING (inode))";
+    JOIN latest USING (inode)
+  ORDER BY parent, inode)";
 
 // With one row per inode, not even damaged metadata can make the recursion endless.
 constexpr const char* kPathsSql = R"(
