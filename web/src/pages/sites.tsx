@@ -8,9 +8,15 @@ const routeOf = (volume = "") => `/volumes/${encodeURIComponent(volume)}/sites`;
 const parseBandwidth = (text?: string) => text && (text === "off" ? 0 : parseSize(text.replace(/\/s$/, "")));
 
 const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
-  pending_changes === 0 && lag_seconds < 1
-    ? "nothing"
-    : `${plural(pending_changes, "change")}, ${count(lag_seconds)} s behind`;
+  pending_changes === 0 && lag_seconds < 1 ? (
+    "nothing"
+  ) : (
+    <>
+      {plural(pending_changes, "change")}
+      <br />
+      <span className="muted">{count(lag_seconds)} s behind</span>
+    </>
+  );
 
 async function createToken(values: Values) {
   const { token, address, valid_seconds } = await request<Schema["SiteToken"]>("POST", "/site-tokens", values);
