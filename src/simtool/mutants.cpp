@@ -34,6 +34,7 @@ constexpr UnitTest kUnitTests[] = {
     {"site_mixes_journals", "test_simulator", "TwoSites.keep_a_journal*", true},
     {"site_dates_by_commit", "test_simulator", "TwoSites.date_a_delayed*", true},
     {"retention_", "test_simulator", "RetentionJobs.*", true},
+    {"qos_cap_per_client", "test_qos", "Qos.weights_nest*", true},
     {"qos_", "test_qos", "Qos.*", true},
     {"tenant_", "test_qos", "Tenants.*", true},
     {"site_", "test_simulator", "TwoSites.never_mix*:SiteRuns.*", true},

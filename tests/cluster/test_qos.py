@@ -96,12 +96,12 @@ def caps(pg: Playground, mounts: list[str]) -> None:
 def minimum(pg: Playground, flooding: list[str], mount: str) -> None:
     with running(writes, flooding):
         before = measure(synced_writes, [mount])[1]
-        admin(pg, "qos set --total --max-write 8MiB")
-        admin(pg, "qos set --tenant b --min-write 6MiB")
+    admin(pg, "qos set --total --max-write 8MiB")
+    admin(pg, "qos set --tenant b --min-write 6MiB")
     with running(writes, flooding):
         share = measure(writes, [mount])[0] / (6 * MIB)
         after = measure(synced_writes, [mount])[1]
-    note(f"{share:.3f} of the minimum; p99 of synced writes {before * 1000:.0f} ms without QoS, {after * 1000:.0f} with")
+    note(f"{share:.3f} of the minimum; p99 {before * 1000:.0f} ms without QoS, {after * 1000:.0f} with")
     check(share > 0.9, "the minimum does not hold")
     admin(pg, "qos clear --tenant b")
     admin(pg, "qos clear --total")

@@ -127,6 +127,6 @@ def run(context: Any) -> None:
         shared_key(web)
     volumes(web)
     administrators(web)
-    check("qos set" in command(web, "audit show"), "the audit log lacks a QoS change")
+    check("qos set" in command(web, "audit show --last 1000"), "the audit log lacks a QoS change")
     pg.fsck()
     pg.destroy()

@@ -10,6 +10,7 @@ PAGE = "docs/metrics.md"
 NAME = re.compile(r"\b(?:claudefs|process)_[a-z0-9_]+\b")
 TABLES = {
     "src/app/server_metrics.cpp": "metric of a server",
+    "src/app/qos_admin.cpp": "metric of a server",
     "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/app/cluster_metrics.cpp": "metric of the cluster",
     "src/app/commands/conduit.cpp": "metric of a conduit",

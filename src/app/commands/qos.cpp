@@ -11,8 +11,8 @@ namespace {
 
 struct QosFlags {
   std::string file = kClusterFile;
-  std::map<meta::QosScope, std::string> subjects;
-  std::map<meta::QosSetting, std::string> values;
+  std::map<meta::QosScope, std::optional<std::string>> subjects;
+  std::map<meta::QosSetting, std::optional<std::string>> values;
   bool json = false;
 };
 using QosWork = runtime::Task<Result<void>> (*)(cluster::Router&, QosFlags);
@@ -24,15 +24,18 @@ runtime::Task<Result<void>> list_qos(cluster::Router& router, QosFlags flags) {
 }
 
 runtime::Task<Result<void>> set_qos(cluster::Router& router, QosFlags flags) {
+  const auto is_absent = [](const auto& entry) { return !entry.second; };
+  std::erase_if(flags.subjects, is_absent);
+  std::erase_if(flags.values, is_absent);
   if (flags.subjects.size() != 1)
     co_return fail(Errc::invalid_argument,
                    "give one of --tenant, --volume, --client, --background and --total");
   if (flags.values.empty())
     co_return fail(Errc::invalid_argument, "give a setting, such as --max-write 100MiB");
-  meta::SetQos op{flags.subjects.begin()->first, flags.subjects.begin()->second, {}};
+  meta::SetQos op{flags.subjects.begin()->first, *flags.subjects.begin()->second, {}};
   for (const QosOption& option : kQosOptions) {
     if (!flags.values.contains(option.setting)) continue;
-    const u64 value = co_await parse_qos_value(option, flags.values[option.setting]);
+    const u64 value = co_await parse_qos_value(option, *flags.values[option.setting]);
     op.changes[option.setting] = value;
   }
   co_await router.call(ShardId{0}, std::move(op));
@@ -44,15 +47,25 @@ runtime::Task<Result<void>> clear_qos(cluster::Router& router, QosFlags flags) {
   return set_qos(router, std::move(flags));
 }
 
+CLI::App* add_qos_verb(Cli& cli, CLI::App* group, const std::shared_ptr<QosFlags>& flags, const char* name,
+                       const char* help, QosWork work) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  const AdminWork bound = [flags, work](runtime::Env&, ClusterClient& cluster) {
+    return work(*cluster.router, *flags);
+  };
+  verb->final_callback(
+      [&cli, flags, bound] { cli.run = [flags, bound] { return run_as_admin(flags->file, bound); }; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  verb->add_flag("--json", flags->json, "for scripts");
+  return verb;
+}
+
 void add_qos_subjects(CLI::App* verb, const std::shared_ptr<QosFlags>& flags) {
   using enum meta::QosScope;
-  const auto named = [&](const char* flag, meta::QosScope scope, const char* help) {
-    verb->add_option_function<std::string>(
-        flag, [flags, scope](const std::string& name) { flags->subjects[scope] = name; }, help);
-  };
-  named("--tenant", tenant, "all volumes of this tenant together");
-  named("--volume", volume, "all clients of this volume together");
-  named("--client", client, "all mounts and gateways of this enrolled client, or else of this host");
+  verb->add_option("--tenant", flags->subjects[tenant], "all volumes of this tenant together");
+  verb->add_option("--volume", flags->subjects[volume], "all clients of this volume together");
+  verb->add_option("--client", flags->subjects[client],
+                   "all mounts and gateways of this enrolled client, or else of this host");
   verb->add_flag_callback(
       "--background", [flags] { flags->subjects[background] = ""; },
       "repair, scrub, compaction and other work of the servers");
@@ -68,26 +81,21 @@ void add_qos(Cli& cli) {
   CLI::App* group =
       cli.root.add_subcommand("qos", "limit, reserve and share throughput; set latency targets");
   group->require_subcommand(1);
-  const auto add = [&](const char* name, const char* help, QosWork work) {
-    CLI::App* verb = group->add_subcommand(name, help);
-    const AdminWork bound = [flags, work](runtime::Env&, ClusterClient& cluster) {
-      return work(*cluster.router, *flags);
-    };
-    verb->final_callback(
-        [&cli, flags, bound] { cli.run = [flags, bound] { return run_as_admin(flags->file, bound); }; });
-    add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
-    verb->add_flag("--json", flags->json, "for scripts");
-    return verb;
-  };
-  add("list", "all rules, with current rates and attainment", list_qos);
-  CLI::App* set = add("set", "add or change a rule; 0 removes a setting", set_qos);
-  add_qos_subjects(set, flags);
-  for (const QosOption& option : kQosOptions)
-    set->add_option_function<std::string>(
-        fmt::format("--{}", option.flag),
-        [flags, setting = option.setting](const std::string& text) { flags->values[setting] = text; },
-        option.help);
-  add_qos_subjects(add("clear", "remove a rule", clear_qos), flags);
+  add_qos_verb(cli, group, flags, "list", "all rules, with current rates and attainment", list_qos);
+  CLI::App* verb =
+      add_qos_verb(cli, group, flags, "set", "add or change a rule; 0 removes a setting", set_qos);
+  add_qos_subjects(verb, flags);
+  using enum meta::QosSetting;
+  verb->add_option("--max-read", flags->values[max_read], "cap on bytes read per second, such as 100MiB");
+  verb->add_option("--max-write", flags->values[max_write], "cap on bytes written per second");
+  verb->add_option("--max-ops", flags->values[max_ops], "cap on metadata operations per second");
+  verb->add_option("--min-read", flags->values[min_read], "reserved read rate, out of the total");
+  verb->add_option("--min-write", flags->values[min_write], "reserved write rate");
+  verb->add_option("--min-ops", flags->values[min_ops], "reserved operations per second");
+  verb->add_option("--weight", flags->values[weight], "share of a contended cap, 1 to 10000 (default: 100)");
+  verb->add_option("--p99", flags->values[p99_us], "a volume's latency target, such as 500us, 20ms or 1s");
+  verb = add_qos_verb(cli, group, flags, "clear", "remove a rule", clear_qos);
+  add_qos_subjects(verb, flags);
 }
 
 }  // namespace claudefs::app

@@ -85,32 +85,39 @@ runtime::Task<Result<void>> delete_tenant(TenantAdmin admin, TenantFlags flags) 
   co_return Result<void>();
 }
 
+CLI::App* add_tenant_verb(Cli& cli, CLI::App* group, const std::shared_ptr<TenantFlags>& flags,
+                          const char* name, const char* help, TenantWork work) {
+  CLI::App* verb = group->add_subcommand(name, help);
+  const AdminWork bound = [flags, work](runtime::Env&, ClusterClient& cluster) {
+    return work({*cluster.router}, *flags);
+  };
+  verb->final_callback(
+      [&cli, flags, bound] { cli.run = [flags, bound] { return run_as_admin(flags->file, bound); }; });
+  add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
+  return verb;
+}
+
+void add_tenant_options(CLI::App* verb, TenantFlags& flags) {
+  verb->add_option("name", flags.name, "the tenant")->required();
+  verb->add_option("--bytes", flags.bytes, "limit for all its volumes together, such as 10TiB; 0: none");
+  verb->add_option("--inodes", flags.inodes, "limit on files, directories and links; 0: none");
+}
+
 }  // namespace
 
 void add_tenant(Cli& cli) {
   const auto flags = std::make_shared<TenantFlags>();
   CLI::App* group = cli.root.add_subcommand("tenant", "group volumes under one quota, key and administrator");
   group->require_subcommand(1);
-  const auto add = [&](const char* name, const char* help, TenantWork work) {
-    CLI::App* verb = group->add_subcommand(name, help);
-    const AdminWork bound = [flags, work](runtime::Env&, ClusterClient& cluster) {
-      return work({*cluster.router}, *flags);
-    };
-    verb->final_callback(
-        [&cli, flags, bound] { cli.run = [flags, bound] { return run_as_admin(flags->file, bound); }; });
-    add_option(verb, "cluster", flags->file, "the cluster's file")->capture_default_str();
-    if (work != list_tenants) verb->add_option("name", flags->name, "the tenant")->required();
-    return verb;
-  };
-  CLI::App* list = add("list", "all tenants and their usage", list_tenants);
-  list->add_flag("--json", flags->json, "for scripts, with each volume");
-  list->add_flag("--csv", flags->csv, "for spreadsheets, with each volume")->excludes("--json");
-  for (CLI::App* verb :
-       {add("create", "add a tenant", create_tenant), add("set", "change its quota", set_tenant)}) {
-    verb->add_option("--bytes", flags->bytes, "limit for all its volumes together, such as 10TiB; 0: none");
-    verb->add_option("--inodes", flags->inodes, "limit on files, directories and links; 0: none");
-  }
-  add("delete", "delete a tenant that has no volumes", delete_tenant);
+  CLI::App* verb = add_tenant_verb(cli, group, flags, "list", "all tenants and their usage", list_tenants);
+  verb->add_flag("--json", flags->json, "for scripts, with each volume");
+  verb->add_flag("--csv", flags->csv, "for spreadsheets, with each volume")->excludes("--json");
+  verb = add_tenant_verb(cli, group, flags, "create", "add a tenant", create_tenant);
+  add_tenant_options(verb, *flags);
+  verb = add_tenant_verb(cli, group, flags, "set", "change its quota", set_tenant);
+  add_tenant_options(verb, *flags);
+  verb = add_tenant_verb(cli, group, flags, "delete", "delete a tenant that has no volumes", delete_tenant);
+  verb->add_option("name", flags->name, "the tenant")->required();
 }
 
 }  // namespace claudefs::app
