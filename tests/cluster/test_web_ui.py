@@ -79,8 +79,23 @@ def two_sites(work: str) -> None:
     check(len(conflicts(b)) == 1, "the UI did not resolve exactly one conflict")
 
 
+def tenants_and_qos(work: str) -> None:
+    pg = Playground(work, "tenants", nodes=1, size="1GiB").up()
+    web = Gateway(pg)
+    with light_load(pg.mount, 0.05):
+        browse(web, "tenants")
+    tenants = json.loads(web.command("tenant", "list", "--json").out)
+    found = [(each["name"], each["limit_bytes"], each["limit_inodes"], len(each["volumes"])) for each in tenants]
+    check(found == [("physics", 2 << 30, 5000, 2)], f"the UI left these tenants: {tenants}")
+    rules = json.loads(web.command("qos", "list", "--json").out)
+    settings = {rule["scope"]: [rule[key] for key in ("max_write", "min_write", "max_ops", "p99_us")] for rule in rules}
+    expected = {"total": [1 << 30, 0, 0, 0], "tenant": [200 << 20, 10 << 20, 0, 0], "volume": [0, 0, 0, 2_500_500]}
+    check(settings == expected, f"the UI left these rules: {rules}")
+    pg.destroy()
+
+
 def run(context):
     need_browser()
-    for step in (one_cluster, two_sites):
+    for step in (one_cluster, tenants_and_qos, two_sites):
         if not context.only or step.__name__ in context.only:
             step(context.work)

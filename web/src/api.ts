@@ -25,12 +25,14 @@ export async function request<T>(method: string, path: string, body?: object): P
 }
 
 // Loads `path` now, after each change, and every so many seconds. An error replaces the data, which would be stale.
-export function usePoll<T>(path: string, seconds?: number): { data?: T; error?: string } {
+// A null path loads nothing.
+export function usePoll<T>(path: string | null, seconds?: number): { data?: T; error?: string } {
   const [state, setState] = useState({});
   useEffect(() => {
     let timer: number | undefined;
     let latest = 0;
     async function load() {
+      if (path === null) return;
       clearTimeout(timer);
       const attempt = ++latest;
       const result = await request<T>("GET", path).then(
@@ -54,6 +56,9 @@ export function usePoll<T>(path: string, seconds?: number): { data?: T; error?: 
 
 export const roles: Schema["Role"][] = ["viewer", "operator", "admin"];
 export const UserContext = createContext<Schema["User"]>({ name: "", role: "viewer" });
+
+// The tenant to which the user is confined, if any.
+export const useTenant = () => useContext(UserContext).tenant;
 
 export function useHasRole(role: Schema["Role"]): boolean {
   return roles.indexOf(useContext(UserContext).role) >= roles.indexOf(role);

@@ -22,11 +22,17 @@ export function Input({ label, ...rest }: { label: string } & InputHTMLAttribute
   );
 }
 
-export function Select(props: { label: string; name: string; options: string[]; initial?: string }) {
+export function Select(props: {
+  label: string;
+  name: string;
+  options: string[];
+  initial?: string;
+  onChange?: (value: string) => void;
+}) {
   return (
     <label>
       {props.label}
-      <select name={props.name} defaultValue={props.initial}>
+      <select name={props.name} defaultValue={props.initial} onChange={(event) => props.onChange?.(event.target.value)}>
         {props.options.map((option) => (
           <option key={option}>{option}</option>
         ))}

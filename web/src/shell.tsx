@@ -14,22 +14,25 @@ import { Keys } from "./pages/keys";
 import { Maintenance } from "./pages/maintenance";
 import { Nodes } from "./pages/nodes";
 import { Overview } from "./pages/overview";
+import { Qos } from "./pages/qos";
 import { Quotas } from "./pages/quotas";
 import { Retention } from "./pages/retention";
 import { Search } from "./pages/search";
 import { Sites } from "./pages/sites";
 import { Snapshots } from "./pages/snapshots";
 import { Space } from "./pages/space";
+import { Tenants } from "./pages/tenants";
 import { Tier } from "./pages/tier";
 import { Trash } from "./pages/trash";
 import { Users } from "./pages/users";
 import { Volumes } from "./pages/volumes";
+import { WithTenantVolume } from "./volume-chooser";
 import { Badge, Failure, headlineOf, Prose, sentence, toneOf } from "./widgets";
 
-type Page = { hash: string; title: string; View: () => JSX.Element; needs?: Schema["Role"] };
+type Page = { hash: string; title: string; View: () => JSX.Element; needs?: Schema["Role"]; perVolume?: boolean };
 
 const home: Page = { hash: "#/", title: "Overview", View: Overview };
-const sections: Record<string, Page[]> = {
+const clusterSections: Record<string, Page[]> = {
   Monitor: [
     home,
     { hash: "#/alerts", title: "Alerts", View: Alerts },
@@ -50,6 +53,7 @@ const sections: Record<string, Page[]> = {
   Cluster: [
     { hash: "#/nodes", title: "Nodes and disks", View: Nodes },
     { hash: "#/tier", title: "Object store", View: Tier },
+    { hash: "#/qos", title: "Quality of service", View: Qos },
     { hash: "#/maintenance", title: "Maintenance", View: Maintenance },
     { hash: "#/keys", title: "Encryption keys", View: Keys, needs: "admin" },
   ],
@@ -57,8 +61,21 @@ const sections: Record<string, Page[]> = {
     { hash: "#/clients", title: "Clients", View: Clients },
     { hash: "#/exports", title: "NFS exports", View: Exports },
     { hash: "#/buckets", title: "S3 buckets", View: Buckets },
+    { hash: "#/tenants", title: "Tenants", View: Tenants },
     { hash: "#/users", title: "Users", View: Users, needs: "admin" },
     { hash: "#/audit", title: "Audit log", View: Audit, needs: "admin" },
+  ],
+};
+
+// These use only the routes that src/app/api/tenant_access.cpp opens to a tenant's users.
+const tenantHome: Page = { hash: "#/", title: "Overview", View: Tenants };
+const tenantSections: Record<string, Page[]> = {
+  Monitor: [tenantHome, { hash: "#/qos", title: "Quality of service", View: Qos }],
+  Data: [
+    { hash: "#/volumes", title: "Volumes", View: Volumes },
+    { hash: "#/quotas", title: "Quotas", View: Quotas, needs: "operator", perVolume: true },
+    { hash: "#/snapshots", title: "Snapshots", View: Snapshots, perVolume: true },
+    { hash: "#/trash", title: "Trash", View: Trash, needs: "admin", perVolume: true },
   ],
 };
 
@@ -109,14 +126,15 @@ function Account() {
 }
 
 export function Shell() {
-  const { role } = useContext(UserContext);
+  const { role, tenant } = useContext(UserContext);
+  const sections = tenant ? tenantSections : clusterSections;
   const isVisible = (page: Page) => roles.indexOf(role) >= roles.indexOf(page.needs ?? "viewer");
   const hash = useSyncExternalStore(onHashChange, () => location.hash);
   const current =
     Object.values(sections)
       .flat()
-      .find((page) => page.hash === hash && isVisible(page)) ?? home;
-  const { data: health, error } = usePoll<Schema["Health"]>("/health", 3);
+      .find((page) => page.hash === hash && isVisible(page)) ?? (tenant ? tenantHome : home);
+  const { data: health, error } = usePoll<Schema["Health"]>(tenant ? null : "/health", 3);
   const [worst, ...others] = health?.problems ?? [];
   useEffect(() => {
     document.title = `${current.title} · ClaudeFS`;
@@ -147,6 +165,7 @@ export function Shell() {
               {health.name} <Badge state={health.state} />
             </output>
           )}
+          {tenant && <output>Tenant {tenant}</output>}
           <Account />
         </header>
         <Failure error={error} />
@@ -156,7 +175,13 @@ export function Shell() {
             <a href="#/alerts">{others.length ? `See ${others.length} more` : "See what to do"}</a>
           </p>
         )}
-        <current.View />
+        {current.perVolume ? (
+          <WithTenantVolume>
+            <current.View />
+          </WithTenantVolume>
+        ) : (
+          <current.View />
+        )}
       </main>
     </div>
   );

@@ -411,6 +411,100 @@ async function retention() {
   await shoot("retention");
 }
 
+const tenantAdmin = { name: "ann", password: "correct horse battery" };
+
+async function tenants() {
+  await page.goto(`https://127.0.0.1:${settings.port}/#/tenants`);
+  await confirm({ name: "admin", password: settings.password });
+  await see("There are no tenants");
+  for (const name of ["physics", "clinic"]) {
+    await press("New tenant");
+    await confirm({ name, bytes: "2 GiB" });
+  }
+  await press("Limit", row("physics"));
+  await confirm({ inodes: "5000" });
+  await row(/physics.*of 2.0 GiB.*of 5,000/).waitFor();
+  await visit("Volumes");
+  await press("New volume");
+  await confirm({ name: "runs", tenant: "physics" });
+  await row(/runs.*physics/).waitFor();
+  await visit("Users");
+  await press("New user");
+  await page.locator("form [name=role]").selectOption("admin");
+  await confirm({ ...tenantAdmin, tenant: "physics" });
+  await row(/ann.*physics/).waitFor();
+  await visit("Tenants");
+  await row("physics").getByText("1 volume").press("Enter");
+  await see("runs");
+  await shoot("tenants");
+  await press("Delete", row("physics"));
+  await submit({ confirmation: "physics" });
+  await page.getByRole("dialog").getByRole("alert").waitFor();
+  await page.keyboard.press("Escape");
+  await press("Delete", row("clinic"));
+  await confirm({ confirmation: "clinic" });
+  await row("clinic").waitFor({ state: "detached" });
+}
+
+async function qosRules() {
+  await visit("Quality of service");
+  for (const [scope, fields] of Object.entries<Record<string, string>>({
+    total: { max_write: "1 GiB/s" },
+    background: { weight: "50" },
+    tenant: { name: "physics", max_write: "200 MiB", max_ops: "900" },
+    volume: { name: "default", p99_us: "2500.5" },
+  })) {
+    await press("New rule");
+    await page.getByLabel("Applies to").selectOption(scope);
+    await confirm(fields);
+  }
+  await press("Edit", row("physics"));
+  await submit({ min_write: "300 MiB" });
+  await see("min-write would be above max-write");
+  await shoot("qos-dialog");
+  await confirm({ min_write: "10 MiB", max_ops: "0" });
+  await row(/physics.*max 200 MiB.*min 10.0 MiB/).waitFor();
+  await row(/default.*B\/s.*%.*target 2500.5 ms/).waitFor();
+  await shoot("qos");
+  await press("Clear", row("background"));
+  await confirm();
+  await row("background").waitFor({ state: "detached" });
+}
+
+async function tenantAdminInDarkModeOnAPhone() {
+  await press("Sign out");
+  await page.emulateMedia({ colorScheme: "dark" });
+  await page.setViewportSize({ width: 390, height: 790 });
+  page.on("response", (reply) => [403, 404].includes(reply.status()) && errors.push(`refused: ${reply.url()}`));
+  await confirm(tenantAdmin);
+  await visit("Volumes");
+  await press("New volume");
+  await page.getByLabel("Compression").waitFor();
+  assert.equal(await page.locator("[name=ec], [name=tenant]").count(), 0);
+  await confirm({ name: "theory", trash: "7d" });
+  await visit("Snapshots");
+  await press("Take snapshot");
+  await confirm({ name: "monday" });
+  const pages = {
+    Overview: ["2 volumes"],
+    "Quality of service": ["max 200 MiB/s"],
+    Volumes: ["theory", "New volume", "Edit", "Delete", "Edit", "Delete"],
+    Quotas: ["No directory here", "New quota"],
+    Snapshots: ["monday", "Take snapshot", "Compare", "Restore", "Clone", "Delete"],
+    Trash: ["Nothing found", "Empty trash"],
+  } as const;
+  assert.deepEqual(await page.getByRole("link").allTextContents(), Object.keys(pages));
+  for (const [title, [text, ...actions]] of Object.entries(pages)) {
+    await visit(title);
+    await see(text);
+    assert.deepEqual(await page.getByRole("button").allTextContents(), ["Password", "Sign out", ...actions]);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
+    await shoot(`tenant-${title.toLowerCase().replaceAll(" ", "-")}`);
+  }
+  await press("Sign out");
+  await see("User name");
+}
+
 async function alertsNameTheProblem() {
   await page.goto(`https://127.0.0.1:${settings.port}/#/alerts`);
   await confirm({ name: "admin", password: settings.password });
@@ -436,6 +530,7 @@ const parts: Record<string, (() => Promise<void>)[]> = {
   ],
   outage: [outageInDarkModeAndOnAPhone],
   sites: [sitesAndConflicts, pairing, retention],
+  tenants: [tenants, qosRules, tenantAdminInDarkModeOnAPhone],
   diagnosis: [alertsNameTheProblem],
 };
 try {

@@ -1,9 +1,9 @@
 import { type ReactNode, useState } from "react";
-import { request, type Schema, useHasRole } from "../api";
+import { request, type Schema, useHasRole, useTenant } from "../api";
 import { Action, Input, More, optionalNumber, Select, type Values } from "../form";
 import { count, parseSize, size } from "../format";
 import { List } from "../table";
-import { VolumeChooser } from "../volume-chooser";
+import { useInitialVolume, VolumeChooser } from "../volume-chooser";
 import { Usage } from "../widgets";
 
 function setQuota({ volume = "", kind, id, path, bytes, inodes, soft_bytes, soft_inodes, grace_days }: Values) {
@@ -70,10 +70,10 @@ const usageColumns: Record<string, (quota: Schema["Quota"]) => ReactNode> = {
 
 const kinds = { volume: "Volumes", user: "Users", group: "Groups", directory: "Directories" };
 
-function NewQuota() {
+function NewQuota({ volume }: { volume: string }) {
   return (
     <Action needs="operator" primary label="New quota" verb="Save" title="New quota" submit={setQuota}>
-      <Input label="Volume" name="volume" defaultValue="default" required />
+      <Input label="Volume" name="volume" defaultValue={volume} required />
       <Select label="Applies to" name="kind" options={["user", "group", "directory", "volume"]} />
       <Input label="UID, GID or path in the volume" name="id" />
       <LimitFields />
@@ -82,28 +82,32 @@ function NewQuota() {
 }
 
 export function Quotas() {
-  const [kind, setKind] = useState("volume");
-  const [volume, setVolume] = useState("default");
+  // The other kinds are listed for the whole cluster, which a tenant's users may not see.
+  const ownTenant = useTenant();
+  const [kind, setKind] = useState(ownTenant ? "directory" : "volume");
+  const [volume, setVolume] = useState(useInitialVolume());
   // Paths are looked up for one volume at a time, and viewers may not see them.
   const withPaths = useHasRole("operator") && kind === "directory";
   const path = withPaths ? `/volumes/${encodeURIComponent(volume)}/directories` : `/quotas?kind=${kind}`;
   return (
     <>
-      <div className="tabs">
-        {Object.entries(kinds).map(([name, label]) => (
-          <button key={name} type="button" aria-pressed={name === kind} onClick={() => setKind(name)}>
-            {label}
-          </button>
-        ))}
-      </div>
+      {!ownTenant && (
+        <div className="tabs">
+          {Object.entries(kinds).map(([name, label]) => (
+            <button key={name} type="button" aria-pressed={name === kind} onClick={() => setKind(name)}>
+              {label}
+            </button>
+          ))}
+        </div>
+      )}
       <List<Schema["Quota"]>
         key={path}
-        title="Largest first"
+        title={ownTenant ? "Directories, largest first" : "Largest first"}
         path={path}
         tools={
           <>
             {withPaths && <VolumeChooser value={volume} onChange={setVolume} />}
-            <NewQuota />
+            <NewQuota volume={volume} />
           </>
         }
         filter={!withPaths}

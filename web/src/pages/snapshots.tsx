@@ -1,9 +1,9 @@
 import { useEffect, useState } from "react";
-import { type Page, request, type Schema } from "../api";
+import { type Page, request, type Schema, useTenant } from "../api";
 import { Action, Confirm, Input, type Values } from "../form";
 import { count, dateTime, size } from "../format";
 import { List } from "../table";
-import { VolumeChooser } from "../volume-chooser";
+import { useInitialVolume, VolumeChooser } from "../volume-chooser";
 
 function DeletionPlan({ route, name }: { route: string; name: string }) {
   const [plan, setPlan] = useState("Measuring…");
@@ -17,6 +17,7 @@ function DeletionPlan({ route, name }: { route: string; name: string }) {
 }
 
 function SnapshotActions({ base, snapshot: { name, held } }: { base: string; snapshot: Schema["Snapshot"] }) {
+  const ownTenant = useTenant();
   const route = (verb: string) => `${base}/snapshots/${verb}`;
   async function compare({ to }: Values) {
     const page = await request<Page<Schema["SnapshotChange"]>>("POST", route("diff?limit=100"), { name, to });
@@ -47,14 +48,16 @@ function SnapshotActions({ base, snapshot: { name, held } }: { base: string; sna
       >
         <Input label="Name of the new volume" name="name" required />
       </Action>
-      <Action
-        needs="admin"
-        verb={held ? "Release" : "Hold"}
-        title={name}
-        submit={() => request("POST", route("hold"), { name, release: held })}
-      >
-        <p>A held snapshot does not expire, and cannot be deleted.</p>
-      </Action>
+      {!ownTenant && (
+        <Action
+          needs="admin"
+          verb={held ? "Release" : "Hold"}
+          title={name}
+          submit={() => request("POST", route("hold"), { name, release: held })}
+        >
+          <p>A held snapshot does not expire, and cannot be deleted.</p>
+        </Action>
+      )}
       <Action
         needs="admin"
         danger
@@ -70,7 +73,7 @@ function SnapshotActions({ base, snapshot: { name, held } }: { base: string; sna
 }
 
 export function Snapshots() {
-  const [volume, setVolume] = useState("default");
+  const [volume, setVolume] = useState(useInitialVolume());
   const base = `/volumes/${encodeURIComponent(volume)}`;
   const tools = (
     <>

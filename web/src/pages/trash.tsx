@@ -3,7 +3,7 @@ import { type Page, request, type Schema, usePoll } from "../api";
 import { Action, Confirm, Input, type Values } from "../form";
 import { count, dateTime, size } from "../format";
 import { List } from "../table";
-import { VolumeChooser } from "../volume-chooser";
+import { useInitialVolume, VolumeChooser } from "../volume-chooser";
 
 function TrashPlan({ path }: { path: string }) {
   const total = usePoll<Page<Schema["TrashEntry"]>>(`${path}?limit=0`).data?.total;
@@ -16,7 +16,7 @@ function TrashPlan({ path }: { path: string }) {
 }
 
 export function Trash() {
-  const [volume, setVolume] = useState("default");
+  const [volume, setVolume] = useState(useInitialVolume());
   const path = `/volumes/${encodeURIComponent(volume)}/trash`;
   async function empty({ older_than }: Values) {
     return <p>Done: {(await request<Schema["Message"]>("POST", `${path}/empty`, { older_than })).message}.</p>;

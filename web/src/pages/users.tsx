@@ -2,11 +2,17 @@ import { useContext } from "react";
 import { request, roles, type Schema, UserContext } from "../api";
 import { Action, Input, NewPassword, Select } from "../form";
 import { List } from "../table";
+import { TenantInput } from "../tenant-input";
 
 const rights = {
   viewer: "See health, load and usage",
   operator: "Also create volumes, set quotas and service nodes",
   admin: "Everything",
+};
+const tenantRights = {
+  viewer: "See the tenant's usage and rules",
+  operator: "Also create its volumes and set their quotas",
+  admin: "Manage the tenant's volumes",
 };
 
 function UserActions({ user }: { user: Schema["User"] }) {
@@ -43,6 +49,7 @@ export function Users() {
     >
       <Input label="Name" name="name" required />
       <Select label="Role" name="role" options={roles} />
+      <TenantInput label="Tenant (if empty, the role covers the whole cluster)" />
       <NewPassword />
     </Action>
   );
@@ -55,7 +62,8 @@ export function Users() {
       columns={{
         Name: (user) => <strong>{user.name}</strong>,
         Role: (user) => user.role,
-        Rights: (user) => rights[user.role],
+        Tenant: (user) => user.tenant ?? "–",
+        Rights: (user) => (user.tenant ? tenantRights : rights)[user.role],
         "": (user) => <UserActions user={user} />,
       }}
     />

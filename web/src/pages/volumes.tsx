@@ -1,25 +1,39 @@
-import { request, type Schema } from "../api";
+import { request, type Schema, useTenant } from "../api";
 import { Action, Input, More, Select, type Values } from "../form";
 import { count, size } from "../format";
 import { List } from "../table";
+import { TenantInput } from "../tenant-input";
 import { Badge, Usage } from "../widgets";
 
 // Empty fields are not sent, so they keep the current value or the default.
 function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
+  const ownTenant = useTenant();
   return (
     <>
-      <Input label="Erasure coding (auto, or such as 4+2)" name="ec" placeholder={current.ec} />
+      {!ownTenant && <Input label="Erasure coding (auto, or such as 4+2)" name="ec" placeholder={current.ec} />}
       <Input label="Compression (lz4, zstd or off)" name="compression" placeholder={current.compression} />
       <Input label="Trash (on, off, or such as 7d)" name="trash" placeholder={current.trash} />
       <Input label="Snapshots (off, or such as 1h:24)" name="snapshots" placeholder={current.snapshots} />
-      <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
-      <Input label="Search index, not encrypted (on or off)" name="index" placeholder={current.index} />
+      {!ownTenant && (
+        <>
+          {" "}
+          <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
+          <Input label="Search index, not encrypted (on or off)" name="index" placeholder={current.index} />
+        </>
+      )}
       <More>
-        <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
+        {!ownTenant && (
+          <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
+        )}
         <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
-        <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
-        <Input label="Change feed (on, off, or such as 7d)" name="changes" placeholder={current.changes} />
-        <Input label="Audit log of file changes (on or off)" name="audit" placeholder={current.audit} />
+        {!ownTenant && (
+          <>
+            {" "}
+            <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
+            <Input label="Change feed (on, off, or such as 7d)" name="changes" placeholder={current.changes} />
+            <Input label="Audit log of file changes (on or off)" name="audit" placeholder={current.audit} />
+          </>
+        )}
         <Input label="Cache size (deletes files beyond it)" name="cache" placeholder={current.cache} />
         <Input label="Cache TTL (off, or such as 12h)" name="ttl" placeholder={current.ttl} />
       </More>
@@ -57,6 +71,7 @@ function VolumeActions({ volume }: { volume: Schema["VolumeUsage"] }) {
 }
 
 export function Volumes() {
+  const ownTenant = useTenant();
   const create = (
     <Action
       needs="operator"
@@ -68,8 +83,13 @@ export function Volumes() {
     >
       <Input label="Name" name="name" required />
       <p className="muted">Empty fields take the default.</p>
+      {!ownTenant && <TenantInput label="Tenant (cannot be changed later)" />}
       <PolicyFields />
-      <Select label="Deduplicate within" name="dedupe" options={["", "cluster", "volume", "off"]} />
+      <Select
+        label="Deduplicate within"
+        name="dedupe"
+        options={["", ...(ownTenant ? [] : ["cluster"]), "tenant", "volume", "off"]}
+      />
     </Action>
   );
   return (
@@ -81,6 +101,7 @@ export function Volumes() {
       rowKey={(volume) => volume.id}
       columns={{
         Name: (volume) => <strong>{volume.name}</strong>,
+        Tenant: (volume) => volume.tenant || "–",
         Used: (volume) => <Usage used={volume.bytes} total={volume.limit_bytes} />,
         Inodes: (volume) => count(volume.inodes),
         "Erasure coding": (volume) => volume.ec,
