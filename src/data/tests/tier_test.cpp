@@ -304,7 +304,7 @@ TEST(Tier, BytesOfAnotherObjectAreNeverCopiedAndDoNotStayCached) {
     if (use == "promotion") rig.want(stored);
     for (int half = 0; half < 3 && use == "compaction"; ++half)
       rig.drop_half(std::exchange(plain, {}), std::exchange(stored, {}), plain, stored);
-    rig.world.run_for(20min);
+    rig.world.run_for(use == "compaction" ? 12min : 10s);
     for (const auto& [name, bytes] : intact)
       if (rig.store_->objects.contains(name)) rig.store_->objects[name] = bytes;
     rig.read_anew(plain, stored);

@@ -54,7 +54,7 @@ template <class T>
 bool StripIndex::succeeded(const Result<T>& result) const {
   if (!result && status_) {
     status_ = fail(Errc::io_error, "the strip index failed: " + result.error().text);
-    log::error("store", status_.error().text);
+    log::error("store", "the strip index failed", {log::kv("error", result.error().text)});
   }
   return result.has_value();
 }
