@@ -224,7 +224,8 @@ std::optional<std::string> list_needed(Cluster& cluster, std::vector<Needed>& ou
     list_needed(cluster, *state, out);
   }
   for (const Needed& shard : out)
-    if (!shard.holder->serves()) return fmt::format("server {} does not serve", shard.holder->number + 1);
+    if (!shard.holder->serves() || shard.holder->node->shards().is_checking_index())
+      return fmt::format("server {} does not serve", shard.holder->number + 1);
   return std::nullopt;
 }
 
@@ -400,6 +401,7 @@ void check_sealed(Cluster& cluster, std::optional<u32> damaged, const Complain& 
     }
   for (const Needed& shard : needed)
     if (shard.holder->number != damaged && shard.holder->serves() &&
+        !shard.holder->node->shards().is_checking_index() &&  // a later call judges it
         !shard.holder->node->shards().contains(shard.key))
       return complain("sealed though incomplete: " + text_of(shard));
 }
