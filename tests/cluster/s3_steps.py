@@ -561,6 +561,30 @@ def bad_places() -> None:
     check(".snapshots" not in os.listdir(SETUP["mount"]) + os.listdir(DATA), "a directory hides the snapshots")
 
 
+def changed_in_mid_upload() -> None:
+    directory = DATA.with_name("changing")
+
+    def replace() -> None:
+        directory.rename(DATA.with_name("changed"))
+        directory.mkdir()
+
+    def limit() -> None:
+        admin("quota", "set", "--directory", "/changing", "--bytes", "1GiB")
+
+    def body(change: Callable[[], None]) -> Any:
+        yield bytes(32 * MIB)  # more than the sockets buffer, so the gateway has begun
+        change()
+        yield b"x"
+
+    directory.mkdir()
+    admin("s3", "bucket", "add", "changing", "default/changing")
+    url = client(signature_version="s3v4").generate_presigned_url("put_object", {"Bucket": "changing", "Key": "k"})
+    for change in (replace, limit):
+        equal(send("PUT", url, body(change), Content_Length=str(32 * MIB + 1))[0], 503)
+    equal(send("PUT", url, b"retry")[0], 200)
+    equal((directory / "k").read_bytes(), b"retry")
+
+
 def quota() -> None:
     (DATA / "quota").mkdir()
     admin("quota", "set", "--directory", str(DATA / "quota"), "--bytes", "30MiB")

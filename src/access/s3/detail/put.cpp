@@ -138,6 +138,8 @@ Task<Result<void>> publish_object(const OpenBucket& bucket, std::string key, Fil
   }
   if (const Result<Location> at = co_await locate(bucket, key).result(); at && file)
     co_await prune_parents(bucket, *at);
+  if (failed_with(done, Errc::cross_device))
+    co_return fail(Errc::busy, "a directory quota was set during the upload; try again");
   if (failed_with(done, Errc::is_directory, Errc::not_directory))
     co_return key_conflict("another request has created the key or its parent");
   co_return done;
@@ -151,6 +153,9 @@ Task<Result<Object>> commit_object(OpenBucket& bucket, std::string key, FilePtr 
   // An upload may take hours, in which versioning may have been enabled.
   std::optional<Bucket> now = co_await bucket.context.catalog.find_bucket(bucket.record.name);
   if (!now) co_return no_such_bucket();
+  if (now->place.volume_id != bucket.record.place.volume_id ||
+      (co_await find_place(bucket.files(), now->place)).id != bucket.tree.root())
+    co_return fail(Errc::busy, "the bucket's directory was replaced during the upload; try again");
   bucket.record.versioning = now->versioning;
   bucket.record.default_lock = now->default_lock;
   const std::optional<meta::RetentionChange> retention = co_await plan_lock(bucket, asked_lock);
