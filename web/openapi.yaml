@@ -1008,6 +1008,7 @@ components:
       properties:
         name: {type: string}
         state: {type: string, enum: [healthy, starting, degraded, unavailable, unreachable]}
+        age_seconds: {type: integer, description: Of the state. It is polled every 5 seconds and may lag in an outage}
         problems: {type: array, items: {$ref: "#/components/schemas/Problem"}}
     Status:
       type: object

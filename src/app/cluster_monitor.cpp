@@ -16,6 +16,7 @@ ClusterMonitor::ClusterMonitor(runtime::Env& env, const cluster::ClusterSpec& sp
       cluster_(connect_cluster(env, spec, {}, 3s)),
       stopping_(env.executor()),
       polls_(env.executor()) {
+  view_.status_at = env.now();
   polls_.spawn(repeat(&ClusterMonitor::poll_status, 5s));
   polls_.spawn(repeat(&ClusterMonitor::poll_load, admin::kReportInterval));
   polls_.spawn(repeat(&ClusterMonitor::poll_volumes, 15s));
@@ -37,6 +38,7 @@ runtime::Task<void> ClusterMonitor::repeat(Poll poll, runtime::Duration interval
 
 runtime::Task<Result<void>> ClusterMonitor::poll_status() {
   view_.status = co_await ask_status(env_, *cluster_.rpc, *cluster_.router).result();
+  view_.status_at = env_.now();
   co_return Result<void>();
 }
 

@@ -20,6 +20,7 @@ struct ClusterView {
     admin::LoadRow load;
   };
   Result<StatusReport> status = fail(Errc::unavailable, "the gateway is still waiting for the first reply");
+  runtime::Instant status_at{};
   admin::LoadReport load;
   std::deque<Sample> history;
   std::vector<std::pair<std::string, VolumeUsage>> largest_volumes;

@@ -149,7 +149,7 @@ void judge_order(StatusReport& report) {
   if (report.shards_without_leader == 0)
     for (const NodeId node : report.storage.unchecked)
       report.alerts.push_back(
-          fmt::format("what node {} holds is being checked: it was started since the last time", node));
+          fmt::format("what node {} holds is being checked, after a start or a change of leader", node));
   std::ranges::sort(report.storage.behind);
   for (const NodeId node : report.storage.behind)
     report.alerts.push_back(fmt::format(

@@ -22,6 +22,7 @@ Reply get_health(Context* context, Call) {
   const ClusterView& view = context->view;
   co_return Json{{"name", context->spec.name},
                  {"state", view.status ? view.status->state : "unreachable"},
+                 {"age_seconds", (context->env.now() - view.status_at) / std::chrono::seconds(1)},
                  {"problems", problems_json(diagnose(view.status, view.load))}};
 }
 

@@ -30,7 +30,8 @@ bool print(const std::string& text, bool over) {
 
 bool is_awaited_state(const StatusReport& report, const std::string& awaited) {
   if (awaited.empty()) return report.state != "unavailable";
-  return report.state == "healthy" || (awaited == "available" && report.state == "degraded");
+  return report.state == "healthy" ||
+         (awaited == "available" && report.state == "degraded" && failures_survived(report).all() >= 0);
 }
 
 // Without --wait this is the first answer. Nodes that do not answer may still be starting.
@@ -95,7 +96,7 @@ void add_status(Cli& cli) {
   add_option(command, "cluster", *file, "the cluster's file")->capture_default_str();
   command->add_flag("--json", options->json, "for scripts");
   command->add_flag("--watch", options->watch, "again every two seconds");
-  command->add_option("--wait", options->wait, "first wait for this state; available: healthy or degraded")
+  command->add_option("--wait", options->wait, "first wait for this state; available: all files can be used")
       ->check(CLI::IsMember({"healthy", "available"}))
       ->excludes("--watch");
   command

@@ -130,10 +130,13 @@ Result<void> run_trace(Cli& cli, const TraceFlags& flags) {
   TRY_ASSIGN(cli.exit_code, status);
   if (std::fflush(printer.out) != 0 || std::ferror(printer.out) != 0)
     return fail(Errc::io_error, "cannot write the traces");
-  if (!flags.json) fmt::print(stderr, "{} operations traced\n", printer.operations);
+  // fmt::print would throw if the reader of a pipe has gone.
+  if (!flags.json) std::fputs(fmt::format("{} operations traced\n", printer.operations).c_str(), stderr);
   if (printer.dropped + printer.open != 0)
-    fmt::print(stderr, "claudefs: {} traces were dropped, and {} have not ended\n", printer.dropped,
-               printer.open);
+    std::fputs(fmt::format("claudefs: {} traces were dropped, and {} have not ended\n", printer.dropped,
+                           printer.open)
+                   .c_str(),
+               stderr);
   return {};
 }
 
