@@ -569,7 +569,7 @@ def changed_in_mid_upload() -> None:
         directory.mkdir()
 
     def limit() -> None:
-        admin("quota", "set", "--directory", "/changing", "--bytes", "1GiB")
+        admin("quota", "set", "--directory", str(directory), "--bytes", "1GiB")
 
     def body(change: Callable[[], None]) -> Any:
         yield bytes(32 * MIB)  # more than the sockets buffer, so the gateway has begun

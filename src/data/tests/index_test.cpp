@@ -314,6 +314,12 @@ TEST(Holdings, TellWhatOneMoreFailureCosts) {
   EXPECT_EQ(judged({1}, 3).failures_survived, -1);
   EXPECT_EQ(judged({1, 2, 3}, 3, 0b010).failures_survived, 0);
   EXPECT_EQ(judged({}, 3).raw_bytes, 3u * 2560);
+  const SegmentRecord sealed = std::exchange(record, {});
+  record.state = SegmentState::open;
+  record.journals = {NodeId{1}, NodeId{2}};
+  EXPECT_EQ(judged({1, 2, 3}, 3).failures_survived, 1) << "before its references arrive";
+  EXPECT_EQ(judged({3}, 3).failures_survived, 0);
+  record = sealed;
   // The node is up but lacks a shard that it should hold.
   const StorageSummaryReply lacking = judged({1, 2, 3}, 3, 0b010);
   EXPECT_EQ(lacking.full, 0u);

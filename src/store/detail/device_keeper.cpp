@@ -66,7 +66,8 @@ Task<Result<void>> DeviceKeeper::check_tables() {
   }
   if (!wrong.empty())
     log::warn("store",
-              "parts of the table of shards do not check, as of a device that was used before, and are "
+              "parts of the table of shards do not check, as of a device that was used before or has shrunk, "
+              "and are "
               "written anew",
               {log::kv("device", path_), log::kv("pages", wrong.size())});
   std::vector<Run> freed = map_.resolve(wrong);

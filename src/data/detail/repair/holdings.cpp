@@ -65,7 +65,9 @@ void Survey::judge(const StorageSummary& op, StorageSummaryReply& reply) const {
         std::ranges::count_if(form.holders, [&](NodeId node) { return is_up(op, node); }));
     const bool whole = living == form.holders.size();
     const std::size_t needed = form.state == SegmentState::sealed ? form.layout.data_shards : 1;
-    if (sums.bytes != 0 && !form.holders.empty()) note_survival(reply, living, needed);
+    // A journal that looks empty may hold synced writes whose references are in flight, but proves no outage.
+    if (!form.holders.empty())
+      note_survival(reply, sums.bytes != 0 ? living : std::max(living, needed), needed);
     judge_racks(op, form.holders, needed, sums.bytes, reply.lost_with_racks);
     if (form.state == SegmentState::sealed)
       class_of(reply, living, needed, whole && is_as_wanted(op, form.layout, form.wanted)) += sums.bytes;
