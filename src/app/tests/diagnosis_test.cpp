@@ -25,7 +25,7 @@ struct Diagnosis : testing::Test {
   }
   std::string exported() const {
     admin::MetricSet set;
-    collect_cluster({status, load}, set);
+    collect_cluster({.status = status, .load = load}, set);
     return set.to_text();
   }
   StatusReport status;

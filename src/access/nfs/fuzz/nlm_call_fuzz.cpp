@@ -17,7 +17,8 @@ static void lock_ranges(const Buffer& bytes) {
   while (in.left() != 0) {
     const std::optional<nlm::Holder> next = read_xdr<nlm::Holder>(in);
     const std::optional<client::Lock> lock =
-        next ? detail::lock_of(next->range, next->exclusive, next->process) : std::nullopt;
+        next ? claudefs::access::nfs::detail::lock_of(next->range, next->exclusive, next->process)
+             : std::nullopt;
     if (!lock) break;
     const nlm::HeldRanges::Range range{lock->start, lock->end};
     lock->exclusive ? held.add(range) : held.remove(range);
@@ -28,7 +29,7 @@ static void lock_ranges(const Buffer& bytes) {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const Buffer bytes = Buffer::copy_of(ByteSpan(reinterpret_cast<const std::byte*>(data), size));
-  (void)detail::read_answer(bytes);
+  (void)claudefs::access::nfs::detail::read_answer(bytes);
   read_all<nlm::Test, nlm::LockArgs, nlm::Cancel, nlm::Unlock, nlm::Share, nlm::Started>(bytes);
   lock_ranges(bytes);
   return 0;
