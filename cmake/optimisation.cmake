@@ -3,8 +3,7 @@ if(NOT CMAKE_CXX_COMPILER_ID STREQUAL Clang OR NOT (CLAUDEFS_SANITIZE OR CLAUDEF
   return()
 endif()
 set(light_optimisation -O1)
-if(NOT CLAUDEFS_SANITIZE)  # which has this option everywhere
-  list(APPEND light_optimisation "SHELL:-mllvm -fast-isel")
+if(NOT CLAUDEFS_SANITIZE)
   # Accessors are still inlined. Larger functions would be optimised again in each of their callers.
   list(APPEND light_optimisation "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=50")
 endif()

@@ -29,6 +29,8 @@ if(CLAUDEFS_SANITIZE)
   if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_BUILD_TYPE STREQUAL Debug)
     # The checks triple the code. LLVM's simple code generator saves a quarter of the build, and keeps every check.
     add_compile_options("SHELL:-mllvm -fast-isel" "SHELL:-mllvm -optimize-regalloc=false")
+    # With -fast-isel, stack colouring can give two live objects the same slot.
+    add_compile_options("SHELL:-mllvm -no-stack-coloring")
   endif()
   add_link_options(-fsanitize=${CLAUDEFS_SANITIZE})
 endif()
