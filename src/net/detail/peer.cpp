@@ -86,6 +86,8 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self) {
     // has ended.
     const std::shared_ptr<Connection> connection = std::move(*done);
     self->back_off_ = {};
+    // For callers that wake only after it has closed again.
+    self->last_error_ = {Errc::unavailable, self->address_ + ": the new connection has ended"};
     self->dialled_.notify_all();
     co_await connection->ended();
     log::info("net", "connection ended",

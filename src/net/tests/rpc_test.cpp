@@ -55,6 +55,24 @@ TEST(Rpc, EchoesAndCarriesErrors) {
   w.run(echo_test(w));
 }
 
+Task<void> send_and_close(World& w, Client& client) {
+  EXPECT_TRUE(co_await send(client, w.address, Echo{}, 5s));
+  client.expect(w.address, NodeId{8});
+}
+Task<void> closed_after_dial_test(World& w) {
+  auto client = Client::create(w.env, identity(3));
+  runtime::Scope first(w.env.executor());
+  first.spawn(send_and_close(w, *client));
+  const auto reply = co_await call(*client, w.address, Echo{}, 5s);
+  EXPECT_EQ(reply ? Errc::ok : reply.error().code, Errc::unavailable);
+  co_await stop_all(w, *client);
+}
+TEST(Rpc, ACallMayBeRetriedIfItsNewConnectionClosesBeforeItWakes) {
+  World w;
+  w.start();
+  w.run(closed_after_dial_test(w));
+}
+
 Task<void> self_test(World& w) {
   auto client = Client::create(w.env, identity(7));
   client->expect(w.address, NodeId{7});
