@@ -118,6 +118,7 @@ bool ContentOracle::precedes(const Event& a, const Event& b) {
 }
 
 bool ContentOracle::must_be_seen(const Event& event, const Read& read, Certainty certainty) {
+  if (event.order > read.last_event) return false;
   if (event.stable <= read.called) return true;
   return certainty == Certainty::all && event.answered <= read.called && !event.may_be_gone;
 }
@@ -149,9 +150,14 @@ std::optional<std::string> ContentOracle::objection(const std::vector<const Even
 
 std::optional<std::string> ContentOracle::judge(const Read& read, const Buffer& got) {
   if (auto wrong = wrong_content(read, got, Certainty::synced_only)) return wrong;
-  if (wrong_content(read, got, Certainty::all)) suspicions_.push_back({read, got, std::nullopt});
+  if (wrong_content(read, got, Certainty::all)) suspect({read, got, std::nullopt});
   note_seen(read, got);
   return std::nullopt;
+}
+
+void ContentOracle::suspect(Suspicion suspicion) {
+  suspicion.read.last_event = last_event_;
+  suspicions_.push_back(std::move(suspicion));
 }
 
 // A client shows only durable bytes to others. A write counts as seen when all of it was read, because its
@@ -173,7 +179,7 @@ void ContentOracle::note_seen(const Read& read, const Buffer& got) {
 
 std::optional<std::string> ContentOracle::judge_size(const Read& stat, u64 size) {
   if (auto wrong = wrong_size(stat, size, Certainty::synced_only)) return wrong;
-  if (wrong_size(stat, size, Certainty::all)) suspicions_.push_back({stat, {}, size});
+  if (wrong_size(stat, size, Certainty::all)) suspect({stat, {}, size});
   return std::nullopt;
 }
 

@@ -65,6 +65,7 @@ class ContentOracle {
     u64 length = 0;  // as requested; bytes missing at the end count as zeros
     Process by;
     Instant called, answered;
+    u64 last_event = ~u64{0};  // when it was answered; later ones may have the same instant
   };
   // Returns a text that explains the violation, if there is one.
   std::optional<std::string> judge(const Read& read, const Buffer& got);
@@ -101,6 +102,7 @@ class ContentOracle {
   std::optional<std::string> objection(const std::vector<const Event*>& near, const Read& read, u64 offset,
                                        u64 number, Certainty certainty) const;
   static u64 below_a_torn_end(const std::vector<const Event*>& near, u64 offset, u64 word);
+  void suspect(Suspicion suspicion);
   void note_seen(const Read& read, const Buffer& got);
   std::optional<std::string> wrong_content(const Read& read, const Buffer& got, Certainty certainty) const;
   std::optional<std::string> wrong_size(const Read& stat, u64 size, Certainty certainty) const;

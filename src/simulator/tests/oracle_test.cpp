@@ -103,6 +103,21 @@ TEST(ContentOracle, an_answered_write_must_be_seen_by_everybody_unless_its_clien
     }
 }
 
+TEST(ContentOracle, within_one_instant_a_read_must_see_earlier_writes_but_no_later_ones) {
+  for (const bool write_first : {false, true}) {
+    ContentOracle oracle;
+    const auto write = [&](Process by) {
+      oracle.answered(oracle.called(kFile, 20, 0, 64, by, at(10)), at(10));
+    };
+    write(kWriter);  // makes the read a suspicion
+    if (write_first) write(kReader);
+    EXPECT_FALSE(oracle.judge(read_by(kReader, 10), {}));
+    if (!write_first) write(kReader);
+    oracle.lost(kWriter);
+    EXPECT_EQ(oracle.judge_suspicions().has_value(), write_first);
+  }
+}
+
 TEST(ContentOracle, a_stat_shows_what_was_written_and_no_more) {
   ContentOracle oracle;
   oracle.answered(oracle.called(kFile, 20, 0, 64, kWriter, at(10)), at(11));
