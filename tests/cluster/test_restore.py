@@ -169,9 +169,18 @@ def change(top):
     write_tree(os.path.join(top, "added"), 3)
 
 
-def largest_object(store):
-    content = {name: size for name, size in store.objects().items() if re.fullmatch("a/[0-9a-f]+/[0-9a-f]{16}", name)}
-    return max(content, key=content.get)
+def object_of_unread_file(pg, store):
+    """Files that are read again return to flash, and would survive the loss of their objects."""
+    older = store.objects()
+    with open(os.path.join(pg.mount, "unread"), "wb") as file:
+        file.write(os.urandom(16 << 20))
+        os.fsync(file.fileno())
+
+    def new():
+        return [name for name, size in store.objects().items()
+                if re.fullmatch("a/[0-9a-f]+/[0-9a-f]{16}", name) and name not in older and size > 4 << 20]
+    wait_for(new, 180, "an object of a new file", 0.5)
+    return new()[0]
 
 
 def lose_an_object(pg, store, lost):
@@ -226,7 +235,7 @@ def run(context):
         check(done.code == 0 and "the passphrase brings" in done.out, "tier set: %s%s" % (done.out, done.err))
         wait_for(lambda: copies_of(pg), 180, "a copy of the metadata", 0.5)
         copy = copies_of(pg)[0]
-        of_first_tree = largest_object(store)  # later ones may hold only what no copy knows, or what is on flash
+        unread = object_of_unread_file(pg, store)
         writer = Writer(os.path.join(pg.mount, "going on"), context.work)
         snapshot(pg, "create", "default@first")
         admin(pg, "clone", "default@first", "clone")
@@ -270,7 +279,7 @@ def run(context):
         write_tree(os.path.join(pg.mount, "another"), 2)
         pg.fsck()
         wait_for(lambda: len(copies_of(pg)) > 1 and copies_of(pg)[0] == copy, 30, "the copies of the lost cluster", 0.5)
-        damaged, whole = lose_an_object(pg, store, of_first_tree)
+        damaged, whole = lose_an_object(pg, store, unread)
         pg.destroy()
     finally:
         store.stop()
