@@ -10,6 +10,7 @@ namespace claudefs::data {
 // Of all walks together. After a start every leader walks, and a saturated event loop would lose elections.
 constexpr runtime::Duration kBetweenSteps = std::chrono::milliseconds(20);
 constexpr std::size_t kSegmentsAStep = 1024;
+constexpr std::size_t kSegmentsInFirstStep = 32;  // it waits for no turn, and every election repeats it
 
 void NodeWatch::observe(const cluster::ClusterMap& map, runtime::Instant now) {
   std::map<NodeId, std::optional<runtime::Instant>> seen;
@@ -73,8 +74,9 @@ runtime::Task<bool> SegmentWalk::next() {
   }
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
-  segments = load_segments(*state, last_, kSegmentsAStep);
-  saw_all_ = segments.size() < kSegmentsAStep;
+  const std::size_t count = last_ == SegmentId{} ? kSegmentsInFirstStep : kSegmentsAStep;
+  segments = load_segments(*state, last_, count);
+  saw_all_ = segments.size() < count;
   if (!segments.empty()) last_ = segments.back().id;
   co_return true;
 }
