@@ -1,5 +1,6 @@
 #include "app/cli.h"
 
+#include "app/cluster_access.h"
 #include "app/config_file.h"
 
 namespace claudefs::app {
@@ -29,6 +30,13 @@ void read_environment_only_when_chosen(CLI::App& parent) {
     });
     read_environment_only_when_chosen(*command);
   }
+}
+
+void add_reactors_option(CLI::App* command, unsigned& reactors) {
+  add_option(command, "reactors", reactors,
+             "event loops: one for metadata, and the others for file content (default: one for each core of "
+             "the CPU set and cgroup limit)")
+      ->check(CLI::Range(1u, kMaxReactors));
 }
 
 }  // namespace claudefs::app

@@ -41,6 +41,10 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   counter("claudefs_lease_recalls_total", "Leases that others asked back.", leases.recalls);
   counter("claudefs_lease_answers_total", "Lookups, listings, attributes and opens that needed no message.",
           leases.answered_here);
+  counter("claudefs_range_lease_writes_total",
+          "Writes to shared files that were buffered under range leases.", leases.range_writes);
+  counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.",
+          client.rpc().stats().bulk_bytes);
   counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
   const client::PrefetchStats prefetch = client.files().prefetch_stats();
   counter("claudefs_prefetch_issued_total", "Inodes prefetched for scans.", prefetch.issued);

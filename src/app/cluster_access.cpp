@@ -86,7 +86,9 @@ runtime::Task<void> keep_result(runtime::Task<Result<void>> work, Result<void>& 
 
 Result<void> run_on_reactor(std::function<runtime::Task<Result<void>>(runtime::Reactor&)> work,
                             runtime::ReactorOptions options) {
-  options.max_offload_threads = probe_hardware().cores;
+  const unsigned cores = probe_hardware().cores;
+  if (options.reactors == 0) options.reactors = std::min(cores, kMaxReactors);
+  options.max_offload_threads = std::max(cores, options.reactors);
   TRY_ASSIGN(std::unique_ptr<runtime::Reactor> reactor, runtime::Reactor::create(options));
   Result<void> result;
   reactor->run(keep_result(work(*reactor), result));

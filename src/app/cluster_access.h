@@ -38,7 +38,8 @@ Result<std::optional<cluster::ClusterSpec>> load_own_cluster(const std::string& 
 Result<cluster::ClusterSpec> make_cluster(std::string name, std::vector<cluster::NodeSpec> nodes, u16 shards,
                                           u32 trash_hours = cluster::ClusterSpec().trash_hours);
 
-// Runs `work` on a new reactor and returns its result.
+inline constexpr unsigned kMaxReactors = 256;
+// Runs `work` on a new reactor and returns its result. `options.reactors` 0: one for each core.
 Result<void> run_on_reactor(std::function<runtime::Task<Result<void>>(runtime::Reactor&)> work,
                             runtime::ReactorOptions options = {});
 

@@ -293,6 +293,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.metrics_address = options.metrics.is_guarded() || metrics == "off" ? "" : metrics;
   out.cache_bytes = options.cache_bytes;
   out.dirty_bytes = options.dirty_bytes;
+  out.reactors = options.reactors;
   out.cache_directory = options.disk_cache.path;
   out.disk_cache_bytes = options.disk_cache.bytes;
   out.squash_root = options.squash_root;

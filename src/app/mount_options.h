@@ -26,6 +26,7 @@ struct MountSettings {
   // Same as the flags of `claudefs mount` with these names; empty: not given.
   MetricsOptions metrics;
   std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
+  std::optional<std::string> reactors;
   std::string attribute_seconds;
   std::optional<std::string> failover, failover_after;
   std::string names;  // names=

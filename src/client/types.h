@@ -133,6 +133,7 @@ struct LeaseStats {
   u64 answered_here = 0;  // lookups, attributes and opens that needed no message
   u64 sessions_lost = 0;
   InodeId last_recalled{};
+  u64 range_writes = 0;  // buffered under range leases
 };
 
 // Totals of inodes that were fetched before an application asked for them.

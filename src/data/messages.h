@@ -55,6 +55,7 @@ struct ShardWrite {  // payload: the shard
   using Reply = net::Empty;
   store::ShardKey key;
   SessionId writer{};  // whose reservation it may use
+  static u64 bulk_bytes(const Buffer& payload) { return payload.size(); }
   static auto fields(auto& self) { return std::tie(self.key, self.writer); }
 };
 struct ReserveSpaceReply {
@@ -81,6 +82,7 @@ struct ShardRead {  // reply payload: the bytes
   store::ShardKey key;
   u32 offset = 0;
   u32 length = 0;
+  u64 bulk_bytes(const Buffer&) const { return length; }
   static auto fields(auto& self) { return std::tie(self.key, self.offset, self.length); }
 };
 struct ShardRemove {
@@ -110,6 +112,7 @@ struct StoredRead {  // reply payload: the bytes
   // Compare the whole segment with its checksum in the object's header. The chunks' own checksums also hold
   // for the bytes of another object.
   bool verify = false;
+  u64 bulk_bytes(const Buffer&) const { return length; }
   static auto fields(auto& self) {
     return std::tie(self.segment, self.offset, self.length, self.reader, self.verify);
   }

@@ -4,6 +4,7 @@
 
 #include "cluster/shard_call.h"
 #include "meta/operations.h"
+#include "meta/range_lease.h"
 
 namespace claudefs::meta {
 
@@ -84,7 +85,10 @@ struct ReclaimLeases {
   Term term{};  // of the leader that this is meant for
   std::vector<cluster::LeaseGrant> leases;
   bool last = false;  // there are no more
-  static auto fields(auto& self) { return std::tie(self.session, self.term, self.leases, self.last); }
+  std::vector<RangeLease> ranges = {};
+  static auto fields(auto& self) {
+    return std::tie(self.session, self.term, self.leases, self.last, self.ranges);
+  }
 };
 
 // A lock on the bytes [start, end] of a file, or (flock) on all of it. The two kinds do not conflict with

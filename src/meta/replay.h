@@ -46,6 +46,13 @@ struct RequireName {  // not_found: the name is gone; stale: it leads to another
   InodeId inode{};  // 0: the name must not exist
   static auto fields(auto& self) { return std::tie(self.parent, self.name, self.inode); }
 };
+// For a write under a range lease, beside which others keep writing.
+struct UnwrittenRanges {
+  u64 extent_generation = 0;  // these two show that the file was not truncated
+  u64 min_size = 0;
+  std::vector<CommitWrite::Range> holes;
+  static auto fields(auto& self) { return std::tie(self.extent_generation, self.min_size, self.holes); }
+};
 struct RequireFile {  // stale
   static constexpr u16 kKind = 0x016c;
   using Reply = Nothing;
@@ -53,8 +60,9 @@ struct RequireFile {  // stale
   std::optional<u64> data_version;
   bool linked = false;         // it must still have a name
   SessionId unlocked_since{};  // no other client may have locked it since this session was suspended
+  std::optional<UnwrittenRanges> or_unwritten = {};  // if this holds, the data version may differ
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.data_version, self.linked, self.unlocked_since);
+    return std::tie(self.inode, self.data_version, self.linked, self.unlocked_since, self.or_unwritten);
   }
 };
 

@@ -12,8 +12,10 @@ struct TimedWrite : CommitWrite {
   // The client has set aside quota for these bytes (TakeAllowance), so they are not refused.
   bool set_aside = false;
   std::optional<u32> writer = {};  // the last user who wrote, for the change feed
+  bool shared = false;  // buffered under a range lease, so later writes of others may have been committed
   static auto fields(auto& self) {
-    return std::tuple_cat(CommitWrite::fields(self), std::tie(self.changed, self.set_aside, self.writer));
+    return std::tuple_cat(CommitWrite::fields(self),
+                          std::tie(self.changed, self.set_aside, self.writer, self.shared));
   }
 };
 

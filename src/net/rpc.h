@@ -137,8 +137,8 @@ class Server {
   virtual runtime::Task<void> stop() = 0;
 };
 
-// Makes calls. There is one connection per address. It is opened when needed and again after a loss. While an
-// address keeps refusing there is a back-off, and calls fail at once with Errc::unavailable.
+// Makes calls. There is one main connection per address. It is opened when needed and again after a loss.
+// While an address keeps refusing there is a back-off, and calls fail at once with Errc::unavailable.
 class Client {
  public:
   // `methods`, if given, answers calls that servers make to us over our connections.
@@ -150,6 +150,12 @@ class Client {
   // wrong_version, access_denied if the hello was refused.
   virtual runtime::Task<Result<Reply>> call(std::string address, u16 method, Buffer body, Buffer payload,
                                             runtime::Duration timeout) = 0;
+  // Like call(), for a request or reply of at least kBulkBytes. It may take another connection, which an I/O
+  // reactor serves, so it is not ordered with other calls.
+  virtual runtime::Task<Result<Reply>> call_bulk(std::string address, u16 method, Buffer body, Buffer payload,
+                                                 runtime::Duration timeout) {
+    return call(std::move(address), method, std::move(body), std::move(payload), timeout);
+  }
   // Sends one way: returns when the message is queued for the connection, in order with the calls. There is
   // no notice whether it arrives. That saves the answer, which costs as much as the request. Errors: those of
   // call, and the message is then surely not applied. The default makes a call and drops the answer.
@@ -174,13 +180,19 @@ struct TypedReply {
   Buffer payload;
 };
 
+inline constexpr u64 kBulkBytes = 64_KiB;  // for less, the hops between threads cost more than the transfer
+
 // auto reply = co_await net::call(client, address, ReadShard{...}, 2s);
+// A message that needs no order may have bulk_bytes(payload): the size of its transfer.
 template <class M>
 runtime::Task<Result<TypedReply<typename M::Reply>>> call(Client& client, std::string address, M message,
                                                           runtime::Duration timeout, Buffer payload = {}) {
   Buffer body = wire::encode(message);
+  auto how = &Client::call;
+  if constexpr (requires { message.bulk_bytes(payload); })
+    if (message.bulk_bytes(payload) >= kBulkBytes) how = &Client::call_bulk;
   Reply reply =
-      co_await client.call(std::move(address), M::kMethod, std::move(body), std::move(payload), timeout);
+      co_await (client.*how)(std::move(address), M::kMethod, std::move(body), std::move(payload), timeout);
   TypedReply<typename M::Reply> typed;
   typed.message = co_await wire::decode<typename M::Reply>(reply.body);
   typed.payload = std::move(reply.payload);

@@ -38,6 +38,8 @@ class Offload {
   virtual Task<void> run(std::function<void()> work) = 0;
 };
 
+class IoReactor;  // runtime/io_reactor.h
+
 // A reliable byte stream. Only one task may read and one may write at a time. Closing wakes both with
 // connection_lost.
 class Stream {
@@ -50,6 +52,9 @@ class Stream {
   virtual void close() = 0;
   virtual std::string peer() const = 0;             // for logs
   virtual std::string local() const { return {}; }  // our own address and port; empty: not known
+  // Call it while no read or write is under way. After a success only tasks of `reactor` may use or destroy
+  // the stream.
+  virtual bool move_to(IoReactor& /*reactor*/) { return false; }
 };
 class Listener {
  public:
@@ -64,7 +69,14 @@ class Network {
   // `address` is "host:port". Errors: unavailable, timed_out, invalid_argument, address_in_use (listen).
   virtual Task<Result<std::unique_ptr<Stream>>> connect(std::string address) = 0;
   virtual Result<std::unique_ptr<Listener>> listen(std::string address) = 0;
+  // The process's reactors besides the main one.
+  virtual unsigned io_reactors() const { return 0; }
+  // Returns them in turn. Null: there is none, or the system refuses its thread.
+  virtual IoReactor* next_io_reactor() { return nullptr; }
 };
+
+// With fewer cores, handing a copy or a checksum to another thread costs more than it gains.
+inline bool offloads_copies(const Network& network) { return network.io_reactors() > 1; }
 
 // A file on a local disk. Offsets and sizes in bytes.
 class File {

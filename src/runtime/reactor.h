@@ -22,6 +22,7 @@ struct ReactorOptions {
   bool device_queues = false;        // for packet devices that can be a QueuedDevice
   bool io_uring = true;              // false: do without it, as if the kernel refused it
   bool polls_briefly = false;        // before it sleeps, if that often saves the sleep
+  unsigned reactors = 1;             // this one, and IoReactors, which start when they are first needed
 };
 
 class Reactor {

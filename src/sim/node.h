@@ -39,6 +39,8 @@ class Node final : public runtime::Env {
   bool is_up() const { return up_; }
   u64 messages_sent() const { return messages_sent_; }  // writes to connections
   void count_message() { ++messages_sent_; }
+  unsigned reactors() const { return reactors_; }
+  void set_reactors(unsigned count) { reactors_ = count; }
 
   void crash();
   // Like crash(), but only the process ends. The next one sees what was not flushed, and a crash may still
@@ -111,6 +113,7 @@ class Node final : public runtime::Env {
   u64 index_;
   u64 messages_sent_ = 0;
   bool up_ = true;
+  unsigned reactors_ = 1;
   u32 slowness_ = 1;
   runtime::Instant paused_until_{};
   std::optional<FaultOptions> disk_faults_;

@@ -14,6 +14,7 @@ World::World(u64 seed, FaultOptions faults)
     : seed_(seed), faults_(faults), network_stream_(seed, "network"), trace_hash_(mix(seed)) {}
 
 World::~World() {
+  for (const auto& [name, node] : nodes_) node->simulated_network().stop_io_reactors();
   // Actions may hold connections, which use their nodes when they are destroyed.
   for (u32 slot = 0; slot < events_to_come_.size(); ++slot)
     if (events_to_come_[slot].sequence != 0) (void)take_back(slot);

@@ -109,6 +109,10 @@ void Cluster::watch_evictions(meta::OperationTable& table) {
   });
 }
 
+static void choose_reactors(sim::Node& machine, u32 max) {
+  if (max > 1) machine.set_reactors(static_cast<unsigned>(machine.random().between(1, max)));
+}
+
 void Cluster::start_server(Server& server) {
   if (!server.machine->is_up() && !server.bad_disks.empty()) {
     for (const std::string& disk : std::exchange(server.bad_disks, {})) server.machine->wipe_disk(disk);
@@ -117,6 +121,7 @@ void Cluster::start_server(Server& server) {
     server.pairs_first = true;
   }
   if (!server.machine->is_up()) server.machine->restart();
+  choose_reactors(*server.machine, options_.max_reactors);
   node::Options options;
   options.spec = spec_;
   options.self = id_of(server);
@@ -282,6 +287,7 @@ void Cluster::crash_or_kill_server(Server& server) {
 
 void Cluster::start_client(Client& client, std::function<void(Client&)> on_ready) {
   if (!client.machine->is_up()) client.machine->restart();
+  choose_reactors(*client.machine, options_.max_reactors);
   client::ClusterMount::Settings settings =
       mount_settings(options_.second_volume ? kSecondVolume : meta::kDefaultVolumeName, names_of(client));
   settings.connect_within = 10min;

@@ -42,6 +42,7 @@ struct ClusterOptions {
   // Clients write a sequential stream back as soon as it has this length; 0: as in production.
   u64 flush_run_bytes = 0;
   bool random_delegation = false;
+  u32 max_reactors = 1;   // each start of a server or client takes a random number up to this
   u32 fast_names = 0;     // bit set of the clients that mount with NameSync::fast
   bool kills = false;     // half of the times a server ends, its machine keeps running (sim::Node::kill)
   u32 disk_caches = 0;    // bit set of the clients that have one, on a disk with the world's faults

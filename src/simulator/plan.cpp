@@ -113,6 +113,7 @@ Plan draw(u64 seed, bool dense) {
   if (releases.chance(200'000)) plan.cluster.older_servers = static_cast<u32>(releases.between(1, 7));
   sim::RandomStream streams(seed, "streams");
   if (streams.coin()) plan.cluster.flush_run_bytes = 64_KiB << streams.between(0, 4);
+  if (sim::RandomStream(seed, "reactors").coin()) plan.cluster.max_reactors = 4;
   plan.cluster.random_delegation = sim::RandomStream(seed, "delegation").chance(330'000);
   sim::RandomStream syncs(seed, "names");
   if (syncs.coin())
@@ -215,6 +216,7 @@ std::string Plan::to_string() const {
   if (cluster.tls) out += cluster.enrolled ? "; TLS, and clients without the secret" : "; TLS";
   for (u32 server = 0; server < cluster.servers; ++server)
     if ((cluster.raw_servers >> server & 1) != 0) out += fmt::format(", raw at server {}", server + 1);
+  if (cluster.max_reactors > 1) out += "; several reactors";
   if (cluster.random_delegation) out += "; random delegation policy";
   if (cluster.flush_run_bytes != 0)
     out += fmt::format("; clients write back at once from {} KiB on", cluster.flush_run_bytes >> 10);

@@ -6,7 +6,6 @@
 #include <optional>
 #include <set>
 
-#include "base/crc32c.h"
 #include "base/log.h"
 #include "base/lru.h"
 #include "base/mutant.h"
@@ -25,6 +24,7 @@ using runtime::Task;
 // Opening a shard costs more than a small read in it. Each may take a file descriptor, and there are systems
 // on which a process gets no more than 4096.
 constexpr u64 kOpenMost = 2048;
+constexpr u64 kOffloadChecksumsFrom = 128_KiB;
 constexpr runtime::Duration kProgressEvery = std::chrono::seconds(10);
 
 // An open shard: all that a read needs besides the content.
@@ -145,7 +145,8 @@ class PlacedShards final : public ShardStore {
     const Writing writing(in_use_, key, bytes);
     std::vector<Buffer> image;
     image.reserve(data.size() + 1);
-    image.push_back(encode_shard_head(info, block_checksums(data)));
+    const std::vector<u32> checksums = co_await checksums_of(data, length);
+    image.push_back(encode_shard_head(info, checksums));
     for (Buffer& piece : data) image.push_back(std::move(piece));
     co_await place_->put(info, std::move(image));
     if (replaces) close(key);
@@ -221,6 +222,14 @@ class PlacedShards final : public ShardStore {
     return fail(Errc::not_found, name_of(key) + " is not here");
   }
 
+  Task<std::vector<u32>> checksums_of(std::vector<Buffer> data, u64 bytes) {
+    if (bytes < kOffloadChecksumsFrom || !runtime::offloads_copies(env_.network()))
+      co_return block_checksums(data);
+    const auto out = std::make_shared<std::vector<u32>>();
+    co_await env_.offload().run([out, data = std::move(data)] { *out = block_checksums(data); });
+    co_return std::move(*out);
+  }
+
   Task<Result<Buffer>> read_indexed(ShardKey key, u32 offset, u32 length) {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
@@ -239,11 +248,11 @@ class PlacedShards final : public ShardStore {
       place -= kShardBlock;
     const std::size_t got = co_await shard->image->read_at(place, blocks.mutable_span());
     if (got < end - from) co_return fail(Errc::corrupt, name_of(key) + " is cut short");
-    for (u32 at = from; at < end; at += kShardBlock) {
-      const Buffer block = blocks.slice(at - from, std::min(kShardBlock, end - at));
-      if (crc32c(block) != shard->head.checksums[at / kShardBlock])
+    const std::vector<u32> checksums =
+        co_await checksums_of(std::vector(1, blocks.slice(0, end - from)), end - from);
+    for (u32 at = from; at < end; at += kShardBlock)
+      if (checksums[(at - from) / kShardBlock] != shard->head.checksums[at / kShardBlock])
         co_return fail(Errc::corrupt, fmt::format("{}: the block at {} does not check", name_of(key), at));
-    }
     co_return blocks.slice(offset - from, length);
   }
 

@@ -314,7 +314,7 @@ class Playground:
 
     def verb(self, *arguments, limit=120):
         # Older releases lack these flags, and ignore the variables.
-        variables = {name: value for name, value in os.environ.items() if name == "CLAUDEFS_PLAYGROUND_SHARDS"}
+        variables = {name: value for name, value in os.environ.items() if name in ("CLAUDEFS_PLAYGROUND_SHARDS", "CLAUDEFS_REACTORS")}
         variables["CLAUDEFS_FIRST_PORT"] = str(self.first_port)
         return must([claudefs(), "playground", arguments[0], "--dir", self.directory] + list(arguments[1:]), limit,
                     env=clean_environment(self.work) | variables)

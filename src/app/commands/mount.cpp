@@ -38,6 +38,7 @@ struct MountFlags {
   std::string cache_size;
   std::string failover;
   std::string failover_after;
+  unsigned reactors = 0;
   std::string log_file;
   trace::ExportOptions tracing;
   std::string log_level = "info";
@@ -92,6 +93,10 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   options.failover_after = settings.failover_after.value_or(options.failover_after);
   if (!settings.cache.empty()) options.cache = settings.cache;
   if (!settings.dirty.empty()) options.dirty = settings.dirty;
+  if (settings.reactors && (!CLI::detail::lexical_cast(*settings.reactors, options.reactors) ||
+                            options.reactors == 0 || options.reactors > kMaxReactors))
+    return fail(Errc::invalid_argument,
+                fmt::format("-o reactors={}: give a number from 1 to {}", *settings.reactors, kMaxReactors));
   if (!settings.cache_directory.empty()) options.cache_directory = settings.cache_directory;
   if (!settings.cache_size.empty()) options.cache_size = settings.cache_size;
   if (!settings.log_file.empty()) options.log_file = settings.log_file;
@@ -260,6 +265,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
   // Once the old process serves again, this one must not get the recalls of their session.
   if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
+  daemon.reactors = options.reactors;
   daemon.log_file = options.log_file;
   daemon.log_level = options.log_level;
   daemon.pid_file = options.pid_file;
@@ -268,9 +274,10 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     return background.ready() || daemon.taken.has_value();
   };
   if (outcome)
-    outcome = run_on_reactor(
-        [&](runtime::Reactor& reactor) { return serve_mount(reactor, daemon); },
-        {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
+    outcome = run_on_reactor([&](runtime::Reactor& reactor) { return serve_mount(reactor, daemon); },
+                             {.device_queues = daemon.session.uring != access::fuse::Uring::off,
+                              .polls_briefly = true,
+                              .reactors = options.reactors});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
     log::error("mount", outcome.error().text);
@@ -310,6 +317,7 @@ Result<void> replace(MountFlags options) {
   daemon.session.uring = access::fuse::Uring::off;
   daemon.session.allow_idmap = from.allows_idmap;
   TRY(keep_to_rights(daemon.spec, daemon));
+  if (options.reactors == 0) options.reactors = from.reactors;
   options.log_file = from.log_file;
   options.log_level = from.log_level;
   options.pid_file = from.pid_file;
@@ -387,6 +395,7 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "cache", options->cache, "memory for content that was read or just written")
       ->capture_default_str();
+  add_reactors_option(command, options->reactors);
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");

@@ -24,6 +24,7 @@ struct NfsFlags {
   MetricsOptions metrics{.address = "127.0.0.1:9822"};
   std::string cache = "64MiB";
   std::string dirty = "64MiB";
+  unsigned reactors = 0;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -52,7 +53,7 @@ Result<void> serve(const NfsFlags& flags) {
   TRY_ASSIGN(options.dirty_bytes, parse_capacity("--dirty", flags.dirty, kNfsMemoryLeast));
   if (!flags.pid_file.empty()) TRY(write_file(flags.pid_file, std::to_string(::getpid())));
   return run_on_reactor([&](runtime::Reactor& reactor) { return serve_nfs(reactor, options); },
-                        {.polls_briefly = true});
+                        {.polls_briefly = true, .reactors = flags.reactors});
 }
 
 }  // namespace
@@ -84,6 +85,7 @@ void add_nfs(Cli& cli) {
   add_metrics_access(command, flags->metrics);
   add_option(command, "cache", flags->cache, "memory for content that was read or just written")
       ->capture_default_str();
+  add_reactors_option(command, flags->reactors);
   add_option(command, "dirty", flags->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(command, "log-level", flags->log_level, "debug, info, warn or error")

@@ -15,6 +15,7 @@ struct S3ServeFlags {
   std::string cache = "256MiB";
   std::string dirty = "256MiB";
   unsigned upload_days = 7;
+  unsigned reactors = 0;
   std::string log_file;
   std::string log_level = "info";
 };
@@ -35,7 +36,7 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   TRY(prepare_s3_catalog(flags.cluster));
   TRY(prepare_process(flags.log_file, flags.log_level));
   return run_on_reactor([&](runtime::Reactor& reactor) { return serve_s3(reactor, options); },
-                        {.polls_briefly = true});
+                        {.polls_briefly = true, .reactors = flags.reactors});
 }
 
 }  // namespace
@@ -66,6 +67,7 @@ void add_s3(Cli& cli) {
   add_metrics_access(serve, s3.metrics);
   add_option(serve, "cache", flags->cache, "memory for cached content, for each volume")
       ->capture_default_str();
+  add_reactors_option(serve, flags->reactors);
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
       ->capture_default_str();
   add_option(serve, "upload-days", flags->upload_days,

@@ -49,6 +49,7 @@ struct ServerFlags {
   std::string repair_rate = "0";
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
+  unsigned reactors = 0;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -241,7 +242,8 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
   if (options.pair_devices)
     return run_on_reactor([&server](runtime::Reactor& reactor) { return pair(reactor, server); });
   if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
-  return run_on_reactor([&server](runtime::Reactor& reactor) { return serve(reactor, server); });
+  return run_on_reactor([&server](runtime::Reactor& reactor) { return serve(reactor, server); },
+                        {.reactors = options.reactors});
 }
 
 void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options);
@@ -366,6 +368,7 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "repair-rate", options->repair_rate,
              "bytes per second for repair and other background work while clients are active (default: this "
              "node's capacity per day, at least 48MiB)");
+  add_reactors_option(command, options->reactors);
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")
       ->check(CLI::Range(1, 365))

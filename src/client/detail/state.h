@@ -6,6 +6,7 @@
 #include "client/detail/files/open_files.h"
 #include "client/detail/files/purge_guard.h"
 #include "client/detail/leases/lease_session.h"
+#include "client/detail/leases/range_leases.h"
 #include "client/detail/leases/recalls.h"
 #include "client/detail/names/listing_cache.h"
 #include "client/detail/names/names.h"
@@ -51,6 +52,7 @@ class State {
   PurgeGuard purge_guard;
   Promises promises;
   WriteLeases write_leases;
+  RangeLeases range_leases{session, leases, leaders, kernel, write_leases};
   Reader reader;
   Prefetcher prefetch;
   WriteBack write_back;

@@ -18,7 +18,7 @@ Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
                                 std::optional<meta::CommitWrite::Range> punch,
                                 std::optional<u64> size_at_least) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
-  auto lock = co_await state.write_back.turn_of(*file);
+  auto lock = co_await state.write_back.lock_for_change(file);
   // Appended bytes belong before the new end. Other bytes may stay here, so that a stream remains one.
   if (punch || file->dirty.appended_from() || !file->changes.empty())
     co_await state.write_back.flush_locked(file);

@@ -83,7 +83,7 @@ Task<Result<u64>> copy_references(State& state, FilePtr source, FilePtr target, 
   co_await state.write_back.flush(source);
   co_await state.reader.ensure_current(source);
   const LeaseCache::Use use = co_await state.write_leases.get(target->id());
-  auto lock = co_await state.write_back.turn_of(*target);
+  auto lock = co_await state.write_back.lock_for_change(target);
   co_await state.write_back.flush_locked(target);
   const u64 size = state.files.visible(*source).size;
   if (request.from_offset >= size) co_return u64{0};

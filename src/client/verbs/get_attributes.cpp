@@ -102,6 +102,7 @@ Task<Result<bool>> FileSystem::may_have_set_id(InodeId inode) {
                  "client: a write leaves set-id bits that another client has set meanwhile"))
     co_return (file->attributes.mode & 06000) != 0;
   if (state.leases.knows_no_set_id(inode)) co_return false;
+  if (co_await state.range_leases.acquire(file)) co_return (file->attributes.mode & 06000) != 0;
   // The caller is about to write and needs the write lease anyway. Under it the bits are known.
   LeaseCache::Use use = co_await state.write_leases.get(file->id());
   if (state.leases.knows_no_set_id(inode)) co_return false;

@@ -93,8 +93,8 @@ ChangeCounts FileSystem::changes() const {
 PrefetchStats FileSystem::prefetch_stats() const { return state_->scans.budget().stats(); }
 LeaseStats FileSystem::lease_stats() const {
   const LeaseCounts& counts = state_->leases.counts();
-  return {state_->leases.size(), counts.recalls, counts.answered_here, counts.sessions_lost,
-          counts.last_recalled};
+  return {state_->leases.size(), counts.recalls,       counts.answered_here,
+          counts.sessions_lost,  counts.last_recalled, counts.range_writes};
 }
 
 }  // namespace claudefs::client

@@ -54,7 +54,7 @@ Task<Result<Inode>> apply(State& state, InodeId inode, AttributeChange change) {
 // Changes an open file, in order with its write-backs.
 Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange change) {
   const LeaseCache::Use use = co_await state.write_leases.get(file->id());
-  auto lock = co_await state.write_back.turn_of(*file);
+  auto lock = co_await state.write_back.lock_for_change(file);
   // Write back first if the change would affect bytes that were written before it:
   // - a later write-back would replace the modification time that is set now;
   // - appended bytes belong before the new end of the file;

@@ -13,16 +13,36 @@ constexpr runtime::Duration kMissedPagesTimeout = std::chrono::milliseconds(2);
 
 struct Turn {
   LeaseCache::Use use;
-  // No other client writes to the file now, and the quota, if there is one, has set aside room for the write.
+  // No other client writes these bytes now, and the quota, if there is one, has set aside room for them.
   bool may_buffer = true;
+  bool by_range = false;
 };
-Task<Result<Turn>> take_turn(State* state, FilePtr file, u64 bytes, bool past_cache) {
+struct WriteNeeds {
+  meta::ByteRange range;
+  bool past_cache = false;
+  std::optional<WritePattern> pattern;  // none: the write cannot use a range lease
+};
+
+Task<Result<bool>> take_range(State* state, FilePtr file, WriteNeeds needs) {
+  constexpr int kAttempts = 4;
+  for (int attempt = 0; attempt < kAttempts; ++attempt) {
+    if (!co_await state->range_leases.acquire(file, needs.range, *needs.pattern)) break;
+    const u64 recalls = file->range_lease.recalls;
+    if (!co_await state->write_back.make_room(file, needs.range.length)) break;
+    if (recalls == file->range_lease.recalls && state->range_leases.covers(*file, needs.range))
+      co_return true;
+  }
+  co_return false;
+}
+
+Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
   Turn turn;
-  turn.use = co_await state->write_leases.get(file->id());
-  if (!past_cache) state->kernel.give_content(file->id());
-  turn.may_buffer = turn.use.is_held();
-  if (!turn.may_buffer) co_return std::move(turn);
-  turn.may_buffer = co_await state->write_back.make_room(file, bytes);
+  if (!needs.pattern || !state->range_leases.should_use(*file))
+    turn.use = co_await state->write_leases.get(file->id());
+  if (!turn.use.is_held() && needs.pattern) turn.by_range = co_await take_range(state, file, needs);
+  if (!needs.past_cache) state->kernel.give_content(file->id());
+  turn.may_buffer = turn.by_range;
+  if (turn.use.is_held()) turn.may_buffer = co_await state->write_back.make_room(file, needs.range.length);
   co_return std::move(turn);
 }
 
@@ -57,22 +77,29 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
   const bool past_cache = found->flags.past_cache;
   file->writer = found->writer;
+  WriteNeeds needs{{offset, data.size()}, past_cache, {}};
+  // A recall may be waiting for the pages of a mapping, so these must not wait for a lease.
+  file->range_lease.useful = !append && !mapped && meta::is_within_a_file(needs.range);
+  if (file->range_lease.useful) {
+    found->pattern.note(needs.range);
+    needs.pattern = found->pattern;
+  }
   if (past_cache && !state.leases.knows_no_capability(file->id()))
     co_await drop_capability(*this, file->id(), found->flags.caller);
   // Before the lease is taken, because this may wait for the trash for longer than a recall may.
   WriteSpace space(state, data.size());
   if (!space.try_reserve()) co_await space.reserve(file->id());
-  Turn turn = co_await take_turn(&state, file, data.size(), past_cache);
+  Turn turn = co_await take_turn(&state, file, needs);
   if (needs_share_check(state, file->attributes, meta::kShareWrite) && !holds_share(state, handle)) {
     turn.use.release();  // the check may wait for a recall
     co_await check_share(state, file->id(), meta::kShareWrite);
-    turn = co_await take_turn(&state, file, data.size(), past_cache);
+    turn = co_await take_turn(&state, file, needs);
   }
   // After all that waiting the session may be another, which holds no lease yet.
   while (turn.use.has_ended() &&
          !CFS_MUTANT(write_outlives_its_lease,
                      "client: a write that waited until its session was another is buffered without a lease"))
-    turn = co_await take_turn(&state, file, data.size(), past_cache);
+    turn = co_await take_turn(&state, file, needs);
   if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
   (void)co_await state.files.find_usable_handle(handle);
@@ -93,6 +120,10 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   else
     co_await state.write_back.write_through(handle, offset, std::move(data), append, mapped);
   turn.use.release();
+  if (turn.by_range) {
+    ++state.leases.counts().range_writes;
+    state.kernel.forget_content_soon(file->id());  // the lease covers no reads
+  }
   if (pending.was_missed() && !mapped && !past_cache &&
       !CFS_MUTANT(client_keeps_missed_pages,
                   "client: pages that were read during a write lack it for good")) {

@@ -34,6 +34,11 @@ Task<Result<Buffer>> FileSystem::get_xattr(InodeId inode, std::string name, Call
   if (file != nullptr && file->only_ours && state_->env.now() < file->no_capability_until)
     co_return fail(Errc::no_data);
   if (name == kCapability && state_->leases.knows_no_capability(inode)) co_return fail(Errc::no_data);
+  // This comes before a write. Asking the shard would recall the range leases of all other writers.
+  if (file != nullptr) {
+    const bool is_current = co_await state_->range_leases.acquire(file);
+    if (is_current && (file->attributes.flags & meta::kHasCapability) == 0) co_return fail(Errc::no_data);
+  }
   // Everybody may read these, and ls asks for them with each file. For others the shard judges.
   const bool is_list = meta::is_acl_name(name), is_label = name.starts_with("security.");
   if (is_list || is_label) co_await state_->prefetch.on_xattr_read(inode);

@@ -61,13 +61,17 @@ std::vector<InodeId> StubFiller::needed_by(const ReadContext& state, const clust
   // A stub has its attributes, and read_extents() reads through to the snapshot.
   const u16 kind = request.kind;
   if (kind == GetAttributes::kKind || kind == GetExtents::kKind || kind == GetFiles::kKind) return {};
-  if ((decoded == nullptr && kind != AcquireLease::kKind) || !is_used(state, Table::clone)) return {};
+  if ((decoded == nullptr && kind != AcquireLease::kKind && kind != AcquireRanges::kKind) ||
+      !is_used(state, Table::clone))
+    return {};
   if (CFS_MUTANT(snapshot_clone_shows_stubs, "meta: a new clone lacks entries")) return {};
   std::vector<InodeId> inodes;
   if (decoded != nullptr) {
     Claims claims = decoded->claims(state);
     inodes = std::move(kind == FindDentry::kKind ? claims.reads : claims.named);
     inodes.insert(inodes.end(), claims.changes.begin(), claims.changes.end());
+  } else if (kind == AcquireRanges::kKind) {
+    if (const auto ranges = wire::decode<AcquireRanges>(request.body)) inodes.push_back(ranges->inode);
   } else if (const auto acquire = wire::decode<AcquireLease>(request.body); acquire && acquire->write) {
     inodes.push_back(acquire->inode);  // or a recall would have to wait for the copy
   }

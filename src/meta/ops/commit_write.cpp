@@ -56,7 +56,7 @@ CommitWrite at_the_end(const CommitWrite& asked, u64 end) {
 }
 
 // Only servers rewrite. A client's word that the bytes are the same does not count for a protected file.
-enum class WriteSource : u8 { client, rewrite };
+enum class WriteSource : u8 { client, range_lease, rewrite };
 
 Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, WriteSource source,
                           std::optional<Time> changed = {}, std::optional<u32> writer = {}) {
@@ -68,7 +68,7 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, Write
   if (asked.appended_from) appended = at_the_end(asked, inode.size);
   const CommitWrite& op = appended ? *appended : asked;
   TRY(check(context, op, inode));
-  if (source == WriteSource::client) TRY(retention::check_write(inode, op));
+  if (source != WriteSource::rewrite) TRY(retention::check_write(inode, op));
   if (!op.keep_data_version) TRY(check_write_not_denied(context, inode));
 
   u64 size = std::max(inode.size, op.size_at_least.value_or(0));
@@ -90,7 +90,10 @@ Result<InodeReply> commit(ApplyContext& context, const CommitWrite& asked, Write
   inode.size = size;
   if (!op.keep_data_version) ++inode.data_version;
   if (op.modified) {
-    inode.modified = *op.modified;
+    // A time beyond ctime was set explicitly, and is no write's.
+    const bool is_overtaken = source == WriteSource::range_lease && *op.modified < inode.modified &&
+                              inode.modified <= inode.changed;
+    if (!is_overtaken) inode.modified = *op.modified;
     inode.changed = now;
   }
   store_inode(context, before, inode);
@@ -123,9 +126,10 @@ Result<InodeReply> apply_timed_write(ApplyContext& context, const TimedWrite& op
   const std::optional<Time> changed = stamps_anew ? std::nullopt : op.changed;
   const std::optional<u32> writer =
       op.writer == 0 && is_squashed(context.request().session) ? kNobody : op.writer;
-  if (!op.set_aside) return commit(context, op, WriteSource::client, changed, writer);
+  const WriteSource source = op.shared ? WriteSource::range_lease : WriteSource::client;
+  if (!op.set_aside) return commit(context, op, source, changed, writer);
   SetAsideContext set_aside(context);
-  return commit(set_aside, op, WriteSource::client, changed, writer);
+  return commit(set_aside, op, source, changed, writer);
 }
 
 Result<RewriteContents::Reply> apply_rewrite_contents(ApplyContext& context, const RewriteContents& op) {

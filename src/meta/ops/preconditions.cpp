@@ -2,6 +2,7 @@
 #include "meta/ops/preconditions.h"
 
 #include "base/mutant.h"
+#include "meta/detail/extents.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/parts.h"
@@ -19,11 +20,24 @@ Result<Nothing> apply_require_name(ApplyContext& context, const RequireName& op)
   return fail(Errc::stale, "another client put another file there");
 }
 
+bool are_unwritten(const ReadContext& context, const Inode& file, const UnwrittenRanges& ranges) {
+  bool holds = file.extent_generation == ranges.extent_generation && file.size >= ranges.min_size;
+  for (const CommitWrite::Range& hole : ranges.holes) {
+    if (!holds || hole.offset >= file.size) continue;
+    scan_extents(context, file, hole.offset, file.size, [&](const Extent& next, std::size_t) {
+      holds = next.offset >= hole.offset + hole.length;
+      return false;
+    });
+  }
+  return holds;
+}
+
 Result<Nothing> apply_require_file(ApplyContext& context, const RequireFile& op) {
   TRY(check_free(context, inode_lock(op.inode), false));
   const Result<Inode> file = load_inode(context, op.inode);
   if (!file || (op.linked && file->nlink == 0)) return fail(Errc::stale, "another client removed the file");
-  if (op.data_version && *op.data_version != file->data_version)
+  if (op.data_version && *op.data_version != file->data_version &&
+      !(op.or_unwritten && are_unwritten(context, *file, *op.or_unwritten)))
     return fail(Errc::stale, "another client wrote to the file");
   if (op.unlocked_since != SessionId{} && was_locked_by_others(context, op.unlocked_since, op.inode))
     return fail(Errc::stale, "another client locked the file");

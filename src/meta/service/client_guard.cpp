@@ -150,10 +150,11 @@ void open_to_clients(OperationTable& table) {
        AcquireLease::kKind, QuotaState::kKind, GetFiles::kKind, CheckShare::kKind});
   table.open_to_clients(
       ClientUse::change,
-      {Create::kKind, CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind, RemoveDirectory::kKind,
-       Rename::kKind, Link::kKind, SetAttributes::kKind, SetXattr::kKind, RemoveXattr::kKind,
-       TimedWrite::kKind, ApplySteps::kKind, GrantInodes::kKind, AcquireFree::kKind, ReserveQuota::kKind,
-       TakeAllowance::kKind, ListTrash::kKind, EmptyTrash::kKind, RestoreFile::kKind});
+      {Create::kKind,          CreateUnnamed::kKind, MakeDirectory::kKind, Unlink::kKind,
+       RemoveDirectory::kKind, Rename::kKind,        Link::kKind,          SetAttributes::kKind,
+       SetXattr::kKind,        RemoveXattr::kKind,   TimedWrite::kKind,    ApplySteps::kKind,
+       GrantInodes::kKind,     AcquireFree::kKind,   AcquireRanges::kKind, ReserveQuota::kKind,
+       TakeAllowance::kKind,   ListTrash::kKind,     EmptyTrash::kKind,    RestoreFile::kKind});
 }
 
 }  // namespace claudefs::meta

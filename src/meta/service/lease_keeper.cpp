@@ -106,8 +106,8 @@ bool LeaseKeeper::free_for(const LedShard& led, SessionId session, const Claims&
   return true;
 }
 
-runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, SessionId session,
-                                                             Claims claims) {
+runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, SessionId session, Claims claims,
+                                                             Buffer commit) {
   const LedPtr led = this->led(shard);
   if (led == nullptr)
     co_return fail(Errc::not_leader, fmt::format("this node does not lead shard {}", shard));
@@ -128,6 +128,10 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
   for (;;) {
     if (led->over) co_return fail(Errc::not_leader, fmt::format("shard {} has another leader", shard));
     if (free_for(*led, session, claims)) co_return std::move(guard);
+    // It is not marked as a change: the lease keeps readers away, and other writers may get more ranges.
+    if (!commit.empty() && !claims.changes.empty() &&
+        is_under_range_lease(*led, session, claims.changes.front(), commit))
+      co_return Guard(led, session, {});
     if (is_fenced(shard, session)) {
       // Do not wait here: the lease may belong to the same client under its new session, and that client may
       // wait for this request. A change that the session asks for itself is refused when it is applied, or
@@ -222,7 +226,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
   const LeaseMode to = keep_read ? LeaseMode::read : LeaseMode::none;
   const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read, by_servers});
   bool is_overdue = false;
-  while (!led->over && led->table.mode_of(inode, holder) > to) {
+  while (!led->over && led->table.holds_more(inode, holder, to)) {
     const runtime::Duration waited = awake_for(begun);
     if (is_silent(*led, holder)) {
       CFS_PROBE(meta_fenced_by_recall, "the holder of a recalled lease is silent and is fenced");
@@ -231,7 +235,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
       CFS_PROBE(meta_fenced_too_slow, "a living client does not give a lease back in time and is fenced");
       co_await fence(led, holder, "it did not answer a recall in time");
     }
-    if (led->over || led->table.mode_of(inode, holder) <= to) break;
+    if (led->over || !led->table.holds_more(inode, holder, to)) break;
     // A client must not trust any lease by the time it is fenced, so stop prolonging them now.
     if (!is_overdue && waited > kRecallAnswered - kSessionSilent &&
         !CFS_MUTANT(overdue_leases_prolonged,
@@ -261,7 +265,7 @@ bool LeaseKeeper::serves(u16 kind) {
   return kind == AttachSession::kKind || kind == FenceSession::kKind || kind == AcquireLease::kKind ||
          kind == AcquireFree::kKind || kind == ReclaimLeases::kKind || kind == SetLock::kKind ||
          kind == WaitForLock::kKind || kind == ResumeSession::kKind || kind == DetachSession::kKind ||
-         kind == FlushClients::kKind || kind == ResumeClients::kKind;
+         kind == FlushClients::kKind || kind == ResumeClients::kKind || kind == AcquireRanges::kKind;
 }
 
 runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
@@ -279,6 +283,8 @@ runtime::Task<Result<Buffer>> LeaseKeeper::serve(cluster::ShardRequest request,
       return acquire(std::move(request), grants);
     case AcquireFree::kKind:
       return acquire_free(std::move(request), grants);
+    case AcquireRanges::kKind:
+      return acquire_ranges(std::move(request));
     case ReclaimLeases::kKind:
       return reclaim(std::move(request));
     case FlushClients::kKind:

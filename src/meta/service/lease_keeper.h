@@ -81,8 +81,8 @@ class LeaseKeeper {
     std::vector<InodeId> changes_;
   };
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
-  // it takes long (ask again: the recalls go on meanwhile).
-  runtime::Task<Result<Guard>> admit(ShardId shard, SessionId session, Claims claims);
+  // it takes long (ask again: the recalls go on meanwhile). `commit`: the request, if it is a TimedWrite.
+  runtime::Task<Result<Guard>> admit(ShardId shard, SessionId session, Claims claims, Buffer commit = {});
   // For questions. A client that got an answer would lay its lost writes over what others have written since.
   Result<void> check_not_fenced(const LedShard& led, SessionId session) const;
   // True if no lease is in the way now.
@@ -110,6 +110,14 @@ class LeaseKeeper {
   runtime::Task<Result<Buffer>> resume(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> set_lock(cluster::ShardRequest request);
   runtime::Task<Result<Buffer>> wait_for_lock(cluster::ShardRequest request);
+
+  runtime::Task<Result<Buffer>> acquire_ranges(cluster::ShardRequest request);
+  runtime::Task<Result<bool>> recall_for_range(LedPtr led, SessionId session, InodeId inode,
+                                               ByteRange needed);
+  static bool is_under_range_lease(const LedShard& led, SessionId session, InodeId inode,
+                                   const Buffer& commit);
+  void restore_ranges(LedShard& led, SessionId session, const RangeLease& lease);
+  void recall_idle_ranges(const LedPtr& led);
 
   void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
                     bool by_servers = false);

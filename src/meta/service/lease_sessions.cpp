@@ -84,6 +84,7 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     const runtime::Instant now = env_.now();
     if (now - last > kStoodStill) awake_since_ = now;
     last = now;
+    for (const auto& [shard, led] : led_) recall_idle_ranges(led);
     std::vector<std::pair<LedPtr, SessionId>> silent;
     for (const auto& [shard, led] : led_)
       for (const auto& [session, since] : led->left_locks)
@@ -249,6 +250,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::reclaim(cluster::ShardRequest request
     ++led->sequence;
     for (const cluster::LeaseGrant& lease : op.leases)
       led->table.restore(lease.inode, op.session, lease.mode, led->sequence);
+    for (const RangeLease& lease : op.ranges) restore_ranges(*led, op.session, lease);
     if (op.last) led->unreclaimed.erase(op.session);
     led->changed.notify_all();
   }

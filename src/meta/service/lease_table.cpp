@@ -2,14 +2,25 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
+
 namespace claudefs::meta {
 
 std::vector<SessionId> LeaseTable::in_the_way(InodeId inode, SessionId session, bool changes) const {
-  std::vector<SessionId> out;
+  std::vector<SessionId> out = ranges_.holders(inode);
+  if (!changes && CFS_MUTANT(range_leases_ignored_by_reads, "meta: a read misses buffered ranges"))
+    out.clear();
   const auto at = entries_.find(inode);
   if (at == entries_.end()) return out;
   for (const auto& [holder, lease] : at->second.holders)
     if (holder != session && (changes || lease.mode == LeaseMode::write)) out.push_back(holder);
+  return out;
+}
+
+std::vector<SessionId> LeaseTable::holders(InodeId inode) const {
+  std::vector<SessionId> out;
+  if (const auto at = entries_.find(inode); at != entries_.end())
+    for (const auto& [holder, lease] : at->second.holders) out.push_back(holder);
   return out;
 }
 
@@ -21,6 +32,7 @@ LeaseMode LeaseTable::mode_of(InodeId inode, SessionId session) const {
 }
 
 bool LeaseTable::has_writer(InodeId inode) const {
+  if (ranges_.has_any(inode)) return true;
   const auto at = entries_.find(inode);
   return at != entries_.end() && std::ranges::any_of(at->second.holders, [](const auto& holder) {
            return holder.second.mode == LeaseMode::write;
@@ -73,6 +85,7 @@ void LeaseTable::erase(std::map<InodeId, Entry>::iterator at, SessionId session)
 }
 
 void LeaseTable::reduce(InodeId inode, SessionId session, LeaseMode to) {
+  ranges_.drop(inode, session);
   const auto at = entries_.find(inode);
   if (at == entries_.end()) return;
   const auto holder = at->second.holders.find(session);
@@ -97,6 +110,7 @@ void LeaseTable::add_counts(std::map<SessionId, Count>& to) const {
 }
 
 void LeaseTable::drop_session(SessionId session) {
+  ranges_.drop_session(session);
   for (auto at = entries_.begin(); at != entries_.end();) erase(at++, session);
 }
 

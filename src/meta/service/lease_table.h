@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cluster/shard_call.h"
+#include "meta/service/range_table.h"
 
 namespace claudefs::meta {
 
@@ -14,9 +15,15 @@ using cluster::LeaseMode;
 
 class LeaseTable {
  public:
-  // Other sessions whose leases must be recalled before `session` reads the inode or, with `changes`, changes
-  // it.
+  // The sessions whose leases must be recalled before `session` reads the inode or, with `changes`, changes
+  // it. Of its own leases, only a range lease is in the way.
   std::vector<SessionId> in_the_way(InodeId inode, SessionId session, bool changes) const;
+  std::vector<SessionId> holders(InodeId inode) const;  // of read and write leases
+  RangeTable& ranges() { return ranges_; }
+  const RangeTable& ranges() const { return ranges_; }
+  bool holds_more(InodeId inode, SessionId session, LeaseMode than) const {
+    return mode_of(inode, session) > than || ranges_.find(inode, session) != nullptr;
+  }
   LeaseMode mode_of(InodeId inode, SessionId session) const;
   bool has_writer(InodeId inode) const;
   std::vector<InodeId> written_by(SessionId session) const;  // takes time for every lease in the table
@@ -30,6 +37,10 @@ class LeaseTable {
   void begin_recall(InodeId inode, SessionId session) { recalled_.emplace(inode, session); }
   void end_recall(InodeId inode, SessionId session) { recalled_.erase({inode, session}); }
   bool is_recalled(InodeId inode, SessionId session) const { return recalled_.contains({inode, session}); }
+  bool is_recalled(InodeId inode) const {
+    const auto first = recalled_.lower_bound({inode, SessionId{}});
+    return first != recalled_.end() && first->first == inode;
+  }
 
   // Returns the lease that `session` has now: `wanted` or less, or what it had before if that is more.
   LeaseMode grant(InodeId inode, SessionId session, LeaseMode wanted, u64 sequence);
@@ -60,6 +71,7 @@ class LeaseTable {
   void erase(std::map<InodeId, Entry>::iterator at, SessionId session);
 
   std::map<InodeId, Entry> entries_;
+  RangeTable ranges_;
   std::set<std::pair<InodeId, SessionId>> recalled_;
   std::size_t leases_ = 0;
 };

@@ -321,7 +321,8 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
                                                         Claims claims, cluster::LeaseGrants* grants) {
   co_await check_volume(shards_.at(request.shard)->machine->reader(), request.id.session, claims.named);
   const SessionId session = claims.session != SessionId{} ? claims.session : request.id.session;
-  LeaseKeeper::Guard guard = co_await leases_.admit(request.shard, session, claims);
+  Buffer commit = request.kind == CommitWrite::kKind ? request.body : Buffer();
+  LeaseKeeper::Guard guard = co_await leases_.admit(request.shard, session, claims, std::move(commit));
   // Who gave a directory back has told the shard what is in it, and may hold some of that still.
   for (;;) {
     Claims now = decoded->claims(shards_.at(request.shard)->machine->reader());

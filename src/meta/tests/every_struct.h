@@ -80,7 +80,7 @@
   X(QuotaGranted) X(QuotaMoved) X(GrantQuota) X(AskQuota) X(ReturnQuota) X(MarkSoft) X(ReadQuotaRow) \
   X(PurgeInodes) X(PurgeExtents) X(Expire) X(RewriteContents) X(Format) X(AdmitSession) X(AttachSession) \
   X(ReserveShare) X(CheckShare) X(DetachLocks) \
-  X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
+  X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(AcquireRanges) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \
   X(DeleteVolume) X(VolumeGone) X(TellVolume) X(PurgeVolume) X(AddNode) X(RemoveNode) X(DrainNode) X(MaintainNode) X(PutNodes) \
   X(SetMetadataReplicas) \

@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "net/detail/own_channel.h"
 #include "net/detail/peer.h"
 
@@ -5,6 +7,10 @@ namespace claudefs::net {
 namespace {
 
 using runtime::Task;
+
+// In a large cluster one bulk connection to each node keeps all reactors busy.
+constexpr std::size_t kBulkPerReactor = 4;
+constexpr std::size_t kMaxBulkPerPeer = 8;
 
 class ClientImpl final : public Client {
  public:
@@ -29,6 +35,17 @@ class ClientImpl final : public Client {
     return detail::Peer::call_until(peer, method, std::move(body), std::move(payload), deadline);
   }
 
+  Task<Result<Reply>> call_bulk(std::string address, u16 method, Buffer body, Buffer payload,
+                                runtime::Duration timeout) override {
+    detail::Peer& peer = *peer_of(address);
+    const std::size_t reactors = context_->env.network().io_reactors();
+    if (reactors == 0 || is_self(peer) || !peer.is_open())
+      return call(std::move(address), method, std::move(body), std::move(payload), timeout);
+    const std::size_t max = std::clamp<std::size_t>(kBulkPerReactor * reactors / peers_.size(), 1,
+                                                    std::min(reactors, kMaxBulkPerPeer));
+    return peer.bulk_connection(max)->call(method, std::move(body), std::move(payload), timeout);
+  }
+
   Task<Result<void>> send(std::string address, u16 method, Buffer body, runtime::Duration timeout) override {
     const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
     const std::shared_ptr<detail::Peer>& peer = peer_of(address);
@@ -44,8 +61,7 @@ class ClientImpl final : public Client {
     if (!before || before->newest_authority() == (*context_->tls)->newest_authority()) return {};
     // Nodes see only from new connections that this client is ready for the next authority.
     for (const auto& [address, peer] : peers_)
-      if (peer->is_open())
-        peer->connection()->close({Errc::connection_lost, "the cluster has a new authority"});
+      peer->disconnect({Errc::connection_lost, "the cluster has a new authority"});
     return {};
   }
 

@@ -125,6 +125,23 @@ Task<void> Connection::read_loop() {
   }
 }
 
+Task<void> Connection::receive_loop() {
+  const runtime::Span untraced("", nullptr);
+  while (state_ == State::open) {
+    Result<RemoteStream::Received> got = co_await remote_->receive();
+    if (!got)
+      co_return close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), got.error().text)});
+    Stats& stats = context_->stats;
+    stats.reads += got->reads;
+    stats.bytes_received += got->bytes;
+    stats.bulk_bytes += got->bytes;
+    stats.frames_received += got->frames.size();
+    heard_ = true;
+    for (Frame& frame : got->frames)
+      if (state_ == State::open) dispatch(std::move(frame));
+  }
+}
+
 void Connection::dispatch(Frame frame) {
   switch (frame.header.type) {
     case FrameType::request:
@@ -238,6 +255,7 @@ Task<void> Connection::write_loop() {
     std::vector<Buffer> pieces = queue_.take();
     ++context_->stats.writes;
     context_->stats.bytes_sent += queue_.taken_bytes();
+    if (remote_ != nullptr) context_->stats.bulk_bytes += queue_.taken_bytes();
     Result<void> wrote = co_await stream_->write(std::move(pieces));
     if (!wrote) close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), wrote.error().text)});
     queue_.written();

@@ -8,6 +8,7 @@
 #include "net/detail/call_table.h"
 #include "net/detail/frame_reader.h"
 #include "net/detail/handshake.h"
+#include "net/detail/remote_stream.h"
 #include "net/detail/send_queue.h"
 #include "net/link.h"
 #include "net/rpc.h"
@@ -54,6 +55,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   struct Dialled {
     NodeId expected{};  // the only node that it will talk to; 0: any node
     bool tls = false;
+    bool bulk = false;
   };
   // Exchanges hellos, then starts to read and write. On an error the connection is closed. Errors: those of
   // TlsStream::shake_hands, and wrong_version, wrong_cluster, wrong_node, access_denied.
@@ -68,6 +70,9 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   void abandon();
   const Error& closed_why() const { return why_; }
   NodeId peer() const { return peer_; }
+  bool is_bulk() const { return bulk_; }
+  bool peer_knows_bulk() const { return peer_knows_bulk_; }
+  std::size_t calls_in_flight() const { return calls_.size(); }
   ConnectionInfo info() const { return {stream_->peer(), uses_tls_, peer_release_}; }
   bool uses_next_authority() const { return uses_next_authority_; }
   std::string peer_name() const { return name_of(*subject_) + " at " + stream_->peer(); }  // once open
@@ -108,7 +113,9 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Task<Result<void>> write_hello(u16 step, Buffer body);
   runtime::Task<void> refuse(Error why);
 
+  void begin_bulk();
   runtime::Task<void> read_loop();
+  runtime::Task<void> receive_loop();
   runtime::Task<void> write_loop();
   void dispatch(Frame frame);
   void answer_call(const Frame& frame, Result<Reply> answer);
@@ -129,6 +136,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   std::shared_ptr<Context> context_;
   runtime::Executor& executor_;
   std::unique_ptr<runtime::Stream> stream_;
+  RemoteStream* remote_ = nullptr;  // `stream_`, if an I/O reactor serves it
   Side side_;
   State state_ = State::hello;
   Error why_;
@@ -137,6 +145,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   std::string peer_release_;
   u32 peer_reads_ = 1;
   bool peer_traces_ = false;
+  bool peer_knows_bulk_ = false;
+  bool bulk_ = false;
   Birth said_birth_ = Birth::none;
   Birth peer_birth_ = Birth::none;
   NodeId peer_{};

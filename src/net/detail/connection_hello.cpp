@@ -23,6 +23,7 @@ struct DivertedStream final : runtime::Stream {
 }  // namespace
 
 Task<Result<void>> Connection::open(Dialled dialled) {
+  bulk_ = dialled.bulk || side_ == Side::server;  // until the peer's hello
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
   Result<void> done =
@@ -38,9 +39,26 @@ Task<Result<void>> Connection::open(Dialled dialled) {
   state_ = State::open;
   ++context_->stats.connections_made;
   ++context_->stats.connections_open;
+  bulk_ = bulk_ && peer_knows_bulk_;
+  if (bulk_) begin_bulk();
   io_.spawn(write_loop());
-  io_.spawn(read_loop());
+  io_.spawn(remote_ != nullptr ? receive_loop() : read_loop());
   co_return done;
+}
+
+void Connection::begin_bulk() {
+  if (uses_tls_) {  // which authenticates every byte
+    reader_.skip_content_crc();
+    queue_.skip_content_crc();
+  }
+  std::string peer = stream_->peer();
+  runtime::IoReactor* const reactor = context_->env.network().next_io_reactor();
+  if (reactor == nullptr || !stream_->move_to(*reactor)) return;
+  CFS_PROBE(net_bulk_connection, "a connection moves to an I/O reactor");
+  auto remote =
+      std::make_unique<RemoteStream>(*reactor, std::move(stream_), std::move(peer), std::move(reader_));
+  remote_ = remote.get();
+  stream_ = std::move(remote);
 }
 
 // With TLS, the certificates have proved who both sides are. Then the hello only agrees on versions.
@@ -113,7 +131,8 @@ Hello Connection::make_hello() {
             .tls = context_->speaks_tls(),
             .birth = said_birth_,
             .release = CLAUDEFS_VERSION,
-            .traces = true};
+            .traces = true,
+            .bulk = bulk_};
   context_->env.random().fill_secret(out.challenge);
   return out;
 }
@@ -198,6 +217,7 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   peer_release_ = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
   peer_reads_ = theirs.reads;
   peer_traces_ = theirs.traces;
+  peer_knows_bulk_ = theirs.bulk;
   if (!subject_)
     subject_ = std::make_shared<const Subject>(
         Subject{theirs.node == NodeId{} ? Subject::Kind::admin : Subject::Kind::node, theirs.node, 0, {}});

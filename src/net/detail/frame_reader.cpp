@@ -77,7 +77,7 @@ MutableByteSpan FrameReader::direct_space() {
 }
 
 Result<std::optional<Frame>> FrameReader::finish(Buffer body, Buffer payload) {
-  if (content_crc(body, payload) != header_->content_crc)
+  if (checks_content_ && content_crc(body, payload) != header_->content_crc)
     return fail(Errc::corrupt, "the checksum of a frame's content does not hold");
   Frame frame{*header_, std::move(body), std::move(payload)};
   header_.reset();

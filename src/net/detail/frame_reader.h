@@ -16,6 +16,7 @@ class FrameReader {
  public:
   explicit FrameReader(std::size_t content_max) : content_max_(content_max) {}
   void set_limit(std::size_t content_max) { content_max_ = content_max; }
+  void skip_content_crc() { checks_content_ = false; }
 
   // Where to put the next bytes of the stream. Never empty. Call this only if next() has returned no frame.
   MutableByteSpan space();
@@ -36,6 +37,7 @@ class FrameReader {
   Result<std::optional<Frame>> finish(Buffer body, Buffer payload);
 
   std::size_t content_max_;
+  bool checks_content_ = true;
   Buffer block_;
   std::size_t begin_ = 0;  // start of the bytes in the block that no frame has yet
   std::size_t end_ = 0;

@@ -24,9 +24,10 @@ struct Hello {
   Birth birth = Birth::first_release;
   std::string release{};  // for people
   bool traces = false;    // it serves a TracedRequest
+  bool bulk = false;      // from the server: it knows bulk connections; from the client: this is one
   static auto fields(auto& self) {
     return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof, self.reads,
-                    self.tls, self.birth, self.release, self.traces);
+                    self.tls, self.birth, self.release, self.traces, self.bulk);
   }
 };
 struct ClientProof {

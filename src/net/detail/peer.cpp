@@ -64,10 +64,7 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected(Instant deadline) {
   if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
   if (!dialling_) {
     if (executor_.now() < retry_at_) co_return fail(last_error_);
-    if (connection_ && connection_->is_open()) connection_->close(connection_->check_welcome().error());
-    dialling_ = true;
-    dial_began_ = executor_.now();
-    dials_->spawn(dial(shared_from_this()));
+    start_dial();
   }
   const Instant patience = std::min(deadline, dial_began_ + kPatience);
   while (dialling_) {
@@ -76,6 +73,40 @@ Task<Result<std::shared_ptr<Connection>>> Peer::connected(Instant deadline) {
   }
   if (is_open()) co_return connection_;
   co_return fail(last_error_);
+}
+
+void Peer::start_dial() {
+  if (connection_ && connection_->is_open()) connection_->close(connection_->check_welcome().error());
+  dialling_ = true;
+  dial_began_ = executor_.now();
+  dials_->spawn(dial(shared_from_this()));
+}
+
+std::shared_ptr<Connection> Peer::bulk_connection(std::size_t max) {
+  if (!connection_->peer_knows_bulk()) return connection_;
+  std::shared_ptr<Connection> best;
+  std::shared_ptr<Peer> closed;
+  ++next_bulk_;  // equally busy ones take turns, which spreads the load over the reactors
+  for (std::size_t i = 0; i < bulk_.size(); ++i) {
+    const std::shared_ptr<Peer>& each = bulk_[(next_bulk_ + i) % bulk_.size()];
+    if (!each->is_open())
+      closed = each;
+    else if (!best || each->connection_->calls_in_flight() < best->calls_in_flight())
+      best = each->connection_;
+  }
+  if (best && best->calls_in_flight() == 0) return best;
+  if (!closed && bulk_.size() < max) {
+    closed = bulk_.emplace_back(std::make_shared<Peer>(context_, address_, dials_, *handlers_));
+    closed->is_bulk_ = true;
+    closed->expected_ = expected_;
+  }
+  if (closed && !closed->dialling_ && executor_.now() >= closed->retry_at_) closed->start_dial();
+  return best ? best : connection_;
+}
+
+void Peer::disconnect(const Error& why) {
+  if (is_open()) connection_->close(why);
+  for (const std::shared_ptr<Peer>& each : bulk_) each->disconnect(why);
 }
 
 Task<void> Peer::dial(std::shared_ptr<Peer> self) {
@@ -90,6 +121,9 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self) {
     self->last_error_ = {Errc::unavailable, self->address_ + ": the new connection has ended"};
     self->dialled_.notify_all();
     co_await connection->ended();
+    if (self->is_bulk_) co_return;
+    // Idle ones would notice only by a timeout that the peer has restarted.
+    for (const std::shared_ptr<Peer>& each : self->bulk_) each->disconnect(connection->closed_why());
     log::info("net", "connection ended",
               {log::kv("address", self->address_), log::kv("error", connection->closed_why().to_string())});
     co_return;
@@ -126,17 +160,19 @@ Task<Result<std::shared_ptr<Connection>>> Peer::dial_with(std::shared_ptr<Peer> 
   auto connection =
       std::make_shared<Connection>(self->context_, std::move(stream), Side::client, *self->handlers_);
   self->connection_ = connection;  // so that stop() finds it; it is not open until the hello is done
-  co_await connection->open({.expected = self->expected_, .tls = tls});
+  co_await connection->open({.expected = self->expected_, .tls = tls, .bulk = self->is_bulk_});
   co_return connection;
 }
 
 void Peer::expect(NodeId node) {
   expected_ = node;
+  for (const std::shared_ptr<Peer>& each : bulk_) each->expect(node);
   if (is_open() && connection_->peer() != node)
     connection_->close(not_the_one(address_, connection_->peer(), node));
 }
 
 void Peer::stop(bool forget) {
+  for (const std::shared_ptr<Peer>& each : bulk_) each->stop(forget);
   dials_ = nullptr;
   dialling_ = false;
   last_error_ = {Errc::cancelled, "this process is shutting down"};

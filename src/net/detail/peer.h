@@ -1,4 +1,4 @@
-// The one connection to an address. It is opened when the first caller needs it, for all callers together,
+// The connection to an address. It is opened when the first caller needs it, for all callers together,
 // and again after a loss, with back-off while the address refuses.
 //
 // The Client and the frames of its callers share it, so they may be destroyed in any order.
@@ -20,6 +20,10 @@ class Peer final : public std::enable_shared_from_this<Peer> {
                                                  Buffer payload, runtime::Instant deadline);
   static runtime::Task<Result<void>> send_until(std::shared_ptr<Peer> self, u16 method, Buffer body,
                                                 runtime::Instant deadline);
+  // The least busy of up to `max` bulk connections. Opens another in the background if all are busy, and
+  // returns the main connection until one is open. Requires is_open().
+  std::shared_ptr<Connection> bulk_connection(std::size_t max);
+  void disconnect(const Error& why);
   // From now on a connection to any other node is closed.
   void expect(NodeId node);
   NodeId expected() const { return expected_; }
@@ -28,6 +32,7 @@ class Peer final : public std::enable_shared_from_this<Peer> {
 
  private:
   runtime::Task<Result<std::shared_ptr<Connection>>> connected(runtime::Instant deadline);
+  void start_dial();
   static runtime::Task<void> dial(std::shared_ptr<Peer> self);
   static runtime::Task<Result<std::shared_ptr<Connection>>> dial_once(std::shared_ptr<Peer> self);
   static runtime::Task<Result<std::shared_ptr<Connection>>> dial_with(std::shared_ptr<Peer> self, bool tls);
@@ -39,6 +44,9 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   runtime::Scope* dials_;  // null after stop()
   runtime::Scope* handlers_;
   std::shared_ptr<Connection> connection_;
+  bool is_bulk_ = false;
+  std::vector<std::shared_ptr<Peer>> bulk_;
+  std::size_t next_bulk_ = 0;
   bool dialling_ = false;
   runtime::Instant dial_began_{};
   runtime::Instant retry_at_{};

@@ -12,7 +12,7 @@ constexpr std::size_t kCopyBytes = 8u << 10;
 void SendQueue::push(FrameHeader header, const Buffer& body, const Buffer& payload) {
   header.body_bytes = static_cast<u32>(body.size());
   header.payload_bytes = static_cast<u32>(payload.size());
-  header.content_crc = content_crc(body, payload);
+  header.content_crc = checks_content_ ? content_crc(body, payload) : 0;
   copy_in(encode_header(header));
   for (const Buffer* part : {&body, &payload}) {
     if (part->size() <= kCopyBytes) {

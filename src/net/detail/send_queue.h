@@ -14,6 +14,7 @@ class SendQueue {
  public:
   // Sets the lengths and checksum in the header from the content.
   void push(FrameHeader header, const Buffer& body, const Buffer& payload);
+  void skip_content_crc() { checks_content_ = false; }
   bool empty() const { return pieces_.empty() && open_at_ == used_; }
   // Returns everything that is queued, in order. These bytes count as waiting until written() is called.
   std::vector<Buffer> take();
@@ -26,6 +27,7 @@ class SendQueue {
   void close_piece();
 
   std::vector<Buffer> pieces_;
+  bool checks_content_ = true;
   Buffer block_;
   std::size_t open_at_ = 0;  // [open_at_, used_) of the block is the piece that is being filled
   std::size_t used_ = 0;

@@ -40,7 +40,7 @@ class ServerImpl final : public Server {
   std::vector<ConnectionInfo> list_connections() const {
     std::vector<ConnectionInfo> out;
     for (const auto& [id, connection] : connections_)
-      if (connection->is_open()) out.push_back(connection->info());
+      if (connection->is_open() && !connection->is_bulk()) out.push_back(connection->info());
     return out;
   }
 

@@ -52,6 +52,7 @@ class TlsStream final : public runtime::Stream {
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override;
   void close() override { under_->close(); }
   std::string peer() const override { return under_->peer(); }
+  bool move_to(runtime::IoReactor& reactor) override { return under_->move_to(reactor); }
 
   // What OpenSSL reads from and writes to.
   struct Records {

@@ -32,6 +32,13 @@ Result<std::unique_ptr<Listener>> UringNetwork::listen(std::string address) {
   return TcpListener::open(loop_, address);
 }
 
+IoReactor* UringNetwork::next_io_reactor() {
+  if (io_threads_.empty()) return nullptr;
+  const unsigned index = next_io_thread_++ % io_reactors();
+  if (!io_threads_[index]) io_threads_[index] = IoThread::start(loop_, index + 1);
+  return io_threads_[index].get();
+}
+
 Task<Result<std::vector<SocketAddress>>> UringNetwork::addresses_of(std::string address) {
   const HostPort to = co_await parse_host_port(address);
   std::vector<SocketAddress> known = known_addresses(to);

@@ -32,6 +32,10 @@ class PacketChannel::Turn {
 };
 
 namespace {
+// A large packet is a write of a stream. The next one follows at once, or after a small request.
+constexpr int kStreamPacket = 256 << 10;
+constexpr unsigned kReadsAfterStreamPacket = 2;
+
 // Of the request that a packet answers. 0: the packet is a notice.
 u64 request_of(const std::vector<Buffer>& pieces) {
   fuse_out_header header{};
@@ -41,8 +45,8 @@ u64 request_of(const std::vector<Buffer>& pieces) {
 }
 }  // namespace
 
-PacketChannel::PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device)
-    : state_(new State{loop, std::move(device), Condition(loop)}), pool_(pool) {
+PacketChannel::PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device, bool offloads_copies)
+    : state_(new State{loop, std::move(device), Condition(loop), offloads_copies}), pool_(pool) {
   // A packet that was ready can be withdrawn before it is read (if its request was interrupted). The read
   // must return then, and not block the whole loop.
   const int flags = ::fcntl(state_->device.get(), F_GETFL);
@@ -76,11 +80,14 @@ Task<Result<std::size_t>> PacketChannel::do_read(Shared state, MutableByteSpan i
     const int device = state->device.get();
     auto reading = state->loop.submit([&](io_uring_sqe* sqe) {
       io_uring_prep_read(sqe, device, into.data(), static_cast<unsigned>(into.size()), -1);
+      if (state->offloaded_reads != 0) sqe->flags |= IOSQE_ASYNC;
     });
     reading.when(device, POLLIN);
     state->polling = &reading;
     const int got = co_await reading;
     state->polling = nullptr;
+    if (state->offloaded_reads != 0) --state->offloaded_reads;
+    if (got >= kStreamPacket && state->offloads_copies) state->offloaded_reads = kReadsAfterStreamPacket;
     if (got >= 0) co_return static_cast<std::size_t>(got);
     if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
     if (state->paused) co_return fail(Errc::cancelled, "the packet device is left to another process");
@@ -116,6 +123,7 @@ Task<Result<void>> PacketChannel::do_write(Shared state, std::vector<Buffer> pie
 
 // Runs on a thread of its own, which may sleep in the kernel.
 Task<Result<void>> PacketChannel::do_write_patiently(Shared state, std::vector<Buffer> pieces) {
+  if (state->queues && state->queues->answer(request_of(pieces), pieces)) co_return Result<void>();
   PendingPieces pending(pieces);
   if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
   const int device = state->device.get();

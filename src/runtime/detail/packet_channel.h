@@ -21,7 +21,7 @@ class PacketChannel final : public PacketDevice,
                             public PausableDevice,
                             public QueuedDevice {
  public:
-  PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device);
+  PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device, bool offloads_copies);
   ~PacketChannel() override { close(); }
   // Errors: connection_lost if the file system was unmounted (ENODEV) or the channel closed here.
   Task<Result<std::size_t>> read(MutableByteSpan into) override { return do_read(state_, into); }
@@ -45,6 +45,8 @@ class PacketChannel final : public PacketDevice,
     UringLoop& loop;
     Descriptor device;
     Condition turn_free;
+    bool offloads_copies;
+    unsigned offloaded_reads = 0;  // so many of the next reads go to a kernel worker
     bool turn_taken = false;
     Operation* polling = nullptr;  // the poll of the reader whose turn it is
     bool paused = false;

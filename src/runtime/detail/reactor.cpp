@@ -24,7 +24,7 @@ class UringReactor final : public Reactor, private Env {
       : loop_(std::move(loop)),
         pool_(*loop_, options.offload_threads, options.max_offload_threads),
         system_calls_(*loop_, 1, kMaxSystemCallThreads),
-        network_(*loop_, system_calls_),
+        network_(*loop_, system_calls_, std::max(options.reactors, 1u) - 1),
         disk_(*loop_, system_calls_) {}
 
   bool on_io_uring() const override { return loop_->on_io_uring(); }
@@ -40,7 +40,8 @@ class UringReactor final : public Reactor, private Env {
     if (handler) signals_ = std::make_unique<detail::SignalWatch>(*loop_, std::move(handler));
   }
   std::unique_ptr<PacketDevice> packet_device(int descriptor) override {
-    return std::make_unique<detail::PacketChannel>(*loop_, pool_, detail::Descriptor(descriptor));
+    return std::make_unique<detail::PacketChannel>(*loop_, pool_, detail::Descriptor(descriptor),
+                                                   offloads_copies(network_));
   }
 
  private:

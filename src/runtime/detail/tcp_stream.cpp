@@ -7,6 +7,7 @@
 
 #include <cerrno>
 
+#include "runtime/detail/io_thread.h"
 #include "runtime/detail/iovecs.h"
 
 namespace claudefs::runtime::detail {
@@ -29,12 +30,11 @@ void tune(int socket) {
 }  // namespace
 
 TcpStream::State::State(UringLoop& l, Descriptor s, std::string p)
-    : loop(l), socket(std::move(s)), peer(std::move(p)) {
-  due = loop.now() + PeerPulse::kLookEvery;
-  loop.arm(*this);
+    : loop(&l), socket(std::move(s)), peer(std::move(p)) {
+  watch_peer();
 }
 TcpStream::State::~State() {
-  if (armed_) loop.disarm(*this);
+  if (armed_) loop->disarm(*this);
 }
 
 void TcpStream::State::fire() {
@@ -46,8 +46,12 @@ void TcpStream::State::fire() {
     peer_gone = pulse.is_gone(unanswered, std::chrono::milliseconds(about.tcpi_last_ack_recv));
   }
   if (peer_gone) return shut();
-  due = loop.now() + PeerPulse::kLookEvery;
-  loop.arm(*this);
+  watch_peer();
+}
+
+void TcpStream::State::watch_peer() {
+  due = loop->now() + PeerPulse::kLookEvery;
+  loop->arm(*this);
 }
 
 void TcpStream::State::shut() {
@@ -74,6 +78,13 @@ std::string TcpStream::local() const {
 
 void TcpStream::close() { state_->shut(); }
 
+bool TcpStream::move_to(IoReactor& reactor) {
+  CFS_CHECK(state_.use_count() == 1);
+  state_->loop->disarm(*state_);
+  state_->loop = &dynamic_cast<IoThread&>(reactor).executor();
+  return true;
+}
+
 Task<Result<std::size_t>> TcpStream::read(MutableByteSpan into) { return read_from(state_, into); }
 Task<Result<void>> TcpStream::write(std::vector<Buffer> pieces) {
   return write_to(state_, std::move(pieces));
@@ -83,7 +94,8 @@ Task<Result<std::size_t>> TcpStream::read_from(std::shared_ptr<State> state, Mut
   if (into.empty()) co_return std::size_t{0};
   for (;;) {
     if (state->closed) break;
-    const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+    if (!state->armed_) state->watch_peer();  // the stream has moved
+    const int got = co_await state->loop->submit([&](io_uring_sqe* sqe) {
       io_uring_prep_recv(sqe, state->socket.get(), into.data(), into.size(), 0);
     });
     if (state->closed) break;
@@ -102,7 +114,7 @@ Task<Result<void>> TcpStream::write_to(std::shared_ptr<State> state, std::vector
     message.msg_iov = pending.data();
     message.msg_iovlen = pending.count();
     // MSG_WAITALL: after a partial send the kernel goes on by itself.
-    const int sent = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+    const int sent = co_await state->loop->submit([&](io_uring_sqe* sqe) {
       io_uring_prep_sendmsg(sqe, state->socket.get(), &message, MSG_NOSIGNAL | MSG_WAITALL);
     });
     if (sent == -EINTR || sent == -EAGAIN) continue;

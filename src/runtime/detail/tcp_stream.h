@@ -17,6 +17,7 @@ class TcpStream final : public Stream {
   void close() override;
   std::string peer() const override;
   std::string local() const override;
+  bool move_to(IoReactor& reactor) override;
 
  private:
   // The tasks under way share this. They end after the stream, with connection_lost.
@@ -24,9 +25,10 @@ class TcpStream final : public Stream {
     State(UringLoop& l, Descriptor s, std::string p);
     ~State() override;
     void fire() override;  // checks whether the peer is still there
+    void watch_peer();
     void shut();
 
-    UringLoop& loop;
+    UringLoop* loop;
     Descriptor socket;
     std::string peer;
     PeerPulse pulse;

@@ -22,6 +22,7 @@ class SimStream final : public Stream {
   }
   void close() override { connection_->close(side_); }
   std::string peer() const override { return connection_->peer_of(side_); }
+  bool move_to(IoReactor&) override { return true; }
 
  private:
   std::shared_ptr<SimConnection> connection_;
@@ -174,6 +175,7 @@ void SimNetwork::crash() {
   for (auto& [id, weak] : connections_)
     if (const auto connection = weak.lock()) connection->crash_end_of(node_);
   connections_.clear();
+  stop_io_reactors();
 }
 
 void SimNetwork::reset_connections_to(const Node& other) {

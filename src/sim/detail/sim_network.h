@@ -4,6 +4,7 @@
 #include <map>
 
 #include "sim/detail/sim_connection.h"
+#include "sim/detail/sim_io_reactor.h"
 
 namespace claudefs::sim {
 
@@ -12,6 +13,9 @@ class SimNetwork final : public runtime::Network {
   explicit SimNetwork(Node& node) : node_(node) {}
   runtime::Task<Result<std::unique_ptr<runtime::Stream>>> connect(std::string address) override;
   Result<std::unique_ptr<runtime::Listener>> listen(std::string address) override;
+  unsigned io_reactors() const override { return node_.reactors() - 1; }
+  runtime::IoReactor* next_io_reactor() override { return io_reactors() == 0 ? nullptr : &io_reactor_; }
+  void stop_io_reactors() { io_reactor_.destroy_tasks(); }
 
   bool listens(u16 port) const { return listening_.contains(port); }
   void crash();
@@ -29,6 +33,7 @@ class SimNetwork final : public runtime::Network {
   u16 next_port();
 
   Node& node_;
+  SimIoReactor io_reactor_{node_};
   std::map<u16, std::shared_ptr<AcceptQueue>> listening_;
   std::map<u64, std::weak_ptr<SimConnection>> connections_;  // in the order in which they were made
   u64 connection_count_ = 0;

@@ -19,6 +19,7 @@ struct Reply {
   std::vector<Buffer> pieces;  // after the out header
   int error = 0;               // an errno for which there is no Errc; then `pieces` is empty
   bool silent = false;         // the kernel expects no answer
+  bool bulk = false;           // another thread may copy it, so later replies and notices may overtake it
 
   // What the kernel will hold when it has the answer. It is taken back if the answer cannot be given any
   // more.

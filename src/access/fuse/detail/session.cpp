@@ -9,6 +9,7 @@
 #include "access/fuse/detail/sample.h"
 #include "base/log.h"
 #include "base/mutant.h"
+#include "runtime/patient_device.h"
 
 namespace claudefs::access::fuse {
 namespace detail {
@@ -246,7 +247,7 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
     scope_.spawn(context_.growing.drop_if_late(request.header.pid, this));
   if (outcome->question != nullptr)
     scope_.spawn(context_.growing.keep_until_taken(request.header.pid, std::move(outcome->question)));
-  if (co_await send(unique, 0, std::move(outcome->pieces))) co_return;
+  if (co_await send(unique, 0, std::move(outcome->pieces), outcome->bulk)) co_return;
   for (const InodeId inode : outcome->looked_up) forget_lookups(context_, inode, 1);
   co_await discard(std::move(*outcome));
 }
@@ -313,7 +314,7 @@ Task<void> Session::let_killed_programs_go() {
 
 Task<void> Session::answer_error(u64 unique, int error) { co_await send(unique, -error, {}); }
 
-Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces) {
+Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk) {
   fuse_out_header header{};
   header.unique = unique;
   header.error = error;
@@ -325,7 +326,10 @@ Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces) {
   packet.push_back(Buffer::copy_of(ByteSpan(reinterpret_cast<const std::byte*>(&header), sizeof(header))));
   for (Buffer& piece : pieces)
     if (!piece.empty()) packet.push_back(std::move(piece));
-  Result<void> sent = co_await device_->write(std::move(packet));
+  auto* const other_thread = bulk ? dynamic_cast<runtime::PatientDevice*>(device_.get()) : nullptr;
+  auto write = other_thread != nullptr ? other_thread->write_patiently(std::move(packet))
+                                       : device_->write(std::move(packet));
+  Result<void> sent = co_await std::move(write);
   if (sent) co_return true;
   // not_found: the caller was killed meanwhile, and the kernel has dropped the request.
   if (sent.error().code != Errc::not_found && sent.error().code != Errc::connection_lost)

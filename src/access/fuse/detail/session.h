@@ -55,7 +55,7 @@ class Session final : public FuseSession, public client::KernelCaches {
   Task<void> answer_error(u64 unique, int error);
   // Closes what this answer would have opened, because the kernel never got it.
   Task<void> discard(Reply reply);
-  Task<bool> send(u64 unique, int error, std::vector<Buffer> pieces);
+  Task<bool> send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk = false);
   void end(Result<void> why);
   Task<void> drop_attributes(InodeId inode);
   Task<void> notify(std::vector<Buffer> packet);

@@ -10,6 +10,7 @@ namespace {
 constexpr u64 kOffsetMax = static_cast<u64>(INT64_MAX);
 // One writev takes at most 1024 pieces.
 constexpr std::size_t kPiecesMax = 512;
+constexpr u64 kBulkRead = 128_KiB;
 
 enum class RootKeepsSetId : bool { no, yes };
 
@@ -42,6 +43,8 @@ Task<Result<Reply>> read(Context& context, Request request) {
     if (is_short && context.growing.lags_behind(request.node(), end))
       reply.question = context.fs.kernel_waits_for(request.node());
   }
+  // A full read says nothing about the size, and its pages stay locked until the reply.
+  reply.bulk = got.size() == length && length >= kBulkRead && runtime::offloads_copies(context.env.network());
   if (got.pieces.size() > kPiecesMax)
     reply.pieces.push_back(Buffer::join(got.pieces));
   else

@@ -12,6 +12,7 @@
 #include "client/detail/replay/pending.h"
 #include "client/detail/write/dirty_set.h"
 #include "client/detail/write/pending_writes.h"
+#include "client/detail/write/write_pattern.h"
 #include "client/types.h"
 #include "runtime/sync.h"
 
@@ -99,6 +100,16 @@ struct OpenFile {
     bool is_one_write = false;  // `flushing` is a write that waits for its commit; not shown before that
   } write_back;
 
+  struct RangeLease {                    // see RangeLeases
+    std::optional<meta::RangeSet> held;  // if set, it contains all buffered bytes
+    bool useful = false;                 // the last write was of a kind that can use it
+    bool shared = false;                 // other clients had leases at the last grant
+    u64 recalls = 0;                     // of any lease on the file; a session's end counts too
+    u32 blocks = 0;                      // see RangeBlock
+    runtime::Instant not_before{};
+    bool is_blocked() const { return blocks != 0; }
+  } range_lease;
+
   struct Reserve {  // see QuotaReserve
     explicit Reserve(runtime::Executor& executor) : lock(executor) {}
     u64 bytes = 0;      // how many of the buffered bytes the shard has promised to take, at least
@@ -125,6 +136,19 @@ struct OpenFile {
 };
 using FilePtr = std::shared_ptr<OpenFile>;
 
+// While this exists, no more writes are buffered under the file's range lease.
+class [[nodiscard]] RangeBlock {
+ public:
+  explicit RangeBlock(FilePtr file) : file_(std::move(file)) { ++file_->range_lease.blocks; }
+  RangeBlock(RangeBlock&&) noexcept = default;
+  ~RangeBlock() {
+    if (file_ != nullptr && --file_->range_lease.blocks == 0) file_->write_back.moved.notify_all();
+  }
+
+ private:
+  FilePtr file_;
+};
+
 struct Handle {
   FilePtr file;
   OpenFlags flags;
@@ -134,6 +158,7 @@ struct Handle {
   bool locks_lost = false;
   bool conflicted = false;  // its earlier writes could not be replayed, so it may write no more
   std::optional<u32> writer = flags.caller.uid;
+  WritePattern pattern = {};
 };
 
 }  // namespace claudefs::client

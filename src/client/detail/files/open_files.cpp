@@ -116,6 +116,7 @@ void OpenFiles::drop_if_idle(const FilePtr& file) {
   }
   const InodeId id = file->id();
   const bool unlinked = file->unlinked;
+  file->range_lease.held.reset();
   files_.erase(id);
   if (unlinked) held_.closed_without_name(id);
 }
@@ -151,6 +152,8 @@ void OpenFiles::forget_session() {
   for (auto& [inode, file] : files_) {
     file->extents.reset(file->extents.version());
     file->only_ours = false;
+    file->range_lease.held.reset();
+    ++file->range_lease.recalls;
     file->quota.bytes = 0;
     file->quota.may_be_there = false;
     file->told_open = false;
@@ -159,7 +162,6 @@ void OpenFiles::forget_session() {
 }
 
 void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
-  forget_session();
   for (auto& [inode, file] : files_) {
     OpenFile::WriteBackState& state = file->write_back;
     PendingBuffer buffer{.dirty = std::exchange(file->dirty, {}),
@@ -173,11 +175,22 @@ void OpenFiles::take_buffers(SessionId expired, Pending& pending) {
     }
     buffer.conflicts = !file->stale_pages.empty();
     if (buffer.conflicts) buffer.dirty.absorb_below(std::exchange(file->stale_pages, {}));
-    pending.files.try_emplace(inode, FileBasis::of(file->attributes));
+    FileBasis& basis = pending.files.try_emplace(inode, FileBasis::of(file->attributes)).first->second;
+    if (file->range_lease.held)
+      basis.unwritten = {file->attributes.extent_generation, file->attributes.size, {}};
     if (buffer.dirty.empty() && buffer.flushing.empty() && buffer.attribute_changes.empty()) continue;
     pending.buffers.emplace(inode, std::move(buffer));
     recount(*file);
   }
+  forget_session();
+}
+
+std::vector<meta::RangeLease> OpenFiles::range_leases_in(ShardId shard) const {
+  std::vector<meta::RangeLease> out;
+  for (const auto& [inode, file] : files_)
+    if (inode.shard() == shard && file->range_lease.held)
+      out.push_back({inode, file->range_lease.held->ranges()});
+  return out;
 }
 
 void OpenFiles::fail_file(OpenFile& file, const Error& error) {

@@ -19,6 +19,7 @@ class OpenFiles {
 
   FilePtr find(InodeId inode) const;  // null: not open
   const std::map<InodeId, FilePtr>& all() const { return files_; }
+  std::vector<meta::RangeLease> range_leases_in(ShardId shard) const;
   HandleId add_handle(const Inode& inode, OpenFlags flags);
   std::optional<u32> writer_of(HandleId handle) const {
     const auto found = handles_.find(handle);

@@ -26,6 +26,7 @@ struct LeaseCounts {  // totals
   InodeId last_recalled{};
   u64 sessions_lost = 0;
   u64 answered_here = 0;  // lookups, attributes and opens without a message
+  u64 range_writes = 0;
 };
 
 class LeaseCache {

@@ -9,6 +9,7 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kFirstAnswerWithin = 1s;
 constexpr runtime::Duration kOthersAnswerWithin = 100ms;
 constexpr std::size_t kReclaimAtOnce = 5000;
+constexpr std::size_t kRangeLeasesAtOnce = 16;
 constexpr std::size_t kReleaseAtOnce = 10'000;
 
 // Nodes were added. Keep-alives to them, and reads of data that they hold, need the new map.
@@ -84,6 +85,7 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
   asking_.erase(node);
   if (!reply) co_return routes_.failed(node);
   session_.server_clock().heard(node, reply->message.clock);
+  session_.note_round_trip(common_.env.now() - sent);
   session_.note_level(reply->message.level);
   clock_.changed.notify_all();
   if (session != session_.id()) co_return;
@@ -125,6 +127,7 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
   const SessionId session = session_.id();
   const Term old = leaders_.of(shard).term;
   const std::vector<cluster::LeaseGrant> held = leases_.granted_in(shard, old);
+  std::vector<meta::RangeLease> ranges = files_.range_leases_in(shard);
   Result<meta::Nothing> done;
   for (std::size_t at = 0;; at += kReclaimAtOnce) {
     meta::ReclaimLeases message;
@@ -133,11 +136,13 @@ Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent
     const std::size_t end = std::min(held.size(), at + kReclaimAtOnce);
     if (at < end)
       message.leases.assign(held.begin() + static_cast<long>(at), held.begin() + static_cast<long>(end));
-    message.last = end == held.size();
+    for (; !ranges.empty() && message.ranges.size() < kRangeLeasesAtOnce; ranges.pop_back())
+      message.ranges.push_back(std::move(ranges.back()));
+    const bool last = message.last = end == held.size() && ranges.empty();
     done = co_await session_.router()
                .call(shard, std::move(message), cluster::RequestId{session, 0, 0})
                .result();
-    if (!done || end == held.size()) break;
+    if (!done || last) break;
   }
   if (session != session_.id()) co_return;
   ShardLeaders::Leader& leader = leaders_.of(shard);

@@ -67,6 +67,10 @@ Task<void> Recalls::obey(meta::Recall recall) {
   ++leases_.counts().recalls;
   leases_.counts().last_recalled = recall.inode;
   leases_.void_older_grants(recall);
+  if (const FilePtr file = files_.find(recall.inode)) {
+    co_await return_ranges(file);
+    if (recall.session != session_.id()) co_return;
+  }
   const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
   // A split locks this fragment, and then recalls the directory. A program that waits for the fragment would
   // keep the kernel from dropping the directory's names.
@@ -87,7 +91,23 @@ Task<void> Recalls::obey(meta::Recall recall) {
   co_await give_back(recall);
 }
 
+Task<void> Recalls::return_ranges(FilePtr file) {
+  OpenFile::RangeLease& lease = file->range_lease;
+  ++lease.recalls;
+  if (!lease.held) co_return;
+  const RangeBlock block(file);
+  while (lease.held && file->is_buffered()) {
+    const Result<void> flushed = co_await write_back_.flush(file).result();
+    if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
+  }
+  if (lease.shared) write_leases_.written_elsewhere(file->id());
+  if (std::exchange(lease.held, std::nullopt)) file->quota.bytes = 0;  // the file may get another owner
+  co_await purge_guard_.tell(file->id());
+}
+
 Task<void> Recalls::leave_all() {
+  const std::map<InodeId, FilePtr> open = files_.all();
+  for (const auto& entry : open) co_await return_ranges(entry.second);
   for (const InodeId inode : leases_.all_granted()) {
     while (leases_.is_leaving(inode)) co_await clock_.changed.wait();
     if (leases_.granted(inode) == LeaseMode::none) continue;

@@ -21,6 +21,7 @@ class Recalls {
  private:
   Task<Result<net::Reply>> on_recall(net::Request request);
   Task<void> obey(meta::Recall recall);
+  Task<void> return_ranges(FilePtr file);
   Task<void> give_back(meta::Recall recall);
 
   Common common_;

@@ -1,5 +1,5 @@
 // Files that other clients write at the same time as this one. A write lease would go from hand to hand with
-// every write. So for a while each write is a commit of its own, and the shard puts the writes in order.
+// every write. So for a while the client uses range leases, or writes through.
 #pragma once
 
 #include <chrono>

@@ -25,6 +25,7 @@ class WriteLeases {
   Task<Result<LeaseCache::Use>> get(InodeId inode);
   // Another client has written to the file between two writes of this one.
   void written_elsewhere(InodeId inode) { shared_.note(inode, common_.env.now()); }
+  bool is_shared(InodeId inode) const { return shared_.contains(inode, common_.env.now()); }
 
  private:
   Common common_;

@@ -119,7 +119,8 @@ void QuotaReserve::use(OpenFile& file, u64 bytes, const Inode& after) {
   if (file.quota.taken) {
     const bool others_pay = meta::payers_of(after) != meta::payers_of(file.attributes);
     const i64 grown = blocks(after.allocated_bytes) - blocks(file.attributes.allocated_bytes);
-    if (!others_pay) file.quota.taken.spend(std::max<i64>(grown, 0));
+    if (!others_pay)
+      file.quota.taken.spend(std::clamp<i64>(grown, 0, blocks(bytes)));  // others may write too
     file.quota.bytes -= std::min(file.quota.bytes, bytes);
     if (file.buffered_bytes() > bytes) return;
     file.quota.taken.end();

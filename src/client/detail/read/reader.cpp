@@ -16,7 +16,8 @@ constexpr u64 kToldAtOnce = 16_MiB;
 
 Task<Result<void>> Reader::ensure_current(FilePtr file) {
   // Buffered bytes are valid only under the write lease: without it another client may have written since.
-  if (file->has_buffered_bytes() && leases_.held(file->id()) != LeaseMode::write)
+  // Those under a range lease are committed by the recall that the request below causes.
+  if (file->has_buffered_bytes() && !file->range_lease.held && leases_.held(file->id()) != LeaseMode::write)
     (void)co_await write_leases_.get(file->id());
   co_await leases_.settled(file->id());
   // A lease alone is not enough. It may have come with an answer whose attributes nobody has taken over, like
@@ -119,8 +120,10 @@ AheadBudget Reader::budget() const {
 
 bool Reader::read_ahead(const FilePtr& file, u64 offset, u64 end) {
   all_read_ += end - offset;
-  ReadSequence& sequence = file->reads.note({offset, end, file->attributes.size, all_read_},
-                                            {common_.options.read_ahead_bytes, budget().memory});
+  window_.note(end - offset);
+  ReadSequence& sequence =
+      file->reads.note({offset, end, file->attributes.size, all_read_},
+                       {std::max(common_.options.read_ahead_bytes, window_.bytes()), budget().memory});
   if (sequence.ahead == 0) return sequence.goes_backwards();
   tell_what_follows(file, sequence);
   const u64 until = known_ahead(file, sequence.until, sequence.next + sequence.ahead);

@@ -3,6 +3,7 @@
 
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/prefetch/read_pace.h"
+#include "client/detail/session/stream_window.h"
 
 namespace claudefs::client {
 
@@ -36,6 +37,7 @@ class Reader {
   OpenFiles& files_;
   LeaseCache& leases_;
   WriteLeases& write_leases_;
+  StreamWindow window_{session_, std::chrono::milliseconds(20)};
   u64 all_read_ = 0;  // bytes
 };
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/detail/write/dirty_set.h"
+#include "meta/replay.h"
 #include "meta/steps.h"
 
 namespace claudefs::client {
@@ -24,7 +25,8 @@ struct StepBasis {
 struct FileBasis {
   u64 data_version = 0;
   meta::Caller owner;
-  bool linked = false;  // it has a name, and no pending change removes one
+  bool linked = false;                                  // it has a name, and no pending change removes one
+  std::optional<meta::UnwrittenRanges> unwritten = {};  // set if it was written under a range lease
   static FileBasis of(const meta::Inode& file) {
     return {file.data_version, {file.uid, file.gid, {}}, file.nlink != 0};
   }

@@ -151,6 +151,12 @@ std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::
     if (basis == files_.end()) continue;
     meta::RequireFile require{.inode = file, .linked = basis->second.linked};
     if (relies_on_content(change)) require.data_version = basis->second.data_version + raised[file];
+    if (basis->second.unwritten && change.kind() == meta::CommitWrite::kKind) {
+      require.or_unwritten = basis->second.unwritten;
+      const meta::TimedWrite write = *wire::decode<meta::TimedWrite>(change.body());
+      for (const meta::Extent& extent : write.extents)
+        require.or_unwritten->holes.push_back({extent.offset, extent.length});
+    }
     if (change.kind() == meta::SetLock::kKind)
       require.unlocked_since = wire::decode<meta::SetLock>(change.body())->lock.session;
     out[i].push_back(precondition_of(file, require, change.step.at));

@@ -148,6 +148,8 @@ class ClusterSession {
   std::shared_ptr<data::ChunkIo> chunk_io() const { return chunk_io_; }
   // Reclaimable space for which a write has waited in vain. Later writes do not wait for it again.
   u64& unreclaimed_bytes() { return unreclaimed_bytes_; }
+  void note_round_trip(runtime::Duration time) { round_trip_ = std::min(time, round_trip_.value_or(time)); }
+  runtime::Duration round_trip() const { return round_trip_.value_or(runtime::Duration()); }  // the shortest
   ServerClock& server_clock() { return server_clock_; }
   meta::Time stamp() { return server_clock_.stamp(); }
   Caller known_as(Caller caller) const;  // the caller as the servers know them
@@ -199,6 +201,7 @@ class ClusterSession {
   runtime::Mutex renewal_;
   std::optional<Error> refusal_;
   u64 unreclaimed_bytes_ = 0;
+  std::optional<runtime::Duration> round_trip_;
   u32 level_ = 0;
   std::map<ShardId, u64> batches_;  // see batch_under_way()
   bool replaying_ = false;

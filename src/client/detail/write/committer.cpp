@@ -55,6 +55,7 @@ meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const d
   commit.then = then;
   if (!then.empty()) commit.changed = std::max(file.written_at, file.changes.made_at);
   commit.writer = file.writer;
+  commit.shared = file.range_lease.held && !file.write_back.is_one_write;
   commit.set_aside = file.quota.taken && !file.write_back.is_one_write;
   return commit;
 }

@@ -38,8 +38,9 @@ Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {
   for (;;) {
     const u64 own = file->buffered_bytes();
     const u64 total = files_.dirty_bytes();
+    const u64 window = std::min(window_.bytes(), common_.options.dirty_bytes_total / 2);
     // A write that is longer than the limit passes when nothing else waits.
-    const bool own_fits = own == 0 || own + bytes <= common_.options.dirty_bytes_per_file;
+    const bool own_fits = own == 0 || own + bytes <= std::max(common_.options.dirty_bytes_per_file, window);
     const bool total_fits = total == 0 || total + bytes <= common_.options.dirty_bytes_total;
     if (own_fits && total_fits) co_return Result<void>();
     if (file->failures.count != failures) co_return fail(file->failures.last);
@@ -55,6 +56,7 @@ Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {
 
 void WriteBack::buffer(const FilePtr& file, u64 offset, Buffer data, bool append) {
   file->write_back.behind = false;
+  window_.note(data.size());
   file->dirty.write(offset, std::move(data), append);
   file->written_at = session_.stamp();
   files_.recount(*file);
@@ -153,6 +155,13 @@ Task<Result<void>> WriteBack::flush(FilePtr file, FlushMode mode) {
   co_return co_await flush_locked(file, mode).result();
 }
 
+Task<Result<WriteBack::ChangeLock>> WriteBack::lock_for_change(FilePtr file) {
+  ChangeLock lock{RangeBlock(file), {}};
+  lock.guard = co_await turn_of(*file);
+  if (file->range_lease.held) co_await flush_locked(file);
+  co_return std::move(lock);
+}
+
 Task<Result<void>> WriteBack::flush_locked(FilePtr file, FlushMode mode) {
   const runtime::Instant began = common_.env.now();
   const u64 failures = file->failures.count;
@@ -220,7 +229,7 @@ Task<Result<void>> WriteBack::write_through(HandleId handle, u64 offset, Buffer 
                                             bool mapped) {
   const FilePtr file = co_await files_.file_of(handle);
   const KernelTrust::HeldUp waits(kernel_, file->id());
-  auto lock = co_await turn_of(*file);
+  const ChangeLock lock = co_await lock_for_change(file);
   co_await flush_locked(file);
   CFS_PROBE(client_write_through, "a write waits for its commit: for a quota, or because others write too");
   const runtime::Instant began = common_.env.now();

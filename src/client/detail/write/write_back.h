@@ -4,6 +4,7 @@
 
 #include "client/detail/delegation/delegations.h"
 #include "client/detail/leases/write_leases.h"
+#include "client/detail/session/stream_window.h"
 #include "client/detail/write/committer.h"
 
 namespace claudefs::client {
@@ -34,11 +35,13 @@ class WriteBack {
   // Commits all that the file has buffered. Tries again after errors that may pass, for options.patience.
   Task<Result<void>> flush(FilePtr file) { return flush(std::move(file), FlushMode::everything); }
   Task<Result<void>> flush(FilePtr file, FlushMode mode);
-  // Waits for the file's write_back.lock.
-  auto turn_of(OpenFile& file) {
-    if (file.write_back.running) held_.hurry();
-    return file.write_back.lock.lock();
-  }
+  // Takes the file's write_back.lock for a change that the shard executes. That recalls the range lease, so
+  // its bytes are committed first: the recall would wait for this lock.
+  struct ChangeLock {
+    RangeBlock block;
+    runtime::Mutex::Guard guard;
+  };
+  Task<Result<ChangeLock>> lock_for_change(FilePtr file);
   // As flush(), with that lock held.
   Task<Result<void>> flush_locked(FilePtr file) {
     return flush_locked(std::move(file), FlushMode::everything);
@@ -56,6 +59,10 @@ class WriteBack {
   Task<void> release_quota(FilePtr file) { return quota_.release(std::move(file)); }
 
  private:
+  auto turn_of(OpenFile& file) {
+    if (file.write_back.running) held_.hurry();
+    return file.write_back.lock.lock();
+  }
   Task<Result<void>> flush_locked(FilePtr file, FlushMode mode);
   Task<Result<void>> flush_once(FilePtr file, FlushMode mode);
   void flush_now(FilePtr file);
@@ -72,6 +79,7 @@ class WriteBack {
   WriteLeases& write_leases_;
   Delegations& held_;
   runtime::Instant behind_again_{};  // closes wait until then, because content could not be stored
+  StreamWindow window_{session_, std::chrono::milliseconds(100)};
   QuotaReserve quota_;
   Committer committer_;
 };

@@ -8,6 +8,10 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr std::size_t kSegmentsAtOnce = 8;
+
+static std::size_t parallel_writers(runtime::Env& env) {
+  return std::clamp(env.network().io_reactors(), 1u, 16u);
+}
 constexpr runtime::Duration kMapAge = 3s;
 constexpr runtime::Duration kReportAgain = 20s;
 
@@ -21,8 +25,8 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       domain_key_(parts.domain_key),
       unencrypted_key_(codec::unencrypted_domain(parts.domain_key)),
       epochs_(parts.env, parts.router, parts.domain_key),
-      memory_(parts.env.executor(), kMemoryUnits),
-      writing_(parts.env.executor(), kSegmentsAtOnce),
+      memory_(parts.env.executor(), kMemoryUnits * parallel_writers(parts.env)),
+      writing_(parts.env.executor(), kSegmentsAtOnce * parallel_writers(parts.env)),
       nodes_(parts.env, parts.client, parts.router, parts.session),
       reservation_(parts.env, nodes_, scope_),
       direct_reader_({parts.env, nodes_, scope_, parts.session, options.signed_gets}),

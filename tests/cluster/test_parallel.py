@@ -1,0 +1,73 @@
+"""Four reactors carry a stream through a node's death, and ranks on several mounts write one file."""
+import os
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from lib import Playground, check, mount_metrics, noise
+
+SCENARIO = {"area": "client", "limit": 240, "gate": True}
+
+MIB = 1 << 20
+RECORD = 47_008
+
+
+def io_reactors(pid):
+    names = []
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            names.append((thread / "comm").read_text())
+        except (FileNotFoundError, ProcessLookupError):  # a kernel worker has ended
+            continue
+    return sum(name.startswith("reactor-") for name in names)
+
+
+def stream(pg, writer, reader):
+    data = noise("stream", 96 * MIB)
+    with open(f"{writer}/stream", "wb", buffering=0) as file:
+        for at in range(0, len(data), MIB):
+            file.write(data[at:at + MIB])
+            if at == 64 * MIB:
+                pg.kill(3)
+        os.fsync(file.fileno())
+    check(Path(reader, "stream").read_bytes() == data, "the stream differs")
+    check(io_reactors(pg.node_pid(1)) > 1, "node 1 does not use its reactors")
+    for name in "ab":
+        moved = mount_metrics(f"{pg.directory}/{name}.log")["claudefs_io_reactor_bytes_total"]
+        check(moved > len(data) / 4, f"the I/O reactors of mount {name} moved only {moved} bytes")
+    os.environ["CLAUDEFS_REACTORS"] = "1"
+    pg.start(3)
+    pg.wait_whole()
+    check(io_reactors(pg.node_pid(3)) == 0, "node 3 ignores its new number of reactors")
+
+
+def shared_file(pg, mounts):
+    """In the second round each rank overwrites another's records. Nobody syncs before the others read."""
+    ranks, records = 2 * len(mounts), 600
+    files = [os.open(f"{mounts[rank % len(mounts)]}/shared", os.O_RDWR | os.O_CREAT) for rank in range(ranks)]
+
+    def write(rank, shift, data):
+        for at in range((rank + shift) % ranks * RECORD, len(data), ranks * RECORD):
+            os.pwrite(files[rank], data[at:at + RECORD], at)
+
+    for shift in (0, 1):
+        data = noise(f"shared {shift}", records * RECORD)
+        with ThreadPoolExecutor(ranks) as pool:
+            list(pool.map(write, range(ranks), [shift] * ranks, [data] * ranks))
+        for rank in range(len(mounts)):
+            check(os.pread(files[rank], len(data) + 1, 0) == data, f"rank {rank} reads wrong bytes in round {shift}")
+    for file in files:
+        os.close(file)
+    buffered = sum(mount_metrics(f"{pg.directory}/{name}.log")["claudefs_range_lease_writes_total"] for name in "abc")
+    check(buffered > records / 4, f"only {buffered} writes used range leases")
+    return buffered
+
+
+def run(context):
+    os.environ["CLAUDEFS_REACTORS"] = "4"
+    pg = Playground(context.work, mount=False, size="1GiB").up()
+    pg.wait_level()
+    mounts = [pg.mount_again(name, options=f"reactors={count}") for name, count in (("a", 4), ("b", 4), ("c", 1))]
+    buffered = shared_file(pg, mounts)
+    stream(pg, *mounts[:2])
+    pg.fsck()
+    return f"{buffered:.0f} writes under range leases"
