@@ -54,6 +54,8 @@ class KvIterator {
   virtual std::string_view value() const = 0;
   // When valid() is false: ok at the end of the keys, else the disk error that ended the scan early.
   virtual Result<void> status() const { return {}; }
+  // How many removed rows it has stepped over so far.
+  virtual u64 tombstones_skipped() const { return 0; }
 };
 
 // The first key behind all keys that begin with `prefix`: the end of a scan of these.
@@ -79,6 +81,8 @@ class Kv {
   // not_found (it is gone), io_error.
   virtual std::vector<KvFile> files() const { return {}; }
   virtual runtime::Task<Result<void>> verify(std::string /*file*/) { co_return Result<void>(); }
+  // Fails with no_space if its disk could not take a flush after so many more bytes of rows.
+  virtual runtime::Task<Result<void>> check_space(u64 /*bytes*/) { co_return Result<void>(); }
 };
 
 struct RocksOptions {

@@ -13,22 +13,15 @@
 #include <atomic>
 
 #include "base/log.h"
-#include "store/detail/empty_ranges.h"
-#include "store/detail/kv_cache.h"
-#include "store/detail/recent_rows.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
-#include "store/kv.h"
+#include "store/kv_caches.h"
 #include "store/memory_kv.h"
 
 namespace claudefs::store {
 namespace {
 
-constexpr std::size_t kRowCacheBytes = 16_MiB;
-constexpr std::size_t kCachedRowMost = 16_KiB;
 constexpr std::string_view kChecksumName = "FileChecksumCrc32c";
-// To write out more takes longer than a millisecond or so, and the reactor does nothing else meanwhile.
-constexpr std::size_t kRecentBytes = 256_KiB;
 constexpr u64 kFreeLeast = 16_MiB;  // free space that its disk must have beyond what it is about to write
 constexpr int kWriteBuffers = 2;
 
@@ -150,8 +143,7 @@ rocksdb::Status rewrite_table(rocksdb::DB& db, const std::string& file) {
 
 class RocksIterator final : public KvIterator {
  public:
-  // Adds each removed row that it steps over to `passed`.
-  RocksIterator(rocksdb::DB& db, u64& passed) : passed_(passed) {
+  explicit RocksIterator(rocksdb::DB& db) {
     rocksdb::ReadOptions how;
     how.iterate_upper_bound = &end_;  // every Seek reads it again
     it_.reset(db.NewIterator(how));
@@ -177,6 +169,7 @@ class RocksIterator final : public KvIterator {
     if (it_->status().ok()) return {};
     return fail(error_of(it_->status(), "key-value scan"));
   }
+  u64 tombstones_skipped() const override { return passed_; }
 
  private:
   void counting(auto move) {
@@ -192,7 +185,7 @@ class RocksIterator final : public KvIterator {
   std::string end_text_{kBehindAll};
   rocksdb::Slice end_ = slice(end_text_);
   std::unique_ptr<rocksdb::Iterator> it_;
-  u64& passed_;
+  u64 passed_ = 0;
 };
 
 class RocksKv final : public Kv, public Rewritable {
@@ -203,43 +196,52 @@ class RocksKv final : public Kv, public Rewritable {
         cipher_(std::move(cipher)),
         directory_(std::move(directory)),
         db_(std::move(db)),
-        memory_most_(kWriteBuffers * write_buffer_bytes + kRecentBytes) {}
+        memory_most_(kWriteBuffers * write_buffer_bytes) {}
 
   Result<std::optional<std::string>> get(std::string_view key) const override {
-    if (const std::optional<std::string>* known = rows_.find(key)) return *known;
-    if (const std::optional<std::string>* recent = recent_.find(key)) return *recent;
     rows_read.fetch_add(1, std::memory_order_relaxed);
     std::string value;
     const rocksdb::Status status = db_->Get({}, slice(key), &value);
     if (!status.ok() && !status.IsNotFound()) return fail(error_of(status, directory_));
-    std::optional<std::string> row;
-    if (status.ok()) row = std::move(value);
-    if (!row || row->size() <= kCachedRowMost) rows_.learn(key, row);
-    return row;
+    if (!status.ok()) return std::nullopt;
+    return value;
   }
 
   Result<void> write(const KvBatch& batch) override {
-    const bool ranges = std::ranges::any_of(
-        batch.ops(), [](const KvBatch::Op& op) { return op.kind == KvBatch::Op::Kind::remove_range; });
-    empty_.note(batch);
-    if (ranges || recent_.watched() || recent_.bytes() >= kRecentBytes) TRY(make_way(ranges));
-    if (ranges)
-      TRY(write_below(batch));
-    else
-      recent_.apply(batch);
-    rows_.apply(batch);
-    return {};
+    rocksdb::WriteBatch rows;
+    for (const KvBatch::Op& op : batch.ops()) {
+      switch (op.kind) {
+        case KvBatch::Op::Kind::put:
+          rows.Put(op.key, op.value);
+          break;
+        case KvBatch::Op::Kind::remove:
+          rows.Delete(op.key);
+          break;
+        case KvBatch::Op::Kind::remove_range:
+          if (op.key < op.value) rows.DeleteRange(op.key, op.value);
+          break;
+      }
+    }
+    rocksdb::WriteOptions how;
+    how.disableWAL = true;
+    const rocksdb::Status status = db_->Write(how, &rows);
+    if (status.ok()) return {};
+    return fail(error_of(status, directory_));
   }
 
-  std::unique_ptr<KvIterator> iterate() const override {
-    std::unique_ptr<KvIterator> all = std::make_unique<RocksIterator>(*db_, empty_.removed_passed());
-    if (!recent_.empty()) all = detail::merge(recent_.watch(), std::move(all), empty_.removed_passed());
-    return empty_.skip_in(std::move(all));
+  std::unique_ptr<KvIterator> iterate() const override { return std::make_unique<RocksIterator>(*db_); }
+
+  runtime::Task<Result<void>> check_space(u64 bytes) override {
+    const runtime::DiskSpace space = co_await env_.disk().space(directory_);
+    const u64 needed = room_for(unflushed_bytes() + bytes);
+    if (space.free < needed)
+      co_return fail(Errc::no_space, fmt::format("{}: {} MiB are free on its disk, {} MiB are needed",
+                                                 directory_, space.free / 1_MiB, needed / 1_MiB));
+    co_return Result<void>();
   }
 
+  // Call check_space() first.
   runtime::Task<Result<void>> flush() override {
-    co_await check_room();
-    co_await write_recent();
     // The worker shares this, and may outlive a caller that is destroyed meanwhile.
     auto status = std::make_shared<rocksdb::Status>();
     co_await env_.offload().run([db = db_, status] {
@@ -284,6 +286,7 @@ class RocksKv final : public Kv, public Rewritable {
       // The manifest is replaced when it next changes. No row has the empty key.
       KvBatch nothing;
       nothing.remove("");
+      co_await check_space(0);
       co_await write(nothing);
       co_return co_await flush().result();
     }
@@ -312,7 +315,7 @@ class RocksKv final : public Kv, public Rewritable {
   u64 unflushed_bytes() const {
     u64 memory = 0;
     db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &memory);
-    return memory + recent_.bytes();
+    return memory;
   }
   // Empty if the table was made without a checksum, or is gone.
   std::string checksum_of(const std::string& file) const {
@@ -322,76 +325,24 @@ class RocksKv final : public Kv, public Rewritable {
       if (one.name == file && one.file_checksum_func_name == kChecksumName) return one.file_checksum;
     return {};
   }
-  // If RocksDB goes on after its disk was full, it ends the process. So it gets nothing to write while the
-  // disk is full: the rows stay in memory, and the Raft log has them too.
-  runtime::Task<Result<void>> check_room() {
-    const runtime::DiskSpace space = co_await env_.disk().space(directory_);
-    const u64 needed = room_for(unflushed_bytes());
-    is_disk_full_ = space.free < needed;
-    if (is_disk_full_)
-      co_return fail(Errc::no_space, fmt::format("{}: {} MiB are free on its disk, {} MiB are needed",
-                                                 directory_, space.free / 1_MiB, needed / 1_MiB));
-    co_return Result<void>();
-  }
-  // Call this before recent rows are changed that somebody looks at, or when there are many.
-  Result<void> make_way(bool must_be_written) {
-    if (!is_disk_full_ || must_be_written) {
-      const Result<void> written = write_recent();
-      if (written || must_be_written || written.error().code != Errc::no_space) return written;
-      is_disk_full_ = true;
-    }
-    recent_.detach();
-    return {};
-  }
-  // Writes the rows as one batch, so that the store below always has a prefix of what was written.
-  Result<void> write_recent() {
-    if (recent_.empty()) return {};
-    rocksdb::WriteBatch rows;
-    for (const auto& [key, value] : recent_.rows()) {
-      if (value)
-        rows.Put(key.text, *value);
-      else
-        rows.Delete(key.text);
-    }
-    TRY(put_below(rows));
-    recent_.clear();
-    return {};
-  }
-  Result<void> write_below(const KvBatch& batch) {
-    rocksdb::WriteBatch rows;
-    for (const KvBatch::Op& op : batch.ops()) {
-      switch (op.kind) {
-        case KvBatch::Op::Kind::put:
-          rows.Put(op.key, op.value);
-          break;
-        case KvBatch::Op::Kind::remove:
-          rows.Delete(op.key);
-          break;
-        case KvBatch::Op::Kind::remove_range:
-          if (op.key < op.value) rows.DeleteRange(op.key, op.value);
-          break;
-      }
-    }
-    return put_below(rows);
-  }
-  Result<void> put_below(rocksdb::WriteBatch& rows) {
-    rocksdb::WriteOptions how;
-    how.disableWAL = true;
-    const rocksdb::Status status = db_->Write(how, &rows);
-    if (status.ok()) return {};
-    rows_.clear();  // it is not known which rows the store took
-    return fail(error_of(status, directory_));
-  }
 
   runtime::Env& env_;
   CipherPtr cipher_;
   std::string directory_;
   std::shared_ptr<rocksdb::DB> db_;
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
-  mutable detail::KvCache rows_{kRowCacheBytes};
-  detail::RecentRows recent_;
-  mutable detail::EmptyRanges empty_;
-  bool is_disk_full_ = false;  // at the last flush
+};
+
+// Rewriting files changes no row, so it may bypass the caches.
+class CachedRocksKv final : public KvWrapper, public Rewritable {
+ public:
+  CachedRocksKv(std::unique_ptr<Kv> rocks, Rewritable& files)
+      : KvWrapper(with_row_cache(with_gap_cache(std::move(rocks)))), files_(files) {}
+  runtime::Task<Result<std::vector<KvFile>>> stale_files() override { return files_.stale_files(); }
+  runtime::Task<Result<void>> rewrite(std::string file) override { return files_.rewrite(std::move(file)); }
+
+ private:
+  Rewritable& files_;
 };
 
 Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& directory,
@@ -405,8 +356,10 @@ Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& 
                                            : rocksdb::DB::Open(options, directory, &raw);
   if (!status.ok()) return fail(error_of(status, directory));
   std::shared_ptr<rocksdb::DB> db(raw, [files](rocksdb::DB* open) { delete open; });
-  return std::unique_ptr<Kv>(
-      std::make_unique<RocksKv>(env, directory, std::move(db), wanted.write_buffer_bytes, std::move(cipher)));
+  auto rocks =
+      std::make_unique<RocksKv>(env, directory, std::move(db), wanted.write_buffer_bytes, std::move(cipher));
+  Rewritable& rewritable = *rocks;
+  return std::unique_ptr<Kv>(std::make_unique<CachedRocksKv>(std::move(rocks), rewritable));
 }
 }  // namespace
 

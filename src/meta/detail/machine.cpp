@@ -166,7 +166,6 @@ std::vector<Buffer> Machine::apply_all(Entries entries) {
   }
   batch.overlay.put(applied_key(), wire::encode_text(applied_));
   batch.overlay.put(hlc_key(), wire::encode_text(HlcRecord{hlc_}));
-  for (const InodeId directory : batch.new_directories) stored_.note_new_directory(directory);
   write(batch.overlay.finish());
   if (batch.emitted && outbox_listener_) outbox_listener_(batch.emitted_urgent);
   return replies;

@@ -7,12 +7,12 @@
 #include <set>
 
 #include "meta/detail/keys.h"
-#include "meta/detail/new_directories.h"
 #include "meta/detail/stored_state.h"
 #include "meta/names.h"
 #include "meta/steps.h"
 #include "meta/tests/one_shard.h"
 #include "sim/run.h"
+#include "store/kv_caches.h"
 
 namespace claudefs::meta::testing {
 namespace missing_rows_test {
@@ -109,26 +109,28 @@ class MissingRows : public ::testing::Test {
     open();
     EXPECT_TRUE(shard.run(Format{}));
   }
-  void open() { shard.machine = std::move(*ShardMachine::open(kv, shard.table, ShardId{0}, 1)); }
+  void open() { shard.machine = std::move(*ShardMachine::open(*cached, shard.table, ShardId{0}, 1)); }
   static void prepare(OneShard& shard, TxnId txn, std::string name) {
     Prepare op{txn, ShardId{1}, {}, 1, {}, {}};
     op.parts = {ChangeDentry{kRootInode, std::move(name), {}, InodeId{9}, FileType::regular}};
     EXPECT_EQ(shard.run(op)->code, Errc::ok);
   }
-  SearchedKv kv;
+  std::unique_ptr<SearchedKv> bottom = std::make_unique<SearchedKv>();
+  SearchedKv& kv = *bottom;
+  std::unique_ptr<store::Kv> cached = store::with_gap_cache(std::move(bottom));
   OneShard shard;
 };
 
 TEST_F(MissingRows, a_new_file_is_searched_for_by_name_only) {
-  ASSERT_TRUE(shard.run(Create{kRootInode, "first"}, request(5, 1)));
+  for (const u64 n : {1, 2}) ASSERT_TRUE(shard.run(Create{kRootInode, std::to_string(n)}, request(5, n)));
   const std::set<std::string> always = std::exchange(kv.missed, {});
-  ASSERT_TRUE(shard.run(Create{kRootInode, "second"}, request(5, 2)));
+  ASSERT_TRUE(shard.run(Create{kRootInode, "second"}, request(5, 3)));
   for (const std::string& key : always) kv.missed.erase(key);
   EXPECT_EQ(kv.missed, (std::set<std::string>{dentry_key(kRootInode, cookie_of("second"))}));
 }
 
 TEST_F(MissingRows, numbered_rows_are_searched_for_once_a_block) {
-  StoredState state(kv, ShardId{7}, 8);
+  StoredState state(*cached, ShardId{7}, 8);
   std::set<std::string> there;
   const auto store = [&](const std::string& key) {
     store::KvBatch batch;
@@ -151,20 +153,14 @@ TEST_F(MissingRows, numbered_rows_are_searched_for_once_a_block) {
   }
 }
 
-TEST_F(MissingRows, a_new_directory_knows_which_names_it_lacks) {
+TEST_F(MissingRows, names_in_a_new_directory_are_found) {
   const InodeId directory = shard.run(MakeDirectory{kRootInode, "d"})->inode.id;
-  const auto searches = [&] {
-    return std::ranges::count_if(
-        kv.missed, [&](const std::string& key) { return key.starts_with(dentries_key(directory)); });
-  };
   ASSERT_TRUE(shard.run(Create{directory, "f"}));
   EXPECT_EQ(shard.run(Create{directory, "f"}).error().code, Errc::exists);
   EXPECT_EQ(shard.ask(Lookup{directory, "g"}).error().code, Errc::not_found);
-  EXPECT_EQ(searches(), 0);
   open();
   EXPECT_EQ(shard.run(Create{directory, "f"}).error().code, Errc::exists);
   EXPECT_TRUE(shard.run(Create{directory, "g"}));
-  EXPECT_EQ(searches(), 1);
 }
 
 TEST_F(MissingRows, a_tree_that_comes_in_one_batch_costs_no_search_for_each_file) {
@@ -195,6 +191,7 @@ TEST_F(MissingRows, a_tree_that_comes_in_one_batch_costs_no_search_for_each_file
 }
 
 TEST_F(MissingRows, a_short_write_scans_only_where_it_does_not_end_with_the_one_extent_that_it_covers) {
+  shard.machine = std::move(*ShardMachine::open(kv, shard.table, ShardId{0}, 1));  // to count every scan
   const InodeId file = shard.run(Create{kRootInode, "database"})->inode.id;
   const auto scans_to_write = [&](u64 offset, u64 length) {
     CommitWrite op;
@@ -221,8 +218,6 @@ TEST_F(MissingRows, transactions_are_found_where_they_are_prepared) {
   EXPECT_FALSE(shard.run(CommitTransaction{TxnId{8}}));
   EXPECT_TRUE(shard.ask(FindDentry{kRootInode, "a", {}})->dentry);
   EXPECT_TRUE(shard.ask(FindDentry{kRootInode, "b", {}})->dentry);
-  for (const Table table : {Table::prepared, Table::lock, Table::tombstone})
-    for (const std::string& key : kv.missed) EXPECT_FALSE(key.starts_with(key_of_table(table)));
 }
 
 TEST_F(MissingRows, what_comes_with_a_snapshot_is_found) {
@@ -247,21 +242,6 @@ TEST_F(MissingRows, a_failed_command_makes_no_new_directory) {
   });
   EXPECT_FALSE(shard.propose({0x7770, shard.stamp(), {}, {}}));
   EXPECT_TRUE(shard.ask(Lookup{kRootInode, "f"}));
-}
-
-TEST(NewDirectories, forget_rather_than_miss_an_entry) {
-  NewDirectories known;
-  std::vector<std::string> entries;
-  for (u64 directory = 1; directory <= 3000; ++directory) {
-    known.add(InodeId{directory});
-    for (u64 cookie = 1; cookie <= 20; ++cookie) {
-      const std::string key = dentry_key(InodeId{directory}, cookie << 8);
-      if (entries.empty()) EXPECT_TRUE(known.lacks(key));
-      known.note_entry(key);
-      entries.push_back(key);
-    }
-  }
-  for (const std::string& key : entries) ASSERT_FALSE(known.lacks(key));
 }
 
 }  // namespace missing_rows_test

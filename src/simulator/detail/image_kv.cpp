@@ -1,6 +1,7 @@
 #include "simulator/detail/image_kv.h"
 
 #include "base/crc32c.h"
+#include "simulator/detail/checked_kv.h"
 #include "wire/codec.h"
 
 namespace claudefs::simulator {
@@ -45,7 +46,11 @@ Result<store::KvBatch> decode(const Buffer& bytes) {
 }  // namespace
 
 ImageKv::ImageKv(runtime::Env& env, std::string directory)
-    : env_(env), directory_(std::move(directory)), writing_(env.executor()), scope_(env.executor()) {}
+    : env_(env),
+      directory_(std::move(directory)),
+      memory_(make_checked_kv(crc32c(as_bytes(std::to_string(env.wall_now().ns))))),
+      writing_(env.executor()),
+      scope_(env.executor()) {}
 
 runtime::Task<Result<std::unique_ptr<store::Kv>>> ImageKv::open(runtime::Env& env, std::string directory) {
   auto kv = std::make_unique<ImageKv>(env, std::move(directory));
@@ -65,11 +70,11 @@ runtime::Task<Result<void>> ImageKv::load() {
   co_await (*file)->read_at(0, bytes.mutable_span());
   const store::KvBatch batch = co_await decode(bytes);
   image_bytes_ = size;
-  co_return memory_.write(batch);
+  co_return memory_->write(batch);
 }
 
 Result<void> ImageKv::write(const store::KvBatch& batch) {
-  TRY(memory_.write(batch));
+  TRY(memory_->write(batch));
   ++written_;
   if (env_.random().next() % kOwnFlushOneIn == 0 && scope_.running() == 0) scope_.spawn(flush_by_itself());
   return {};
@@ -85,8 +90,8 @@ runtime::Task<Result<void>> ImageKv::flush() {
 
 runtime::Task<Result<void>> ImageKv::write_image() {
   const u64 has = written_;
-  const Buffer bytes = encode(memory_);
-  co_await memory_.flush();  // the image contains the batches, so the store may forget them
+  const Buffer bytes = encode(*memory_);
+  co_await memory_->flush();  // the image contains the batches, so the store may forget them
   Result<std::unique_ptr<runtime::File>> old =
       co_await env_.disk().open(path("new"), runtime::OpenMode::create).result();
   if (!old) co_return fail(old.error());

@@ -1,4 +1,4 @@
-// The metadata store of a simulated node: a store::MemoryKv whose flush() writes a checksummed image of the
+// The metadata store of a simulated node: make_checked_kv(), whose flush() writes a checksummed image of the
 // whole store to the node's simulated disk. RocksDB has threads and clocks of its own, so it is tested on
 // real files instead (store/tests/kv_test.cpp).
 //
@@ -11,7 +11,7 @@
 
 #include "runtime/scope.h"
 #include "runtime/sync.h"
-#include "store/memory_kv.h"
+#include "store/kv.h"
 
 namespace claudefs::simulator {
 
@@ -21,9 +21,9 @@ class ImageKv final : public store::Kv {
   static runtime::Task<Result<std::unique_ptr<store::Kv>>> open(runtime::Env& env, std::string directory);
 
   ImageKv(runtime::Env& env, std::string directory);
-  Result<std::optional<std::string>> get(std::string_view key) const override { return memory_.get(key); }
+  Result<std::optional<std::string>> get(std::string_view key) const override { return memory_->get(key); }
   Result<void> write(const store::KvBatch& batch) override;
-  std::unique_ptr<store::KvIterator> iterate() const override { return memory_.iterate(); }
+  std::unique_ptr<store::KvIterator> iterate() const override { return memory_->iterate(); }
   runtime::Task<Result<void>> flush() override;
   u64 disk_bytes() const override { return image_bytes_; }
 
@@ -35,7 +35,7 @@ class ImageKv final : public store::Kv {
 
   runtime::Env& env_;
   std::string directory_;
-  store::MemoryKv memory_;
+  std::unique_ptr<store::Kv> memory_;
   u64 image_bytes_ = 0;
   u64 written_ = 0, durable_ = 0;  // numbers of batches
   runtime::Mutex writing_;

@@ -1,0 +1,12 @@
+// The oracle of the store's caches.
+#pragma once
+
+#include "store/kv.h"
+
+namespace claudefs::simulator {
+
+// An empty store in memory behind both caches, which are small enough to evict. Each answer and each flush is
+// compared with a store without caches; a difference fails a check. `variant` selects the caches' options.
+std::unique_ptr<store::Kv> make_checked_kv(u64 variant);
+
+}  // namespace claudefs::simulator

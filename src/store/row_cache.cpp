@@ -1,0 +1,198 @@
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+
+#include "base/mutant.h"
+#include "base/ordered_key.h"
+#include "store/kv_caches.h"
+
+namespace claudefs::store {
+namespace {
+
+using CachedRow = std::optional<std::string>;  // nullopt: there is no such row
+using DirtyRows = KeyMap<CachedRow>;
+
+std::size_t value_bytes(const CachedRow& row) { return row ? row->size() : 0; }
+
+// Shows the dirty rows on top of the store's.
+class DirtyRowIterator final : public KvIterator {
+ public:
+  DirtyRowIterator(std::shared_ptr<const DirtyRows> dirty, std::unique_ptr<KvIterator> below, u64& skipped)
+      : dirty_(std::move(dirty)),
+        below_(std::move(below)),
+        skipped_(skipped),
+        at_(dirty_->end()),
+        end_(at_) {}
+  void seek(std::string_view key, std::string_view end) override {
+    at_ = dirty_->lower_bound(SearchedKey(key));
+    end_ = end.empty() ? dirty_->end() : dirty_->lower_bound(SearchedKey(std::max(key, end)));
+    below_->seek(key, end);
+    settle();
+  }
+  bool valid() const override { return on_dirty_ || below_->valid(); }
+  void next() override {
+    if (on_dirty_)
+      step_dirty();
+    else
+      below_->next();
+    settle();
+  }
+  std::string_view key() const override { return on_dirty_ ? at_->first.text : below_->key(); }
+  std::string_view value() const override { return on_dirty_ ? *at_->second : below_->value(); }
+  Result<void> status() const override { return below_->status(); }
+
+ private:
+  void step_dirty() {
+    if (below_->valid() && below_->key() == at_->first.text) below_->next();
+    ++at_;
+  }
+  void settle() {
+    for (; at_ != end_; ++skipped_, step_dirty()) {
+      // After an error below, further rows would look like a complete scan.
+      on_dirty_ = below_->valid() ? at_->first.text <= below_->key() : below_->status().has_value();
+      if (!on_dirty_ || at_->second) return;
+    }
+    on_dirty_ = false;
+  }
+
+  std::shared_ptr<const DirtyRows> dirty_;
+  std::unique_ptr<KvIterator> below_;
+  u64& skipped_;
+  DirtyRows::const_iterator at_, end_;
+  bool on_dirty_ = false;
+};
+
+class RowCache final : public KvWrapper {
+ public:
+  RowCache(std::unique_ptr<Kv> store, RowCacheOptions options)
+      : KvWrapper(std::move(store)), options_(options) {}
+
+  Result<CachedRow> get(std::string_view key) const override {
+    if (const auto hit = young_.find(key); hit != young_.end()) return hit->second;
+    Result<CachedRow> row = load(key);
+    if (row && value_bytes(*row) <= kMaxReadBytes) remember(key, *row);
+    return row;
+  }
+
+  Result<void> write(const KvBatch& batch) override {
+    if (std::ranges::count(batch.ops(), Kind::remove_range, &KvBatch::Op::kind) != 0) {
+      TRY(write_back());
+      young_.clear();
+      old_.clear();
+      young_bytes_ = 0;
+      return below().write(batch);
+    }
+    if (!disk_full_ && wants_write_back()) {
+      Result<void> written = write_back();
+      if (!written && written.error().code != Errc::no_space) return written;
+      disk_full_ = !written;
+    }
+    if (has_iterators()) dirty_ = std::make_shared<DirtyRows>(*dirty_);
+    for (const KvBatch::Op& op : batch.ops()) apply(op);
+    return {};
+  }
+
+  std::unique_ptr<KvIterator> iterate() const override {
+    if (dirty_->empty()) return below().iterate();
+    return std::make_unique<DirtyRowIterator>(dirty_, below().iterate(), skipped_);
+  }
+
+  runtime::Task<Result<void>> flush() override {
+    Result<void> space = co_await below().check_space(dirty_bytes_).result();
+    if (space || space.error().code == Errc::no_space) disk_full_ = !space;
+    if (!space) co_return space;
+    if (!CFS_MUTANT(store_flush_skips_dirty, "store: a flush leaves dirty rows in the cache"))
+      co_await write_back();
+    co_return co_await below().flush().result();
+  }
+
+  u64 room_to_flush() const override {
+    return below().room_to_flush() + 2 * std::max(dirty_bytes_, options_.max_dirty_bytes);
+  }
+
+ private:
+  using Kind = KvBatch::Op::Kind;
+  struct Hash : std::hash<std::string_view> {
+    using is_transparent = void;
+  };
+  using Generation = boost::unordered_flat_map<std::string, CachedRow, Hash, std::equal_to<>>;
+  static constexpr std::size_t kMaxReadBytes = 16_KiB;
+  static constexpr u64 kMaxSkipsPerRow = 16;  // about the cost of writing the row back
+
+  Result<CachedRow> load(std::string_view key) const {
+    if (const auto hit = old_.find(key); hit != old_.end()) return hit->second;
+    if (const auto hit = dirty_->find(SearchedKey(key)); hit != dirty_->end()) return hit->second;
+    return below().get(key);
+  }
+
+  void remember(std::string_view key, const CachedRow& row) const {
+    if (young_bytes_ >= options_.max_bytes / 2) {
+      old_.swap(young_);
+      young_.clear();
+      young_bytes_ = 0;
+    }
+    auto at = young_.find(key);
+    if (at == young_.end()) {
+      at = young_.try_emplace(std::string(key)).first;
+      young_bytes_ += 2 * sizeof(*at) + key.size();
+    }
+    young_bytes_ = young_bytes_ - value_bytes(at->second) + value_bytes(row);
+    at->second = row;
+  }
+
+  void apply(const KvBatch::Op& op) {
+    const SearchedKey key(op.key);
+    auto at = dirty_->lower_bound(key);
+    if (at == dirty_->end() || key < at->first) {
+      at = dirty_->emplace_hint(at, op.key, std::nullopt);
+      dirty_bytes_ += op.key.size();
+    }
+    CachedRow& row = at->second;
+    dirty_bytes_ = dirty_bytes_ - value_bytes(row) + op.value.size();
+    if (op.kind == Kind::put)
+      row = op.value;
+    else
+      row.reset();
+    if (!row && CFS_MUTANT(store_caches_removed_row, "store: a removed row stays in the cache")) return;
+    remember(op.key, row);
+  }
+
+  bool has_iterators() const { return dirty_.use_count() > 1; }
+  bool wants_write_back() const {
+    return has_iterators() || dirty_bytes_ >= options_.max_dirty_bytes ||
+           skipped_ > kMaxSkipsPerRow * dirty_->size();
+  }
+
+  // One batch, so that the store always has a prefix of the batches written here.
+  Result<void> write_back() {
+    skipped_ = 0;
+    if (dirty_->empty()) return {};
+    KvBatch batch;
+    for (const auto& [key, row] : *dirty_) {
+      if (row)
+        batch.put(key.text, *row);
+      else
+        batch.remove(key.text);
+    }
+    TRY(below().write(batch));
+    dirty_ = std::make_shared<DirtyRows>();
+    dirty_bytes_ = 0;
+    return {};
+  }
+
+  const RowCacheOptions options_;
+  mutable Generation young_, old_;  // a young row hides an old one
+  mutable std::size_t young_bytes_ = 0;
+  std::shared_ptr<DirtyRows> dirty_ = std::make_shared<DirtyRows>();  // immutable while iterators share it
+  std::size_t dirty_bytes_ = 0;
+  mutable u64 skipped_ = 0;  // dirty removals that scans have stepped over
+  // RocksDB aborts if it continues after a full disk. So dirty rows stay here; the Raft log has them too.
+  bool disk_full_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
+  return std::make_unique<RowCache>(std::move(below), options);
+}
+
+}  // namespace claudefs::store
