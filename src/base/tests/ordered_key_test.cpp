@@ -16,7 +16,7 @@ TEST(OrderedKey, KeysHaveTheOrderOfTheirTexts) {
   for (int i = 0; i < 1000; ++i) {
     // Long common beginnings, so that all parts of a key decide now and then.
     std::string key(random() % 20, '\0');
-    for (u64 more = random() % 5; more > 0; --more) key += kBytes[random() % kBytes.size()];
+    for (auto more = random() % 5; more > 0; --more) key += kBytes[random() % kBytes.size()];
     keys.push_back(std::move(key));
   }
   for (std::size_t i = 1; i < keys.size(); ++i) {
