@@ -8,10 +8,13 @@
 namespace claudefs::meta::testing {
 namespace unreadable_store_test {
 
-// Its iterators end early, as after a disk error.
+// Its iterators end early and its gets fail, as after a disk error.
 class HalfReadKv final : public store::Kv {
  public:
-  Result<std::optional<std::string>> get(std::string_view key) const override { return below.get(key); }
+  Result<std::optional<std::string>> get(std::string_view key) const override {
+    if (rows_read == 0) return fail(Errc::io_error, "a block cannot be read");
+    return below.get(key);
+  }
   Result<void> write(const store::KvBatch& batch) override { return below.write(batch); }
   runtime::Task<Result<void>> flush() override { return below.flush(); }
   u64 disk_bytes() const override { return below.disk_bytes(); }
@@ -75,7 +78,6 @@ TEST_F(UnreadableStore, EndsTheProcessBeforeAnybodyActsOnHalfAScan) {
   EXPECT_DEATH(scan(), "a block cannot be read");
 }
 
-// These two remember what a scan has shown.
 TEST_F(UnreadableStore, EndsTheProcessBeforeAnOutcomeOrTransactionSeemsToBeMissing) {
   kv.rows_read = 0;
   EXPECT_DEATH((void)machine->recorded({SessionId{5}, 1, 0}), "a block cannot be read");
