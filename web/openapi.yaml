@@ -1071,12 +1071,13 @@ components:
             time: {type: integer}
     Load:
       type: object
-      required: [total, volumes, clients, users, silent_nodes]
+      required: [total, volumes, clients, users, throttled, silent_nodes]
       properties:
         total: {$ref: "#/components/schemas/Rates"}
         volumes: {type: array, items: {$ref: "#/components/schemas/LoadRow"}}
         clients: {type: array, items: {$ref: "#/components/schemas/LoadRow"}}
         users: {type: array, items: {$ref: "#/components/schemas/LoadRow"}}
+        throttled: {type: array, items: {type: string}}
         silent_nodes: {type: array, items: {type: integer}}
     Node:
       type: object

@@ -31,7 +31,7 @@ groups:
           summary: "One more failure would lose data"
           description: Bring back or replace what has failed, and stop no other node.
       - alert: ClaudeFSProblem
-        expr: max by (job, kind) (claudefs_cluster_problems{kind!~"node_maintenance|rebuild|drain|degraded"}) > 0
+        expr: max by (job, kind) (claudefs_cluster_problems{kind!~"node_maintenance|rebuild|drain|degraded|throttled"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -54,6 +54,7 @@ tests:
     input_series:
       - {series: 'claudefs_cluster_problems{job="c",instance="a",kind="node_down"}', values: 0+0x19 1+0x19}
       - {series: 'claudefs_cluster_problems{job="c",instance="a",kind="drain"}', values: 1+0x19 1+0x19}
+      - {series: 'claudefs_cluster_problems{job="c",instance="a",kind="throttled"}', values: 1+0x19 1+0x19}
     alert_rule_test:
       - {alertname: ClaudeFSProblem, eval_time: 24m}
       - alertname: ClaudeFSProblem

@@ -7,6 +7,7 @@
 
 #include "admin/activity.h"
 #include "admin/io_latency.h"
+#include "qos/messages.h"
 
 namespace claudefs::admin {
 
@@ -29,6 +30,7 @@ struct LoadReport {
   std::vector<NodeId> silent_nodes;                 // mounts that report to these are missing
   std::map<NodeId, IoLatency> io;                   // nodes of older releases are missing
   std::string contended;                            // the directory or file, in words; may be empty
+  qos::GetStatus::Reply qos;                        // empty if shard 0 does not answer
 };
 
 LoadReport summarize_load(const std::vector<MountActivity>& mounts);

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "app/clock_report.h"
+#include "app/qos_admin.h"
 #include "app/text.h"
 
 namespace claudefs::app {
@@ -195,6 +196,9 @@ std::vector<Problem> diagnose(const Result<StatusReport>& status, const admin::L
   diagnose_store(load, out);
   diagnose_links(load, out);
   diagnose_contention(load, out);
+  for (const std::string& evidence : describe_throttling(load.qos))
+    out.push_back({"throttled", "A QoS rule limits the load", evidence,
+                   "If that is not intended, change the rule with `claudefs qos set`."});
   return out;
 }
 

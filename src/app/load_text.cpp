@@ -7,6 +7,7 @@
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
+#include "app/qos_admin.h"
 #include "app/text.h"
 
 namespace claudefs::app {
@@ -42,6 +43,7 @@ std::string load_text(const admin::LoadReport& report, std::size_t max_rows) {
   if (!report.silent_nodes.empty())
     out +=
         fmt::format("mounts may be missing: no figures from node {}\n", fmt::join(report.silent_nodes, ", "));
+  for (const std::string& limit : describe_throttling(report.qos)) out += "throttled: " + limit + "\n";
   if (report.clients.empty()) return out;
   return out + load_table("VOLUME", busiest_rows(report.volumes, max_rows)) +
          load_table("CLIENT", busiest_rows(report.clients, max_rows)) +
@@ -68,6 +70,7 @@ nlohmann::json load_json(const admin::LoadReport& report, std::size_t max_rows) 
           {"volumes", list(report.volumes)},
           {"clients", list(report.clients)},
           {"users", list(report.users)},
+          {"throttled", describe_throttling(report.qos)},
           {"silent_nodes", silent}};
 }
 

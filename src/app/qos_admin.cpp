@@ -14,6 +14,8 @@ using meta::QosSetting;
 
 constexpr std::pair<std::string_view, u64> kLatencyUnits[] = {{"s", 1'000'000}, {"ms", 1000}, {"us", 1}};
 
+constexpr double kThrottledShare = 0.8;  // of a cap: the rate of a single second varies around it
+
 bool is_byte_rate(QosSetting setting) {
   return setting < QosSetting::min_ops && setting != QosSetting::max_ops;
 }
@@ -37,7 +39,7 @@ const char* qos_resource_name(qos::Resource resource) {
 Result<u64> parse_qos_value(const QosOption& option, std::string_view text) {
   if (text == "0") return 0;
   if (is_byte_rate(option.setting)) {
-    const u64 bytes = parse_size(text.ends_with("/s") ? text.substr(0, text.size() - 2) : text).value_or(0);
+    const u64 bytes = parse_byte_rate(option.flag, text, 1).value_or(0);
     if (bytes != 0) return bytes;
     return fail(Errc::invalid_argument,
                 fmt::format("--{} needs a size per second, such as 100MiB, or 0", option.flag));
@@ -82,6 +84,22 @@ std::string qos_text(const qos::GetStatus::Reply& status) {
     rows.push_back(std::move(row));
   }
   return format_table(rows) + (status.backing_off ? "work without a latency target is being slowed\n" : "");
+}
+
+std::vector<std::string> describe_throttling(const qos::GetStatus::Reply& status) {
+  std::vector<std::string> out;
+  for (const qos::RuleStatus& each : status.rules)
+    for (const auto& [resource, rate] : each.rates) {
+      const u64 cap = each.rule.max(resource);
+      if (cap == 0 || static_cast<double>(rate) < kThrottledShare * static_cast<double>(cap)) continue;
+      const auto setting = static_cast<QosSetting>(resource);
+      out.push_back(fmt::format("The {} {} is at {}/s, and its --max-{} is {}/s.", qos_scope_name(each.rule),
+                                each.rule.name.empty() ? "load" : printable_path(each.rule.name),
+                                qos_value_text(setting, rate), qos_resource_name(resource),
+                                qos_value_text(setting, cap)));
+    }
+  if (status.backing_off) out.emplace_back("Other work is slowed for a volume that has a --p99 target.");
+  return out;
 }
 
 void collect_qos(const qos::GetStatus::Reply& status, admin::MetricSet& set) {

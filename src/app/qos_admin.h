@@ -24,6 +24,8 @@ inline constexpr QosOption kQosOptions[] = {{meta::QosSetting::max_read, "max-re
 Result<u64> parse_qos_value(const QosOption& option, std::string_view text);
 nlohmann::json qos_json(const qos::GetStatus::Reply& status);  // an array of rules
 std::string qos_text(const qos::GetStatus::Reply& status);
+// A sentence for each limit that holds work back now.
+std::vector<std::string> describe_throttling(const qos::GetStatus::Reply& status);
 void collect_qos(const qos::GetStatus::Reply& status, admin::MetricSet& set);
 
 }  // namespace claudefs::app

@@ -7,7 +7,11 @@
 #include <filesystem>
 #include <sstream>
 
+#include <fmt/format.h>
+
 #include "app/process.h"
+#include "app/text.h"
+#include "base/log.h"
 
 namespace claudefs::app {
 namespace {
@@ -39,6 +43,15 @@ Hardware probe_hardware() {
   if (::sched_getaffinity(0, sizeof allowed, &allowed) == 0)
     hardware.cores = static_cast<unsigned>(std::min<u64>(CPU_COUNT(&allowed), cgroup_limit("cpu.max")));
   return hardware;
+}
+
+Result<u64> parse_memory(std::string_view option, std::string_view text, u64 least) {
+  TRY_ASSIGN(const u64 bytes, parse_capacity(option, text, least));
+  if (const u64 memory = probe_hardware().memory; bytes > memory)
+    log::warn("options", fmt::format("{} {} exceeds the {} of memory that this process may use: reduce it, "
+                                     "or the kernel may kill the process",
+                                     option, text, format_size(memory)));
+  return bytes;
 }
 
 store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes) {

@@ -12,6 +12,8 @@ struct Hardware {
 };
 // Memory and cores, within the limits of this process's cgroup and CPU set.
 Hardware probe_hardware();
+// parse_capacity() for an amount of memory. Logs a warning if this process cannot get that much.
+Result<u64> parse_memory(std::string_view option, std::string_view text, u64 least);
 
 // `cache_bytes` 0: derived from the hardware. Pure.
 store::RocksOptions rocks_budget(const Hardware& hardware, u64 cache_bytes);

@@ -47,6 +47,11 @@ Result<u64> parse_capacity(std::string_view option, std::string_view text, u64 l
                           format_size(least)));
 }
 
+Result<u64> parse_byte_rate(std::string_view option, std::string_view text, u64 least) {
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  return parse_capacity(option, text, least);
+}
+
 std::string format_size(u64 bytes) {
   static constexpr const char* kUnits[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
   double value = static_cast<double>(bytes);

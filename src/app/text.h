@@ -16,6 +16,8 @@ Result<u64> parse_size(std::string_view text);
 // without a unit means bytes, which users often do not intend, so errors name the option and suggest what was
 // meant.
 Result<u64> parse_capacity(std::string_view option, std::string_view text, u64 least);
+// The same for bytes a second, which may end in "/s".
+Result<u64> parse_byte_rate(std::string_view option, std::string_view text, u64 least);
 std::string format_size(u64 bytes);          // "1.50 GiB"
 std::string format_rate(double per_second);  // "12,345"
 // Aligns the columns. The first row is the heading.

@@ -5,6 +5,7 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
+#include "access/s3/gateway.h"
 #include "app/text.h"
 #include "meta/hlc.h"
 
@@ -13,6 +14,9 @@ namespace {
 
 bool is_at_or_below(const std::string& path, const std::string& top) {
   return top == "/" || path == top || path.starts_with(top + "/");
+}
+bool belongs_to_s3_gateway(const std::string& path) {
+  return (path + "/").contains(fmt::format("/{}/", access::s3::kPrivateDirectory));
 }
 i64 seconds_of(meta::Hlc removed) { return meta::time_of(removed).seconds; }
 
@@ -33,6 +37,7 @@ std::string list_of(const client::Trash& trash, const TrashQuestion& question) {
   std::vector<std::vector<std::string>> rows = {{"removed (UTC)", "size", "owner", "id", "path"}};
   for (const client::Trashed& entry : trash.entries()) {
     if (!is_at_or_below(entry.path, question.path)) continue;
+    if (belongs_to_s3_gateway(entry.path) && !belongs_to_s3_gateway(question.path)) continue;
     if (question.json) {
       all.push_back(to_json(entry));
       continue;

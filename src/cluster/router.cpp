@@ -132,11 +132,15 @@ class RouterImpl final : public Router {
         co_return std::move(reply);
       }
     }
+    const std::string cause =
+        attempts.last.code == Errc::not_leader
+            ? "it has no leader, which needs a majority of its nodes: see `claudefs status`"
+            : "last: " + attempts.last.to_string();
     co_return fail(
         attempts.maybe_applied ? Errc::timed_out : Errc::unavailable,
-        fmt::format("shard {}: no answer within {} ms; last: {}", shard,
+        fmt::format("shard {}: no answer within {} ms; {}", shard,
                     std::chrono::duration_cast<std::chrono::milliseconds>(options_.give_up_after).count(),
-                    attempts.last.to_string()));
+                    cause));
   }
 
  private:

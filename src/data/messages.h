@@ -90,14 +90,16 @@ struct ShardRemove {
   static auto fields(auto& self) { return std::tie(self.keys); }
 };
 struct ShardHoldsReply {
-  std::vector<u8> held;  // 1 or 0 for each key, in the order of the request
-  static auto fields(auto& self) { return std::tie(self.held); }
+  std::vector<u8> held;                  // 1 or 0 for each key, in the order of the request
+  std::vector<store::ShardKey> missing;  // with `probe`: indexed, but their files are deleted or truncated
+  static auto fields(auto& self) { return std::tie(self.held, self.missing); }
 };
 struct ShardHolds {
   static constexpr u16 kMethod = 0x0313;
   using Reply = ShardHoldsReply;
   std::vector<store::ShardKey> keys;
-  static auto fields(auto& self) { return std::tie(self.keys); }
+  bool probe = false;  // ask the disk, not only the index
+  static auto fields(auto& self) { return std::tie(self.keys, self.probe); }
 };
 // A range of a segment from the object store. Errors: stale (it is not there), corrupt, those of the store.
 struct StoredRead {  // reply payload: the bytes

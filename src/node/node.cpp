@@ -83,11 +83,6 @@ u64 Node::log_bytes_wanted() const {
   const u64 logs = std::min(most, journal_->disk_bytes() + raft_->log_bytes());
   return most - logs + kv_->room_to_flush();
 }
-u64 Node::room_on_fast() const {
-  const std::optional<u64> free =
-      fast_watch_ ? fast_watch_->free_on(store::DeviceClass::fast) : std::optional<u64>();
-  return free ? std::min(fast_total_, log_bytes() + std::min(*free, fast_total_)) : fast_total_;
-}
 
 runtime::Task<Result<void>> Node::watch_disks() {
   co_await data_disks_->watch({[this] { return log_bytes(); }, [this] { return log_bytes_wanted(); }});
@@ -110,7 +105,8 @@ runtime::Duration Node::stamps_ahead() const {
 
 cluster::NodeStats Node::stats() const {
   cluster::NodeStats out;
-  out.raw_total = data_disks_->room() + room_on_fast();
+  // Free space on a fast device takes no strips.
+  out.raw_total = data_disks_->room() + (options_.directories.has_fast() ? log_bytes() : 0);
   out.journal_bytes = journal_->live_bytes();
   out.shard_bytes = data_disks_->shards()->used_bytes();
   out.shard_bytes_max = data_disks_->shards()->capacity_bytes();

@@ -126,7 +126,6 @@ class Node {
   runtime::Task<Result<void>> size_devices();
   u64 log_bytes() const;         // of journal, Raft log and metadata, on the home
   u64 log_bytes_wanted() const;  // how much more room they need there
-  u64 room_on_fast() const;      // bytes that it may use and that exist, including those that it uses now
   std::string fault_of(store::DeviceClass device) const;
   runtime::Task<Result<void>> watch_disks();
   runtime::WallTime last_stamp() const;

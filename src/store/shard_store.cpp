@@ -160,17 +160,8 @@ class PlacedShards final : public ShardStore {
     co_return bytes;
   }
 
-  Task<Result<void>> verify(ShardKey key) override {
-    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
-    const Operation operation(in_use_);
-    co_await index_status();
-    const ShardInfo info = co_await find(key);
-    const Result<void> checked = co_await verify_all(info).result();
-    // If the shard is being removed right now, wait for the end: the caller then asks whether it is still
-    // held.
-    while (!checked && in_use_->writing.contains(key)) co_await in_use_->changed.wait();
-    co_return checked;
-  }
+  Task<Result<void>> verify(ShardKey key) override { return inspect(key, Depth::content); }
+  Task<Result<void>> probe(ShardKey key) override { return inspect(key, Depth::length); }
 
   Task<Result<void>> remove(ShardKey key) override {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
@@ -203,6 +194,20 @@ class PlacedShards final : public ShardStore {
   }
 
  private:
+  enum class Depth : u8 { length, content };
+  Task<Result<void>> inspect(ShardKey key, Depth depth) {
+    if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
+    const Operation operation(in_use_);
+    co_await index_status();
+    const ShardInfo info = co_await find(key);
+    Task<Result<void>> check = depth == Depth::content ? verify_all(info) : place_->probe(info);
+    const Result<void> checked = co_await std::move(check).result();
+    // If the shard is being removed right now, wait for the end: the caller then asks whether it is still
+    // held.
+    while (!checked && in_use_->writing.contains(key)) co_await in_use_->changed.wait();
+    co_return checked;
+  }
+
   Task<void> check_index() {
     checked_ = co_await place_->check();
     if (*checked_)
@@ -250,6 +255,7 @@ class PlacedShards final : public ShardStore {
   // Errors: corrupt and io_error mean that the existing shard cannot be trusted.
   Task<Result<bool>> holds_same(ShardInfo info, std::vector<Buffer> data) {
     if ((co_await find(info.key)).length != info.length) co_return false;
+    co_await place_->probe(info);  // a deleted file can be read while it is open
     const Buffer present = co_await read(info.key, 0, info.length);
     std::size_t at = 0;
     for (const Buffer& piece : data) {

@@ -78,6 +78,8 @@ class ShardStore {
   // other shards.
   virtual bool judges_disks() const { return false; }
   virtual runtime::Task<void> stop() = 0;
+  // Checks that the disk still has the shard at its full length, without reading it. Errors: as read().
+  virtual runtime::Task<Result<void>> probe(ShardKey key) = 0;
 };
 
 }  // namespace claudefs::store

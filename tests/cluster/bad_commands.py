@@ -19,6 +19,8 @@ def flags(v):
     one_line(v.claudefs("playground", "up", "--nodes", "0", "--dir", v.work + "/p"), "nodes", code=2)
     one_line(v.claudefs("playground", "up", "--nodes", "many", "--dir", v.work + "/p"), "nodes", code=2)
     one_line(v.claudefs("server", "--log-level", "loud"), "log-level", "debug", code=2)
+    for count in ("x", "4"):
+        one_line(v.claudefs("cluster", "replicas", count), f"3 or 5 replicas, not '{count}'", code=2)
     one_line(v.claudefs("mount", "nohost", v.work), "nohost", "HOST:PORT")
     for verb in (["server"], ["mount"], ["umount"], ["status"], ["bench"], ["playground"], ["playground", "up"], ["cluster", "init"], []):
         done = v.claudefs(*verb, "--help")
@@ -42,6 +44,11 @@ def sizes(v):
         one_line(v.claudefs("playground", "up", "--dir", v.work + "/p", "--size=" + text), text.replace("-", "."), "10GiB|GiB")
     one_line(v.claudefs("playground", "up", "--dir", v.work + "/p", "--size", "1MiB"), "too little", "--size")
     check(not os.path.exists(v.work + "/p"), "a refused playground left its directory")
+    for cache, warns in (("900TiB", True), ("64MiB", False)):  # --listen is checked after the other two
+        done = v.claudefs("server", "--data", v.work + "/d", "--cache", cache, "--repair-rate", "48MiB/s",
+                          "--listen", "nowhere")
+        one_line(done, "nowhere")
+        check((f"--cache {cache} exceeds" in done.err) == warns, done.err)
 
 
 def toml(v):

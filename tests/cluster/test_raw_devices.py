@@ -7,6 +7,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import subprocess
 
 from bad_cluster import one_line
@@ -113,6 +114,19 @@ def damage(pg, node):
     return len(DAMAGED)
 
 
+def refuses_shrunk_device(pg, node):
+    os.kill(pg.node_pid(node), signal.SIGTERM)  # a crash may lose the newest rows of the strip index
+    wait_for(lambda: not pg.node_pid(node), 60, "the end of node %d" % node)
+    path = pg.data(node)
+    size = os.path.getsize(path)
+    os.truncate(path, size // 2)
+    modified = os.stat(path).st_mtime_ns
+    for _ in range(2):
+        one_line(server(pg, node), "has shrunk from %d" % size, "restore its size", "--pair-devices")
+    check(os.stat(path).st_mtime_ns == modified, "the refused device was written to")
+    os.truncate(path, size)
+
+
 def in_a_cluster(context):
     pg = Playground(context.work, size="2GiB", fast_size="256MiB").up()
     base = os.path.join(pg.mount, "files")
@@ -132,6 +146,7 @@ def in_a_cluster(context):
         data = node["devices"][0]
         check(data["directory"] == pg.data(node["id"]) and 0 < data["used"] < data["total"] <= data["free"] + data["used"],
               "the raw device of node %d: %s" % (node["id"], data))
+        check(node["raw_total"] - node["raw_used"] <= data["total"], "the fast device counts as free space: %s" % node)
     pg.kill_everything()
     pg.up()
     compare(base, done)
@@ -143,7 +158,7 @@ def in_a_cluster(context):
     note("damaged %d places; found %d copies" % (places, told["found"]))
     pg.wait_whole(60)
     pg.remount()
-    pg.kill(1)  # so that node 2 is needed
+    refuses_shrunk_device(pg, 1)  # it stays down, so that node 2 is needed
     compare(base, done)
     pg.start(1)
     pg.wait_whole(60)

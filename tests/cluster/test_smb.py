@@ -242,6 +242,7 @@ def kernel_client(s: Setup) -> None:
         fcntl.lockf(taken, fcntl.LOCK_EX)
         guest = subprocess.Popen(guest_command("--bring", "flock", "--", "sh", "-c", GUEST), stdin=subprocess.DEVNULL)
         wait_for(lambda: (directory / "locked").exists() or guest.poll() is not None, 300, "the guest's lock")
+        check(guest.poll() is None, f"the guest ended early, with status {guest.returncode}")
         refused(fcntl.lockf, shared, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.pwrite(shared.fileno(), b"new", 0)
         (directory / "tried").touch()

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import socket
+import subprocess
 import threading
 from pathlib import Path
 from typing import Any
@@ -50,6 +51,12 @@ def command(pg: Playground) -> None:
     done = call([claudefs(), "trace", "sh", "-c", 'echo "$@"; cat "$0"',
                  f"{pg.mount}/a\nb", "[x,y]", "--json", "--", "du"])
     check((done.code, done.out) == (1, "[x,y] --json -- du\n") and "lookup a?b" in done.err, done.out + done.err)
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "wb") as closed:
+        code = subprocess.call([claudefs(), "trace", "touch", "piped"], cwd=pg.mount, stderr=closed, timeout=60)
+    check(code == 1 and Path(pg.mount, "piped").exists(), f"into a closed pipe: exit {code}")
+    check(traced(pg, "rm piped"), "no traces after a closed pipe")
 
 
 def collector(pg: Playground) -> None:

@@ -75,6 +75,12 @@ def trash(web):
     web.api("POST", "/volumes/default/trash/restore", id=directory["id"])
     check(file.read_text() == "content", "the restored file differs")
     web.api("GET", "/volumes/none/trash", 404)
+    private = Path(web.pg.mount, ".claudefs-s3/uploads")
+    private.mkdir(parents=True)
+    with web.pg.fresh_mount() as mount:
+        shutil.rmtree(Path(mount, ".claudefs-s3"))
+    check("uploads" in web.command("trash", "list", "/.claudefs-s3").out, "the S3 gateway's files cannot be listed")
+    check(web.api("GET", "/volumes/default/trash?q=claudefs-s3")["total"] == 0, "they are listed by default")
 
 
 def snapshots(web):
@@ -122,6 +128,15 @@ def load(web):
         wait_for(lambda: shows_load(web.api("GET", "/load")), 60, "load in the API", 0.5)
     check(any(sample["operations_per_second"] for sample in web.api("GET", "/load/history")), "no load in history")
     wait_for(written, 30, "the same bytes in the metrics of the mount and of the nodes", 0.5)
+
+
+def throttling(web: Gateway) -> None:
+    check(web.command("qos", "set", "--volume", "default", "--max-write", "128KiB/s").code == 0, "no cap was set")
+    with light_load(web.pg.mount, 0):
+        web.wait_for_problem("throttled", "healthy")
+        wait_for(lambda: re.search("throttled: The volume default .*--max-write", web.command("top").out), 60, "top", 1)
+    wait_for(lambda: not web.api("GET", "/load")["throttled"], 60, "the end of throttling", 0.5)
+    web.command("qos", "clear", "--volume", "default")
 
 
 def nodes(web):
@@ -185,6 +200,9 @@ def faults(web):
         web.wait_for_problem(kind, state)
         if kind == "node_down":
             check("Nothing was changed" in web.api("POST", "/keys/rotate", 503), "keys rotate without a node")
+        if kind == "no_quorum":
+            error = web.command("du", "--volume", "default").err
+            check("claudefs status" in error and "not_leader" not in error, error)
         check(web.api("GET", "/keys/nodes?q=unreachable")["total"] == 4 - node, "a dead node shows a key")
     web.password = web.command("web", "--state", web.state, "--reset-admin").out.strip()
     web.api("GET", "/health", 401)
@@ -196,7 +214,7 @@ def run(context):
     web = Gateway(pg).sign_in()
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
-    for part in (roles, volumes_and_quotas, trash, load, nodes, *ADMIN_STEPS, search_and_changes, buckets,
+    for part in (roles, volumes_and_quotas, trash, load, throttling, nodes, *ADMIN_STEPS, search_and_changes, buckets,
                  snapshots, retention, keys, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods", "/tenants", "/qos")  # in web_tier, web_oidc and tenants

@@ -13,6 +13,8 @@
 
 namespace claudefs::access::s3 {
 
+inline constexpr const char* kPrivateDirectory = ".claudefs-s3";  // in each bucket
+
 // The gateway limits bodies itself, so that clients get S3 errors.
 inline constexpr http::Limits kHttpLimits{.connections = 4096,
                                           .body_bytes = UINT64_MAX,

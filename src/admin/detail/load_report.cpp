@@ -5,12 +5,14 @@
 
 #include "admin/describe.h"
 #include "admin/detail/contention.h"
+#include "runtime/deadline.h"
 #include "runtime/scope.h"
 
 namespace claudefs::admin {
 namespace {
 
 constexpr runtime::Duration kNodeTimeout = std::chrono::seconds(2);
+constexpr runtime::Duration kQosTimeout = std::chrono::seconds(1);
 constexpr int kRoundTripProbes = 3;  // the fastest counts, so that one pause of a node does not
 
 struct NodeLoad {
@@ -90,6 +92,10 @@ runtime::Task<Result<LoadReport>> ask_load(runtime::Env& env, net::Client& rpc, 
     if (reply) mounts.insert(mounts.end(), reply->mounts.begin(), reply->mounts.end());
   LoadReport report = summarize_load(mounts);
   report.contended = co_await describe_contention(env, router, std::move(mounts));
+  auto rules = co_await runtime::with_deadline(env.executor(), env.now() + kQosTimeout,
+                                               router.call(ShardId{0}, qos::GetStatus()))
+                   .result();
+  if (rules) report.qos = std::move(*rules);
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     if (replies[i] && replies[i]->io) report.io[nodes[i].id] = *replies[i]->io;
     if (replies[i])

@@ -50,7 +50,11 @@ void add_replicas_command(Cli& cli, CLI::App* group) {
   command
       ->add_option("count", options->wanted,
                    "3 survive one failed node, 5 survive two (default: show the setting)")
-      ->check(CLI::IsMember({3, 5}));
+      ->check(
+          [](const std::string& text) {
+            return text == "3" || text == "5" ? "" : fmt::format("give 3 or 5 replicas, not '{}'", text);
+          },
+          "{3,5}");
   command->add_flag("--json", options->json, "for scripts");
   add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
 }

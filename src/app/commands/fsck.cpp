@@ -5,6 +5,7 @@
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include <fmt/format.h>
 
@@ -56,6 +57,25 @@ void print(const data::FsckReport& report, bool repair) {
     fmt::print("{} things are wrong; `claudefs fsck --repair` mends what can be mended\n", report.found());
 }
 
+// Progress for a file or pipe: a line for each phase, and more during a long one.
+class ProgressLog {
+ public:
+  void show(const data::FsckProgress& progress) {
+    const double now = monotonic_seconds();
+    if (!phases_.insert(progress.phase).second && now < shown_at_ + kRepeatSeconds) return;
+    shown_at_ = now;
+    std::string line = progress.phase;
+    if (progress.done != 0 || progress.total != 0) line += fmt::format(" {}", progress.done);
+    if (progress.total != 0) line += fmt::format(" of {}", progress.total);
+    std::fputs((line + "\n").c_str(), stderr);
+  }
+
+ private:
+  static constexpr double kRepeatSeconds = 10;
+  std::set<std::string> phases_;
+  double shown_at_ = 0;
+};
+
 runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec spec, FsckFlags options,
                                 data::FsckReport& out) {
   data::FsckOptions how;
@@ -64,11 +84,17 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, cluster::ClusterSpec 
   std::vector<std::string> seeds;
   if (!options.address.empty()) seeds.push_back(options.address);
   ClusterClient cluster = connect_cluster(reactor.env(), spec, std::move(seeds), 30s);
-  ProgressLine line(!options.quiet && !options.json && ::isatty(2) != 0, monotonic_seconds);
+  const bool is_terminal = ::isatty(2) != 0;
+  ProgressLine line(is_terminal, monotonic_seconds);
+  ProgressLog lines;
   how.repair = options.repair;
   how.asks_store = options.asks_store;
-  const auto show = [&line](const data::FsckProgress& progress) {
-    line.show(progress.phase, progress.done, progress.total);
+  const auto show = [&](const data::FsckProgress& progress) {
+    if (options.quiet || options.json) return;
+    if (is_terminal)
+      line.show(progress.phase, progress.done, progress.total);
+    else
+      lines.show(progress);
   };
   Result<data::FsckReport> report =
       co_await check_file_system(admin_of(reactor.env(), cluster), how, show).result();

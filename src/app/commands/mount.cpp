@@ -16,6 +16,7 @@
 #include "app/mount_daemon.h"
 #include "app/mount_options.h"
 #include "app/process.h"
+#include "app/server_budgets.h"
 #include "app/text.h"
 #include "app/volume_policy.h"
 #include "base/log.h"
@@ -195,8 +196,8 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.volume = source.volume;
   for (const std::string& address : addresses_of(out.spec))
     if (address != source.address) out.seeds.push_back(address);
-  TRY_ASSIGN(out.cache_bytes, parse_capacity("--cache", options.cache, kMemoryLeast));
-  TRY_ASSIGN(out.dirty_bytes, parse_capacity("--dirty", options.dirty, kMemoryLeast));
+  TRY_ASSIGN(out.cache_bytes, parse_memory("--cache", options.cache, kMemoryLeast));
+  TRY_ASSIGN(out.dirty_bytes, parse_memory("--dirty", options.dirty, kMemoryLeast));
   out.metrics = options.metrics;
   out.tracing = options.tracing;
   out.connect_within = std::chrono::seconds(options.timeout_seconds);

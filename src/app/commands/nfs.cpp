@@ -5,6 +5,7 @@
 #include "app/cluster_access.h"
 #include "app/nfs_gateway.h"
 #include "app/process.h"
+#include "app/server_budgets.h"
 #include "app/text.h"
 #include "runtime/kerberos.h"
 
@@ -48,8 +49,8 @@ Result<void> serve(const NfsFlags& flags) {
   if (!flags.state.empty()) options.state = std::filesystem::absolute(flags.state);
   if (!flags.keytab.empty()) TRY(runtime::system_kerberos(flags.keytab)->check());
   options.metrics = flags.metrics;
-  TRY_ASSIGN(options.cache_bytes, parse_capacity("--cache", flags.cache, kNfsMemoryLeast));
-  TRY_ASSIGN(options.dirty_bytes, parse_capacity("--dirty", flags.dirty, kNfsMemoryLeast));
+  TRY_ASSIGN(options.cache_bytes, parse_memory("--cache", flags.cache, kNfsMemoryLeast));
+  TRY_ASSIGN(options.dirty_bytes, parse_memory("--dirty", flags.dirty, kNfsMemoryLeast));
   if (!flags.pid_file.empty()) TRY(write_file(flags.pid_file, std::to_string(::getpid())));
   return run_on_reactor([&](runtime::Reactor& reactor) { return serve_nfs(reactor, options); },
                         {.polls_briefly = true});

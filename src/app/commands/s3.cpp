@@ -4,6 +4,7 @@
 #include "app/admin_access.h"
 #include "app/process.h"
 #include "app/s3_gateway.h"
+#include "app/server_budgets.h"
 #include "app/text.h"
 
 namespace claudefs::app {
@@ -24,8 +25,8 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   if (options.certificate.empty() != options.key.empty() || (options.http && !options.key.empty()))
     return fail(Errc::invalid_argument, "give both --certificate and --key, or --http, or none of them");
   TRY(cluster::check_address(options.address));
-  TRY_ASSIGN(options.cache_bytes, parse_capacity("--cache", flags.cache, 1_MiB));
-  TRY_ASSIGN(options.dirty_bytes, parse_capacity("--dirty", flags.dirty, 8_MiB));
+  TRY_ASSIGN(options.cache_bytes, parse_memory("--cache", flags.cache, 1_MiB));
+  TRY_ASSIGN(options.dirty_bytes, parse_memory("--dirty", flags.dirty, 8_MiB));
   if (options.dirty_bytes == 0) return fail(Errc::invalid_argument, "--dirty must be at least 8MiB");
   options.upload_expiry = std::chrono::days(flags.upload_days);
   TRY_ASSIGN(options.spec, load_admin_file(flags.cluster));

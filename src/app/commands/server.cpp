@@ -18,6 +18,7 @@
 #include "app/mount_table.h"
 #include "app/node_owner.h"
 #include "app/process.h"
+#include "app/server_budgets.h"
 #include "app/text.h"
 #include "base/log.h"
 #include "cluster/address.h"
@@ -249,8 +250,8 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options);
 Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   TRY_ASSIGN(server.size_bytes, parse_capacity("--size", options.size, kDataLeast));
   TRY_ASSIGN(server.fast_bytes, parse_capacity("--fast-size", options.fast_size, kFastLeast));
-  TRY_ASSIGN(server.cache_bytes, parse_capacity("--cache", options.cache, kCacheLeast));
-  TRY_ASSIGN(server.repair_rate, parse_capacity("--repair-rate", options.repair_rate, kRepairRateMin));
+  TRY_ASSIGN(server.cache_bytes, parse_memory("--cache", options.cache, kCacheLeast));
+  TRY_ASSIGN(server.repair_rate, parse_byte_rate("--repair-rate", options.repair_rate, kRepairRateMin));
   if (!options.listen.empty()) TRY(cluster::check_address(options.listen));
   server.listen = options.listen;
   server.metrics = options.metrics;

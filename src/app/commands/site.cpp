@@ -32,9 +32,8 @@ struct SiteOutput {
 using Work = Task<SiteOutput> (*)(Admin, SiteFlags);
 
 Result<u64> parse_bandwidth(std::string_view text) {
-  if (text.ends_with("/s")) text.remove_suffix(2);
   if (text.empty() || text == "off" || text == "none") return 0;
-  return parse_capacity("--bwlimit", text, site::kMinBandwidth);
+  return parse_byte_rate("--bwlimit", text, site::kMinBandwidth);
 }
 
 SiteProgress shown_on(ProgressLine& line) {

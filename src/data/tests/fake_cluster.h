@@ -110,6 +110,10 @@ class MemoryShardStore final : public store::ShardStore {
     const Result<Buffer> all = co_await read(key, 0, length).result();
     co_return all ? Result<void>() : fail(all.error());
   }
+  runtime::Task<Result<void>> probe(store::ShardKey) override { co_return Result<void>(); }
+  Result<void> index_status() const override {
+    return env_.now() < checks_index_until ? fail(Errc::overloaded) : Result<void>();
+  }
   runtime::Task<Result<void>> remove(store::ShardKey key) override {
     shards.erase(key);
     co_return Result<void>();
@@ -133,6 +137,7 @@ class MemoryShardStore final : public store::ShardStore {
   std::set<store::ShardKey> damaged;
   std::map<store::ShardKey, std::set<u32>> damaged_blocks;
   u64 capacity = 1u << 30;
+  runtime::Instant checks_index_until{};
   bool fails_reads = false;
   std::optional<Errc> write_error;
   bool full = false;

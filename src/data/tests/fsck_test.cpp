@@ -527,6 +527,19 @@ TEST(Fsck, FindsWhatIsPlantedInASplitDirectory) {
   }
 }
 
+TEST(Fsck, SaysThatItWaitsForAStripIndex) {
+  FsckRig rig(1);
+  rig.settle_down(3);
+  rig.world.run_for(2min);
+  const runtime::Instant until = rig.env.now() + 1min;
+  rig.nodes.at(NodeId{2})->shards.checks_index_until = until;
+  std::set<std::string> phases;
+  const auto note = [&](const FsckProgress& progress) { phases.insert(progress.phase); };
+  EXPECT_EQ(all_of(rig.wait(fsck(rig.env, rig.client, rig.router, {}, note), 30min).value()), "");
+  EXPECT_GE(rig.env.now(), until);
+  EXPECT_TRUE(phases.contains("segments: waiting for node 2 to check its strip index"));
+}
+
 TEST(Fsck, AFileWithMoreExtentsThanAPageIsReadAsOneMoment) {
   FsckRig rig(7);
   ASSERT_TRUE(rig.wait(rig.create("big")));

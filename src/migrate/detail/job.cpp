@@ -93,6 +93,7 @@ Result<u64> parse_bandwidth(std::string_view text) {
   const auto [end, error] =
       std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
   std::string unit(end, text.data() + text.size());
+  if (unit.ends_with("/s")) unit.resize(unit.size() - 2);
   for (char& each : unit) each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
   const std::size_t power = unit.empty() ? 1 : std::string_view("bkmg").find(unit[0]);
   const std::string suffix = unit.empty() ? "" : unit.substr(1);

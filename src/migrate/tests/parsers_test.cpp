@@ -37,6 +37,7 @@ TEST(Filter, DoesNotBacktrack) {
 TEST(Job, ParsesItsOptions) {
   EXPECT_EQ(parse_bandwidth("100").value(), 100_KiB);
   EXPECT_EQ(parse_bandwidth("1.5m").value(), 1536_KiB);
+  EXPECT_EQ(parse_bandwidth("48MiB/s").value(), 48_MiB);
   EXPECT_EQ(parse_bandwidth("2MB").value(), 2'000'000u);
   for (const char* wrong : {"", "-1", "nan", "1x", "1MiBs", "0.1b"})
     EXPECT_FALSE(parse_bandwidth(wrong)) << wrong;

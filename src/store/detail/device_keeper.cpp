@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "base/zeros.h"
+#include "store/detail/device_head.h"
 #include "store/detail/fixed.h"
 
 namespace claudefs::store::detail {
@@ -35,12 +36,20 @@ Task<Result<void>> DeviceKeeper::open() {
   if (direct_ != nullptr) co_await direct_->go_direct();
   const u64 bytes = co_await file_->size();
   units_ = units_on(bytes);
+  if (const u64 before = index_.totals().device_bytes; units_ < units_on(before))
+    co_return fail(
+        Errc::invalid_argument,
+        fmt::format(
+            "{} has shrunk from {} to {} bytes: restore its size. To drop its data and rebuild it from other "
+            "nodes, run {} and then `claudefs server --pair-devices` with the same options",
+            path_, before, bytes, how_to_empty(path_)));
   if (units_ == 0)
     co_return fail(Errc::no_space,
                    fmt::format("{} has {} KiB: give a device of some GiB", path_, bytes / 1024));
   if (!CFS_MUTANT(store_device_trusts_unflushed_table,
                   "store: a node counts on entries of a raw device that a power cut may take"))
     co_await file_->flush_and_drop_cache();
+  index_.set_device_bytes(bytes);
   if (index_.totals().built) sequence_ = index_.totals().max_sequence + kSequenceGap;
   co_return Result<void>();
 }

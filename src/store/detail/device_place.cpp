@@ -165,6 +165,7 @@ class DevicePlace final : public ShardPlace {
     co_return Result<void>();
   }
   Task<Result<void>> verify(ShardInfo info) override { return verify_entries(keeper_, info.key); }
+  Task<Result<void>> probe(ShardInfo) override { co_return Result<void>(); }  // there is no file to lose
   Task<void> stop() override {
     keeper_->stop();
     co_await background_.join();

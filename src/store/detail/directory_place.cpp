@@ -95,6 +95,12 @@ class DirectoryPlace final : public ShardPlace {
     co_return removed;
   }
   Task<Result<void>> verify(ShardInfo) override { co_return Result<void>(); }  // the file system does that
+  Task<Result<void>> probe(ShardInfo info) override {
+    const std::unique_ptr<File> file = co_await env_.disk().open(path(info), runtime::OpenMode::read_only);
+    const u64 bytes = co_await file->size();
+    if (bytes < bytes_of(info.length)) co_return fail(Errc::corrupt, path(info) + " is truncated");
+    co_return Result<void>();
+  }
   Task<void> stop() override {
     stopping_ = true;
     co_return;

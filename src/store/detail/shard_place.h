@@ -45,6 +45,7 @@ class ShardPlace {
   // Checks what is stored about the shard besides its own bytes, and writes again what is damaged. Errors:
   // corrupt.
   virtual runtime::Task<Result<void>> verify(ShardInfo info) = 0;
+  virtual runtime::Task<Result<void>> probe(ShardInfo info) = 0;  // see ShardStore
   virtual runtime::Task<void> stop() = 0;
 };
 

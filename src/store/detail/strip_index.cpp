@@ -140,6 +140,10 @@ void StripIndex::mark_built() {
   if (!std::exchange(totals_.built, true)) commit({});
 }
 
+void StripIndex::set_device_bytes(u64 bytes) {
+  if (std::exchange(totals_.device_bytes, bytes) != bytes) commit({});
+}
+
 void StripIndex::commit(KvBatch batch) {
   batch.put(prefix_ + kTotals, wire::encode_text(totals_));
   if (status_) succeeded(kv_.write(batch));

@@ -21,8 +21,11 @@ class StripIndex {
   struct Totals {
     u64 bytes = 0;
     u64 max_sequence = 0;
-    bool built = false;  // a check has completed once
-    static auto fields(auto& self) { return std::tie(self.bytes, self.max_sequence, self.built); }
+    bool built = false;    // a check has completed once
+    u64 device_bytes = 0;  // of a raw device, when it was last opened
+    static auto fields(auto& self) {
+      return std::tie(self.bytes, self.max_sequence, self.built, self.device_bytes);
+    }
   };
   StripIndex(Kv& kv, const DeviceId& device);
 
@@ -38,6 +41,7 @@ class StripIndex {
   std::optional<Strip> put(const Strip& strip) { return replace(strip.info.key, &strip); }
   std::optional<Strip> erase(const ShardKey& key) { return replace(key, nullptr); }
   void mark_built();
+  void set_device_bytes(u64 bytes);
 
  private:
   std::optional<Strip> replace(const ShardKey& key, const Strip* strip);

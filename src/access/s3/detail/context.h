@@ -62,7 +62,6 @@ struct OpenBucket {
 
 // No key may have a component with this prefix.
 inline constexpr std::string_view kReservedPrefix = ".claudefs-";
-inline constexpr const char* kPrivateDirectory = ".claudefs-s3";
 
 // Follows no symbolic links, or whoever may write a parent could redirect the bucket. Errors: NoSuchBucket.
 Task<Result<Inode>> find_place(client::FileSystem& files, Place place);

@@ -16,6 +16,7 @@ using runtime::Task;
 
 constexpr int kSegmentPasses = 4;
 constexpr u64 kBytesPerSegment = 128;
+constexpr runtime::Duration kProbeTimeout = 60s;  // the node opens a file for each segment of a page
 
 struct Uses {
   i64 bytes = 0;
@@ -67,9 +68,20 @@ Task<Result<void>> ask_journals(FsckRun& run, const SegmentRecord& record, const
   co_return Result<void>();
 }
 
+Task<Result<ShardHoldsReply>> probe_holder(FsckRun& run, NodeId node, ShardHolds ask) {
+  ask.probe = true;
+  for (;; co_await run.env.executor().sleep(1s)) {
+    auto reply = co_await run.nodes.call(node, ask, kProbeTimeout).result();
+    if (reply) co_return std::move(reply->message);
+    if (reply.error().code != Errc::overloaded) co_return fail(reply.error());
+    run.progress({fmt::format("segments: waiting for node {} to check its strip index", node)});
+  }
+}
+
 // Finds nodes that are up but lack shards that a record gives them. Looks again, because a shard may just
 // have moved.
 Task<Result<void>> ask_holders(FsckRun& run, std::vector<SegmentRecord> records) {
+  std::map<SegmentId, NodeId> missing;  // reported even if they are rebuilt before the last look
   for (int turn = 0; turn < 3 && !records.empty(); ++turn) {
     if (turn != 0) {
       co_await run.env.executor().sleep(3s);
@@ -93,14 +105,11 @@ Task<Result<void>> ask_holders(FsckRun& run, std::vector<SegmentRecord> records)
     std::map<std::size_t, unsigned> lacking;  // shards of each record
     for (auto& [node, ask] : asks) {
       if (!run.nodes.usable(node)) continue;
-      auto reply = co_await run.nodes.call(node, ask, 10s).result();
-      while (!reply && reply.error().code == Errc::overloaded) {  // it is checking its strip index
-        co_await run.env.executor().sleep(1s);
-        reply = co_await run.nodes.call(node, ask, 10s).result();
-      }
-      if (!reply || reply->message.held.size() != owners[node].size()) continue;
+      const Result<ShardHoldsReply> reply = co_await probe_holder(run, node, std::move(ask)).result();
+      if (!reply || reply->held.size() != owners[node].size()) continue;
+      for (const store::ShardKey& key : reply->missing) missing.emplace(key.segment, node);
       for (std::size_t n = 0; n < owners[node].size(); ++n)
-        if (reply->message.held[n] == 0) ++lacking[owners[node][n]];
+        if (reply->held[n] == 0) ++lacking[owners[node][n]];
     }
     std::vector<SegmentRecord> left;
     for (const auto& [r, shards] : lacking) {
@@ -115,11 +124,18 @@ Task<Result<void>> ask_holders(FsckRun& run, std::vector<SegmentRecord> records)
         const ReportBadCopy bad{record.id, record.key_of(i).generation, i, false};
         (void)co_await run.router.call(shard_of(record.id), bad).result();
       }
+    if (missing.contains(record.id)) continue;
     run.found("shards",
               fmt::format("segment {}: nodes that are up lack shards of it; its leader lays it out anew",
                           record.id),
               run.options.repair);
   }
+  for (const auto& [segment, node] : missing)
+    run.found(
+        "shards",
+        fmt::format("segment {}: its strip file on node {} was deleted or truncated; a rebuild was requested",
+                    segment, node),
+        run.options.repair);
   co_return Result<void>();
 }
 

@@ -174,6 +174,7 @@ Handlers::Answer<ShardRead> Handlers::shard_read(ShardRead message, Request requ
     co_return fail(Errc::out_of_range, "read past the end of a shard");
   note_traffic(request);
   Result<Buffer> bytes = co_await shards_.read(message.key, message.offset, message.length).result();
+  if (!bytes && bytes.error().code == Errc::not_found) (void)co_await note_if_missing(message.key);
   const bool failed = !bytes && bytes.error().code == Errc::io_error;
   const bool damaged = !bytes && bytes.error().code == Errc::corrupt;
   const bool news = (failed || damaged) && note_bad(message.key, bytes.error());
@@ -187,6 +188,15 @@ bool Handlers::note_bad(store::ShardKey key, const Error& error) {
       "data", "a shard on this node is damaged; it will be laid out anew",
       {log::kv("segment", key.segment), log::kv("shard", key.index), log::kv("error", error.to_string())});
   return true;
+}
+
+Task<bool> Handlers::note_if_missing(store::ShardKey key) {
+  if (!shards_.contains(key)) co_return false;
+  const Result<void> found = co_await shards_.probe(key);
+  if (found || !shards_.contains(key)) co_return false;
+  if (found.error().code != Errc::not_found && found.error().code != Errc::corrupt) co_return false;
+  note_bad(key, found.error());
+  co_return true;
 }
 
 Task<Result<void>> Handlers::remove(store::ShardKey key) {
@@ -204,6 +214,9 @@ Handlers::Answer<ShardHolds> Handlers::shard_holds(ShardHolds message, Request) 
   if (message.keys.size() > kKeysMax) co_return fail(Errc::too_big, "too many keys in one call");
   if (shards_.is_checking_index()) co_await shards_.index_status();
   ShardHoldsReply reply;
+  if (message.probe)
+    for (const store::ShardKey key : message.keys)
+      if (co_await note_if_missing(key)) reply.missing.push_back(key);
   for (const store::ShardKey key : message.keys)
     reply.held.push_back(shards_.contains(key) && !bad_.contains(key) ? 1 : 0);
   co_return reply_of<ShardHolds>(std::move(reply));

@@ -51,6 +51,8 @@ class Handlers {
   Answer<ShardRemove> shard_remove(ShardRemove message, net::Request request);
   Answer<ShardHolds> shard_holds(ShardHolds message, net::Request request);
   Answer<ReserveSpace> reserve_space(ReserveSpace message, net::Request request);
+  // True if the index has the shard but the disk does not. Then it is noted as bad.
+  runtime::Task<bool> note_if_missing(store::ShardKey key);
   Result<void> check_disk() const;
   Result<void> admit(const net::Request& request, SessionId writer);
   void note_traffic(const net::Request& request);

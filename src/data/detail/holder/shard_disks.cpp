@@ -98,6 +98,13 @@ class ShardDisksImpl final : public ShardDisks {
     co_return fail(std::move(error));
   }
 
+  Task<Result<void>> probe(ShardKey key) override {
+    Result<void> found = fail(Errc::not_found, "no disk has the shard");
+    for (One* disk : holders(key))
+      if (!found) found = co_await disk->shards->probe(key).result();
+    co_return found;
+  }
+
   Task<Result<void>> remove(ShardKey key) override {
     Result<void> out;
     for (const auto& disk : disks_) {
