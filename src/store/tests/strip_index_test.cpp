@@ -212,5 +212,18 @@ TEST_P(StripIndexOnDisk, ServesBeforeTheDiskIsReadAndPromisesNothingFromAStaleRo
   EXPECT_FALSE(disk.store->contains(disk.key_of(3)));
 }
 
+TEST(StripIndex, AWriteRestoresAFileThatWasDeletedWhileOpen) {
+  IndexedDisk disk(1, false);
+  disk.open(&disk.kv);
+  const ShardKey key = disk.key_of(0);
+  ASSERT_TRUE(disk.run(disk.write(0)));
+  ASSERT_TRUE(disk.run(disk.store->read(key, 0, 1)));
+  ASSERT_TRUE(disk.run(disk.node.disk().remove(disk.at.path + "/shards/" + shard_directory_name(key.segment) +
+                                               "/" + shard_file_name({key, 1}))));
+  EXPECT_FALSE(disk.run(disk.store->probe(key)));
+  ASSERT_TRUE(disk.run(disk.write(0)));
+  EXPECT_TRUE(disk.run(disk.store->verify(key)));
+}
+
 }  // namespace strip_index_test
 }  // namespace claudefs::store::detail
