@@ -88,6 +88,7 @@ class ShardService {
   // Makes the applied state durable, so that logs can shrink. The service does this by itself every so often.
   virtual runtime::Task<Result<void>> checkpoint() = 0;
   virtual runtime::Task<void> stop() = 0;
+  virtual std::vector<SessionId> recalled_sessions() const { return {}; }  // whose leases this node waits for
 
   // What a source refers to must live as long as the node answers requests.
   void add_alert_source(cluster::AlertSource source) { alert_sources_.push_back(std::move(source)); }

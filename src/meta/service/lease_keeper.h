@@ -94,6 +94,7 @@ class LeaseKeeper {
   // For inodes that the session has made by itself, where no answer goes to it.
   void grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes);
   bool is_held(ShardId shard, InodeId inode) const;  // by a client, for writing
+  std::vector<SessionId> recalled_sessions() const;
   bool may_show(const LedShard& led, SessionId session, InodeId inode) const;
   void lock_released(LedShard& led, InodeId inode);  // wakes who waits for a lock on it
 

@@ -102,6 +102,13 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
   }
 }
 
+std::vector<SessionId> LeaseKeeper::recalled_sessions() const {
+  std::set<SessionId> sessions;
+  for (const auto& [shard, led] : led_)
+    for (const auto& [inode, session] : led->table.recalls()) sessions.insert(session);
+  return {sessions.begin(), sessions.end()};
+}
+
 Result<void> LeaseKeeper::check_owner(const net::Subject& from, SessionId session) const {
   if (from.knows_secret()) return {};
   const auto heard = heard_.find(session);

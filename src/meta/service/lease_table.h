@@ -30,6 +30,7 @@ class LeaseTable {
   void begin_recall(InodeId inode, SessionId session) { recalled_.emplace(inode, session); }
   void end_recall(InodeId inode, SessionId session) { recalled_.erase({inode, session}); }
   bool is_recalled(InodeId inode, SessionId session) const { return recalled_.contains({inode, session}); }
+  const auto& recalls() const { return recalled_; }
 
   // Returns the lease that `session` has now: `wanted` or less, or what it had before if that is more.
   LeaseMode grant(InodeId inode, SessionId session, LeaseMode wanted, u64 sequence);

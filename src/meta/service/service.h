@@ -41,6 +41,7 @@ class Service final : public ShardService, public CacheCounterTable {
   void add_procedure(u16 kind, Procedure procedure) override { procedures_[kind] = std::move(procedure); }
   void add_leader_task(LeaderTask task) override { leader_tasks_.push_back(std::move(task)); }
   bool is_held(ShardId shard, InodeId inode) const override { return leases_.is_held(shard, inode); }
+  std::vector<SessionId> recalled_sessions() const override { return leases_.recalled_sessions(); }
   void set_change_listener(ChangeListener listener) override { change_listener_ = std::move(listener); }
   runtime::Task<Result<Buffer>> propose(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) override;
   runtime::Task<Result<void>> barrier(ShardId shard) override { return parts_.raft.read_barrier(shard); }

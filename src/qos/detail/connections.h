@@ -1,35 +1,40 @@
-// A node's clients while there are rules. It announces the rules to each, and requests credit on behalf of
-// those that do not acknowledge them, such as clients of older releases.
+// A node's clients while there are rules. It announces the rules to each, and knows who pays for a request.
 #pragma once
 
-#include "qos/gate.h"
+#include "qos/detail/usage.h"
 
 namespace claudefs::qos {
 
+inline bool is_from_node(const net::Request& request) {
+  return request.peer != NodeId{} && request.from->knows_secret();
+}
+
 class Connections {
  public:
-  Connections(runtime::Env& env, cluster::Router& router)
-      : env_(env), router_(router), scope_(env.executor()) {}
+  struct Client {
+    Payer payer;
+    std::optional<std::string> name;  // unknown until its first keep-alive
+    runtime::Instant heard;
+  };
 
-  void intercept_requests(net::MethodTable& methods);
+  explicit Connections(runtime::Env& env) : env_(env), scope_(env.executor()) {}
+
   void note_keep_alive(const net::Request& request, u64 version);
-  std::optional<std::string> client_of(SessionId session) const;
+  Client client_of(SessionId session) const;
+  // `named`: the session in the request, or 0. Nobody pays for an administrator's tool that has no session.
+  std::optional<Payer> payer_of(const net::Request& request, SessionId named) const;
+  bool has_gate(const net::Request& request) const;  // false for clients of older releases
   void forget_closed();
 
  private:
   struct Connection {
     SessionId session{};
     u64 version = 0;  // that was announced
-    std::shared_ptr<Gate> proxy;
-  };
-  struct Client {
-    std::string name;
-    runtime::Instant heard;
+    bool has_gate = true;
   };
   runtime::Task<void> announce(std::weak_ptr<net::Channel> channel, u64 version, SessionId session);
 
   runtime::Env& env_;
-  cluster::Router& router_;
   std::map<std::weak_ptr<net::Channel>, Connection, std::owner_less<>> connections_;
   std::map<SessionId, Client> clients_;
   runtime::Scope scope_;

@@ -9,8 +9,10 @@ using namespace std::chrono_literals;
 using meta::QosScope;
 namespace {
 
-constexpr runtime::Duration kMaxQueueTime = 1s;  // the router resends a request after 2 s
-constexpr u64 kMaxReported = u64{1} << 40;       // keeps clients' numbers from overflowing sums
+constexpr runtime::Duration kMaxQueueTime = 1s;     // the router resends a request after 2 s
+constexpr u64 kMaxReported = u64{1} << 40;          // keeps clients' numbers from overflowing sums
+constexpr runtime::Duration kRuleGrace = 3s;        // until all clients know of new rules, or of a new leader
+constexpr runtime::Duration kRecallMemory = 300ms;  // nodes repeat it in each report
 
 struct Queued {
   Queued(Scheduler& in, Scheduler::Request& added) : scheduler(in), request(added) { scheduler.add(request); }
@@ -24,7 +26,7 @@ struct Queued {
 
 void Coordinator::configure(const meta::QosRules& rules) {
   if (rules.version == version_ && rules.all.size() == rules_.size()) return;
-  version_ = rules.version;
+  if (std::exchange(version_, rules.version) != rules.version) configured_at_ = executor_.now();
   has_targets_ = false;
   for (Scheduler& scheduler : schedulers_) scheduler.flush();  // requests point into the old rules
   auto old = std::exchange(rules_, {});
@@ -66,23 +68,54 @@ Scheduler::Request Coordinator::classify(const Consumer& consumer, std::size_t r
     top = level(0, find(QosScope::background));
     return request;
   }
-  top = volume = level(consumer.volume.value, find(QosScope::volume, consumer.volume.value));
+  top = volume = level(consumer.payer.volume.value, find(QosScope::volume, consumer.payer.volume.value));
   if (consumer.tenant != 0) top = level(u64{consumer.tenant} << 32, find(QosScope::tenant, consumer.tenant));
   session = level(consumer.session.value, find(QosScope::client, 0, consumer.client.value_or("")));
   return request;
 }
 
+bool Coordinator::is_limited(const Scheduler::Request& request, std::size_t resource) const {
+  return has_targets_ || schedulers_[resource].total.max != 0 ||
+         std::ranges::any_of(request.classes, [](const RateClass* each) { return each->max != 0; });
+}
+
+AccountStatus Coordinator::charge(const Consumer& consumer, Resource resource, u64 served) {
+  const std::size_t index = std::to_underlying(resource);
+  const runtime::Instant now = executor_.now();
+  Ledger& ledger = ledgers_.at(index);
+  if (!is_limited(classify(consumer, index), index) ||
+      CFS_MUTANT(qos_node_trusts_clients, "qos: a client that ignores its gate is not slowed"))
+    ledger.forget(consumer.payer);
+  else if (now - configured_at_ >= kRuleGrace)
+    ledger.charge(consumer.payer, std::min(served, kMaxReported), now);
+  const auto recall = recalled_at_.find(consumer.payer);
+  return {ledger.is_overdrawn(consumer.payer),
+          recall != recalled_at_.end() && now - recall->second < kRecallMemory,
+          {}};
+}
+
 runtime::Task<AcquireCredit::Reply> Coordinator::acquire(Consumer consumer, AcquireCredit request) {
+  if (consumer.session == SessionId{}) co_return co_await schedule(std::move(consumer), request);
+  Ledger& ledger = ledgers_.at(std::to_underlying(request.resource));
+  const u64 wanted = std::min(request.amount, kMaxReported);
+  request.amount = wanted + ledger.debt(consumer.payer);
+  AcquireCredit::Reply reply = co_await schedule(consumer, request);
+  if (!CFS_MUTANT(qos_node_charges_twice, "qos: granted credit does not cover what nodes serve"))
+    reply.granted = ledger.grant(consumer.payer, reply.granted, executor_.now());
+  reply.granted = std::min(reply.granted, wanted);
+  co_return reply;
+}
+
+runtime::Task<AcquireCredit::Reply> Coordinator::schedule(Consumer consumer, AcquireCredit request) {
   AcquireCredit::Reply reply{.granted = std::min(request.amount, kMaxReported), .version = version_};
-  if (ActiveRule* volume = find(QosScope::volume, consumer.volume.value)) {
+  if (ActiveRule* volume = find(QosScope::volume, consumer.payer.volume.value)) {
     reply.target_us = volume->target_us();
     const u64 operations = std::min(request.latency.operations, kMaxReported);
     volume->latency.add({operations, std::min(request.latency.slow, operations)});
   }
   Scheduler& scheduler = schedulers_.at(std::to_underlying(request.resource));
   Scheduler::Request waiting = classify(consumer, std::to_underlying(request.resource));
-  if (!has_targets_ && scheduler.total.max == 0 &&
-      std::ranges::all_of(waiting.classes, [](const RateClass* each) { return each->max == 0; })) {
+  if (!is_limited(waiting, std::to_underlying(request.resource))) {
     reply.unlimited = !has_rules() || consumer.client || consumer.session == SessionId{};
     co_return reply;
   }
@@ -120,7 +153,10 @@ void Coordinator::sample(runtime::Duration elapsed) {
     others.max = backoffs_[i].update(pressure, static_cast<double>(others.rate), meta::kQosResources[i]);
     schedulers_[i].total.sample(elapsed);
     schedulers_[i].forget_idle();
+    ledgers_[i].expire(executor_.now());
   }
+  std::erase_if(recalled_at_,
+                [this](const auto& each) { return executor_.now() - each.second > kRecallMemory; });
 }
 
 GetStatus::Reply Coordinator::status() const {

@@ -3,13 +3,14 @@
 
 #include "cluster/alert.h"
 #include "qos/detail/latency.h"
+#include "qos/detail/ledger.h"
 #include "qos/detail/scheduler.h"
 
 namespace claudefs::qos {
 
 struct Consumer {
   SessionId session{};  // 0: background work
-  VolumeId volume{};
+  Payer payer;
   u32 tenant = 0;
   std::optional<std::string> client;  // unknown until its first keep-alive
 };
@@ -23,12 +24,14 @@ class Coordinator {
   u64 version() const { return version_; }
   bool has_rules() const { return !rules_.empty(); }
   runtime::Task<AcquireCredit::Reply> acquire(Consumer consumer, AcquireCredit request);
+  // As acquire(), but outside the ledger: for credit that a node spends.
+  runtime::Task<AcquireCredit::Reply> schedule(Consumer consumer, AcquireCredit request);
+  AccountStatus charge(const Consumer& consumer, Resource resource, u64 served);
+  void note_recall(const Payer& payer) { recalled_at_[payer] = executor_.now(); }
   GetStatus::Reply status() const;
   void add_alerts(std::vector<cluster::Alert>& alerts) const;
 
  private:
-  template <class T>
-  using ByResource = std::array<T, meta::kQosResources.size()>;
   using RuleKey = std::tuple<meta::QosScope, u32, std::string>;  // only a client's has a name
   struct ActiveRule {
     meta::QosRule rule;
@@ -39,6 +42,7 @@ class Coordinator {
 
   ActiveRule* find(meta::QosScope scope, u32 id = 0, const std::string& name = {});
   Scheduler::Request classify(const Consumer& consumer, std::size_t resource);
+  bool is_limited(const Scheduler::Request& request, std::size_t resource) const;
   runtime::Task<void> run();
   void sample(runtime::Duration elapsed);
 
@@ -48,6 +52,9 @@ class Coordinator {
   std::map<RuleKey, ActiveRule> rules_;
   ByResource<Scheduler> schedulers_;
   ByResource<Backoff> backoffs_;
+  ByResource<Ledger> ledgers_{Ledger(Resource::read), Ledger(Resource::write), Ledger(Resource::ops)};
+  std::map<Payer, runtime::Instant> recalled_at_;
+  runtime::Instant configured_at_;
   runtime::Condition wake_;
   runtime::Scope scope_;
 };

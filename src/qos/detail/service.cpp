@@ -1,11 +1,14 @@
 #include "qos/service.h"
 
+#include "data/redundancy.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
-#include "meta/session_volume.h"
+#include "meta/names.h"
 #include "meta/tenants.h"
 #include "qos/detail/connections.h"
 #include "qos/detail/coordinator.h"
+#include "qos/detail/enforcer.h"
+#include "qos/gate.h"
 
 namespace claudefs::qos {
 using namespace std::chrono_literals;
@@ -13,14 +16,20 @@ using runtime::Task;
 namespace {
 
 constexpr ShardId kRulesShard{0};
-constexpr runtime::Duration kAnnounceInterval = 1s, kAnnouncementLifetime = 30s;
+constexpr runtime::Duration kAnnounceInterval = 1s;
+
+Result<void> check_resource(Resource resource) {
+  if (resource > Resource::ops) return fail(Errc::invalid_argument, "unknown resource");
+  return {};
+}
 
 class ServiceImpl final : public Service {
  public:
   explicit ServiceImpl(Parts parts)
       : parts_(std::move(parts)),
         background_(parts_.env, parts_.router),
-        connections_(parts_.env, parts_.router),
+        connections_(parts_.env),
+        enforcer_(parts_.env, parts_.router, parts_.shards),
         reloaded_(parts_.env.executor()) {}
 
   void serve(net::MethodTable& methods) override {
@@ -29,6 +38,8 @@ class ServiceImpl final : public Service {
     shards.add_procedure(meta::SetQos::kKind, std::bind_front(&ServiceImpl::set_rule, this));
     shards.add_procedure(AcquireCredit::kKind, std::bind_front(&ServiceImpl::acquire, this));
     shards.add_procedure(GetStatus::kKind, std::bind_front(&ServiceImpl::get_status, this));
+    shards.add_procedure(ReportUsage::kKind, std::bind_front(&ServiceImpl::record_usage, this));
+    shards.add_procedure(AcquireForClient::kKind, std::bind_front(&ServiceImpl::acquire_for_client, this));
     shards.add_alert_source([this](std::vector<cluster::Alert>& alerts) {
       if (const auto coordinator = coordinator_.lock()) coordinator->add_alerts(alerts);
     });
@@ -37,11 +48,14 @@ class ServiceImpl final : public Service {
     methods.intercept(meta::KeepAlive::kMethod,
                       [this](const net::MethodTable::Handler& next, net::Request request) {
                         reload_if_changed();  // a proposal may be applied after its request has failed
-                        if (parts_.env.now() < announced_until_)
-                          connections_.note_keep_alive(request, version_);
+                        if (enforcer_.is_active()) connections_.note_keep_alive(request, enforcer_.version());
                         return next(std::move(request));
                       });
-    connections_.intercept_requests(methods);
+    for (const u16 method : kMeteredMethods)
+      methods.intercept(method, [this](const net::MethodTable::Handler& next, net::Request request) {
+        if (!enforcer_.is_active() || is_from_node(request)) return next(std::move(request));
+        return serve_metered(&next, std::move(request));
+      });
   }
 
   Task<void> admit_background(u64 bytes) override {
@@ -54,7 +68,10 @@ class ServiceImpl final : public Service {
     return coordinator ? coordinator->status() : GetStatus::Reply();
   }
 
-  void stop() override { background_.stop(); }
+  void stop() override {
+    background_.stop();
+    enforcer_.stop();
+  }
 
  private:
   const meta::ReadContext& state() { return parts_.shards.machine(kRulesShard)->reader(); }
@@ -84,6 +101,7 @@ class ServiceImpl final : public Service {
     for (;;) {
       while (!coordinator->has_rules()) co_await reloaded_.wait();
       const cluster::ClusterMap map = parts_.map();
+      node_count_ = std::max<std::size_t>(map.nodes.size(), 1);
       for (const cluster::NodeView& node : map.nodes)
         sends.spawn(announce_to(node.address, coordinator->version()));
       co_await reloaded_.wait_until(parts_.env.now() + kAnnounceInterval);
@@ -96,9 +114,8 @@ class ServiceImpl final : public Service {
   }
 
   Task<Result<net::TypedReply<net::Empty>>> on_announcement(AnnounceRules message, net::Request) {
-    version_ = std::max(version_, message.version);
-    announced_until_ = parts_.env.now() + kAnnouncementLifetime;
-    background_.announce(version_, SessionId{});
+    enforcer_.announce(message.version);
+    background_.announce(message.version, SessionId{});
     connections_.forget_closed();
     co_return net::TypedReply<net::Empty>();
   }
@@ -114,12 +131,51 @@ class ServiceImpl final : public Service {
   Task<Result<Buffer>> acquire(ShardId shard, cluster::RequestId id, Buffer body) {
     const std::shared_ptr<Coordinator> coordinator = co_await coordinator_of(shard);
     const AcquireCredit request = co_await wire::decode<AcquireCredit>(body);
-    if (request.resource > Resource::ops) co_return fail(Errc::invalid_argument, "unknown resource");
-    VolumeId volume = meta::volume_of(id.session);
-    if (volume == VolumeId{} && id.session != SessionId{}) volume = meta::kDefaultVolume;
-    Consumer consumer{id.session, volume, meta::tenant_of(state(), volume),
-                      connections_.client_of(id.session)};
+    co_await check_resource(request.resource);
+    Consumer consumer;
+    if (id.session != SessionId{}) consumer = consumer_of(connections_.client_of(id.session).payer);
+    consumer.session = id.session;
     co_return wire::encode(co_await coordinator->acquire(std::move(consumer), request));
+  }
+
+  Consumer consumer_of(const Payer& payer) {
+    const u32 tenant = meta::tenant_of(state(), payer.volume);
+    if (payer.session != SessionId{})
+      return {payer.session, payer, tenant, connections_.client_of(payer.session).name};
+    // For weights, an enrolled client that nodes pay for counts as one session.
+    return {SessionId{meta::hash_of_name(payer.enrolled) + payer.volume.value}, payer, tenant,
+            payer.enrolled};
+  }
+
+  Task<Result<Buffer>> acquire_for_client(ShardId shard, cluster::RequestId, Buffer body) {
+    const std::shared_ptr<Coordinator> coordinator = co_await coordinator_of(shard);
+    const AcquireForClient wanted = co_await wire::decode<AcquireForClient>(body);
+    co_await check_resource(wanted.resource);
+    const AcquireCredit request{wanted.resource, wanted.amount, {}};
+    co_return wire::encode(co_await coordinator->schedule(consumer_of(wanted.payer), request));
+  }
+
+  Task<Result<Buffer>> record_usage(ShardId shard, cluster::RequestId, Buffer body) {
+    const std::shared_ptr<Coordinator> coordinator = co_await coordinator_of(shard);
+    const ReportUsage report = co_await wire::decode<ReportUsage>(body);
+    for (const SessionId session : report.recalled)
+      coordinator->note_recall(connections_.client_of(session).payer);
+    ReportUsage::Reply reply;
+    for (const Usage& usage : report.served) {
+      co_await check_resource(usage.resource);
+      reply.accounts.push_back(coordinator->charge(consumer_of(usage.payer), usage.resource, usage.amount));
+      if (usage.resource == Resource::write)
+        reply.accounts.back().layout =
+            data::layout_for(meta::redundancy_of(state(), usage.payer.volume), node_count_);
+    }
+    co_return wire::encode(reply);
+  }
+
+  Task<Result<net::Reply>> serve_metered(const net::MethodTable::Handler* next, net::Request request) {
+    const RequestCost cost = cost_of(request, parts_.shards);
+    if (std::optional<Payer> payer = connections_.payer_of(request, cost.session))
+      co_await enforcer_.admit(std::move(*payer), cost, connections_.has_gate(request));
+    co_return co_await (*next)(std::move(request)).result();
   }
 
   Task<Result<Buffer>> get_status(ShardId shard, cluster::RequestId, Buffer) {
@@ -133,10 +189,10 @@ class ServiceImpl final : public Service {
   Gate background_;
   runtime::Mutex background_order_{parts_.env.executor()};  // repair starts the most urgent segments first
   Connections connections_;
+  Enforcer enforcer_;
   std::weak_ptr<Coordinator> coordinator_;
   runtime::Condition reloaded_;
-  u64 version_ = 0;
-  runtime::Instant announced_until_;
+  std::size_t node_count_ = 1;
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
 // Goal: later releases can read today's QoS messages.
 #include "wire/tests/golden.h"
-#include "qos/messages.h"
+#include "qos/detail/usage.h"
 
 namespace claudefs::qos {
 
@@ -9,6 +9,8 @@ TEST(Golden, QosMessages) {
   lines.check<AnnounceRules>("AnnounceRules");
   lines.check_with_reply<AcquireCredit>("AcquireCredit");
   lines.check_with_reply<GetStatus>("GetStatus");
+  lines.check_with_reply<ReportUsage>("ReportUsage");
+  lines.check<AcquireForClient>("AcquireForClient");
 }
 
 }  // namespace claudefs::qos

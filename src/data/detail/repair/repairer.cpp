@@ -201,7 +201,10 @@ Task<bool> Repairer::round(LedShard& led) {
   std::vector<Job> jobs = co_await group_jobs(led, policy, *queues);
   add_lossy_jobs(led, policy, jobs);
   const bool has_more = jobs.size() >= kSegmentsPerRound;
-  co_return co_await work_off(led, std::move(jobs)) && has_more;
+  const runtime::Instant began = background_.env.now();
+  const bool repaired = co_await work_off(led, std::move(jobs));
+  // If the time ran out, jobs are left, and a pause would give the rebuild's QoS share away.
+  co_return repaired && (has_more || background_.env.now() - began > kWorkTime);
 }
 
 // The first segments of the placement groups that need repair, without those that have lost strips. The
