@@ -47,6 +47,8 @@ std::string feed_line(const nlohmann::json& record) {
 
 bool ChangeFilter::matches(const nlohmann::json& record) const {
   if (record["change"] == "gap") return true;
+  // Only on request: a consumer that opens each file it hears of would never finish.
+  if (kinds.empty() && record["change"].get<std::string>().starts_with("open-")) return false;
   // A diff has other kinds, and is of use only as a whole.
   if (!kinds.empty() && record.contains("cursor") &&
       std::ranges::count(kinds, record["change"].get<std::string>()) == 0)

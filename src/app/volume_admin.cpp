@@ -8,6 +8,7 @@
 #include "app/audit/changes.h"
 #include "app/retention_admin.h"
 #include "feed/source.h"
+#include "meta/open_audit.h"
 #include "search/service.h"
 
 namespace claudefs::app {
@@ -35,7 +36,8 @@ struct Told {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
-  bool indexed = false, audited = false;
+  bool indexed = false;
+  AuditPolicy audited = AuditPolicy::off;
   meta::RetentionPolicy retention;
   VolumeOwner owner;
   VolumeInfo of(meta::Volume volume) const {
@@ -78,7 +80,9 @@ runtime::Task<Result<ToldOfVolumes>> read_told(cluster::Router& router) {
   for (const meta::Feed& each : co_await read_feeds(router)) {
     out[each.volume].feed_seconds = each.retention_seconds;
     out[each.volume].indexed = each.consumers.contains(meta::kIndexConsumer);
-    out[each.volume].audited = each.consumers.contains(meta::kAuditConsumer);
+    if (!each.consumers.contains(meta::kAuditConsumer)) continue;
+    const meta::SetOpenAudit opens = co_await router.call(ShardId{0}, meta::GetOpenAudit(each.volume));
+    out[each.volume].audited = opens.on ? AuditPolicy::opens : AuditPolicy::changes;
   }
   for (const auto& [volume, row] : co_await read_retention_policies(router))
     out[volume].retention = row.policy;
@@ -96,10 +100,13 @@ runtime::Task<Result<void>> tell(runtime::Env& env, cluster::Router& router, met
   if (policy.snapshots) co_await router.call(ShardId{0}, meta::SetSchedule{volume.id, *policy.snapshots});
   const feed::Source source{env, router, volume};
   if (policy.index == false) co_await search::set_indexed(source, false);
-  if (policy.audit == false) co_await audit::set_audited(source, false);
+  if (policy.audit == AuditPolicy::off) co_await audit::set_audited(source, false);
   if (policy.feed_seconds) co_await source.set_retention(*policy.feed_seconds);
   if (policy.index == true) co_await search::set_indexed(source, true);
-  if (policy.audit == true) co_await audit::set_audited(source, true);
+  if (policy.audit > AuditPolicy::off) {
+    co_await audit::set_audited(source, true);
+    co_await router.call(ShardId{0}, meta::SetOpenAudit(volume.id, policy.audit == AuditPolicy::opens));
+  }
   if (policy.redundancy) {
     co_await router.call(ShardId{0}, meta::SetRedundancy{volume.name, *policy.redundancy});
     co_await wait_until_told<meta::ReadRedundancy>(env, router);
@@ -195,13 +202,11 @@ runtime::Task<Result<VolumeInfo>> create_volume(VolumeAdmin admin, std::string n
     co_return fail(Errc::invalid_argument,
                    "dedupe=tenant needs tenant=NAME, and excludes cache and tier=off");
   if (shares_key) policy.change.dedupe = meta::Dedupe::volume;
-  const meta::Volume volume = co_await admin.files.create_volume(name, policy.change);
+  auto creation = policy.tenant
+                      ? admin.files.create_tenant_volume({name, policy.change}, *policy.tenant, shares_key)
+                      : admin.files.create_volume(name, policy.change);
+  const meta::Volume volume = co_await std::move(creation);
   Result<void> asked = check_names_taken(policy.change, volume);
-  if (asked && policy.tenant) {
-    const meta::JoinTenant join{volume.id, *policy.tenant, shares_key};
-    if (const auto joined = co_await admin.router.call(ShardId{0}, join).result(); !joined)
-      asked = fail(joined.error());
-  }
   if (asked) asked = co_await tell(admin.env, admin.router, volume, policy).result();
   // Last, because it keeps the volume from being deleted.
   if (asked) asked = co_await change_retention_policy(admin.router, volume.id, policy.retention).result();
@@ -225,7 +230,9 @@ runtime::Task<Result<VolumeInfo>> change_volume(VolumeAdmin admin, std::string n
 
 runtime::Task<Result<meta::Volume>> remove_volume(VolumeAdmin admin, std::string name, bool purge) {
   for (const VolumeInfo& info : co_await describe_volumes(admin.router)) {
-    if (info.volume.name != name || info.volume.state != meta::VolumeState::active || !info.audited) continue;
+    if (info.volume.name != name || info.volume.state != meta::VolumeState::active ||
+        info.audited == AuditPolicy::off)
+      continue;
     const Result<void> recorded =
         co_await audit::record_changes(feed::Source(admin.env, admin.router, info.volume)).result();
     if (!recorded)

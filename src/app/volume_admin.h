@@ -20,13 +20,14 @@ struct VolumeInfo {
   meta::CachePolicy cache;
   meta::Schedule snapshots;
   u64 feed_seconds = 0;
-  bool indexed = false, audited = false;
+  bool indexed = false;
+  AuditPolicy audited = AuditPolicy::off;
   meta::RetentionPolicy retention;
   VolumeOwner owner;
   auto policy() const {
     auto all = policy_text(volume.policy, redundancy, tier, cache, snapshots, feed_seconds);
     all.emplace_back("index", indexed ? "on" : "");
-    all.emplace_back("audit", audited ? "on" : "");
+    all.emplace_back("audit", std::array{"", "on", "opens"}.at(std::to_underlying(audited)));
     for (auto& word : retention_policy_text(retention)) all.push_back(std::move(word));
     for (auto& [key, value] : all)
       if (key == "dedupe" && owner.shares_key) value = "tenant";

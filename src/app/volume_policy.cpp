@@ -65,6 +65,12 @@ std::optional<bool> switch_of(std::string_view text) {
   return text == "on";
 }
 
+std::optional<AuditPolicy> audit_policy_of(std::string_view value) {
+  if (value == "opens") return AuditPolicy::opens;
+  if (value == "on") return AuditPolicy::changes;
+  return value == "off" ? std::optional(AuditPolicy::off) : std::nullopt;
+}
+
 std::optional<meta::Dedupe> dedupe_of(std::string_view text) {
   if (text == "cluster") return meta::Dedupe::cluster;
   if (text == "volume") return meta::Dedupe::volume;
@@ -129,7 +135,7 @@ bool take_word(std::string_view key, std::string_view value, PolicyWords& out) {
   if (key == "compression") return take(out.change.compression, compression_of(value));
   if (key == "encryption") return take(out.change.encrypt, switch_of(value));
   if (key == "index") return take(out.index, switch_of(value));
-  if (key == "audit") return take(out.audit, switch_of(value));
+  if (key == "audit") return take(out.audit, audit_policy_of(value));
   if (key == "tenant") return take(out.tenant, std::optional<std::string>(value));
   if (key == "dedupe" && value == "tenant") return out.dedupe_in_tenant = true;
   if (key == "dedupe") return take(out.change.dedupe, dedupe_of(value));
@@ -173,7 +179,7 @@ Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
                     "encryption=on|off, dedupe=cluster|volume|off, names=sync|fast, "
                     "trash=on|off|HOURSh|DAYSd (of {} days at most), ec=auto|K+M, "
                     "tenant=NAME, cache=SIZE (1MiB or more), ttl=off|TIME (such as 90s, 30m, 12h or 7d), "
-                    "changes=on|off|TIME, index=on|off, audit=on|off, retention=off|on|MODE:PERIOD, "
+                    "changes=on|off|TIME, index=on|off, audit=on|opens|off, retention=off|on|MODE:PERIOD, "
                     "snapshots=off|INTERVAL:COUNT,..., tier=cache|tiered|off and tier-after=DAYS (1 to {})",
                     word, codec::kZstdLevelMost, meta::kTrashHoursMost / 24, meta::kTierAfterMost / 86400));
   }
@@ -206,7 +212,7 @@ std::string policy_help(bool of_a_new_volume) {
       "snapshots=off|INTERVAL:COUNT,...: a snapshot schedule, such as 15m:4,1h:24,1d:30\n"
       "changes=on|off|TIME: how long the change feed keeps changes; on is 1d\n"
       "index=on|off: keep an index for query, find, du and report; it is not encrypted\n"
-      "audit=on|off: record file changes in an audit log\n"
+      "audit=on|opens|off: record file changes, or also opens, in an audit log\n"
       "retention=off|on|governance:PERIOD|compliance:PERIOD: whether files can be retained, or all new ones "
       "are\n"
       "retention-after=PERIOD: how long a new file must be closed and unchanged for that (10m)\n"

@@ -15,11 +15,14 @@
 
 namespace claudefs::app {
 
+enum class AuditPolicy : u8 { off, changes, opens };  // `opens` includes changes
+
 struct PolicyWords {  // only the given keys are set
   meta::PolicyChange change;
   std::optional<meta::Redundancy> redundancy;
   std::optional<meta::TierUse> tier;
-  std::optional<bool> index, audit;
+  std::optional<bool> index;
+  std::optional<AuditPolicy> audit;
   std::optional<u64> tier_after_seconds;
   std::optional<u64> cache_bytes, ttl_seconds, feed_seconds;
   std::optional<meta::Schedule> snapshots;

@@ -149,6 +149,8 @@ class FileSystem {
   // Volumes. Everybody who can connect may do all of this. Errors: meta/volumes.h.
   Task<Result<std::vector<meta::Volume>>> list_volumes();
   Task<Result<meta::Volume>> create_volume(std::string name, meta::PolicyChange policy = {});
+  Task<Result<meta::Volume>> create_tenant_volume(meta::CreateVolume volume, std::string tenant,
+                                                  bool shares_key);
   Task<Result<meta::Volume>> set_volume(std::string name, meta::PolicyChange policy);
   Task<Result<meta::Volume>> delete_volume(std::string name, bool purge);
   // The volume that this mount is bound to. If it is bound to none: id 0 and the root of the default volume.
@@ -180,6 +182,10 @@ class FileSystem {
 
   // Files. A handle is valid from open until release; an unknown one is Errc::stale.
   Task<Result<Opened>> open(InodeId inode, OpenFlags flags);
+  // For gateways that check permissions themselves: they open the file as root, and report each of its users.
+  Task<Result<Opened>> open_unaudited(InodeId inode, OpenFlags flags);
+  Task<Result<void>> audit_open(InodeId inode, Caller caller, bool write);  // if audits_opens()
+  bool audits_opens() const;
   Task<Result<ReadResult>> read(HandleId handle, u64 offset, u64 length);
   // Buffers `data` (shared, not copied). Returns when it is buffered, not when it is durable. With `append`
   // (O_APPEND) the data goes to the end of the file, wherever that is when it is committed. If a write fails,

@@ -7,8 +7,8 @@
 
 namespace claudefs::feed {
 
-inline constexpr std::array kKindNames{"created",   "linked",  "removed",   "renamed",
-                                       "exchanged", "written", "attributes"};
+inline constexpr std::array kKindNames{"created", "linked",     "removed",   "renamed",   "exchanged",
+                                       "written", "attributes", "open-read", "open-write"};
 
 struct Change {
   meta::FeedEvent event;

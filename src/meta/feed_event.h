@@ -9,7 +9,20 @@
 namespace claudefs::meta {
 
 // Stored: never renumber.
-enum class EventKind : u8 { created, linked, removed, renamed, exchanged, written, attributes };
+enum class EventKind : u8 {
+  created,
+  linked,
+  removed,
+  renamed,
+  exchanged,
+  written,
+  attributes,
+  open_read,
+  open_write
+};
+constexpr bool is_open_event(EventKind kind) {
+  return kind == EventKind::open_read || kind == EventKind::open_write;
+}
 
 struct EntryName {
   InodeId directory{};  // never a fragment

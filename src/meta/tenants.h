@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "meta/quota.h"
+#include "meta/volumes.h"
 
 namespace claudefs::meta {
 
@@ -24,6 +25,12 @@ struct TenantVolume {
   u32 tenant = 0;
   bool shares_key = false;  // it is in the tenant's deduplication domain, and not in its own
   static auto fields(auto& self) { return std::tie(self.volume, self.tenant, self.shares_key); }
+};
+
+// From shard 0 to the home of the tenant's quota, for its errors. An empty name removes it.
+struct NameTenant : Tenant {
+  static constexpr u16 kKind = 0x00be;
+  using Reply = Nothing;
 };
 
 // --- to shard 0 ---
@@ -49,22 +56,21 @@ struct ListTenants {  // query
   };
   static auto fields(auto&) { return std::tie(); }
 };
-// For a volume with its own domain that was never mounted. May be repeated. not_found, not_permitted
-struct JoinTenant {
-  static constexpr u16 kKind = 0x00b7;
-  using Reply = Nothing;
-  VolumeId volume{};
+// Creates the volume and gives it its tenant in one transaction. Also: not_found, not_permitted
+struct CreateTenantVolume : CreateVolume {
+  static constexpr u16 kKind = 0x00bd;
   std::string tenant;
   bool shares_key = false;
   codec::DomainKey proposed = {};  // by the leader, in case the tenant has no key yet
   static auto fields(auto& self) {
-    return std::tie(self.volume, self.tenant, self.shares_key, self.proposed);
+    return std::tuple_cat(std::tie(self.tenant, self.shares_key, self.proposed), CreateVolume::fields(self));
   }
 };
 
 class ApplyContext;
 class ReadContext;
 u32 tenant_of(const ReadContext& context, VolumeId volume);  // in any shard; 0: none
+std::string quota_subject_name(const ReadContext& context, const QuotaSubject& subject);  // in its home shard
 Result<Tenant> find_tenant(const ReadContext& context, std::string_view name);
 std::unexpected<Error> no_such_tenant(std::string_view name);
 void inherit_tenant(ApplyContext& context, VolumeId source, VolumeId clone);

@@ -7,8 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from gateway import Gateway
-from lib import Playground, check, wait_for
+from lib import Playground, check, must, wait_for
+from s3_gateways import S3Cluster
 from snapshot_tools import admin, new_volume, refused
+from test_nfs import Gateway as NfsGateway
+from test_nfs import export
 
 SCENARIO = {"area": "admin", "limit": 400, "gate": ["acts", "tampering"]}
 
@@ -64,6 +67,52 @@ def endings(pg: Playground) -> None:
         admin(pg, *words)
         found = records(pg, name)
         check([each.get("path") for each in found] == ["/last"], f"after {words} the log has {found}")
+
+
+def opens(pg: Playground) -> None:
+    """Each protocol reports its user, also for cached files and those of snapshots."""
+    work = Path(pg.work, "opens")
+    work.mkdir()
+    s3 = S3Cluster(str(work))
+    pg, file, me = s3.pg, s3.directory / "file", os.geteuid()
+    file.write_text("content")
+    file.chmod(0o644)
+    admin(pg, "snapshot", "create", "default@before")
+    export(pg, "add", "default/data", "--to", "127.0.0.1")
+    key, seen = s3.create_key("daemon"), 0  # its UID is 1
+
+    def new_opens() -> list[tuple[str, str, int]]:
+        nonlocal seen
+        new = records(pg, "default")[seen:]
+        seen += len(new)
+        return [(each["change"], each["path"], each["uid"]) for each in new if each["change"].startswith("open")]
+
+    check("audit=opens" in admin(pg, "volume", "set", "default", "audit=opens").out, "the policy is not shown")
+    file.with_name("first change").mkdir()
+    nfs = NfsGateway(pg).start()
+    wait_for(lambda: file.read_text() and new_opens(), 30, "the mount to follow the policy")
+    file.read_text()
+    file.open("a").close()
+    Path(pg.mount, ".snapshots/before/data/file").read_text()
+    for user in (1001, 1002):
+        must(["nfs-cat", nfs.url("/default/data/file", user)])
+    must(["curl", "-sSf", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", f"{s3.plain.url}/data/file",
+          "--user", "{access_key}:{secret_key}".format(**key), "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])
+    brief = file.with_name("brief")
+    brief.write_text("x")
+    brief.read_text()
+    brief.unlink()
+    found = new_opens()
+    users = [("read", me), ("write", me), ("read", me), ("read", 1001), ("read", 1002), ("read", 1)]
+    check(found == [*((f"open-{how}", "/data/file", uid) for how, uid in users), ("open-read", "/data/brief", me)],
+          f"the opens are {found}")
+    admin(pg, "audit", "verify", "default")
+    check("open-" not in admin(pg, "changes", "default").out, "the feed shows opens unasked")
+    check("/data/brief" in admin(pg, "changes", "default", "--kind", "open-read").out, "the feed hides opens")
+    admin(pg, "volume", "set", "default", "audit=on")
+    wait_for(lambda: file.read_text() and not new_opens(), 30, "the end of the reports")
+    nfs.stop()
+    s3.finish()
 
 
 def tampering(pg: Playground) -> None:
@@ -125,7 +174,7 @@ def failures(pg: Playground) -> None:
 def run(context) -> None:
     pg = Playground(context.work, size="1GiB").up()
     pg.wait_level()
-    for step in (acts, endings, tampering, failures):
+    for step in (acts, endings, opens, tampering, failures):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=300)
     pg.destroy()

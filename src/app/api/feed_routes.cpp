@@ -38,7 +38,7 @@ web::Reply get_changes(const feed::Source* source, web::Call call) {
   web::Json items = web::Json::array();
   for (const feed::Change& change : co_await reader.next()) {
     if (items.size() == kChangesPerReply) break;
-    items.push_back(feed_record(source->volume.id, change));
+    if (!meta::is_open_event(change.event.kind)) items.push_back(feed_record(source->volume.id, change));
     cursor = change.next;
   }
   co_return web::Json{{"items", items}, {"cursor", feed::format_cursor(source->volume.id, cursor)}};

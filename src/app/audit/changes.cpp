@@ -1,6 +1,7 @@
 #include "app/audit/changes.h"
 
 #include "app/change_records.h"
+#include "meta/open_audit.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::app::audit {
@@ -116,6 +117,7 @@ Task<void> set_audited(feed::Source source, bool on, u64 max_records) {
       co_return fail(recorded.error().code,
                      fmt::format("auditing stays on, because '{}' has unrecorded changes: {}",
                                  source.volume.name, recorded.error().text));
+    co_await source.router.call(ShardId{0}, meta::SetOpenAudit(source.volume.id, false));
     co_return co_await source.update_consumer(meta::kAuditConsumer, ConsumerAction::remove).result();
   }
   const Result<meta::Feed> existing = co_await source.describe().result();

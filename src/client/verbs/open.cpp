@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "client/detail/files/shares.h"
 #include "client/detail/state.h"
+#include "meta/open_audit.h"
 #include "meta/retention.h"
 
 namespace claudefs::client {
@@ -76,9 +77,33 @@ void update_access_time_early(State& state, const Inode& inode) {
   if (!state.read_times.is_due(without_change)) state.read_times.note(inode);
 }
 
+Task<Result<Opened>> open_and_audit(FileSystem* files, InodeId inode, OpenFlags flags) {
+  const Opened opened = co_await files->open_unaudited(inode, flags);
+  const Result<void> recorded =
+      co_await files->audit_open(inode, flags.caller, flags.write || flags.truncate).result();
+  if (recorded) co_return opened;
+  (void)co_await files->release(opened.handle).result();
+  co_return fail(recorded.error());
+}
+
 }  // namespace
 
+bool FileSystem::audits_opens() const { return state_->session.audits_opens(); }
+
+Task<Result<void>> FileSystem::audit_open(InodeId inode, Caller caller, bool write) {
+  if (!audits_opens()) co_return Result<void>();
+  if (const std::optional<SnapshotInode> in_snapshot = snapshot_inode(inode)) inode = in_snapshot->inode;
+  meta::RecordOpen record{inode, state_->session.known_as(std::move(caller)), write};
+  co_await state_->session.command(inode.shard(), std::move(record));
+  co_return Result<void>();
+}
+
 Task<Result<Opened>> FileSystem::open(InodeId inode, OpenFlags flags) {
+  if (audits_opens()) return open_and_audit(this, inode, std::move(flags));
+  return open_unaudited(inode, std::move(flags));
+}
+
+Task<Result<Opened>> FileSystem::open_unaudited(InodeId inode, OpenFlags flags) {
   const auto timer = co_await state_->gate.admit();
   State& state = *state_;
   if (flags.truncate) co_await truncate(*this, inode, flags);

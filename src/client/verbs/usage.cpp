@@ -52,6 +52,12 @@ Task<Result<FileSystemUsage>> FileSystem::usage(InodeId where) {
   State& state = *state_;
   FileSystemUsage usage = co_await usage_of_cluster(state);
   const Inode inode = co_await get_attributes(where);
+  if (const u32 tenant = state.session.tenant()) {
+    const ShardId home =
+        meta::home_of({meta::QuotaKind::tenant, {}, tenant}, state.session.router().shard_count());
+    const meta::QuotaState query{{meta::QuotaKind::tenant, state.session.volume().id, tenant}};
+    tighten(usage, co_await state.session.ask(home, query));
+  }
   meta::QuotaSubject subject{meta::QuotaKind::volume, inode.volume, 0};
   for (InodeId next = inode.quota_directory;;) {
     const ShardId home = meta::home_of(subject, state.session.router().shard_count());

@@ -1,4 +1,5 @@
 #include "client/detail/state.h"
+#include "meta/tenants.h"
 
 namespace claudefs::client {
 
@@ -10,6 +11,12 @@ Task<Result<std::vector<meta::Volume>>> FileSystem::list_volumes() {
 Task<Result<meta::Volume>> FileSystem::create_volume(std::string name, meta::PolicyChange policy) {
   co_return co_await state_->session.command(ShardId{0}, meta::CreateVolume(std::move(name), policy))
       .result();
+}
+
+Task<Result<meta::Volume>> FileSystem::create_tenant_volume(meta::CreateVolume volume, std::string tenant,
+                                                            bool shares_key) {
+  return state_->session.command(ShardId{0},
+                                 meta::CreateTenantVolume{std::move(volume), std::move(tenant), shares_key});
 }
 
 Task<Result<meta::Volume>> FileSystem::set_volume(std::string name, meta::PolicyChange policy) {

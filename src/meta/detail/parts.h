@@ -146,7 +146,7 @@ struct TakeFromTrash {  // a file, which gets a name again
   Checked check(const ReadContext& context) const;
   void perform(ApplyContext& context) const;
 };
-// For shard 0, which coordinates operations on volumes. These four are never prepared, so they lock nothing.
+// For shard 0, which coordinates operations on volumes. These five are never prepared, so they lock nothing.
 struct MakeVolume {
   VolumeInside volume;
   static auto fields(auto& self) { return std::tie(self.volume); }
@@ -177,6 +177,18 @@ struct SetNames {  // behind MakeVolume; only from level 2 on
   Locks locks() const { return {}; }
   InodeId changes() const { return {}; }
   Checked check(const ReadContext&) const { return std::nullopt; }
+  void perform(ApplyContext& context) const;
+};
+struct JoinTenant {  // behind MakeVolume; from level 3
+  VolumeId volume{};
+  std::string tenant;
+  std::optional<codec::DomainKey> proposed;  // if it shares the tenant's key, in case there is none yet
+  static auto fields(auto& self) { return std::tie(self.volume, self.tenant, self.proposed); }
+
+  ShardId shard() const { return ShardId{0}; }
+  Locks locks() const { return {}; }
+  InodeId changes() const { return {}; }
+  Checked check(const ReadContext& context) const;
   void perform(ApplyContext& context) const;
 };
 struct DropVolume {  // and tells every shard
@@ -397,11 +409,11 @@ struct ExpectDataVersion {
 };
 
 // The order is part of the wire format.
-using Part =
-    std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock, KeepInTrash,
-                 TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment, TakeEntries, SetFragments,
-                 SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy, SetNames, Unused, PromiseSteps,
-                 ExpectUnchanged, RecordEvents, ExpectReplica, StoreRetentionPolicy, ExpectDataVersion>;
+using Part = std::variant<ChangeDentry, AdjustLinks, MakeInode, RemoveDirInode, SetParent, HoldRenameLock,
+                          KeepInTrash, TakeFromTrash, MakeVolume, DropVolume, CutEntries, MakeFragment,
+                          TakeEntries, SetFragments, SetDirectory, ExpectCharged, ChargeTo, SetDataPolicy,
+                          SetNames, Unused, PromiseSteps, ExpectUnchanged, RecordEvents, ExpectReplica,
+                          StoreRetentionPolicy, ExpectDataVersion, JoinTenant>;
 
 inline Locks locks_of(const Part& part) {
   return std::visit([](const auto& p) { return p.locks(); }, part);

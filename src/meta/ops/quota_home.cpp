@@ -7,6 +7,7 @@
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
 #include "meta/service/trash_eviction.h"
+#include "meta/tenants.h"
 
 namespace claudefs::meta {
 namespace {
@@ -41,9 +42,10 @@ std::optional<i64> share(i64 need, const Limit& limit, i64 granted, i64 most, u1
   return need + std::min(most, left / (2 * i64{shard_count}));
 }
 
-std::string text_of(const QuotaSubject& subject, const Limit& limit, std::string_view what) {
-  return fmt::format("{} has reached its {}limit of {} {}", to_string(subject), limit.is_soft ? "soft " : "",
-                     limit.value, what);
+std::string text_of(const ReadContext& context, const QuotaSubject& subject, const Limit& limit,
+                    std::string_view what) {
+  return fmt::format("{} has reached its {}limit of {} {}", quota_subject_name(context, subject),
+                     limit.is_soft ? "soft " : "", limit.value, what);
 }
 
 }  // namespace
@@ -94,10 +96,10 @@ Result<GrantQuota::Reply> apply_grant_quota(ApplyContext& context, const GrantQu
                                        limits.grace_seconds, context.hlc());
   const auto bytes =
       share(op.need.bytes, bytes_limit, record.granted.bytes, kGrantMost.bytes, context.shard_count());
-  if (!bytes) return GrantQuota::Reply{false, text_of(op.subject, bytes_limit, "bytes")};
+  if (!bytes) return GrantQuota::Reply{false, text_of(context, op.subject, bytes_limit, "bytes")};
   const auto inodes =
       share(op.need.inodes, inodes_limit, record.granted.inodes, kGrantMost.inodes, context.shard_count());
-  if (!inodes) return GrantQuota::Reply{false, text_of(op.subject, inodes_limit, "inodes")};
+  if (!inodes) return GrantQuota::Reply{false, text_of(context, op.subject, inodes_limit, "inodes")};
   const QuotaUse given{*bytes, *inodes};
   record.granted += given;
   store_limit(context, op.subject, record);

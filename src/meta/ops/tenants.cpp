@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "meta/detail/parts.h"
 #include "meta/detail/quota.h"
 #include "meta/detail/volumes.h"
 #include "meta/history/catalog.h"
@@ -18,6 +19,7 @@ std::string tenant_key(std::string_view name) { return Key(Table::tenant).text("
 std::string tenant_volume_key(VolumeId volume) {
   return Key(Table::tenant).text("v").be64(volume.value).take();
 }
+std::string tenant_name_key(u64 id) { return Key(Table::tenant).text("n").be64(id).take(); }
 
 std::vector<Tenant> all_tenants(const ReadContext& context) {
   std::vector<Tenant> all;
@@ -61,6 +63,18 @@ void announce_tenant_volume(ApplyContext& context, const TenantVolume& row) {
   for (u16 shard = 1; shard < context.shard_count(); ++shard) context.emit(ShardId{shard}, row);
 }
 
+Result<Nothing> apply_name_tenant(ApplyContext& context, const NameTenant& op) {
+  if (op.name.empty())
+    context.remove(tenant_name_key(op.id));
+  else
+    context.put(tenant_name_key(op.id), op.name);
+  return Nothing{};
+}
+
+void announce_tenant_name(ApplyContext& context, const Tenant& tenant) {
+  context.emit(home_of(tenant.quota_subject(), context.shard_count()), NameTenant{tenant});
+}
+
 Result<Tenant> apply_create_tenant(ApplyContext& context, const CreateTenant& op) {
   if (context.shard() != ShardId{0}) return fail(Errc::invalid_argument, "tenants are kept in shard 0");
   if (!check_volume_name(op.name))
@@ -73,6 +87,7 @@ Result<Tenant> apply_create_tenant(ApplyContext& context, const CreateTenant& op
     return fail(Errc::too_big, fmt::format("a cluster has at most {} tenants", kMaxTenants));
   const Tenant tenant{static_cast<u32>(context.next("tenant")), op.name};
   context.store(tenant_key(op.name), tenant);
+  announce_tenant_name(context, tenant);
   return tenant;
 }
 
@@ -84,6 +99,7 @@ Result<Tenant> apply_delete_tenant(ApplyContext& context, const DeleteTenant& op
                   fmt::format("the tenant '{}' still has volumes, such as '{}': delete them first", op.name,
                               load_volume(context, row.volume)->name));
   context.remove(tenant_key(op.name));
+  announce_tenant_name(context, {tenant.id, ""});
   return tenant;
 }
 
@@ -93,36 +109,32 @@ Result<ListTenants::Reply> read_tenants(const ReadContext& context, const ListTe
 
 // The key ends with the last volume that has it. Otherwise a new volume could deduplicate against dead
 // chunks, whose key re-encryption can no longer find.
-void give_tenant_key(ApplyContext& context, u32 tenant, const JoinTenant& op) {
-  history::note_shared_content(context, op.volume);
+void give_tenant_key(ApplyContext& context, u32 tenant, VolumeId volume, const codec::DomainKey& proposed) {
+  history::note_shared_content(context, volume);
   for (const TenantVolume& other : active_tenant_volumes(context))
     if (other.tenant == tenant && other.shares_key)
-      return history::copy_domain_key(context, other.volume, op.volume);
-  context.store(domain_key_key(op.volume), DomainKeyRecord{op.proposed});
-}
-
-Result<Nothing> apply_join_tenant(ApplyContext& context, const JoinTenant& op) {
-  TRY_ASSIGN(const Tenant tenant, find_tenant(context, op.tenant));
-  const std::optional<Volume> volume = load_volume(context, op.volume);
-  if (!volume || volume->state != VolumeState::active) return fail(Errc::not_found, "the volume was deleted");
-  const u32 current = tenant_of(context, op.volume);
-  if (current == tenant.id) return Nothing{};
-  if (volume->policy.data.dedupe == Dedupe::cluster)
-    return fail(Errc::not_permitted, "a tenant's volume cannot have dedupe=cluster: leave that policy out");
-  if (current != 0 || context.get(domain_key_key(op.volume)))
-    return fail(Errc::not_permitted, "a volume that was mounted cannot join a tenant: create a new one");
-  if (op.shares_key) give_tenant_key(context, tenant.id, op);
-  announce_tenant_volume(context, {op.volume, tenant.id, op.shares_key});
-  return Nothing{};
-}
-
-runtime::Task<Result<Buffer>> propose_join_tenant(NamespaceService& leader, Asked<JoinTenant> asked) {
-  leader.service().env().random().fill_secret(asked.op.proposed.bytes);
-  asked.body = wire::encode(asked.op);
-  return propose_if_known<JoinTenant, 3>(leader, std::move(asked));
+      return history::copy_domain_key(context, other.volume, volume);
+  context.store(domain_key_key(volume), DomainKeyRecord{proposed});
 }
 
 }  // namespace
+
+Checked JoinTenant::check(const ReadContext& context) const {
+  TRY(find_tenant(context, tenant));
+  return std::nullopt;
+}
+
+void JoinTenant::perform(ApplyContext& context) const {
+  const u32 id = find_tenant(context, tenant)->id;
+  if (proposed) give_tenant_key(context, id, volume, *proposed);
+  announce_tenant_volume(context, {volume, id, proposed.has_value()});
+}
+
+std::string quota_subject_name(const ReadContext& context, const QuotaSubject& subject) {
+  if (subject.kind == QuotaKind::tenant)
+    if (const auto name = context.get(tenant_name_key(subject.id))) return fmt::format("tenant '{}'", *name);
+  return to_string(subject);
+}
 
 u32 tenant_of(const ReadContext& context, VolumeId volume) {
   if (volume == VolumeId{} || volume == kDefaultVolume) return 0;
@@ -148,7 +160,7 @@ void register_tenants(OperationTable& table) {
                               {.procedure = propose_if_known<CreateTenant, 3>});
   table.command<DeleteTenant>(apply_delete_tenant, claims_nothing,
                               {.procedure = propose_if_known<DeleteTenant, 3>});
-  table.command<JoinTenant>(apply_join_tenant, claims_nothing, {.procedure = propose_join_tenant});
+  table.command<NameTenant>(apply_name_tenant, claims_nothing);
   table.command<TenantVolume>(apply_tenant_volume, claims_nothing);
   table.query<ListTenants>(read_tenants, claims_nothing);
 }

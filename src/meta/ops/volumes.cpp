@@ -13,10 +13,13 @@
 #include "meta/detail/volumes.h"
 #include "meta/history/catalog.h"
 #include "meta/level.h"
+#include "meta/mounted_volume.h"
 #include "meta/names.h"
+#include "meta/open_audit.h"
 #include "meta/ops/ops.h"
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
+#include "meta/tenants.h"
 
 namespace claudefs::meta {
 namespace {
@@ -70,11 +73,11 @@ Result<ListVolumesReply> read_volumes(const ReadContext& context, const ListVolu
   return ListVolumesReply(list_volumes(context));
 }
 
-Result<Volume> read_volume(const ReadContext& context, const FindVolume& op) {
+Result<MountedVolume> read_volume(const ReadContext& context, const FindMountedVolume& op) {
   TRY(check_shard(context));
   std::optional<Volume> volume = find_volume(context, op.name);
   if (!volume || volume->state != VolumeState::active) return no_such_volume(context, op.name);
-  return std::move(*volume);
+  return MountedVolume{*volume, tenant_of(context, volume->id), audits_opens(context, volume->id)};
 }
 
 Result<void> check_cache_volume(const Volume& volume) {
@@ -116,7 +119,22 @@ Result<Plan<Volume>> plan_create_volume(const ReadContext& context, const Create
   return plan;
 }
 
-Result<Volume> apply_create_volume(ApplyContext& context, const CreateVolume& op) {
+Result<Plan<Volume>> plan_create_volume(const ReadContext& context, const CreateTenantVolume& op, u32 attempt,
+                                        Time now) {
+  if (level_of(context) < 3) return fail(Errc::unsupported, kNeedsLevel);
+  TRY(find_tenant(context, op.tenant));
+  TRY_ASSIGN(Plan<Volume> plan,
+             plan_create_volume(context, static_cast<const CreateVolume&>(op), attempt, now));
+  const VolumeInside volume = std::get<MakeVolume>(plan.parts.at(1)).volume;
+  if (volume.policy.data.dedupe == Dedupe::cluster)
+    return fail(Errc::not_permitted, "a tenant's volume cannot have dedupe=cluster: leave that policy out");
+  plan.parts.push_back(
+      JoinTenant{volume.id, op.tenant, op.shares_key ? std::optional(op.proposed) : std::nullopt});
+  return plan;
+}
+
+template <class Op>
+Result<Volume> apply_create_volume(ApplyContext& context, const Op& op) {
   for (u32 attempt = 0;; ++attempt) {
     TRY_ASSIGN(const Plan<Volume> plan, plan_create_volume(context, op, attempt, context.now()));
     // This was proposed because one attempt puts the root into this shard.
@@ -233,12 +251,15 @@ runtime::Task<Result<Buffer>> run_set_volume(NamespaceService& leader, Asked<Set
       .result();
 }
 
-runtime::Task<Result<Buffer>> run_create_volume(NamespaceService& leader, Asked<CreateVolume> asked) {
+template <class Op>
+runtime::Task<Result<Buffer>> run_create_volume(NamespaceService& leader, Asked<Op> asked) {
+  if constexpr (std::is_same_v<Op, CreateTenantVolume>)
+    leader.service().env().random().fill_secret(asked.op.proposed.bytes);
   co_await check_level(leader, asked.shard, asked.op.policy);
   std::optional<NameSync>& names = asked.op.policy.names;
   if (!names && co_await knows_names(leader, asked.shard)) names = NameSync::fast;
   for (u32 attempt = 0;; ++attempt) {
-    const auto make_plan = [attempt](const ReadContext& state, const CreateVolume& wanted, Time now) {
+    const auto make_plan = [attempt](const ReadContext& state, const Op& wanted, Time now) {
       return plan_create_volume(state, wanted, attempt, now);
     };
     Result<Buffer> result = co_await leader.run_planned(asked.shard, asked.id, asked.op, make_plan).result();
@@ -267,9 +288,12 @@ runtime::Task<Result<Buffer>> run_delete_volume(NamespaceService& leader, Asked<
 
 void register_volumes(OperationTable& table) {
   table.query<ListVolumes>(read_volumes, claims_nothing);
-  table.query<FindVolume>(read_volume, claims_nothing);
+  table.query<FindMountedVolume>(read_volume, claims_nothing);
   // Nobody has a new volume's root; KeepAlive tells the clients of a deleted volume.
-  table.command<CreateVolume>(apply_create_volume, claims_nothing, {.procedure = run_create_volume});
+  table.command<CreateVolume>(apply_create_volume<CreateVolume>, claims_nothing,
+                              {.procedure = run_create_volume<CreateVolume>});
+  table.command<CreateTenantVolume>(apply_create_volume<CreateTenantVolume>, claims_nothing,
+                                    {.procedure = run_create_volume<CreateTenantVolume>});
   table.command<DeleteVolume>(apply_delete_volume, claim_root, {.procedure = run_delete_volume});
   table.command<SetVolume>(apply_set_volume, claims_nothing, {.procedure = run_set_volume});
   table.command<TellVolume>(apply_tell_volume, claims_nothing);

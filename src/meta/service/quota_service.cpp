@@ -7,6 +7,7 @@
 #include "meta/detail/quota.h"
 #include "meta/ops/ops.h"
 #include "meta/service/trash_eviction.h"
+#include "meta/tenants.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -190,8 +191,12 @@ Task<void> QuotaService::go_on_charging(ShardId shard, Term) {
 }
 
 Task<Result<Buffer>> QuotaService::quota_state(Asked<QuotaState> asked) {
-  const QuotaState& op = asked.op;
+  QuotaState& op = asked.op;
   co_await service_.barrier(asked.shard);
+  // A client reaches its tenant's quota through a volume that it may mount. Any other has no record.
+  if (op.subject.kind == QuotaKind::tenant &&
+      tenant_of(service_.machine(asked.shard)->reader(), op.subject.volume) == op.subject.id)
+    op.subject.volume = {};
   QuotaStateReply reply;
   reply.within = load_quota(service_.machine(asked.shard)->reader(), op.subject).within;
   const QuotaLimitRecord record = load_limit(service_.machine(asked.shard)->reader(), op.subject);

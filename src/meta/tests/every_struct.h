@@ -23,9 +23,11 @@
 #include "meta/history/rows.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
+#include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
 #include "meta/nfs_locks.h"
 #include "meta/nodes.h"
+#include "meta/open_audit.h"
 #include "meta/operations.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/ops/spanning_steps.h"
@@ -52,7 +54,7 @@
   X(Feed) X(FeedCommit) X(EntryName) X(feed::Head) \
   X(Snapshot) X(AttachReply) X(history::Head) X(history::Cut) X(history::Version) X(history::Catalog) X(history::CloneState) X(history::Stub) \
   X(AuditHead) X(Retention) X(VolumeRetention) X(RetentionChange) X(RetentionStatus) \
-  X(QosRules) X(Tenant) \
+  X(QosRules) X(Tenant) X(MountedVolume) \
   X(CachePolicy) X(CachedFile) X(CacheUsage) \
   X(Inode) X(Dentry) X(Extent) X(Volume) X(Redundancy) X(TierPolicy) X(cluster::NodeMap) X(AppliedRecord) X(HlcRecord) X(NumberRecord) X(SessionRecord) \
   X(FileLocksRecord) X(LockTable) X(DomainKeyRecord) X(InlineRecord) X(OrphanRecord) X(TrashRecord) X(QuotaRecord) \
@@ -63,10 +65,10 @@
 #define CFS_META_OPERATIONS(X) \
   X(SetSiteCatalog) X(GetSiteCatalog) X(StartReplica) X(DropReplica) X(StoreRecords) X(StageContent) X(WriteInodes) \
   X(ChangeNames) X(ReadQueue) X(ReadRecords) X(ReadInodeStates) X(ReadLinks) X(ReadEntries) \
-  X(AppendAudit) X(ReadAudit) X(TrimAudit) \
+  X(AppendAudit) X(ReadAudit) X(TrimAudit) X(SetOpenAudit) X(GetOpenAudit) X(RecordOpen) \
   X(SetRetention) X(SetRetentionPolicy) X(ListRetention) X(retention::AdvanceRetention) \
   X(SetFeed) X(StartFeed) X(ListFeeds) X(UpdateConsumer) X(FeedStatus) X(ReadFeed) X(FindPastNames) X(TellFeed) X(TrimFeed) \
-  X(SetQos) X(CreateTenant) X(DeleteTenant) X(ListTenants) X(JoinTenant) X(TenantVolume) \
+  X(SetQos) X(CreateTenant) X(DeleteTenant) X(ListTenants) X(CreateTenantVolume) X(NameTenant) X(TenantVolume) \
   X(CreateSnapshot) X(FindSnapshot) X(ListSnapshots) X(DeleteSnapshots) X(HoldSnapshot) X(SetSchedule) X(CreateClone) \
   X(ListClones) X(SummarizeSnapshots) X(ReadSnapshot) X(ListChangedInodes) X(DescribeInodes) X(MeasureSnapshots) X(CloneProgress) X(WriteThrough) \
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \

@@ -14,7 +14,7 @@ constexpr Duration kReportInterval = 100ms;
 constexpr Duration kReportTimeout = 1s;  // before the router would send it again, and it would count twice
 constexpr Duration kAnnouncementLifetime = 30s;
 constexpr Duration kSuspendAfter = 5s;  // without an announcement; longer than an election
-constexpr Duration kFloorBurst = 8s;
+constexpr Duration kLoanBurst = 8s;
 constexpr u32 kMaxHeldRequests = 1024;  // leaves room for keep-alives among a connection's calls
 
 struct HoldLimits {
@@ -49,16 +49,19 @@ struct Enforcer::Account {
       : payer(std::move(of)), resource(in), turn(executor), changed(executor) {}
 
   const HoldLimits& limits() const { return kHoldLimits.at(std::to_underlying(resource)); }
-  // Others wait for its write-back. The limit keeps it from living on recalls that it causes itself.
-  bool may_borrow() const {
-    return status.recalled && balance > -3 * overdraft_of(resource) &&
-           !CFS_MUTANT(qos_node_blocks_recall, "qos: nodes hold the write-back that a recall waits for");
-  }
-  bool spend_floor(i64 amount, Instant now) {
-    if (floor_tag > now) return false;
-    floor_tag = std::max(floor_tag, now - kFloorBurst) + Duration(1s) * amount / limits().floor;
+  // Lends `amount` if the loans under `tag` stay within `rate`. The debt is bounded, so that it can be
+  // repaid.
+  bool borrow(Instant& tag, i64 rate, i64 amount, Instant now) {
+    if (tag > now) return false;
+    tag = std::max(tag, now - kLoanBurst) + Duration(1s) * amount / rate;
     if (balance > -overdraft_of(resource)) balance -= amount;
     return true;
+  }
+  // Full buffers pass at once. The rate matters only if recalls never end, as when it causes them itself.
+  bool borrow_for_recall(i64 amount, Instant now) {
+    return status.recalled &&
+           !CFS_MUTANT(qos_node_blocks_recall, "qos: nodes hold the write-back that a recall waits for") &&
+           borrow(recall_tag, overdraft_of(resource) / (kLoanBurst / 1s), amount, now);
   }
 
   const Payer payer;
@@ -70,7 +73,7 @@ struct Enforcer::Account {
   i64 balance = 0;  // of the credit that this node has acquired
   i64 held_amount = 0;
   u32 held_requests = 0;
-  Instant used_at, floor_tag;
+  Instant used_at, floor_tag, recall_tag;
   runtime::Mutex turn;
   runtime::Condition changed;
 };
@@ -113,10 +116,11 @@ Task<bool> Enforcer::wait_for_credit(AccountPtr account, i64 amount) {
   const Instant deadline = env_.now() + account->limits().max_hold;
   const Account::Held held(*account, amount);
   const auto turn = co_await account->turn.lock();
-  while (account->balance <= 0 && !account->may_borrow()) {
-    if (!is_limited(*account)) co_return true;
+  while (account->balance <= 0) {
+    if (!is_limited(*account) || account->borrow_for_recall(amount, env_.now())) co_return true;
     if (!std::exchange(account->refilling, true)) scope_.spawn(refill(account));
-    if (env_.now() >= deadline) co_return account->spend_floor(amount, env_.now());
+    if (env_.now() >= deadline)
+      co_return account->borrow(account->floor_tag, account->limits().floor, amount, env_.now());
     co_await account->changed.wait_until(deadline);
   }
   account->balance -= amount;

@@ -18,9 +18,12 @@ struct TenantRig : simulator::FileRig {
   Result<typename Op::Reply> admin(Op op, ShardId shard = {}) {
     return sim::run(world, *machines[1].node, machines[1].mount->router().call(shard, std::move(op))).value();
   }
+  Result<meta::Volume> create_volume(std::string name, std::string tenant,
+                                     meta::Dedupe dedupe = meta::Dedupe::volume) {
+    return admin(meta::CreateTenantVolume{{std::move(name), {.dedupe = dedupe}}, std::move(tenant), true});
+  }
   void add_volume(const std::string& name) {
-    volumes[name] = admin(meta::CreateVolume{name, {.dedupe = meta::Dedupe::volume}}).value().id;
-    EXPECT_TRUE(admin(meta::JoinTenant{volumes[name], name.substr(0, 1), true}));
+    volumes[name] = create_volume(name, name.substr(0, 1)).value().id;
   }
   client::HandleId create(const std::string& name) {
     client::OpenFlags flags;

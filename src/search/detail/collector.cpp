@@ -123,6 +123,7 @@ Task<void> Collector::read_feed() {
 }
 
 void Collector::stage_event(const meta::FeedEvent& event) {
+  if (meta::is_open_event(event.kind)) return;
   const bool exchanges = event.kind == meta::EventKind::exchanged;
   const bool is_directory = event.type == meta::FileType::directory;
   if (!event.from.name.empty()) stage_name(event.from, event.inode, false);

@@ -31,7 +31,7 @@ function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
             {" "}
             <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
             <Input label="Change feed (on, off, or such as 7d)" name="changes" placeholder={current.changes} />
-            <Input label="Audit log of file changes (on or off)" name="audit" placeholder={current.audit} />
+            <Input label="Audit log of files (on, opens or off)" name="audit" placeholder={current.audit} />
           </>
         )}
         <Input label="Cache size (deletes files beyond it)" name="cache" placeholder={current.cache} />

@@ -26,7 +26,7 @@ Task<Result<OpenFiles::Use>> OpenFiles::get(client::FileSystem& files, InodeId i
   }
   client::OpenFlags flags;
   flags.write = write;
-  const client::Opened opened = co_await files.open(inode, flags);
+  const client::Opened opened = co_await files.open_unaudited(inode, flags);
   if (const auto at = open_.find(key); at != open_.end()) {  // another call was quicker
     const Use use(*this, at->second);
     (void)co_await files.release(opened.handle).result();
@@ -36,6 +36,19 @@ Task<Result<OpenFiles::Use>> OpenFiles::get(client::FileSystem& files, InodeId i
   open_[key] = entry;
   rest(*entry);
   co_return Use(*this, std::move(entry));
+}
+
+Task<Result<OpenFiles::Use>> OpenFiles::get_for(const client::Caller& caller, client::FileSystem& files,
+                                                InodeId inode, bool write) {
+  return files.audits_opens() ? get_audited(caller, {&files, inode, write}) : get(files, inode, write);
+}
+
+Task<Result<OpenFiles::Use>> OpenFiles::get_audited(client::Caller caller, Key key) {
+  Use use = co_await get(*key.files, key.inode, key.write);
+  if (!use.entry_->audited_uids.contains(caller.uid))
+    co_await key.files->audit_open(key.inode, caller, key.write);
+  use.entry_->audited_uids.insert(caller.uid);
+  co_return std::move(use);
 }
 
 Task<Result<void>> OpenFiles::sync(client::FileSystem& files, InodeId inode) {

@@ -5,6 +5,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <set>
 
 #include "client/file_system.h"
 #include "runtime/scope.h"
@@ -28,6 +29,7 @@ class OpenFiles {
     u32 users = 0;
     runtime::Instant last_used{};
     std::list<Entry*>::iterator idle{};  // its place there, while it has no users
+    std::set<u32> audited_uids = {};
   };
   class [[nodiscard]] Use {
    public:
@@ -46,11 +48,15 @@ class OpenFiles {
     client::HandleId handle() const { return entry_->handle; }
 
    private:
+    friend OpenFiles;
     OpenFiles* of_;
     std::shared_ptr<Entry> entry_;
   };
   // Looks at no rights: the caller has.
   runtime::Task<Result<Use>> get(client::FileSystem& files, InodeId inode, bool write);
+  // The same for access to the content. The audit log gets each user once while the file stays open.
+  runtime::Task<Result<Use>> get_for(const client::Caller& caller, client::FileSystem& files, InodeId inode,
+                                     bool write);
   // Makes durable what was written to the file. What went with a session of the client library counts as a
   // loss, and is no error: who wrote it still has it.
   runtime::Task<Result<void>> sync(client::FileSystem& files, InodeId inode);
@@ -71,6 +77,7 @@ class OpenFiles {
   }
 
  private:
+  runtime::Task<Result<Use>> get_audited(client::Caller caller, Key key);
   void rest(Entry& entry);
   runtime::Task<void> close_some(std::vector<Entry*> some);
   runtime::Task<Result<void>> sync(std::shared_ptr<Entry> entry);

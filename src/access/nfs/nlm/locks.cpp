@@ -142,7 +142,7 @@ void Locks::count(Machine& machine, i64 more) {
 
 Task<Result<void>> Locks::open(LockerPtr locker) {
   if (locker->handle) co_return Result<void>();
-  const client::Opened opened = co_await locker->share->files->open(locker->inode, {});
+  const client::Opened opened = co_await locker->share->files->open_unaudited(locker->inode, {});
   locker->handle = opened.handle;
   co_return Result<void>();
 }

@@ -15,7 +15,8 @@ Told read(Context& context, Asked<Read> asked) {
   co_await context.check_content(target, meta::kMayRead);
   co_await context.check_shares(target, asked.call, meta::kShareRead);
   if (asked.args.offset > kOffsetMost) co_return fail(Errc::invalid_argument);
-  const detail::OpenFiles::Use open = co_await context.open.get(target.files(), target.inode.id, false);
+  const detail::OpenFiles::Use open =
+      co_await context.open.get_for(target.caller, target.files(), target.inode.id, false);
   client::ReadResult got =
       co_await target.files().read(open.handle(), asked.args.offset, std::min(asked.args.count, kBytesMost));
   const std::optional<Attributes> now = co_await attributes_now(target.share, target.inode.id);
@@ -36,7 +37,8 @@ Told write(Context& context, Asked<Write> asked) {
   co_await context.check_shares(target, asked.call, meta::kShareWrite);
   const u64 length = std::min<u64>(asked.args.count, asked.args.data.size());
   if (asked.args.offset > kOffsetMost - length) co_return fail(Errc::file_too_big);
-  const detail::OpenFiles::Use open = co_await context.open.get(target.files(), target.inode.id, true);
+  const detail::OpenFiles::Use open =
+      co_await context.open.get_for(target.caller, target.files(), target.inode.id, true);
   // Content that is lost from now on must show in the verifier of the commit.
   const u64 verifier = context.write_verifier(target.files());
   co_await detail::drop_privileges(target);

@@ -30,7 +30,8 @@ Task<Result<Used>> use(Compound* c, Buffer file, Stateid id, bool write) {
     if (write && (right.access & kWrite) == 0) co_return c->refuse(Status::open_mode);
   }
   co_await c->check_shares(target, id, write ? meta::kShareWrite : meta::kShareRead);
-  detail::OpenFiles::Use open = co_await c->context.open.get(target.files(), target.inode.id, write);
+  detail::OpenFiles::Use open =
+      co_await c->context.open.get_for(target.caller, target.files(), target.inode.id, write);
   co_return Used{std::move(target), std::move(open)};
 }
 

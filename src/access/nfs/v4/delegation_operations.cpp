@@ -15,6 +15,7 @@ bool may_delegate(const Compound& c, const Target& file, const Open& open) {
   if (c.server.clients.relies_on_lost(client)) return false;
   if (c.server.clients.find_called(client) == nullptr) return false;
   if (known.find(client.id, open.file()) != nullptr || !known.has_room_for(client.id)) return false;
+  if (file.files().audits_opens()) return false;  // the client would open it without telling
   if (c.context.open.is_written(file.files(), file.inode.id)) return false;
   // As if the client opened it, and let nobody else write.
   if (c.server.clients.opens().is_in_the_way(open.file(), {kRead, kWrite}, open.mode)) return false;

@@ -87,7 +87,7 @@ Task<Result<std::shared_ptr<Open>>> take_open(Compound* c, Target file, const Op
   const AllOpens::File key{&file.files(), file.inode.id};
   const Mode wanted{access, args->denies};
   detail::OpenFiles::Use use =
-      co_await c->context.open.get(file.files(), file.inode.id, (access & kWrite) != 0);
+      co_await c->context.open.get_for(file.caller, file.files(), file.inode.id, (access & kWrite) != 0);
   co_await end_delegations(c, &key, wanted);
   std::shared_ptr<Open> open;
   // From the last question to the answer nobody else may run: two would not see each other.

@@ -131,7 +131,8 @@ Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, con
 }
 
 Task<Result<FilePtr>> open_content(const OpenBucket& bucket, const Object& object) {
-  client::Opened opened = co_await bucket.files().open(object.inode.id, client::OpenFlags());
+  co_await bucket.files().audit_open(object.inode.id, bucket.caller, false);
+  client::Opened opened = co_await bucket.files().open_unaudited(object.inode.id, client::OpenFlags());
   FilePtr file = bucket.context.hold({bucket.files(), std::move(opened), O_RDONLY, Caller(), false});
   if (file->inode().data_version != object.inode.data_version)
     co_return fail(Errc::stale, "the file is being written through a mount; try again");

@@ -12,6 +12,7 @@
 #include "client/detail/session/server_clock.h"
 #include "client/detail/snapshots/write_through.h"
 #include "client/handover.h"
+#include "meta/mounted_volume.h"
 #include "meta/steps.h"
 #include "meta/timed_write.h"
 
@@ -142,6 +143,8 @@ class ClusterSession {
   const codec::DomainKey& domain_key() const { return key_; }
   u64 last_request() const { return sequence_.last(); }
   const meta::Volume& volume() const { return volume_; }  // id 0 before the first session
+  u32 tenant() const { return tenant_; }
+  bool audits_opens() const { return audits_opens_; }
   // The option of the mount, or else the volume's policy. It may change at any time.
   NameSync names() const { return common_.options.names.value_or(volume_.policy.names); }
   cluster::Router& router() const { return router_; }
@@ -171,6 +174,7 @@ class ClusterSession {
   Task<Result<cluster::ShardReply>> call(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
   Task<Result<void>> send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch);
   Task<Result<void>> find_volume();
+  void adopt_volume(const meta::MountedVolume& volume);
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
@@ -190,6 +194,8 @@ class ClusterSession {
   meta::Volume volume_;
   bool volume_deleted_ = false;
   bool volume_asked_ = false;  // follow_volume() is under way
+  bool audits_opens_ = false;
+  u32 tenant_ = 0;
   std::shared_ptr<data::ChunkIo> chunk_io_;
   RequestSequence sequence_;
   bool paused_ = false;

@@ -1,0 +1,19 @@
+// A volume as clients request it, with the kind of FindVolume. An older server answers with a plain Volume.
+#pragma once
+
+#include "meta/volumes.h"
+
+namespace claudefs::meta {
+
+struct MountedVolume : Volume {
+  u32 tenant = 0;
+  bool audits_opens = false;
+  static auto fields(auto& self) {
+    return std::tuple_cat(Volume::fields(self), std::tie(self.tenant, self.audits_opens));
+  }
+};
+struct FindMountedVolume : FindVolume {
+  using Reply = MountedVolume;
+};
+
+}  // namespace claudefs::meta
