@@ -41,6 +41,7 @@ class LeaseTable {
     const auto first = recalled_.lower_bound({inode, SessionId{}});
     return first != recalled_.end() && first->first == inode;
   }
+  const auto& recalls() const { return recalled_; }
 
   // Returns the lease that `session` has now: `wanted` or less, or what it had before if that is more.
   LeaseMode grant(InodeId inode, SessionId session, LeaseMode wanted, u64 sequence);
