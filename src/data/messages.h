@@ -82,8 +82,9 @@ struct ShardRead {  // reply payload: the bytes
   store::ShardKey key;
   u32 offset = 0;
   u32 length = 0;
+  SessionId payer{};  // for QoS; 0: the session whose keep-alives use this connection
   u64 bulk_bytes(const Buffer&) const { return length; }
-  static auto fields(auto& self) { return std::tie(self.key, self.offset, self.length); }
+  static auto fields(auto& self) { return std::tie(self.key, self.offset, self.length, self.payer); }
 };
 struct ShardRemove {
   static constexpr u16 kMethod = 0x0312;
@@ -114,9 +115,10 @@ struct StoredRead {  // reply payload: the bytes
   // Compare the whole segment with its checksum in the object's header. The chunks' own checksums also hold
   // for the bytes of another object.
   bool verify = false;
+  SessionId payer{};  // for QoS; 0: the session whose keep-alives use this connection
   u64 bulk_bytes(const Buffer&) const { return length; }
   static auto fields(auto& self) {
-    return std::tie(self.segment, self.offset, self.length, self.reader, self.verify);
+    return std::tie(self.segment, self.offset, self.length, self.reader, self.verify, self.payer);
   }
 };
 // Segments that somebody will soon ask for. The node gets them from the object store meanwhile.

@@ -23,7 +23,10 @@ Message decode_or_empty(const Buffer& body) {
 
 template <class Read>
 RequestCost read_cost(const Buffer& body) {
-  return {.read = std::min(decode_or_empty<Read>(body).length, kMaxReadCost)};
+  const auto read = decode_or_empty<Read>(body);
+  RequestCost cost{.read = std::min(read.length, kMaxReadCost)};
+  if constexpr (requires { read.payer; }) cost.session = read.payer;
+  return cost;
 }
 
 void add_extents(RequestCost& cost, const std::vector<meta::Extent>& extents) {

@@ -2,6 +2,7 @@
 // CFS_SHARED_SEEDS=N runs more seeds.
 #include <cstdlib>
 
+#include "base/tests/with_mutant.h"
 #include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {

@@ -54,6 +54,7 @@ class Nodes {
   template <class M>
   Answer<M> call_and_note(AvoidedUntil* avoided, NodeId node, M message, runtime::Duration timeout,
                           Buffer payload) {
+    if constexpr (requires { message.payer; }) message.payer = writer_;
     // The node may have been added since the last refresh.
     if (router_.address_of(node).empty()) co_await refresh();
     const std::string address = router_.address_of(node);
