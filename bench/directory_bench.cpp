@@ -7,7 +7,7 @@
 
 #include <cstdlib>
 
-#include "app/cluster_access.h"
+#include "app/manage/cluster_access.h"
 
 using namespace claudefs;
 using runtime::Task;

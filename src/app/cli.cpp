@@ -1,7 +1,7 @@
 #include "app/cli.h"
 
-#include "app/cluster_access.h"
-#include "app/config_file.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/config_file.h"
 
 namespace claudefs::app {
 

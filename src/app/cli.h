@@ -26,7 +26,7 @@ struct Cli {
   Run run;                        // set by the chosen subcommand
   int exit_code = 0;              // exit status if `run` succeeded
   bool for_mount8 = false;        // mount(8) started this process as its helper for this file system
-  const CLI::App* all = nullptr;  // has all commands, if `root` has only one: app/options_again.h
+  const CLI::App* all = nullptr;  // has all commands, if `root` has only one: app/process/options_again.h
 };
 
 // Each function adds one subcommand (commands/NAME.cpp).

@@ -9,15 +9,15 @@ from manual.sources import ROOT, calls, program_sources, relative, text_of, toke
 PAGE = "docs/metrics.md"
 NAME = re.compile(r"\b(?:claudefs|process)_[a-z0-9_]+\b")
 TABLES = {
-    "src/app/server_metrics.cpp": "metric of a server",
-    "src/app/qos_admin.cpp": "metric of a server",
+    "src/app/server/server_metrics.cpp": "metric of a server",
+    "src/app/manage/qos_admin.cpp": "metric of a server",
     "src/admin/detail/io_latency.cpp": "metric of a server",
-    "src/app/cluster_metrics.cpp": "metric of the cluster",
+    "src/app/server/cluster_metrics.cpp": "metric of the cluster",
     "src/app/commands/conduit.cpp": "metric of a conduit",
-    "src/app/client_metrics.cpp": "metric of a mount",
-    "src/app/mount_failover.cpp": "metric of a mount",
-    "src/app/mount_tracer.cpp": "metric of a mount",
-    "src/app/nfs_gateway.cpp": "metric of the NFS server",
+    "src/app/mount/client_metrics.cpp": "metric of a mount",
+    "src/app/mount/mount_failover.cpp": "metric of a mount",
+    "src/app/mount/mount_tracer.cpp": "metric of a mount",
+    "src/app/gateways/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",
     "src/admin/detail/activity_metrics.cpp": "metric of file operations",
     "src/admin/detail/metrics.cpp": "metric of all",

@@ -55,7 +55,7 @@ def of_row(spans: list[str], options: list[str], commands: dict[str, Command]) -
 
 def mount_options() -> set[str]:
     out: set[str] = set()
-    for file in ("src/app/mount_options.cpp", "src/access/fuse/detail/mount_flags.cpp"):
+    for file in ("src/app/mount/mount_options.cpp", "src/access/fuse/detail/mount_flags.cpp"):
         tokens = tokens_of(ROOT / file)
         for at, token in enumerate(tokens):
             if token.text in ("kWithoutEffect", "kSurprising", "kSettings", "kFlags") and tokens[at + 1].text == "[":

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "admin/clients.h"
-#include "app/cluster_monitor.h"
+#include "app/server/cluster_monitor.h"
 #include "web/route.h"
 
 namespace claudefs::app::api {

@@ -1,7 +1,7 @@
 #include <algorithm>
 
 #include "app/api/api.h"
-#include "app/load_text.h"
+#include "app/reports/load_text.h"
 #include "meta/remove_node.h"
 
 namespace claudefs::app::api {

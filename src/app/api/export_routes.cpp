@@ -3,7 +3,7 @@
 
 #include "access/nfs/exports.h"
 #include "app/api/api.h"
-#include "app/export_admin.h"
+#include "app/manage/export_admin.h"
 #include "meta/addresses.h"
 
 namespace claudefs::app::api {

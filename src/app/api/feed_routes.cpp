@@ -1,6 +1,6 @@
 #include "app/api/api.h"
 #include "app/audit/changes.h"
-#include "app/change_records.h"
+#include "app/reports/change_records.h"
 #include "meta/hlc.h"
 
 namespace claudefs::app::api {

@@ -1,6 +1,6 @@
 // No route takes or returns a key or a passphrase, or changes what a node needs in order to start.
 #include "app/api/api.h"
-#include "app/key_admin.h"
+#include "app/manage/key_admin.h"
 
 namespace claudefs::app::api {
 namespace {

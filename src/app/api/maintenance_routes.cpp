@@ -1,8 +1,8 @@
 #include <algorithm>
 
 #include "app/api/api.h"
-#include "app/cluster_admin.h"
-#include "app/upgrade_report.h"
+#include "app/manage/cluster_admin.h"
+#include "app/reports/upgrade_report.h"
 #include "data/scrub.h"
 
 namespace claudefs::app::api {

@@ -2,7 +2,7 @@
 
 #include "admin/directory_paths.h"
 #include "app/api/api.h"
-#include "app/quota_report.h"
+#include "app/reports/quota_report.h"
 
 namespace claudefs::app::api {
 using meta::QuotaKind;

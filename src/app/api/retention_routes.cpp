@@ -1,5 +1,5 @@
 #include "app/api/api.h"
-#include "app/retention_admin.h"
+#include "app/manage/retention_admin.h"
 #include "client/retention.h"
 #include "client/snapshots.h"
 

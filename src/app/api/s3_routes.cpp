@@ -1,5 +1,5 @@
 #include "app/api/api.h"
-#include "app/s3_admin.h"
+#include "app/manage/s3_admin.h"
 
 namespace claudefs::app::api {
 namespace {

@@ -1,5 +1,5 @@
 #include "app/api/api.h"
-#include "app/search_output.h"
+#include "app/reports/search_output.h"
 
 namespace claudefs::app::api {
 namespace {

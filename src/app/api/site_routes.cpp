@@ -1,6 +1,6 @@
 #include "admin/join_tokens.h"
 #include "app/api/api.h"
-#include "app/site_report.h"
+#include "app/reports/site_report.h"
 
 namespace claudefs::app::api {
 namespace {

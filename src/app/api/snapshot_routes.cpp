@@ -1,5 +1,5 @@
 #include "app/api/api.h"
-#include "app/snapshot_report.h"
+#include "app/reports/snapshot_report.h"
 
 namespace claudefs::app::api {
 namespace {

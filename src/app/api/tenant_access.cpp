@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include "app/api/api.h"
-#include "app/tenant_admin.h"
+#include "app/manage/tenant_admin.h"
 
 namespace claudefs::app::api {
 namespace {

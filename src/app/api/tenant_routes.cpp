@@ -1,6 +1,6 @@
 #include "app/api/api.h"
-#include "app/qos_admin.h"
-#include "app/tenant_admin.h"
+#include "app/manage/qos_admin.h"
+#include "app/manage/tenant_admin.h"
 
 namespace claudefs::app::api {
 namespace {

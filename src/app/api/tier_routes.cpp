@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include "app/api/api.h"
-#include "app/ask.h"
-#include "app/copy_list.h"
-#include "app/store_test.h"
-#include "app/tier_admin.h"
+#include "app/manage/copy_list.h"
+#include "app/manage/store_test.h"
+#include "app/manage/tier_admin.h"
+#include "app/process/ask.h"
 
 namespace claudefs::app::api {
 using web::Call;

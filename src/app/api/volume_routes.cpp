@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "app/api/api.h"
-#include "app/copy_list.h"
-#include "app/trash_report.h"
+#include "app/manage/copy_list.h"
+#include "app/reports/trash_report.h"
 
 namespace claudefs::app::api {
 using web::Call;

@@ -1,6 +1,6 @@
 #include "app/audit/changes.h"
 
-#include "app/change_records.h"
+#include "app/reports/change_records.h"
 #include "meta/open_audit.h"
 #include "runtime/rounds.h"
 

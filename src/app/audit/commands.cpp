@@ -9,8 +9,8 @@
 #include <fmt/ranges.h>
 
 #include "app/audit/log.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
 #include "base/log.h"
 #include "bootstrap/host.h"
 

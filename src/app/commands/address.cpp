@@ -4,11 +4,11 @@
 #include <fmt/chrono.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/enrolment.h"
-#include "app/floating_address.h"
-#include "app/process.h"
-#include "app/text.h"
+#include "app/gateways/floating_address.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

@@ -6,11 +6,11 @@
 
 #include <fmt/chrono.h>
 
-#include "app/admin_access.h"
 #include "app/audit/changes.h"
 #include "app/audit/commands.h"
-#include "app/change_records.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/reports/change_records.h"
+#include "app/reports/text.h"
 #include "meta/level.h"
 
 namespace claudefs::app {

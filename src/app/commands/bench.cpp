@@ -4,9 +4,9 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/bench_run.h"
 #include "app/cli.h"
-#include "app/text.h"
+#include "app/playground/bench_run.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -1,11 +1,11 @@
 // `claudefs changes`: docs/changes.md.
 #include <cstdio>
 
-#include "app/admin_access.h"
 #include "app/audit/changes.h"
-#include "app/change_records.h"
 #include "app/cli.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/reports/change_records.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "bootstrap/host.h"
 #include "client/cluster_mount.h"

@@ -4,12 +4,12 @@
 #include <nlohmann/json.hpp>
 
 #include "admin/clients.h"
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/enrolment.h"
-#include "app/join_tokens.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/manage/join_tokens.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

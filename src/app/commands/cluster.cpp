@@ -5,8 +5,8 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
 #include "cluster/address.h"
 
 namespace claudefs::app {

@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
+#include "app/manage/cluster_access.h"
 #include "net/certificates.h"
 
 namespace claudefs::app {

@@ -8,8 +8,8 @@
 
 #include "admin/describe.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
 #include "base/log.h"
 #include "cluster/address.h"
 #include "meta/nodes.h"

@@ -2,8 +2,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
+#include "app/manage/admin_access.h"
 #include "meta/nodes.h"
 
 namespace claudefs::app {

@@ -2,10 +2,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_admin.h"
-#include "app/status_report.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/cluster_admin.h"
+#include "app/reports/status_report.h"
 #include "base/log.h"
 #include "meta/clients.h"
 

@@ -1,10 +1,10 @@
 // `claudefs conduit`: docs/sites.md#conduit.
 #include "site/conduit.h"
 
-#include "app/cluster_access.h"
 #include "app/commands/sites.h"
-#include "app/log_output.h"
-#include "app/metrics_page.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/log_output.h"
+#include "app/process/metrics_page.h"
 
 namespace claudefs::app {
 namespace {

@@ -1,10 +1,10 @@
 // `claudefs conflict`: docs/sites.md#conflicts.
 #include <fmt/chrono.h>
 
-#include "app/admin_access.h"
 #include "app/commands/sites.h"
-#include "app/site_report.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/reports/site_report.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace conflict_command {

@@ -4,10 +4,10 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/enrolment.h"
-#include "app/process.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

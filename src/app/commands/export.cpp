@@ -8,9 +8,9 @@
 
 #include "access/nfs/exports.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/export_admin.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/export_admin.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "meta/exports.h"
 #include "meta/volumes.h"

@@ -12,11 +12,11 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/file_walk.h"
-#include "app/mount_socket.h"
-#include "app/mount_table.h"
-#include "app/process.h"
-#include "app/text.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/process/file_walk.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/progress_line.h"
 #include "meta/level.h"
 #include "meta/pin.h"

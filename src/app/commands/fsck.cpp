@@ -9,11 +9,11 @@
 
 #include <fmt/format.h>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_admin.h"
-#include "app/process.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/cluster_admin.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 

@@ -1,12 +1,12 @@
-#include "app/join_tokens.h"
+#include "app/manage/join_tokens.h"
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "admin/join_tokens.h"
-#include "app/admin_access.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

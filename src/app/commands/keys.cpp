@@ -5,10 +5,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
-#include "app/ask.h"
-#include "app/key_admin.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/key_admin.h"
+#include "app/process/ask.h"
+#include "app/reports/text.h"
 #include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "bootstrap/host.h"

@@ -9,9 +9,9 @@
 #include <nlohmann/json.hpp>
 
 #include "admin/join_tokens.h"
-#include "app/admin_access.h"
 #include "app/commands/keys.h"
-#include "app/process.h"
+#include "app/manage/admin_access.h"
+#include "app/process/process.h"
 #include "base/cluster_secrets.h"
 #include "base/hex.h"
 #include "cluster/formats.h"

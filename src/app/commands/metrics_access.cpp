@@ -1,6 +1,6 @@
 // The options of `server` and `mount` that say who may read their metrics. docs/monitoring.md#metrics
 #include "app/cli.h"
-#include "app/metrics_page.h"
+#include "app/process/metrics_page.h"
 
 namespace claudefs::app {
 

@@ -2,11 +2,11 @@
 #include <filesystem>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/nfs_gateway.h"
-#include "app/process.h"
-#include "app/server_budgets.h"
-#include "app/text.h"
+#include "app/gateways/nfs_gateway.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
+#include "app/server/server_budgets.h"
 #include "runtime/kerberos.h"
 
 namespace claudefs::app {

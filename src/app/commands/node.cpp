@@ -7,12 +7,12 @@
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/drain_report.h"
-#include "app/enrolment.h"
-#include "app/process.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/process/process.h"
+#include "app/reports/drain_report.h"
 #include "base/progress_line.h"
 #include "meta/remove_node.h"
 

@@ -1,5 +1,5 @@
 // `claudefs playground`: a cluster on this machine for trying things.
-#include "app/playground.h"
+#include "app/playground/playground.h"
 
 #include <filesystem>
 #include <utility>
@@ -8,9 +8,9 @@
 
 #include "app/cli.h"
 #include "app/commands/sites.h"
-#include "app/playground_web.h"
-#include "app/show_status.h"
-#include "app/text.h"
+#include "app/playground/playground_web.h"
+#include "app/reports/show_status.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

@@ -2,9 +2,9 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
 #include "app/commands/tenants.h"
-#include "app/qos_admin.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/qos_admin.h"
 
 namespace claudefs::app {
 namespace {

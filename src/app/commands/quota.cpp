@@ -16,12 +16,12 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/mount_socket.h"
-#include "app/mount_table.h"
-#include "app/process.h"
-#include "app/text.h"
-#include "app/volume_admin.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/volume_admin.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 #include "meta/hlc.h"

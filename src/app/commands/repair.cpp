@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
-#include "app/restore.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
+#include "app/server/restore.h"
 #include "base/log.h"
 
 namespace claudefs::app {

@@ -9,11 +9,11 @@
 
 #include <fmt/chrono.h>
 
-#include "app/admin_access.h"
-#include "app/ask.h"
-#include "app/file_walk.h"
-#include "app/retention_admin.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/retention_admin.h"
+#include "app/process/ask.h"
+#include "app/process/file_walk.h"
+#include "app/reports/text.h"
 #include "meta/level.h"
 
 namespace claudefs::app {

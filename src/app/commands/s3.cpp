@@ -1,11 +1,11 @@
 // `claudefs s3 serve`. docs/s3.md
 #include "app/commands/s3.h"
 
-#include "app/admin_access.h"
-#include "app/process.h"
-#include "app/s3_gateway.h"
-#include "app/server_budgets.h"
-#include "app/text.h"
+#include "app/gateways/s3_gateway.h"
+#include "app/manage/admin_access.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
+#include "app/server/server_budgets.h"
 
 namespace claudefs::app {
 namespace {

@@ -3,10 +3,10 @@
 #include <nlohmann/json.hpp>
 
 #include "access/s3/catalog.h"
-#include "app/admin_access.h"
 #include "app/commands/s3.h"
-#include "app/s3_admin.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/s3_admin.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

@@ -8,10 +8,10 @@
 
 #include <fmt/format.h>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 

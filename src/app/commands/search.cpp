@@ -6,14 +6,14 @@
 
 #include <fmt/format.h>
 
-#include "app/cluster_access.h"
 #include "app/commands/management.h"
-#include "app/mount_socket.h"
-#include "app/mount_table.h"
-#include "app/playground.h"
-#include "app/process.h"
-#include "app/search_output.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/playground/playground.h"
+#include "app/process/process.h"
+#include "app/reports/search_output.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 #include "bootstrap/connection.h"

@@ -1,5 +1,5 @@
 // `claudefs server`: runs one node.
-#include "app/server.h"
+#include "app/server/server.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -12,14 +12,14 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/enrolment.h"
-#include "app/locks.h"
-#include "app/mount_table.h"
-#include "app/node_owner.h"
-#include "app/process.h"
-#include "app/server_budgets.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/mount/mount_table.h"
+#include "app/process/locks.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
+#include "app/server/node_owner.h"
+#include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "cluster/address.h"
 #include "meta/nodes.h"
@@ -265,7 +265,7 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   return {};
 }
 
-// What a server that runs takes over: app/reload.h.
+// What a server that runs takes over: app/server/reload.h.
 Result<ServerOptions> read_again(const Cli& first) {
   CLI::App root("", "claudefs");
   Cli again{root};

@@ -10,11 +10,11 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/enrolment.h"
-#include "app/process.h"
-#include "app/restore.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
+#include "app/server/restore.h"
 #include "base/log.h"
 #include "cluster/address.h"
 

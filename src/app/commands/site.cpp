@@ -1,11 +1,11 @@
 // `claudefs site`: docs/sites.md.
 #include <unistd.h>
 
-#include "app/admin_access.h"
 #include "app/commands/sites.h"
-#include "app/process.h"
-#include "app/site_report.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/process/process.h"
+#include "app/reports/site_report.h"
+#include "app/reports/text.h"
 #include "base/progress_line.h"
 
 namespace claudefs::app {

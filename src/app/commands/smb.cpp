@@ -13,9 +13,9 @@
 #include <nlohmann/json.hpp>
 
 #include "access/fuse/mount.h"
-#include "app/process.h"
-#include "app/smb_config.h"
-#include "app/text.h"
+#include "app/gateways/smb_config.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

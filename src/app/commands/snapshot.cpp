@@ -5,11 +5,11 @@
 
 #include <fmt/chrono.h>
 
-#include "app/admin_access.h"
 #include "app/cli.h"
-#include "app/process.h"
-#include "app/snapshot_report.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/process/process.h"
+#include "app/reports/snapshot_report.h"
+#include "app/reports/text.h"
 #include "base/progress_line.h"
 
 namespace claudefs::app {

@@ -1,5 +1,5 @@
 // `claudefs status`: health, space and redundancy of a cluster.
-#include "app/status_report.h"
+#include "app/reports/status_report.h"
 
 #include <unistd.h>
 
@@ -8,10 +8,10 @@
 #include <utility>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/process.h"
-#include "app/show_status.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
+#include "app/reports/show_status.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

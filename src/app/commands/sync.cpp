@@ -5,10 +5,10 @@
 
 #include <fmt/format.h>
 
-#include "app/cluster_access.h"
-#include "app/object_access.h"
-#include "app/process.h"
-#include "app/sync_report.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/object_access.h"
+#include "app/process/process.h"
+#include "app/reports/sync_report.h"
 #include "runtime/scope.h"
 
 namespace claudefs::app {

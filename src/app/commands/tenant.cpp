@@ -2,10 +2,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/admin_access.h"
 #include "app/commands/tenants.h"
-#include "app/tenant_admin.h"
-#include "app/text.h"
+#include "app/manage/admin_access.h"
+#include "app/manage/tenant_admin.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -5,10 +5,10 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/object_access.h"
-#include "app/store_test.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/object_access.h"
+#include "app/manage/store_test.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

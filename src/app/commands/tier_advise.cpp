@@ -3,9 +3,9 @@
 #include <nlohmann/json.hpp>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/copy_list.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/copy_list.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "data/read_trace.h"
 #include "meta/level.h"

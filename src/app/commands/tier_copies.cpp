@@ -6,10 +6,10 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/copy_list.h"
-#include "app/object_access.h"
-#include "app/restore.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/copy_list.h"
+#include "app/manage/object_access.h"
+#include "app/server/restore.h"
 #include "base/log.h"
 #include "node/metadata_restore.h"
 

@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/tier_admin.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/tier_admin.h"
 #include "base/log.h"
 #include "meta/tier.h"
 

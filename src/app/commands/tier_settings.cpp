@@ -5,13 +5,13 @@
 
 #include <fmt/format.h>
 
-#include "app/ask.h"
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/object_access.h"
-#include "app/process.h"
-#include "app/text.h"
-#include "app/tier_admin.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/object_access.h"
+#include "app/manage/tier_admin.h"
+#include "app/process/ask.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 #include "base/log.h"
 #include "base/progress_line.h"
 

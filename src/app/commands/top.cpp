@@ -6,10 +6,10 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "app/cluster_access.h"
 #include "app/commands/management.h"
-#include "app/diagnosis.h"
-#include "app/load_text.h"
+#include "app/manage/cluster_access.h"
+#include "app/reports/diagnosis.h"
+#include "app/reports/load_text.h"
 #include "base/log.h"
 
 namespace claudefs::app {

@@ -10,9 +10,9 @@
 #include <fmt/format.h>
 
 #include "app/commands/management.h"
-#include "app/mount_socket.h"
-#include "app/mount_table.h"
-#include "app/process.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/process/process.h"
 #include "trace/format.h"
 
 namespace claudefs::app {

@@ -9,10 +9,10 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/mount_socket.h"
-#include "app/mount_table.h"
-#include "app/text.h"
+#include "app/manage/cluster_access.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/reports/text.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {

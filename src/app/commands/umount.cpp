@@ -11,10 +11,10 @@
 
 #include "access/fuse/mount.h"
 #include "app/cli.h"
-#include "app/mount_users.h"
-#include "app/process.h"
-#include "app/text.h"
-#include "app/unmount_sync.h"
+#include "app/mount/mount_users.h"
+#include "app/mount/unmount_sync.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/cluster_access.h"
-#include "app/text.h"
-#include "app/volume_admin.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/volume_admin.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -1,11 +1,11 @@
 // `claudefs web` runs the management gateway. docs/web.md
 #include <fmt/format.h>
 
-#include "app/cluster_access.h"
 #include "app/commands/management.h"
-#include "app/process.h"
-#include "app/text.h"
-#include "app/web_gateway.h"
+#include "app/gateways/web_gateway.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -2,7 +2,7 @@
 // a command prints. Keys become fields of requests, so they must stay within a line.
 #include <cstdint>
 
-#include "app/object_access.h"
+#include "app/manage/object_access.h"
 #include "base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

@@ -1,5 +1,5 @@
 // Goal: any value of a QoS option gives at worst an error.
-#include "app/qos_admin.h"
+#include "app/manage/qos_admin.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   for (const auto& option : claudefs::app::kQosOptions)

@@ -1,5 +1,5 @@
 // No text crashes the parsers of periods, dates and policies, and a period survives being printed.
-#include "app/retention_text.h"
+#include "app/reports/retention_text.h"
 #include "base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {

@@ -1,7 +1,7 @@
 // Whatever smb.conf and the path are, adding a share adds at most one, with exactly that path.
 #include <algorithm>
 
-#include "app/smb_config.h"
+#include "app/gateways/smb_config.h"
 #include "base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {

@@ -1,6 +1,6 @@
 // Goal: both columns of `claudefs bench` work on the whole size. A smaller file might fit into a cache.
 // Method: a run in a temporary directory, whose files are measured between two steps.
-#include "app/bench_run.h"
+#include "app/playground/bench_run.h"
 
 #include <gtest/gtest.h>
 

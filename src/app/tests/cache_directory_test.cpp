@@ -1,5 +1,5 @@
 // Goal: a mount takes a directory for its cache only where that harms nobody, and otherwise says what to do.
-#include "app/cache_directory.h"
+#include "app/mount/cache_directory.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

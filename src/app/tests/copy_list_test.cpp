@@ -1,5 +1,5 @@
 // Goal: people can name a copy by the time that a list shows, or by a rougher one.
-#include "app/copy_list.h"
+#include "app/manage/copy_list.h"
 
 #include <gtest/gtest.h>
 

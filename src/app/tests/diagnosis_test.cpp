@@ -1,9 +1,9 @@
 // Goal: each fault gives its own kind of problem, and the metrics never look better than the cluster is.
-#include "app/diagnosis.h"
+#include "app/reports/diagnosis.h"
 
 #include <gtest/gtest.h>
 
-#include "app/cluster_metrics.h"
+#include "app/server/cluster_metrics.h"
 
 namespace claudefs::app {
 namespace {

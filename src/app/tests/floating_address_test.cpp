@@ -1,7 +1,7 @@
 // Goal: an address is never at two nodes, and soon at another one when its node is lost. Method: the keepers
 // of three nodes in a simulated cluster. Their kernels take an address off as late as a real one may. After
 // every event it is counted who has it.
-#include "app/floating_address.h"
+#include "app/gateways/floating_address.h"
 
 #include <gtest/gtest.h>
 

@@ -8,8 +8,8 @@
 
 #include <gtest/gtest.h>
 
-#include "app/client_metrics.h"
-#include "app/server_metrics.h"
+#include "app/mount/client_metrics.h"
+#include "app/server/server_metrics.h"
 #include "base/log.h"
 #include "simulator/stage.h"
 

@@ -1,5 +1,5 @@
 // Goal: every option that occurs in fstab is accepted, and either works or gives a warning.
-#include "app/mount_options.h"
+#include "app/mount/mount_options.h"
 
 #include <gtest/gtest.h>
 #include <sys/mount.h>

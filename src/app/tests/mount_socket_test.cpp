@@ -1,11 +1,11 @@
 // Goal: programs reach the process behind a mount. Method: real sockets, the answers are not looked at.
-#include "app/mount_socket.h"
+#include "app/mount/mount_socket.h"
 
 #include <gtest/gtest.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "app/handover.h"
+#include "app/mount/handover.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::app {

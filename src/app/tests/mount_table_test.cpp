@@ -1,9 +1,9 @@
 // Goal: a server notices that the disk of its data is not mounted. Method: tables of mounts as files.
-#include "app/mount_table.h"
+#include "app/mount/mount_table.h"
 
 #include <gtest/gtest.h>
 
-#include "app/process.h"
+#include "app/process/process.h"
 
 namespace claudefs::app {
 namespace {

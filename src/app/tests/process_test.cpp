@@ -1,6 +1,6 @@
 // Goal: a process keeps its files, its directory and its log although there is a second server, a rotated
 // log, or signals that should not end it. Method: child processes in a temporary directory.
-#include "app/process.h"
+#include "app/process/process.h"
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -17,10 +17,10 @@
 #include <functional>
 #include <thread>
 
-#include "app/cluster_access.h"
-#include "app/daemonizer.h"
-#include "app/locks.h"
-#include "app/log_output.h"
+#include "app/manage/cluster_access.h"
+#include "app/process/daemonizer.h"
+#include "app/process/locks.h"
+#include "app/process/log_output.h"
 #include "base/log.h"
 #include "runtime/reactor.h"
 

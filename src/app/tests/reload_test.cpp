@@ -1,5 +1,5 @@
 // Goal: a running server takes over the options that it can, and names those for which it must start again.
-#include "app/reload.h"
+#include "app/server/reload.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // Goal: periods, dates and policies mean exactly what was written, because a compliance period cannot be
 // undone.
-#include "app/retention_text.h"
+#include "app/reports/retention_text.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Goal: a large server uses its hardware by default, a small one stays small, and the operator's choice wins.
-#include "app/server_budgets.h"
+#include "app/server/server_budgets.h"
 
 #include <gtest/gtest.h>
 

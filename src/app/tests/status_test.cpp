@@ -4,8 +4,8 @@
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 
-#include "app/clock_report.h"
-#include "app/status_alerts.h"
+#include "app/reports/clock_report.h"
+#include "app/reports/status_alerts.h"
 
 namespace claudefs::app {
 namespace {

@@ -1,5 +1,5 @@
 // Goal: sizes that make no sense are refused, with a hint at what was probably meant.
-#include "app/text.h"
+#include "app/reports/text.h"
 
 #include <gtest/gtest.h>
 

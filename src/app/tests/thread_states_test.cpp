@@ -1,6 +1,6 @@
 // Goal: the mount's process can tell a thread that runs from one that sleeps or has ended.
 // Method: this thread, and a child process.
-#include "app/thread_states.h"
+#include "app/mount/thread_states.h"
 
 #include <grp.h>
 #include <gtest/gtest.h>

@@ -1,10 +1,10 @@
 // Goal: `claudefs tier status` says what lies in the store, and which node has trouble with it.
-#include "app/tier_report.h"
+#include "app/reports/tier_report.h"
 
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 
-#include "app/status_report.h"
+#include "app/reports/status_report.h"
 
 namespace claudefs::app {
 namespace tier_report_test {

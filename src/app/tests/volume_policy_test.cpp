@@ -1,6 +1,6 @@
 // Goal: what users write as a policy is what `volume list` shows, and a wrong word is refused with all that
 // there is.
-#include "app/volume_policy.h"
+#include "app/manage/volume_policy.h"
 
 #include <gtest/gtest.h>
 

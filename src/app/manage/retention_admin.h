@@ -1,0 +1,28 @@
+// Retention, for `claudefs retention`, volumes' policies, metrics and the REST API: docs/retention.md.
+#pragma once
+
+#include <nlohmann/json.hpp>
+
+#include "app/reports/retention_text.h"
+#include "cluster/shard_call.h"
+
+namespace claudefs::app {
+
+using RetentionOfVolumes = std::map<VolumeId, meta::VolumeRetention>;
+
+// The volumes whose policy is on. Their counts are only shard 0's.
+runtime::Task<Result<RetentionOfVolumes>> read_retention_policies(cluster::Router& router);
+// The same with the counts of all shards.
+runtime::Task<Result<RetentionOfVolumes>> count_retained(cluster::Router& router);
+// Returns when every shard has the policy.
+runtime::Task<Result<void>> change_retention_policy(cluster::Router& router, VolumeId volume,
+                                                    RetentionWords words);
+runtime::Task<Result<nlohmann::json>> retention_status_json(cluster::Router& router);
+
+nlohmann::json protection_json(const meta::RetentionStatus& status);
+// Applies `change`, if there is one, and returns protection_json().
+runtime::Task<Result<nlohmann::json>> protect_snapshot(cluster::Router& router, std::string volume,
+                                                       std::string name,
+                                                       std::optional<meta::RetentionChange> change);
+
+}  // namespace claudefs::app

@@ -1,0 +1,70 @@
+#include "app/mount/client_metrics.h"
+
+#include "app/process/process.h"
+
+namespace claudefs::app {
+
+static void add_disk_cache(const data::DiskCacheStats& cache, const auto& counter, const auto& gauge) {
+  gauge("claudefs_disk_cache_total_bytes", "Size of the disk cache; 0 when it is off.", cache.total_bytes);
+  gauge("claudefs_disk_cache_used_bytes", "Bytes of chunks in the disk cache.", cache.chunks_bytes);
+  gauge("claudefs_disk_cache_chunks", "Chunks in the disk cache.", cache.chunks);
+  counter("claudefs_disk_cache_hits_total", "Chunks found in the disk cache.", cache.hits);
+  counter("claudefs_disk_cache_misses_total", "Chunks not found in the disk cache.", cache.misses);
+  counter("claudefs_disk_cache_read_bytes_total", "Bytes read from the disk cache.", cache.read_bytes);
+  counter("claudefs_disk_cache_written_bytes_total", "Bytes written to the disk cache.", cache.written_bytes);
+  counter("claudefs_disk_cache_evicted_total", "Chunks that made room for others.", cache.evicted);
+  counter("claudefs_disk_cache_dropped_total", "Chunks not kept because the disk was busy.", cache.dropped);
+  counter("claudefs_disk_cache_damaged_total", "Chunks found there that could not be opened.",
+          cache.forgotten);
+}
+
+void collect_client(client::ClusterMount& client, const access::fuse::SessionStats& fuse,
+                    const std::optional<data::DiskCacheStats>& disk_cache, admin::MetricSet& set) {
+  using admin::MetricKind;
+  admin::add_process_metrics(set, "client", resident_bytes(), cpu_seconds());
+  const auto counter = [&set](const char* name, const char* help, u64 value) {
+    set.add(MetricKind::counter, name, help, static_cast<double>(value));
+  };
+  const auto gauge = [&set](const char* name, const char* help, u64 value) {
+    set.add(MetricKind::gauge, name, help, static_cast<double>(value));
+  };
+  counter("claudefs_fuse_requests_total", "Requests of the kernel.", fuse.requests);
+  counter("claudefs_fuse_failed_total", "Requests answered with an error other than no such entry.",
+          fuse.failed);
+  counter("claudefs_fuse_interrupted_total", "Requests interrupted by their caller.", fuse.interrupted);
+  gauge("claudefs_fuse_known_inodes", "Inodes that the kernel holds.", fuse.known_inodes);
+  gauge("claudefs_fuse_over_io_uring", "1 if requests come over io_uring.", fuse.over_uring ? 1 : 0);
+  gauge("claudefs_client_dirty_bytes", "Buffered writes not yet committed.", client.files().dirty_bytes());
+  gauge("claudefs_client_open_files", "Open handles.", client.files().open_files());
+  const client::LeaseStats leases = client.files().lease_stats();
+  gauge("claudefs_leases_held", "Inodes on which this client holds a lease.", leases.held);
+  counter("claudefs_lease_recalls_total", "Leases that others asked back.", leases.recalls);
+  counter("claudefs_lease_answers_total", "Lookups, listings, attributes and opens that needed no message.",
+          leases.answered_here);
+  counter("claudefs_range_lease_writes_total",
+          "Writes to shared files that were buffered under range leases.", leases.range_writes);
+  counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.",
+          client.rpc().stats().bulk_bytes);
+  counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
+  const client::PrefetchStats prefetch = client.files().prefetch_stats();
+  counter("claudefs_prefetch_issued_total", "Inodes prefetched for scans.", prefetch.issued);
+  counter("claudefs_prefetch_hits_total", "Prefetched inodes that were then accessed.", prefetch.hits);
+  counter("claudefs_prefetch_wasted_total", "Prefetched inodes not accessed in time.", prefetch.wasted);
+  counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.",
+          client.rpc().stats().calls_made);
+  if (disk_cache) add_disk_cache(*disk_cache, counter, gauge);
+  if (client.chunks() == nullptr) return;
+  const data::ChunkIoStats& io = client.chunks()->stats();
+  counter("claudefs_chunks_stored_total", "Chunks written.", io.chunks_stored);
+  counter("claudefs_chunks_deduplicated_total", "Chunks that were there already.", io.chunks_deduplicated);
+  counter("claudefs_chunk_plain_bytes_total", "Content given to the chunk store.", io.plain_bytes);
+  counter("claudefs_chunk_stored_bytes_total", "Bytes written after reduction.", io.stored_bytes);
+  counter("claudefs_chunks_read_total", "Chunks read.", io.chunks_read);
+  counter("claudefs_chunk_parts_read_total", "Parts of chunks read without the rest.", io.parts_read);
+  counter("claudefs_chunk_cache_hits_total", "Chunks found in the client's cache.", io.cache_hits);
+  counter("claudefs_chunk_degraded_reads_total", "Chunks rebuilt from other shards.", io.degraded_reads);
+  counter("claudefs_object_store_read_bytes_total", "Bytes read from the object store, past the nodes.",
+          io.store_bytes);
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,53 @@
+#include "app/mount/handover.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "app/mount/mount_socket.h"
+#include "wire/codec.h"
+
+namespace claudefs::app {
+
+Result<void> send_handover(int connection, int device, const MountHandover& handover) {
+  return send_message(connection, wire::encode(handover), device);
+}
+
+bool is_taken(int connection) {
+  std::byte answer{};
+  if (TEMP_FAILURE_RETRY(::recv(connection, &answer, 1, 0)) == 1) return true;
+  // The answer may come at this very moment. After the shutdown, it is either here or cannot be sent.
+  ::shutdown(connection, SHUT_RDWR);
+  return ::recv(connection, &answer, 1, MSG_DONTWAIT) == 1;
+}
+
+Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted) {
+  TakenMount out;
+  out.number = mounted.device;
+  TRY_ASSIGN(out.connection, ask_mount(mounted, {.hand_over = true, .supports_idmap = true}));
+  TRY_ASSIGN(const Buffer body, receive_message(out.connection, &out.device));
+  TRY_ASSIGN(out.handover, wire::decode<MountHandover>(body));
+  if (!out.handover.refused.empty()) return fail(Errc::busy, out.handover.refused);
+  return out;
+}
+
+static Error offer_has_ended() {
+  return {
+      Errc::timed_out,
+      "the mount's old process does not wait for this one any more: see `claudefs status`, and try again"};
+}
+
+Result<void> check_still_offered(int connection) {
+  std::byte nothing{};
+  if (::recv(connection, &nothing, 1, MSG_DONTWAIT | MSG_PEEK) == 0) return fail(offer_has_ended());
+  return {};
+}
+
+Result<void> say_taken(int connection) {
+  const std::byte answer{1};
+  if (::send(connection, &answer, 1, MSG_NOSIGNAL) != 1) return fail(offer_has_ended());
+  return {};
+}
+
+}  // namespace claudefs::app

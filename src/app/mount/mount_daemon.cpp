@@ -1,0 +1,646 @@
+#include "app/mount/mount_daemon.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <fmt/format.h>
+
+#include "admin/activity.h"
+#include "app/manage/cluster_access.h"
+#include "app/manage/enrolment.h"
+#include "app/mount/client_metrics.h"
+#include "app/mount/mount_failover.h"
+#include "app/mount/mount_socket.h"
+#include "app/mount/mount_table.h"
+#include "app/mount/mount_watchdog.h"
+#include "app/mount/path_walker.h"
+#include "app/mount/thread_states.h"
+#include "app/mount/unmount_sync.h"
+#include "app/process/metrics_page.h"
+#include "app/process/process.h"
+#include "app/process/signals.h"
+#include "base/log.h"
+#include "client/cluster_mount.h"
+#include "data/disk_cache.h"
+#include "meta/squash.h"
+
+namespace claudefs::app {
+namespace {
+using namespace std::chrono_literals;
+
+struct Mount;
+MetricsPage::Parts metrics_parts(Mount& mount);
+
+// Members are in the order of their construction.
+struct Mount {
+  runtime::Reactor& reactor;
+  MountDaemonOptions options;
+  MountTracer tracer{reactor.env()};
+  std::unique_ptr<data::DiskCache> disk_cache;
+  std::unique_ptr<objects::SignedGets> signed_gets;
+  std::unique_ptr<client::ClusterMount> client;
+  std::unique_ptr<client::ClusterMount> standby;  // with --failover; a move swaps it with `client`
+  std::optional<SiteMonitor> sites;
+  admin::ActivityMeter activity;
+  std::unique_ptr<access::fuse::FuseSession> session;
+  access::fuse::FailoverSession* failover = nullptr;  // `session`, with --failover
+  MetricsPage metrics;
+  // The kernel's number of the file system that this process serves; empty before and after that. The kernel
+  // reuses the number for the next mount as soon as this one is gone.
+  std::string device;
+  int fuse = -1;                       // another descriptor of the same /dev/fuse, to hand over
+  bool owns_session = !options.taken;  // else another process does, and this one must not end it
+  bool hands_over = false;
+  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
+  Result<void> umount8_sync;
+  std::unique_ptr<MountSocket> socket;
+  std::unique_ptr<MountWatchdog> watchdog;
+  runtime::Promised<Result<void>> started;
+  runtime::Scope background;
+  std::optional<runtime::Scope> activity_reports;
+  // The loop must go on until it has ended: see detach().
+  runtime::Scope unmounting;
+  runtime::Scope unmount_requests;
+
+  Mount(runtime::Reactor& r, MountDaemonOptions o)
+      : reactor(r),
+        options(std::move(o)),
+        metrics(metrics_parts(*this)),
+        started(r.env().executor()),
+        background(r.env().executor()),
+        unmounting(r.env().executor()),
+        unmount_requests(r.env().executor()) {}
+};
+
+// A program that runs for days must not fail because the cluster was away for an hour, so operations wait
+// until somebody interrupts them.
+constexpr runtime::Duration kForever = std::chrono::hours(24 * 365);
+// Once all writes are durable or abandoned, operations of an ending mount wait only this long.
+constexpr runtime::Duration kLastPatience = std::chrono::seconds(10);
+
+client::ClusterMount::Settings settings_of(const Mount& mount) {
+  const MountDaemonOptions& options = mount.options;
+  client::ClusterMount::Settings out;
+  out.identity = identity_of(options.spec, NodeId{});
+  out.seeds = options.seeds;
+  out.connect_within = options.connect_within;
+  out.patience = kForever;
+  out.chunks.cache_bytes = options.cache_bytes;
+  out.chunks.disk = mount.disk_cache.get();
+  out.chunks.signed_gets = mount.signed_gets.get();
+  out.files.dirty_bytes_total = options.dirty_bytes;
+  out.files.client_name = fmt::format("{}:{}", host_name(), options.mount.mount_point);
+  out.files.volume = options.volume;
+  out.files.squash_root = options.squash_root;
+  out.files.keep_removed = options.keep_removed;
+  out.files.access_times = options.access_times;
+  out.files.names = options.names;
+  if (options.taken) out.goes_on = options.taken->handover.files;
+  return out;
+}
+
+void renew_certificate(Mount& mount, const std::string& cluster_file, client::ClusterMount* client) {
+  mount.background.spawn(
+      keep_certificate(mount.reactor.env(), cluster_file,
+                       [client](const net::Credentials& renewed) { return client->renew(renewed); }));
+}
+
+void add_standby(Mount& mount) {
+  const FailoverOptions& failover = *mount.options.failover;
+  client::ClusterMount::Settings settings = settings_of(mount);
+  settings.identity = identity_of(failover.spec, NodeId{});
+  settings.seeds = addresses_of(failover.spec);
+  settings.chunks.disk = nullptr;  // its chunks are encrypted with the first site's keys
+  mount.standby = std::make_unique<client::ClusterMount>(mount.reactor.env(), std::move(settings));
+  if (failover.spec.enrolled) renew_certificate(mount, failover.cluster_file, mount.standby.get());
+  const SiteMonitor::Site first{.client = mount.client.get(), .cluster_file = mount.options.cluster_file};
+  const SiteMonitor::Site second{.client = mount.standby.get(), .cluster_file = failover.cluster_file};
+  mount.sites.emplace(mount.reactor.env(), std::array{first, second}, failover.after_seconds);
+}
+
+void set_mount_patience(Mount& mount, runtime::Duration patience) {
+  mount.client->set_patience(patience);
+  if (mount.standby) mount.standby->set_patience(patience);
+}
+
+// Includes the changes that wait for a site which the mount has left.
+runtime::Task<Result<void>> sync_mount(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  const client::ClusterMount* first = mount.client.get();
+  Result<void> synced = co_await sync_until_durable(env, mount.client->files(), &mount.abandoned).result();
+  if (!mount.sites || !mount.sites->standby().was_used) co_return synced;
+  if (!mount.sites->standby_has_changes() && !mount.sites->standby_answers() && first == mount.client.get())
+    co_return synced;
+  client::ClusterMount& other = first == mount.client.get() ? *mount.standby : *mount.client;
+  if (mount.sites->standby_has_changes())
+    log::warn("failover",
+              "the unmount waits for the previous site; `claudefs umount --force` discards its changes");
+  co_await sync_until_durable(env, other.files(), &mount.abandoned);
+  co_return synced;
+}
+
+// Unmounts only this process's own mount, because somebody may have unmounted it and mounted again at the
+// same place. The kernel may wait meanwhile until this loop has taken what is on its way to it.
+runtime::Task<Result<void>> detach(Mount& mount) {
+  Result<void> gone;
+  const access::fuse::MountOptions& at = mount.options.mount;
+  co_await mount.reactor.env().offload().run([&gone, &at, device = mount.device] {
+    gone = access::fuse::unmount_only(at.mount_point, device, at.mount_namespace);
+  });
+  co_return gone;
+}
+
+// A lazy unmount waits for open files. After a request to stop, it waits at most this long.
+runtime::Task<void> close_after(Mount& mount, runtime::Duration time) {
+  co_await mount.reactor.env().executor().sleep(time);
+  mount.session->close();
+}
+
+runtime::Task<void> detach_and_close(Mount& mount) {
+  const Result<void> gone = co_await detach(mount).result();
+  if (gone || gone.error().code == Errc::not_found) {  // the session ends when the kernel releases the mount
+    mount.background.spawn(close_after(mount, 10s));
+    co_return;
+  }
+  log::warn("mount", "unmount failed", {log::kv("error", gone.error().text)});
+  mount.session->close();
+}
+
+// Can be called at any time: before the cluster is found, while files are served, and while the last writes
+// are sent.
+void request_stop(Mount& mount, int signal) {
+  log::info("mount", "unmounting", {log::kv("signal", signal)});
+  mount.started.set(fail(Errc::cancelled, fmt::format("ended by signal {} before it was mounted", signal)));
+  if (!mount.device.empty()) mount.unmounting.spawn(detach_and_close(mount));
+}
+
+// Another mount may have the directory. Often it is one that was just unmounted and is about to end.
+runtime::Task<void> start_disk_cache(Mount& mount) {
+  const CacheDirectory& directory = mount.options.disk_cache;
+  for (;;) {
+    const Result<bool> held = lock_cache_for_life(directory);
+    if (!held) log::warn("mount", "there is no disk cache", {log::kv("error", held.error().text)});
+    if (!held) co_return;
+    if (*held) break;
+    co_await mount.reactor.env().executor().sleep(1s);
+  }
+  co_await mount.disk_cache->start();
+}
+
+void add_disk_cache(Mount& mount) {
+  const CacheDirectory& directory = mount.options.disk_cache;
+  if (!directory.warning.empty())
+    log::warn("mount", "the disk cache is not as asked for", {log::kv("why", directory.warning)});
+  if (directory.bytes == 0) return;
+  mount.disk_cache =
+      data::DiskCache::create(mount.reactor.env(), {.path = directory.file(), .bytes = directory.bytes});
+  mount.background.spawn(start_disk_cache(mount));
+}
+
+// The client would skip such an address, and mount the cluster file's cluster under the other one's name.
+runtime::Task<Result<void>> check_source_address(Mount& mount) {
+  const MountDaemonOptions& options = mount.options;
+  if (options.taken || options.seeds.empty() ||
+      std::ranges::count(addresses_of(options.spec), options.seeds.front()) != 0)
+    co_return Result<void>();
+  const ClusterClient source =
+      connect_cluster(mount.reactor.env(), options.spec, std::vector(1, options.seeds.front()), 0s);
+  const Result<void> found = co_await source.router->refresh().result();
+  co_await source.rpc->stop();
+  const bool is_foreign =  // TLS refuses before the handshake names the cluster
+      !found && (found.error().code == Errc::wrong_cluster || found.error().code == Errc::access_denied);
+  co_return is_foreign ? found : Result<void>();
+}
+
+runtime::Task<void> start_client(Mount& mount) {
+  Result<void> started = co_await check_source_address(mount).result();
+  if (started) started = co_await mount.client->start().result();
+  mount.started.set(std::move(started));
+}
+
+// Each step of the start has its own time limit; the user's limit is for all steps together.
+runtime::Task<Result<void>> find_cluster(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  runtime::Scope starting(env.executor());  // its destructor cancels a start that is still under way
+  starting.spawn(start_client(mount));
+  // With 0 the client asks the nodes only once, but that attempt needs time too.
+  const runtime::Duration limit = mount.options.connect_within == 0s ? 30s : mount.options.connect_within;
+  std::optional<Result<void>> done = co_await mount.started.wait_until(env.now() + limit);
+  if (done) co_return std::move(*done);
+  co_return fail(Errc::unavailable,
+                 fmt::format("the cluster does not serve within {} s: `claudefs status` says which nodes are "
+                             "missing; {}",
+                             std::chrono::duration_cast<std::chrono::seconds>(limit).count(),
+                             mount.options.taken ? "the old process keeps the mount"
+                                                 : "--timeout sets how long a mount waits"));
+}
+
+Result<net::Credentials> issue_for_page(const MountDaemonOptions& options) {
+  if (options.spec.enrolled)
+    return fail(Errc::invalid_argument,
+                "metrics-tls: only nodes can make a certificate for the page; give metrics-certificate and "
+                "metrics-key");
+  const std::string& address = options.metrics.address;
+  return net::Authority::of(options.spec.id, options.spec.secret)
+      .issue_for_hosts({address.substr(0, address.rfind(':')), host_name(), "localhost"});
+}
+
+MetricsPage::Parts metrics_parts(Mount& mount) {
+  const Mount* at = &mount;
+  const auto collect = [at](admin::MetricSet& set) {
+    std::optional<data::DiskCacheStats> disk_cache;
+    if (at->disk_cache) disk_cache = at->disk_cache->stats();
+    collect_client(*at->client, at->session ? at->session->stats() : access::fuse::SessionStats(), disk_cache,
+                   set);
+    at->activity.collect(at->options.volume, set);
+    if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
+    at->tracer.collect(set);
+  };
+  // Several mounts on one machine are normal.
+  return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
+}
+
+// Whoever renews the certificate or the token of the page sends SIGHUP.
+runtime::Task<void> read_metrics_files_again(Mount& mount) {
+  const std::unique_ptr<runtime::PacketDevice> hangups = mount.reactor.packet_device(watch_hangups());
+  Buffer count = Buffer::allocate(sizeof(u64));
+  while (co_await hangups->read(count.mutable_span()).result()) {
+    const Result<void> done = co_await mount.metrics.apply(mount.options.metrics).result();
+    if (!done)
+      log::error("mount", "the page of the metrics stays as it was", {log::kv("error", done.error().text)});
+  }
+}
+
+// A mount that is taken over goes on without a page rather than end.
+runtime::Task<Result<void>> open_metrics(Mount& mount) {
+  const MetricsOptions& options = mount.options.metrics;
+  const Result<void> opened = co_await mount.metrics.apply(options).result();
+  if (!opened && !mount.options.taken) co_return fail(opened.error());
+  if (!opened) log::error("mount", "the metrics have no page", {log::kv("error", opened.error().text)});
+  if (options.is_guarded()) mount.background.spawn(read_metrics_files_again(mount));
+  co_return Result<void>();
+}
+
+// `metrics`: where the page is now.
+MountHandover describe(const MountDaemonOptions& options, const std::string& metrics) {
+  MountHandover out;
+  out.cluster_file = options.cluster_file;
+  out.seeds = options.seeds;
+  out.volume = options.volume;
+  out.mount_point = options.mount.mount_point;
+  out.metrics = options.metrics;
+  out.metrics.address = metrics;
+  out.metrics_address = options.metrics.is_guarded() || metrics == "off" ? "" : metrics;
+  out.cache_bytes = options.cache_bytes;
+  out.dirty_bytes = options.dirty_bytes;
+  out.reactors = options.reactors;
+  out.cache_directory = options.disk_cache.path;
+  out.disk_cache_bytes = options.disk_cache.bytes;
+  out.squash_root = options.squash_root;
+  out.keep_removed = options.keep_removed;
+  out.access_times = static_cast<u8>(options.access_times);
+  if (options.names) out.names = static_cast<u8>(*options.names);
+  out.valid_ns = static_cast<u64>(options.session.entry_valid.count());
+  out.kernel_writeback = options.session.kernel_writeback;
+  out.log_file = options.log_file;
+  out.log_level = options.log_level;
+  out.pid_file = options.pid_file;
+  out.tracing = options.tracing;
+  return out;
+}
+
+runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
+  MountHandover out = describe(mount.options, metrics);
+  out.allows_idmap = mount.session->stats().allows_idmap;
+  co_await mount.client->files().sync_all();  // so that programs wait for little
+  out.kernel = co_await mount.session->hand_over();
+  Result<client::Handover> files = co_await mount.client->files().hand_over().result();
+  if (!files) {
+    mount.session->take_back();
+    co_return fail(std::move(files.error()));
+  }
+  out.files = std::move(*files);
+  co_return out;
+}
+
+runtime::Task<void> hand_over(Mount& mount, int connection);
+
+search::Task<search::ResultPage> search_for_user(Mount& mount, AskedMount asked) {
+  if (!asked.may_take_over && !admits_others(mount.device))
+    co_return fail(Errc::access_denied, "only the user who mounted this may use it");
+  search::QueryRequest& request = *asked.question.search;
+  request.volume = mount.client->files().volume().id;
+  request.caller = asked.caller;
+  if (mount.options.squash_root) meta::squash(request.caller);
+  co_return co_await search::fetch_page(mount.client->rpc(), mount.client->router(), std::move(request));
+}
+
+runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
+  runtime::Env& env = mount.reactor.env();
+  client::FileSystem& files = mount.client->files();
+  MountAnswer out;
+  if (asked.question.trace != TraceRequest::none) {
+    out.trace = co_await mount.tracer.answer(asked.question.trace, asked.pid, asked.caller.uid);
+    co_return out;
+  }
+  const auto& speaks_for = mount.options.session.speaks_for;
+  if (speaks_for && !speaks_for(asked.caller.uid)) asked.caller = {meta::kNobody, meta::kNobody, {}};
+  if (asked.question.search)
+    out.search = co_await search_for_user(mount, std::move(asked));
+  else if (asked.question.quota.asked)
+    out.quota = co_await answer_quota(files, asked.caller, std::move(asked.question.quota));
+  else if (!asked.question.flash.paths.empty())
+    out.flash = co_await answer_flash(env, files, asked.caller, std::move(asked.question.flash));
+  else if (asked.question.empty_trash)
+    out.trash = co_await empty_trash(env, files, asked.caller, *asked.question.empty_trash);
+  else
+    out.trash = co_await answer_trash(files, asked.caller, std::move(asked.question.trash));
+  co_return out;
+}
+
+// For a user of this machine who may not read the cluster file.
+runtime::Task<void> answer_user(Mount& mount, AskedMount asked) {
+  const Result<MountAnswer> done = co_await answer(mount, asked).result();
+  const MountAnswer told = done ? *done : MountAnswer{done.error().code, done.error().text, {}, {}, {}};
+  co_await mount.reactor.env().offload().run([&] {
+    (void)send_message(asked.connection, wire::encode(told));
+    ::close(asked.connection);
+  });
+}
+
+// After an unmount, a question is meant for the next mount that has got the same number.
+bool is_mounted(const Mount& mount) {
+  pollfd device{.fd = mount.fuse, .events = 0, .revents = 0};
+  return !mount.device.empty() && ::poll(&device, 1, 0) <= 0;
+}
+
+void refuse_handover(int connection, std::string reason) {
+  (void)send_handover(connection, -1, {.refused = std::move(reason)});
+  ::close(connection);
+}
+
+runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
+  if (asked.question.unmount == UnmountRequest::abandon) {
+    mount.abandoned = true;
+    set_mount_patience(mount, kLastPatience);
+  }
+  // If this was the last mount point, the connection stays open, so that the command sees this process exit.
+  const int until_exit = ::dup(asked.connection);
+  const auto sync = [&mount] { return sync_mount(mount); };
+  co_await serve_unmount(mount.reactor.env(), sync, &mount.abandoned, asked.connection,
+                         std::exchange(mount.umount8_sync, Result<void>()));
+  if (is_mounted(mount)) ::close(until_exit);
+}
+
+void open_socket(Mount& mount) {
+  Mount* at = &mount;
+  mount.socket = MountSocket::open(mount.reactor.env().executor(), mount.device, [at](AskedMount asked) {
+    const bool unmounts = asked.question.unmount != UnmountRequest::none;
+    if (!is_mounted(*at) || ((asked.question.hand_over || unmounts) && !asked.may_take_over))
+      ::close(asked.connection);
+    else if (unmounts)
+      at->unmount_requests.spawn(accept_unmount(*at, std::move(asked)));
+    else if (!asked.question.hand_over)
+      at->background.spawn(answer_user(*at, std::move(asked)));
+    else if (at->session->stats().allows_idmap && !asked.question.supports_idmap)
+      refuse_handover(
+          asked.connection,
+          "this mount allows ID mapping, which the older release cannot serve: unmount, and mount again");
+    else if (std::exchange(at->hands_over, true))
+      refuse_handover(asked.connection,
+                      "another `claudefs mount --replace` is taking this mount: wait for it");
+    else
+      at->background.spawn(hand_over(*at, asked.connection));
+  });
+}
+
+// A command that follows `mount` at once must reach this process.
+runtime::Task<void> wait_for_socket(Mount* mount) {
+  runtime::Env& env = mount->reactor.env();
+  const runtime::Instant deadline = env.now() + 3s;
+  while (mount->socket && !mount->socket->is_listening() && env.now() < deadline)
+    co_await env.executor().sleep(10ms);
+}
+
+void start_watchdog(Mount& mount) {
+  Result<std::unique_ptr<MountWatchdog>> started = MountWatchdog::start(mount.device);
+  if (started)
+    mount.watchdog = std::move(*started);
+  else
+    log::warn("mount",
+              "there is no watchdog: if this process dies, programs may hang until root runs `claudefs "
+              "umount --force`",
+              {log::kv("error", started.error().text)});
+}
+
+// That may take two seconds, if somebody has connected and says nothing.
+runtime::Task<void> close_socket(Mount& mount) {
+  co_await mount.reactor.env().offload().run([&mount] { mount.socket.reset(); });
+}
+
+runtime::Task<void> hand_over(Mount& mount, int connection) {
+  const runtime::Instant began = mount.reactor.env().now();
+  const std::string metrics = mount.metrics.address();
+  Result<MountHandover> handover = co_await prepare_handover(mount, metrics).result();
+  const bool ready = handover.has_value();
+  if (!ready) handover = MountHandover{.refused = handover.error().text};
+  if (ready) {  // the other process takes both places
+    co_await close_socket(mount);
+    co_await mount.metrics.stop();
+    if (mount.watchdog) mount.watchdog->dismiss();
+  }
+  bool taken = false;
+  co_await mount.reactor.env().offload().run([&] {
+    const Result<void> sent = send_handover(connection, mount.fuse, *handover);
+    taken = ready && sent && is_taken(connection);
+    ::close(connection);
+  });
+  if (!taken) {
+    log::warn("mount", "the mount stays with this process",
+              {log::kv("why", ready ? "the other process did not take it" : handover->refused)});
+    mount.hands_over = false;
+    if (!ready) co_return;
+    mount.client->files().take_back();
+    mount.session->take_back();
+    (void)co_await mount.metrics.apply(mount.options.metrics).result();
+    open_socket(mount);
+    start_watchdog(mount);
+    co_return;
+  }
+  log::info("mount", "another process serves the mount now",
+            {log::kv("ms", (mount.reactor.env().now() - began) / 1ms)});
+  mount.owns_session = false;
+  mount.device.clear();
+  mount.session->close();
+}
+
+// If the statfs of umount(8) fails, it runs our helper, which must report the same error.
+runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
+  mount.umount8_sync = co_await sync_mount(mount).result();
+  co_return mount.umount8_sync;
+}
+
+void connect_session_options(Mount& mount) {
+  access::fuse::SessionOptions& session = mount.options.session;
+  session.kernel_release = kernel_release();
+  session.page_bytes = static_cast<u32>(::sysconf(_SC_PAGESIZE));
+  session.kernel_checks_permissions = mount.options.mount.default_permissions;
+  session.groups_of = groups_of_thread;
+  session.identity_of = identity_of_thread;
+  session.is_being_killed = [](u32 thread) { return is_ending(thread).value_or(false); };
+  session.state_of = state_of_thread;
+  session.walk_to = [&mount](std::vector<std::string> names) {
+    return start_walk(mount.options.mount, mount.device, std::move(names));
+  };
+  session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
+  session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
+  session.before_unmount = [&mount] { return sync_for_umount8(mount); };
+}
+
+void report_mount_activity(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  mount.activity_reports.emplace(env.executor());
+  mount.activity_reports->spawn(mount.activity.report(
+      {env, mount.client->rpc(), mount.client->router(), settings_of(mount).files.client_name,
+       mount.options.volume, [&mount] { return mount.client->files().lease_stats().recalls; },
+       [&mount] { return mount.client->files().lease_stats().last_recalled; }}));
+}
+
+void create_fuse_session(Mount& mount, int device) {
+  runtime::Env& env = mount.reactor.env();
+  if (!mount.sites) {
+    mount.session = access::fuse::FuseSession::create(env, mount.reactor.packet_device(device),
+                                                      mount.client->files(), mount.options.session);
+    return;
+  }
+  auto session =
+      access::fuse::FailoverSession::create(env, mount.reactor.packet_device(device), mount.sites->current(),
+                                            mount.client->files(), mount.options.session);
+  mount.failover = session.get();
+  mount.session = std::move(session);
+  mount.sites->watch([&mount] {
+    std::swap(mount.client, mount.standby);
+    mount.failover->move_to(mount.client->files());
+    report_mount_activity(mount);
+  });
+}
+
+runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
+  const std::optional<TakenMount>& taken = mount.options.taken;
+  co_await open_metrics(mount);
+  co_await mount.tracer.export_to(mount.options.tracing, settings_of(mount).files.client_name);
+  if (taken) {
+    co_await say_taken(taken->connection);
+    ::close(taken->connection);
+    mount.owns_session = true;
+  }
+  const int device = taken ? taken->device : co_await access::fuse::mount(mount.options.mount);
+  mount.fuse = ::dup(device);
+  if (taken)  // another file system may be at the first mount point by now
+    mount.device = taken->number;
+  else if (const auto here =
+               access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
+    mount.device = here->device;
+  connect_session_options(mount);
+  report_mount_activity(mount);
+  create_fuse_session(mount, device);
+  if (taken) mount.session->take_over(taken->handover.kernel);
+  open_socket(mount);
+  start_watchdog(mount);
+  co_await wait_for_socket(&mount);
+  log::info("mount", taken ? "took over the mount" : "mounted",
+            {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
+             log::kv("metrics", mount.metrics.address())});
+  if (mount.options.on_mounted && !mount.options.on_mounted()) {
+    (void)co_await detach(mount).result();
+    co_return fail(Errc::cancelled, "whoever asked for this mount has ended");
+  }
+  const Result<void> served = co_await mount.session->run().result();
+  // If the device failed, the kernel still has the mount, and no process would answer its requests.
+  if (!served) (void)co_await detach(mount).result();
+  mount.device.clear();
+  mount.watchdog.reset();  // nobody answers any more, so a notice could wait for ever
+  co_return served;
+}
+
+runtime::Task<void> report_pending_writes(Mount& mount) {
+  for (runtime::Duration delay = 3s;; delay = 60s) {
+    co_await mount.reactor.env().executor().sleep(delay);
+    log::warn(
+        "mount",
+        "unmounted, but writes are not durable yet: this process stays until they are; SIGKILL discards them",
+        {log::kv("pid", ::getpid()), log::kv("at", mount.options.mount.mount_point)});
+  }
+}
+
+// Programs were told that these writes succeeded, so no outage is a reason to exit without them.
+runtime::Task<Result<void>> drain_and_stop(Mount& mount) {
+  Result<void> drained;
+  if (mount.session && !mount.abandoned) {
+    runtime::Scope reporting(mount.reactor.env().executor());
+    reporting.spawn(report_pending_writes(mount));
+    drained = co_await sync_mount(mount).result();
+    set_mount_patience(mount, kLastPatience);
+  }
+  co_await mount.unmount_requests.join();
+  co_await mount.client->stop();
+  co_return drained;
+}
+
+runtime::Task<void> stop_standby_client(Mount& mount, runtime::Event* done) {
+  (void)co_await mount.standby->stop();  // sync_mount() has reported its errors
+  done->set();
+}
+
+// Its changes are durable or abandoned by now, so a site that is down must not delay the exit.
+runtime::Task<void> stop_standby(Mount& mount) {
+  runtime::Env& env = mount.reactor.env();
+  mount.standby->set_patience(1s);
+  runtime::Event done(env.executor());
+  runtime::Scope stopping(env.executor());
+  stopping.spawn(stop_standby_client(mount, &done));
+  (void)co_await done.wait_until(env.now() + 2s);
+}
+}  // namespace
+
+runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOptions options) {
+  Mount mount(reactor, std::move(options));
+  add_disk_cache(mount);
+  mount.signed_gets = objects::open_signed_gets(reactor.env());
+  mount.client = std::make_unique<client::ClusterMount>(reactor.env(), settings_of(mount));
+  Mount* at = &mount;
+  if (mount.options.spec.enrolled) renew_certificate(mount, mount.options.cluster_file, mount.client.get());
+  if (mount.options.failover) add_standby(mount);
+  reactor.on_signal([at](int signal) { request_stop(*at, signal); });
+  Result<void> outcome = co_await find_cluster(mount).result();
+  const bool is_down =
+      !outcome && (outcome.error().code == Errc::unavailable || outcome.error().code == Errc::timed_out);
+  if (is_down && mount.sites && mount.sites->begin_at_second()) {
+    std::swap(mount.client, mount.standby);
+    outcome = {};
+  }
+  if (outcome)
+    outcome = co_await attach_and_serve(mount).result();
+  else
+    mount.client->set_patience(1s);  // there is nothing to write back, and the user has waited long enough
+  if (mount.sites) mount.sites->stop();
+  co_await mount.metrics.stop();
+  co_await close_socket(mount);
+  if (mount.fuse >= 0) ::close(mount.fuse);
+  Result<void> flushed;
+  if (mount.owns_session) flushed = co_await drain_and_stop(mount).result();
+  co_await mount.unmount_requests.join();
+  if (mount.standby) co_await stop_standby(mount);
+  if (mount.disk_cache) co_await mount.disk_cache->stop();
+  reactor.on_signal(nullptr);
+  co_await mount.unmounting.join();
+  if (!flushed) {
+    log::error("mount", "some writes could not be written back",
+               {log::kv("error", flushed.error().to_string())});
+    if (outcome) outcome = flushed;
+  }
+  log::info("mount", "ended", {log::kv("at", mount.options.mount.mount_point)});
+  co_return outcome;
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,95 @@
+#include "app/mount/mount_users.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <sstream>
+
+#include <fmt/format.h>
+
+#include "access/fuse/mount.h"
+#include "app/mount/thread_states.h"
+#include "app/process/process.h"
+#include "base/ids.h"
+
+namespace claudefs::app {
+namespace fs = std::filesystem;
+namespace {
+
+std::vector<int> all_processes() {
+  std::vector<int> out;
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator("/proc", error)) {
+    const std::string name = entry.path().filename().string();
+    int pid = 0;
+    const auto [end, wrong] = std::from_chars(name.data(), name.data() + name.size(), pid);
+    if (wrong == std::errc() && end == name.data() + name.size()) out.push_back(pid);
+  }
+  return out;
+}
+
+std::string file_of(int pid, const char* name) { return fmt::format("/proc/{}/{}", pid, name); }
+
+// Reads the targets of the links in a directory of /proc. This does not access the file systems to which they
+// point.
+std::vector<std::string> targets(const std::string& directory) {
+  std::vector<std::string> out;
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator(directory, error)) {
+    std::error_code gone;
+    out.push_back(fs::read_symlink(entry.path(), gone).string());
+  }
+  return out;
+}
+
+bool uses(int pid, const std::string& mount_point) {
+  std::vector<std::string> places = targets(file_of(pid, "fd"));
+  for (const char* link : {"cwd", "root", "exe"}) {
+    std::error_code error;
+    places.push_back(fs::read_symlink(file_of(pid, link), error).string());
+  }
+  return std::ranges::any_of(places, [&](const std::string& place) {
+    return place == mount_point || place.starts_with(mount_point + "/");
+  });
+}
+
+// True if its command line names the mount point of another ClaudeFS.
+bool serves_another(int pid, const std::string& device) {
+  const Result<std::string> command = read_file(file_of(pid, "cmdline"));
+  if (!command) return false;
+  std::istringstream words(*command);
+  for (std::string word; std::getline(words, word, '\0');)
+    if (word.starts_with("/"))
+      if (const auto mounted = access::fuse::find_mount(word); mounted && mounted->device != device)
+        return true;
+  return false;
+}
+
+}  // namespace
+
+std::vector<std::string> users_of_mount(const std::string& mount_point) {
+  std::vector<std::string> out;
+  for (const int pid : all_processes()) {
+    if (pid == ::getpid() || !uses(pid, mount_point)) continue;
+    std::string name = read_file(file_of(pid, "comm")).value_or("?");
+    while (!name.empty() && name.back() == '\n') name.pop_back();
+    out.push_back(fmt::format("{} (process {})", name, pid));
+  }
+  return out;
+}
+
+bool may_be_served(const std::string& device) {
+  // In a container, the serving process may run outside, where this process cannot see it.
+  std::error_code error;
+  if (fs::read_symlink("/proc/self/ns/pid", error) != "pid:[4026531836]") return true;
+  // In another mount namespace, /dev/fuse may have a prefix.
+  const auto is_device = [](const std::string& file) { return file.ends_with("/fuse"); };
+  return std::ranges::any_of(all_processes(), [&](int pid) {
+    return std::ranges::any_of(targets(file_of(pid, "fd")), is_device) &&
+           !is_ending(static_cast<u32>(pid)).value_or(true) && !serves_another(pid, device);
+  });
+}
+
+}  // namespace claudefs::app

@@ -1,0 +1,172 @@
+#include "app/mount/unmount_sync.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <limits>
+
+#include "app/mount/mount_users.h"
+#include "app/mount/thread_states.h"
+#include "app/process/process.h"
+#include "base/log.h"
+#include "wire/codec.h"
+
+namespace claudefs::app {
+namespace {
+using namespace std::chrono_literals;
+
+constexpr double kMountProbeSeconds = 2;  // for a mount process that is probably dead or hung
+
+bool has_socket_input(int connection, int timeout_ms) {
+  pollfd watched{.fd = connection, .events = POLLIN, .revents = 0};
+  return ::poll(&watched, 1, timeout_ms) > 0;
+}
+
+bool is_peer_ending(int connection) {
+  ucred peer{};
+  socklen_t size = sizeof peer;
+  return ::getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+         is_ending(static_cast<u32>(peer.pid)).value_or(false);
+}
+
+// The replies are far smaller than the socket's buffer, so this does not block.
+void send_unmount_reply(int connection, const Result<void>& result) {
+  MountAnswer reply{.unmount_accepted = true};
+  if (!result) {
+    reply.code = result.error().code;
+    reply.error = result.error().text;
+  }
+  (void)send_message(connection, wire::encode(reply));
+}
+
+bool may_sync_later(const client::FileSystem& files, Errc code) {
+  const client::ChangeCounts changes = files.changes();
+  const bool has_pending = files.dirty_bytes() != 0 || changes.durable < changes.made;
+  return has_pending && (code == Errc::timed_out || code == Errc::unavailable ||
+                         code == Errc::connection_lost || code == Errc::no_space);
+}
+
+// Returns an errno. Uses a child process, because a call into a hung mount cannot be cancelled.
+int fsync_with_timeout(const std::string& path, double seconds) {
+  const pid_t child = ::fork();
+  if (child < 0) return errno;
+  if (child == 0) {
+    ::closefrom(0);  // whoever reads our output must not wait for this process
+    const int file = ::open(path.c_str(), O_RDONLY | O_NONBLOCK);
+    ::_exit(file >= 0 && ::fsync(file) == 0 ? 0 : errno);
+  }
+  const double deadline = monotonic_seconds() + seconds;
+  int status = 0;
+  pid_t ended = 0;
+  while ((ended = ::waitpid(child, &status, WNOHANG)) == 0 && monotonic_seconds() < deadline)
+    sleep_seconds(0.005);
+  if (ended < 0) return errno;
+  if (ended == child) return WIFEXITED(status) ? WEXITSTATUS(status) : EINTR;
+  ::kill(child, SIGKILL);
+  return ETIMEDOUT;
+}
+
+}  // namespace
+
+runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSystem& files,
+                                               const bool* abandoned) {
+  for (;;) {
+    Result<void> synced = co_await files.sync_all().result();
+    if (synced || *abandoned || !may_sync_later(files, synced.error().code)) co_return synced;
+    co_await env.executor().sleep(1s);
+  }
+}
+
+runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
+                                  const bool* abandoned, int connection, Result<void> earlier) {
+  send_unmount_reply(connection, {});
+  Result<void> synced = co_await sync();
+  if (synced && !earlier && earlier.error().code != Errc::access_denied) synced = std::move(earlier);
+  if (!synced)
+    log::error("mount", "some writes could not be written back",
+               {log::kv("error", synced.error().to_string())});
+  send_unmount_reply(connection, synced);
+  while (!*abandoned && !has_socket_input(connection, 0)) co_await env.executor().sleep(5ms);
+  if (!*abandoned) send_unmount_reply(connection, co_await sync());
+  ::close(connection);
+}
+
+UnmountSync::UnmountSync(std::string mount_point, access::fuse::Mounted mounted, unsigned timeout_seconds)
+    : mount_point_(std::move(mount_point)),
+      mounted_(std::move(mounted)),
+      timeout_(timeout_seconds == 0 ? std::numeric_limits<double>::infinity() : timeout_seconds) {}
+
+UnmountSync::~UnmountSync() {
+  if (connection_ >= 0) ::close(connection_);
+}
+
+Result<void> UnmountSync::before_unmount() {
+  Result<void> requested = request(UnmountRequest::sync, monotonic_seconds() + timeout_);
+  if (is_accepted_) return receive_sync_result();
+  if (!requested && requested.error().code == Errc::timed_out) return requested;
+  return sync_through_mount();
+}
+
+Result<void> UnmountSync::after_unmount() {
+  if (!is_accepted_) return {};
+  ::shutdown(connection_, SHUT_WR);
+  TRY(receive_sync_result());
+  // If the process were killed before it has ended its session, other clients would wait for its leases.
+  constexpr int kExitTimeoutMs = 3000;
+  (void)has_socket_input(connection_, kExitTimeoutMs);
+  return {};
+}
+
+void UnmountSync::abandon() {
+  (void)request(UnmountRequest::abandon, monotonic_seconds() + kMountProbeSeconds);
+}
+
+Result<void> UnmountSync::request(UnmountRequest kind, double deadline) {
+  // An older release sees a quota query. Without one it would list the whole trash.
+  const MountQuestion question{.quota = {.asked = true}, .unmount = kind};
+  TRY_ASSIGN(connection_, ask_mount(mounted_, question));
+  Result<MountAnswer> reply = receive(std::min(deadline, monotonic_seconds() + kMountProbeSeconds));
+  if (!reply && reply.error().code == Errc::timed_out) {
+    // A killed process keeps its socket while one of its threads hangs in the kernel.
+    if (is_peer_ending(connection_)) return fail(Errc::connection_lost);
+    reply = receive(deadline);
+  }
+  if (!reply) return fail(reply.error());
+  is_accepted_ = reply->unmount_accepted;
+  return {};
+}
+
+Result<MountAnswer> UnmountSync::receive(double deadline) {
+  while (!has_socket_input(connection_, 100))
+    if (monotonic_seconds() >= deadline) return fail(Errc::timed_out);
+  TRY_ASSIGN(const Buffer body, receive_message(connection_));
+  return wire::decode<MountAnswer>(body);
+}
+
+Result<void> UnmountSync::receive_sync_result() {
+  const Result<MountAnswer> reply = receive(monotonic_seconds() + timeout_);
+  if (!reply && reply.error().code == Errc::timed_out) return fail(reply.error());
+  if (!reply) return fail(Errc::io_error, "the mount process ended before it had committed them");
+  if (reply->code == Errc::access_denied) return fail(reply->code, reply->error);
+  if (reply->code != Errc::ok) return fail(Errc::io_error, reply->error);
+  return {};
+}
+
+// For a mount process of an older release or in another network namespace. An fsync commits all closed files.
+Result<void> UnmountSync::sync_through_mount() {
+  const bool may_live = may_be_served(mounted_.device);
+  const int error = fsync_with_timeout(mount_point_, may_live ? timeout_ : kMountProbeSeconds);
+  if (error == ENOTCONN || error == ECONNABORTED) return fail(Errc::connection_lost);
+  if (error == ETIMEDOUT) return fail(may_live ? Errc::timed_out : Errc::connection_lost);
+  if (error == 0 || error == ESTALE) return {};  // ESTALE: the volume was deleted
+  return fail(Errc::io_error, std::string("fsync: ") + std::strerror(error));
+}
+
+}  // namespace claudefs::app

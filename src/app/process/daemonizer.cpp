@@ -1,0 +1,83 @@
+#include "app/process/daemonizer.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <utility>
+
+#include "base/heap.h"
+
+namespace claudefs::app {
+namespace {
+
+int failure_status = 1;
+
+// Runs in the waiting command. `told` is the message that the background process writes before it closes the
+// pipe.
+[[noreturn]] void wait_and_end(int pipe) {
+  std::string told;
+  char chunk[512];
+  for (;;) {
+    const ssize_t n = ::read(pipe, chunk, sizeof chunk);
+    if (n < 0 && errno == EINTR) continue;
+    if (n <= 0) break;
+    told.append(chunk, static_cast<std::size_t>(n));
+  }
+  if (told == "ready") _exit(0);
+  if (told.empty()) told = "the background process ended before it was ready; see its log";
+  std::fprintf(stderr, "claudefs: %s\n", told.c_str());
+  _exit(failure_status);
+}
+
+}  // namespace
+
+void set_failure_status(int status) { failure_status = status; }
+
+void end_with_parent() {
+  const pid_t parent = ::getppid();
+  ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+  if (::getppid() != parent) _exit(failure_status);  // the parent ended before prctl
+}
+
+Result<Daemonizer> Daemonizer::detach() {
+  int ends[2];
+  if (::pipe2(ends, O_CLOEXEC) != 0) return fail_errno(errno, "start in the background");
+  const pid_t command = ::getpid();
+  const pid_t pid = ::fork();
+  if (pid < 0) return fail_errno(errno, "start in the background");
+  if (pid != 0) {
+    ::close(ends[1]);
+    wait_and_end(ends[0]);
+  }
+  ::close(ends[0]);
+  ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+  if (::getppid() != command) _exit(1);
+  ::setsid();
+  give_back_in_background();
+  const int null = ::open("/dev/null", O_RDWR | O_CLOEXEC);
+  ::dup2(null, 0);
+  ::dup2(null, 1);  // otherwise a pipe to which the command wrote would stay open
+  return Daemonizer(ends[1]);
+}
+
+void Daemonizer::outlive_command() const {
+  if (pipe_ >= 0) ::prctl(PR_SET_PDEATHSIG, 0);
+}
+
+bool Daemonizer::tell(const std::string& what) {
+  outlive_command();
+  const int pipe = std::exchange(pipe_, -1);
+  if (pipe < 0) return true;
+  const bool heard = ::write(pipe, what.data(), what.size()) == static_cast<ssize_t>(what.size());
+  ::close(pipe);
+  return heard;
+}
+
+bool Daemonizer::ready() { return tell("ready"); }
+void Daemonizer::failed(const std::string& why) { (void)tell(why); }
+
+}  // namespace claudefs::app

@@ -1,0 +1,17 @@
+// Pairs and conflicts as JSON, for the commands and the REST API.
+#pragma once
+
+#include <nlohmann/json.hpp>
+
+#include "app/manage/conflict_admin.h"
+#include "app/manage/site_admin.h"
+
+namespace claudefs::app {
+
+nlohmann::json pair_json(const site::PairStatus& pair);
+nlohmann::json site_token_json(const std::string& token);
+nlohmann::json unpaired_json(const Unpaired& done);
+nlohmann::json verified_json(const site::Pair& pair, const site::Verified& done);
+nlohmann::json conflict_json(const std::string& volume, const ConflictEntry& entry);
+
+}  // namespace claudefs::app

@@ -1,0 +1,11 @@
+// Metrics of the cluster as a whole, which the management gateway exports.
+#pragma once
+
+#include "admin/metrics.h"
+#include "app/server/cluster_monitor.h"
+
+namespace claudefs::app {
+
+void collect_cluster(const ClusterView& view, admin::MetricSet& set);
+
+}  // namespace claudefs::app

@@ -1,0 +1,192 @@
+#include "app/server/restore.h"
+
+#include <unistd.h>
+
+#include <filesystem>
+
+#include <fmt/format.h>
+
+#include "app/manage/cluster_access.h"
+#include "app/manage/copy_list.h"
+#include "app/process/ask.h"
+#include "app/process/process.h"
+#include "app/reports/text.h"
+#include "base/hex.h"
+#include "base/progress_line.h"
+#include "cluster/formats.h"
+#include "node/metadata_restore.h"
+#include "node/node.h"
+#include "node/store_claim.h"
+#include "node/tier_credentials.h"
+#include "node/wrapped_keys.h"
+
+namespace claudefs::app {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+struct FoundKeys {
+  Buffer object;
+  std::optional<node::StoreClaim> claim;
+};
+
+runtime::Task<Result<void>> find_keys(runtime::Reactor& reactor, StoreAccess access, FoundKeys& out) {
+  const OpenedStore opened = co_await open_store(reactor.env(), access);
+  const Result<Buffer> found =
+      co_await opened.store->get(node::kWrappedKeysName, 0, node::kWrappedKeysMost).result();
+  if (!found) co_return fail(found.error());
+  out.object = *found;
+  out.claim = co_await node::find_claim(opened.store.get());
+  co_return Result<void>();
+}
+
+// The keys of a cluster may have been copied to the place of another one.
+Result<void> check_owner(const cluster::ClusterSpec& spec, const std::optional<node::StoreClaim>& claim) {
+  if (!claim || claim->cluster == hex_text(spec.id)) return {};
+  return fail(
+      Errc::wrong_cluster,
+      fmt::format("the keys there are those of the cluster \"{}\" ({}), and the data those of \"{}\" ({}): "
+                  "bring back the right object {}, or take the lost cluster's file",
+                  spec.name, hex_text(spec.id), claim->name, claim->cluster, node::kWrappedKeysName));
+}
+
+Result<cluster::ClusterSpec> unwrap_from_store(const std::string& key_file, const StoreAccess& access) {
+  FoundKeys keys;
+  const Result<void> found =
+      run_on_reactor([&](runtime::Reactor& reactor) { return find_keys(reactor, access, keys); });
+  if (!found && found.error().code == Errc::not_found)
+    return fail(Errc::not_configured,
+                "the store has no keys under a passphrase: check the bucket and the prefix, or name the lost "
+                "cluster's file with --cluster");
+  TRY(found);
+  TRY(node::owner_of_wrapped_keys(keys.object));  // before somebody types for nothing
+  TRY_ASSIGN(const std::string passphrase, find_passphrase(key_file, "Passphrase of the cluster's keys"));
+  if (passphrase.empty())
+    return fail(Errc::not_configured,
+                "without the cluster file (--cluster), give the passphrase: --key-file, CLAUDEFS_PASSPHRASE, "
+                "or at a terminal");
+  TRY_ASSIGN(cluster::ClusterSpec spec, node::unwrap_cluster_file(keys.object, passphrase));
+  spec.others.clear();  // these nodes are lost, and new servers would wait for them
+  TRY(check_owner(spec, keys.claim));
+  return spec;
+}
+
+void print_restore_report(const node::RestoreReport& report) {
+  if (report.damaged_backups != 0)
+    fmt::print("Newer backups that were skipped because they lack objects: {}.\n", report.damaged_backups);
+  fmt::print("The files are back as they were at {}: {} rows of metadata.\n", copy_time(report.at),
+             report.rows);
+  if (report.lost_segments == 0) return;
+  fmt::print("{} of content had not got to the store yet, and are lost: `claudefs fsck` says more.\n",
+             format_size(report.lost_bytes));
+  if (report.complete_at != meta::Hlc{})
+    fmt::print("For the newest complete backup, restore again with --copy {}.\n",
+               copy_time(report.complete_at));
+}
+
+// Replicas of an older release would apply the restore's commands differently.
+Task<Result<void>> wait_for_newest_level(runtime::Env& env, cluster::Router& router) {
+  for (const runtime::Instant end = env.now() + 1min; env.now() < end;) {
+    co_await router.refresh();
+    if (cluster::formats_of(router.map()).level >= store::kNewestFormat) co_return Result<void>();
+    co_await env.executor().sleep(200ms);
+  }
+  co_return fail(Errc::unsupported,
+                 "a restore needs all new servers up and on this release: `claudefs cluster upgrade` says "
+                 "what is missing");
+}
+
+Task<Result<void>> restore_from_store(runtime::Env& env, RestoreFlags flags, StoreAccess access,
+                                      cluster::ClusterSpec spec) {
+  std::optional<meta::Hlc> until;
+  if (!flags.copy.empty()) until = co_await parse_copy_time(flags.copy);
+  const OpenedStore opened = co_await open_store(env, access);
+  const ClusterClient cluster = connect_cluster(env, spec, {}, 30s);
+  ProgressLine line(::isatty(2) != 0, monotonic_seconds);
+  // A restore takes minutes, so a log also gets a line for each phase.
+  const auto show = [&line, phase = std::string()](const char* what, u64 done, u64 total) mutable {
+    if (std::exchange(phase, what) != what && ::isatty(2) == 0) fmt::print(stderr, "{}\n", what);
+    line.show(what, done, total);
+  };
+  node::RestoreParts parts{env, *cluster.router, *opened.store, spec, show, until};
+  parts.tier = meta::SetTier{node::tier_place(access.options, access.authorities),
+                             node::seal_credentials(env.random(), spec.secret, access.credentials)};
+  parts.take_over = flags.take_over;
+  Result<node::RestoreReport> report;
+  if (const Result<void> ready = co_await wait_for_newest_level(env, *cluster.router).result(); !ready)
+    report = fail(ready.error());
+  else
+    report = co_await node::restore_metadata(std::move(parts)).result();
+  line.end();
+  co_await cluster.rpc->stop();
+  if (!report) co_return fail(report.error());
+  print_restore_report(*report);
+  co_return Result<void>();
+}
+
+Task<Result<void>> restore_in_process(runtime::Env& env, RestoreFlags flags, StoreAccess access,
+                                      node::Options options) {
+  options.listen_for_others = {};
+  node::use_encrypted_rocks(options);
+  node::Node node(env, options);
+  Result<void> done = co_await node.start().result();
+  if (done)
+    done = co_await restore_from_store(env, std::move(flags), std::move(access), options.spec).result();
+  co_await node.stop();
+  co_return done;
+}
+
+Result<std::vector<std::filesystem::path>> data_directory_entries(const std::string& data) {
+  std::vector<std::filesystem::path> entries;
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator(data, error))
+    if (entry.path().filename() != "lost+found") entries.push_back(entry.path());
+  if (error) return fail_errno(error.value(), "list " + data);
+  return entries;
+}
+
+}  // namespace
+
+Result<cluster::ClusterSpec> find_backup_cluster(const std::string& cluster_file, const std::string& key_file,
+                                                 const StoreAccess& access) {
+  const Result<std::string> file = read_file(cluster_file);
+  if (!key_file.empty() || (!file && file.error().code == Errc::not_found))
+    return unwrap_from_store(key_file, access);
+  return load_cluster_file(cluster_file);
+}
+
+Result<void> restore_into_servers(const RestoreFlags& flags, const StoreAccess& access,
+                                  const cluster::ClusterSpec& spec) {
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) { return restore_from_store(reactor.env(), flags, access, spec); });
+}
+
+Result<cluster::ClusterSpec> restore_first_node(const RestoreFlags& flags, const cluster::NodeSpec& self,
+                                                const std::string& data, u64 size_bytes) {
+  TRY_ASSIGN(const auto before, data_directory_entries(data));
+  if (!before.empty())
+    return fail(
+        Errc::not_empty,
+        fmt::format(
+            "{} is not empty: choose another --data, or empty it if a restore into it was interrupted",
+            data));
+  TRY_ASSIGN(const StoreAccess access, find_access(flags.store));
+  node::Options options;
+  TRY_ASSIGN(options.spec, find_backup_cluster(flags.cluster_file, flags.key_file, access));
+  options.spec.nodes = {self};
+  options.spec.others.clear();
+  options.self = self.id;
+  options.directories.data = data;
+  options.size_bytes = size_bytes;
+  TRY(prepare_process("", "error"));
+  const Result<void> done = run_on_reactor(
+      [&](runtime::Reactor& reactor) { return restore_in_process(reactor.env(), flags, access, options); });
+  if (done) return options.spec;
+  TRY_ASSIGN(const auto written, data_directory_entries(data));
+  std::error_code ignored;
+  for (const std::filesystem::path& path : written) std::filesystem::remove_all(path, ignored);
+  return fail(done.error());
+}
+
+}  // namespace claudefs::app
