@@ -12,9 +12,7 @@ std::vector<Mutant*>& registered_mutants() {
 }
 }  // namespace
 
-Mutant::Mutant(std::string_view name, std::string_view what) : name_(name), what_(what) {
-  registered_mutants().push_back(this);
-}
+Mutant::Mutant(std::string_view name) : name_(name) { registered_mutants().push_back(this); }
 
 std::vector<Mutant*> Mutant::all() {
   std::vector<Mutant*> mutants = registered_mutants();

@@ -91,8 +91,7 @@ bool AgreedClock::can_be_right(i64 offset) const {
 // left out. If that leaves none, the time goes on from where it was.
 i64 AgreedClock::agreed_offset() {
   const i64 own = own_offset();
-  if (CFS_MUTANT(cluster_clock_of_one, "cluster: a node stamps and expires by its own clock alone"))
-    return own;
+  if (CFS_MUTANT(cluster_clock_of_one)) return own;
   const bool own_counts = can_be_right(own);
   tell_if_left_out(NodeId{}, !own_counts);
   if (sorted_.empty() && !own_counts) return trusted_.value_or(own);

@@ -144,9 +144,7 @@ struct Shared {
 // Asks over the connection on which the other node spoke, because its address may not be known yet.
 Task<Result<void>> ask_for_nodes(std::shared_ptr<Shared> shared, std::weak_ptr<net::Channel> sender) {
   const std::shared_ptr<net::Channel> channel = sender.lock();
-  if (channel == nullptr ||
-      CFS_MUTANT(cluster_nobody_asks_for_nodes, "cluster: who hears of a newer node map does not ask for it"))
-    co_return Result<void>();
+  if (channel == nullptr || CFS_MUTANT(cluster_nobody_asks_for_nodes)) co_return Result<void>();
   const net::Reply reply =
       co_await channel->call(AskNodes::kMethod, wire::encode(AskNodes()), {}, shared->options.interval);
   ToldNodes newer = co_await ToldNodes::from(reply);

@@ -28,11 +28,7 @@ std::size_t most_in_a_rack(const std::vector<NodeId>& nodes, const Racks& racks)
 std::vector<NodeId> spread_over_racks(const std::vector<NodeId>& order, std::size_t count,
                                       const Racks& racks) {
   CFS_CHECK(count <= order.size());
-  for (std::size_t most =
-           CFS_MUTANT(cluster_racks_ignored, "cluster: what is to survive a rack lies as if there were none")
-               ? count
-               : 1;
-       ; ++most) {
+  for (std::size_t most = CFS_MUTANT(cluster_racks_ignored) ? count : 1;; ++most) {
     std::vector<NodeId> out;
     for (const NodeId node : order)
       if (out.size() < count && count_beside(node, out, racks) < most) out.push_back(node);

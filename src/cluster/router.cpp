@@ -109,7 +109,7 @@ class RouterImpl final : public Router {
         if (!may_ask_others) co_return fail(raw.error());
         CFS_PROBE(cluster_asked_another_node, "a request is sent to another node after a failure");
         note_failure(shard, node, began, raw.error(), attempts);
-        if (CFS_MUTANT(cluster_retry_is_a_new_request, "cluster: a request that is sent again is a new one"))
+        if (CFS_MUTANT(cluster_retry_is_a_new_request))
           request = wire::encode(ShardRequest{shard, kind, {}, body, seen_hlc()});
         if (raw.error().code == Errc::overloaded) co_await pause(attempts, deadline);
         continue;

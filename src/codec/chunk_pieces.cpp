@@ -90,8 +90,7 @@ Result<Buffer> PieceTable::open(const ChunkKeys& keys, const ChunkHash& hash, Ra
   const std::size_t first = blocks.offset / kBlockLength;
   const std::vector<BlockHash> found = hash_blocks(keys.domain, plain, first);
   if (!std::ranges::equal(found, std::span(proof_.blocks).subspan(first, found.size())) &&
-      !CFS_MUTANT(codec_piece_unchecked,
-                  "codec: a piece of a chunk is opened though its check does not hold"))
+      !CFS_MUTANT(codec_piece_unchecked))
     return detail::damaged(hash, "a block of it has another hash");
   return plain.slice(part.offset - blocks.offset, part.length);
 }

@@ -63,8 +63,7 @@ Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, cons
                  std::as_writable_bytes(std::span(out.blocks))))
     return detail::damaged(hash, "its proof does not decrypt");
   // The tag is not enough: each writer of the domain has the key.
-  if (hash_of_blocks(keys.domain, out.blocks) != hash &&
-      !CFS_MUTANT(codec_proof_believed, "codec: a proof counts though it does not give the chunk's hash"))
+  if (hash_of_blocks(keys.domain, out.blocks) != hash && !CFS_MUTANT(codec_proof_believed))
     return detail::damaged(hash, "its proof is that of other content");
   return out;
 }

@@ -82,7 +82,7 @@ void ErasureCode::encode_parity(std::span<const ByteSpan> data,
                                 std::span<const MutableByteSpan> parity) const {
   CFS_CHECK(data.size() == data_ && parity.size() == parity_);
   multiply(tables_, data, parity);
-  if (CFS_MUTANT(codec_parity_missing, "codec: parity is all zeros"))
+  if (CFS_MUTANT(codec_parity_missing))
     for (const MutableByteSpan& shard : parity) std::ranges::fill(shard, std::byte{0});
 }
 

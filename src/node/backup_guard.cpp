@@ -59,8 +59,7 @@ void BackupGuard::note_backup(const MetadataCopy& copy) {
 }
 
 Task<Result<std::optional<StoreClaim>>> BackupGuard::confirm_owner() {
-  if (CFS_MUTANT(node_ignores_takeover, "node: a cluster uses a store that a restore took over"))
-    co_return found_.claim;
+  if (CFS_MUTANT(node_ignores_takeover)) co_return found_.claim;
   const runtime::Instant asked = parts_.env.now();
   const auto lock = co_await checking_.lock();
   const std::shared_ptr<objects::ObjectStore> store = parts_.store();
@@ -91,8 +90,7 @@ Task<Result<Buffer>> BackupGuard::answer_owner() {
 Task<Result<std::optional<MetadataCopy>>> BackupGuard::verify(CopyStore objects, u64 number) {
   co_await verify_claim_and_keys(objects, generation_of(number));
   std::optional<MetadataCopy> copy = co_await read_description(objects, number);
-  if (!copy || CFS_MUTANT(node_backup_unverified, "node: backups build on objects that are lost"))
-    co_return copy;
+  if (!copy || CFS_MUTANT(node_backup_unverified)) co_return copy;
   const bool reads = parts_.env.now() >= found_.next_read;
   CopyObject& from = reads ? found_.read_from : found_.probe_from;
   const std::optional<CopyObject> next = co_await verify_parts(objects, *copy, from, reads);

@@ -37,9 +37,7 @@ Task<Result<void>> DiskWatch::add(store::DeviceClass device, std::string directo
 
 std::optional<u64> DiskWatch::free_on(store::DeviceClass device) const {
   const auto at = disks_.find(device);
-  if (at == disks_.end() ||
-      CFS_MUTANT(node_disk_is_its_own, "node: what others take of its disks does not count"))
-    return std::nullopt;
+  if (at == disks_.end() || CFS_MUTANT(node_disk_is_its_own)) return std::nullopt;
   return at->second.space.free;
 }
 

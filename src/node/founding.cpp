@@ -140,8 +140,7 @@ Task<void> Founding::stop() {
 
 // The only founder has nobody to ask. If the cluster has grown, a heartbeat brings the map.
 Task<Result<void>> Founding::begin_alone(runtime::Duration listen, bool holds_data) {
-  if (CFS_MUTANT(node_founder_begins_at_once, "node: a founder with a new disk does not wait for calls"))
-    listen = {};
+  if (CFS_MUTANT(node_founder_begins_at_once)) listen = {};
   for (const runtime::Instant until = env_.now() + listen; !has_cluster() && env_.now() < until;)
     co_await env_.executor().sleep(kAskFoundersEvery);
   if (holds_data && !has_cluster())

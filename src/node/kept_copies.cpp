@@ -70,9 +70,7 @@ Task<Result<void>> remove_copy(CopyStore objects, u64 number, std::vector<u64> o
                                             {last, others.end()}};
   for (const std::vector<u64>& side : sides) {
     const std::set<CopyObject> shared = co_await objects_of_first_readable(objects, side);
-    if (CFS_MUTANT(node_copy_takes_shared_objects,
-                   "node: a copy that goes takes along objects that others name"))
-      continue;
+    if (CFS_MUTANT(node_copy_takes_shared_objects)) continue;
     for (const CopyObject& object : shared) gone.erase(object);
   }
   gone.erase(description_of(number));

@@ -80,8 +80,7 @@ Task<Result<void>> LevelKeeper::lead_once(ShardId shard) {
   const u32 level = meta::level_of(parts_.service.machine(shard)->reader());
   if (level >= parts_.reads) co_return Result<void>();
   cluster::Formats formats = cluster::formats_of(parts_.map());
-  if (CFS_MUTANT(node_level_before_all, "node: the level rises while some nodes run an older release"))
-    formats.common = formats.stored = parts_.reads;
+  if (CFS_MUTANT(node_level_before_all)) formats.common = formats.stored = parts_.reads;
   if (formats.common <= level) co_return Result<void>();
   if (is_due(formats)) wanted_ = formats.common;
   if (formats.stored <= level) co_return Result<void>();

@@ -161,8 +161,7 @@ Task<Result<void>> replace_raft_log(runtime::Env& env, const Options& options, c
 
 Task<Result<void>> check_logs(runtime::Env& env, const Options& options) {
   const LogDamage damage = co_await find_log_damage(env, options);
-  if (!damage.any() || CFS_MUTANT(node_hides_log_damage, "node: the only node serves from a damaged log"))
-    co_return Result<void>();
+  if (!damage.any() || CFS_MUTANT(node_hides_log_damage)) co_return Result<void>();
   co_return fail(Errc::corrupt,
                  fmt::format("{}, and no other node has a copy. Nothing was changed. Restore the cluster "
                              "from its backup; or, to give up the lost changes, copy this node's directories "

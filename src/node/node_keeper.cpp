@@ -40,7 +40,7 @@ std::string maintenance_hint(const std::vector<NodeId>& maintained) {
 }  // namespace
 
 std::vector<NodeId> NodeKeeper::maintained_besides(const NodeMap& map, NodeId node) const {
-  if (CFS_MUTANT(node_ignores_maintenance, "node: a node in maintenance counts as available")) return {};
+  if (CFS_MUTANT(node_ignores_maintenance)) return {};
   std::vector<NodeId> out = map.maintained(service_.env().wall_now());
   std::erase(out, node);
   return out;
@@ -90,8 +90,7 @@ Task<Result<void>> NodeKeeper::take_off_empty(ShardId shard) {
   const std::vector<NodeId> leaving = current(shard).leaving;
   std::erase_if(empty_since_, [&](const auto& each) { return std::ranges::count(leaving, each.first) == 0; });
   for (const NodeId node : leaving) {
-    const bool at_once =
-        CFS_MUTANT(node_leaves_with_data, "node: a node goes off the list while data lie on it");
+    const bool at_once = CFS_MUTANT(node_leaves_with_data);
     if (!at_once && !co_await is_empty(node)) {
       empty_since_.erase(node);
       continue;
@@ -135,9 +134,7 @@ Task<Result<Buffer>> NodeKeeper::add_node(ShardId shard, Buffer body) {
       return node.address == op.address || nodes_->address_of(node.id) == op.address;
     });
     meta::AddNodeReply reply;
-    if (there != map.nodes.end() &&
-        !CFS_MUTANT(node_numbers_come_twice,
-                    "node: adding a node that is there already gives it another number")) {
+    if (there != map.nodes.end() && !CFS_MUTANT(node_numbers_come_twice)) {
       reply = {there->id, false};
       if (op.rack.empty() || op.rack == there->rack) co_return wire::encode(reply);
       there->rack = op.rack;

@@ -156,8 +156,7 @@ Task<Result<void>> NodeKeys::save() {
   ++keyring_.generation;
   keyring_.version = static_cast<u32>(keys_.size());
   keyring_.wrapped = wrap_node_keys(wrapping_key_, nonce, keys_);
-  if (CFS_MUTANT(node_key_used_before_saved, "node: a key is used before it is durable"))
-    options_.cipher->use(keys_);
+  if (CFS_MUTANT(node_key_used_before_saved)) options_.cipher->use(keys_);
   return repair();
 }
 

@@ -218,9 +218,7 @@ Task<void> ShardCopier::take_for_merge(CopyStore objects, ShardId shard, std::ve
       known[part.copy] = std::make_shared<const std::string>(std::move(*read));
     }
     CFS_PROBE(node_increments_merged, "a backup replaces several increments by one");
-    if (!CFS_MUTANT(node_merge_drops_rows,
-                    "node: a merged increment lacks the rows of those that it replaces"))
-      keys->push_back(known.at(part.copy));
+    if (!CFS_MUTANT(node_merge_drops_rows)) keys->push_back(known.at(part.copy));
   }
 }
 
@@ -272,10 +270,7 @@ Task<Result<void>> ShardCopier::write(ShardId shard, JobPtr job) {
     co_await write_all(&parts_.env, &rows, &out);
   }
   co_await out.finish();
-  if (CFS_MUTANT(node_copy_forgets_a_part,
-                 "node: a copy names the newest changes of a shard, not those before") &&
-      parts.size() > 1)
-    parts.pop_back();
+  if (CFS_MUTANT(node_copy_forgets_a_part) && parts.size() > 1) parts.pop_back();
   parts.push_back(out.part());
   job->reply.pieces = out.small_pieces();
   co_return Result<void>();

@@ -85,9 +85,7 @@ Task<Result<void>> ShardSpreader::step(ShardId shard) {
   const auto turn = co_await turn_.acquire();
   note_who_is_away();
   const raft::GroupStatus status = parts_.raft.status(shard);
-  if (!status.leader || status.changing ||
-      CFS_MUTANT(node_shards_stay, "node: metadata shards do not move to new nodes"))
-    co_return Result<void>();
+  if (!status.leader || status.changing || CFS_MUTANT(node_shards_stay)) co_return Result<void>();
   std::optional<std::vector<NodeId>> next = next_members(status.voters, wanted(shard), parts_.self);
   if (!next && status.learners.empty()) co_return Result<void>();
   if (!next) next = status.voters;  // removes learners that an unfinished change has left behind

@@ -43,27 +43,19 @@ constexpr UnitTest kUnitTests[] = {
     {"tenant_", "test_qos", "Tenants.*", true},
     {"site_", "test_simulator", "TwoSites.never_mix*:SiteRuns.*", true},
     {"meta_quota_queue_grows", "test_simulator", "QuotaQueue.*", true},
-    {"data_blames_holder_for_queue", "test_data", "JoinedReads.NothingIsRebuilt*", true},
     {"data_space_reserved_twice", "test_simulator", "Space.buffered_bytes_keep_*", true},
     {"meta_evicts_trash_of_others", "test_simulator", "Space.at_a_quota_*", true},
     {"meta_cache_", "test_simulator", "CacheVolume.*", true},
     {"kv_partial_hit", "test_simulator", "CacheVolume.a_lost_value*", true},
-    {"data_eviction_ignores_reads", "test_simulator", "LearnedTier.*", true},
     {"data_promotes_on_old_figures", "test_simulator", "LearnedTier.a_burst*", true},
-    {"client_no_cold_prefetch", "test_simulator", "LearnedTier.a_cold_directory*", true},
     {"data_outage_ignores_", "test_data", "Background.AnUnavailableShard*", true},
     {"client_keeps_old_routes", "test_simulator", "LargeCluster.keep_alives_follow*", true},
     {"client_detaches_with_leases", "test_simulator", "LargeCluster.a_session_detaches*", true},
     {"meta_change_log_spans_snapshot", "test_meta", "ChangeLog.*", true},
     {"meta_ignores_data_version", "test_access_s3", "S3MountRace.*", true},
     {"meta_ignores_preconditions", "test_access_s3", "S3Fencing.*", true},
-    {"data_floods_line", "test_data", "TransferWindow.*", true},
-    {"client_batches_outgrow_line", "test_client", "StepQueueTest.batches_shrink_*", true},
-    {"data_expects_at_old_place", "test_data", "Tier.ChunksThatHaveMoved*", true},
     {"client_forgets_failed_write_back", "test_client", "FileSystemTest.ALostWriteIsTold*", true},
     {"data_joins_without_gap", "test_data", "JoinedReads.*", true},
-    {"data_node_blamed_for_store", "test_data", "Tier.ReadersOfAStoreThatIsAway*", true},
-    {"data_slow_read_stops_writes", "test_data", "ChunkIo.SlowReads*", true},
     {"data_warm_forgets_flash", "test_data", "Tier.WantedContentStays*", true},
     {"data_evicts_unseen", "test_data", "Tier.AnObjectThatIsGoneIsNoticedBeforeItIsNeeded", true},
     {"data_rewrites_unseen", "test_data", "Tier.AnObjectStaysWhenTheOneForItsRestIsLost", true},
@@ -137,8 +129,6 @@ constexpr UnitTest kUnitTests[] = {
     {"data_proofs_hold_segment", "test_data", "Compaction.WhatDiesWholeIsGoneWithinSeconds", true},
     {"node_key_used_before_saved", "test_node", "NodeKeys.Survive*", true},
     {"data_compaction_drops_proofs", "test_data", "PieceRead.ProofsMoveWithTheirChunks", true},
-    {"client_record_is_stream", "test_client", "ReadSequencesTest.ARecord*", true},
-    {"client_commit_drops_extents", "test_client", "ExtentCache.TheCommitsOfADatabase*", true},
     {"data_repair_waits_for_references", "test_data", "Degraded.WhatWasJustWritten*", true},
     {"data_restarted_journal_trusted", "test_data", "Degraded.WhatIsOnlyInJournals*", true},
     {"data_metadata_counts_as_back", "test_data", "Degraded.ANodeIsNotBackBefore*", true},
@@ -158,7 +148,6 @@ constexpr UnitTest kUnitTests[] = {
     {"data_base_becomes_delta", "test_data", "Reduction.mutants_are_noticed"},
     {"data_disk_cache_", "test_data", "DiskCache.mutants_are_noticed"},
     {"data_fsck_knows_no_fragments", "test_data", "Fsck.FindsWhatIsPlantedInASplitDirectory", true},
-    {"data_uploads_disturb_clients", "test_data", "Tier.UploadsGiveWayToClientsForAWhile", true},
     {"data_copies_other_object", "test_data", "Tier.BytesOfAnotherObject*", true},
     {"data_store_believed", "test_data", "Tier.AClientDoesNotBelieveTheStore", true},
     {"data_delta_of_delta", "test_data", "Reduction.mutants_are_noticed"},
@@ -186,7 +175,6 @@ constexpr UnitTest kUnitTests[] = {
     {"client_append_repeated_as_step", "test_client", "OlderFilesTest.get_an_append*", true},
     {"client_old_owner_keeps_rights", "test_client", "ClosedFilesTest.the_old_owner*", true},
     {"client_follows_idle_rename", "test_client", "ChangedByServersTest.two_names*", true},
-    {"client_lists_again_and_again", "test_client", "ChangedByServersTest.a_directory*", true},
     {"client_attributes_overtake_steps", "test_client", "ClosedFilesTest.a_later_change*", true},
     {"nfs_clone_not_durable", "test_access_nfs", "Nfs4Test.a_clone_is_durable*", true},
     {"client_misses_own_xattr", "test_client", "FilesAheadTest.*", true},
@@ -205,13 +193,11 @@ constexpr UnitTest kUnitTests[] = {
     {"client_believes_old_page", "test_client", "NamesAheadTest.a_page_that_*", true},
     {"client_open_listing_revives_name", "test_client", "ListingCacheTest.an_open_listing_*", true},
     {"client_believes_old_guess", "test_client", "DirectoriesAheadTest.a_guess_that_*", true},
-    {"client_guess_recalls_directory", "test_client", "DirectoriesAheadTest.a_guess_leaves_*", true},
     {"client_gives_old_name", "test_client", "GivenNamesTest.one_that_has_gone_*", true},
     {"client_answers_for_closed_file", "test_client", "ClosedFilesTest.a_change_that_waits_*", true},
     {"client_lists_for_anybody", "test_client", "ListingCacheTest.each_user_*", true},
     {"client_access_time_goes_back", "test_client", "TimesTest.an_access_time_*", true},
     {"client_exchange_leaves_old_inode", "test_client", "HeldInodesTest.an_exchange_in_*", true},
-    {"client_lock_recalls_readers", "test_client", "HeldInodesTest.only_very_many_locks_*", true},
     {"client_believes_old_listing", "test_client", "NamesAheadTest.a_listing_that_*", true},
     {"overdue_leases_prolonged", "test_client",
      "LeasesTest.who_owes_a_lease_when_it_is_fenced_trusts_no_other_either"},
@@ -267,8 +253,6 @@ constexpr UnitTest kUnitTests[] = {
      "TimesTest.a_time_that_was_shown_stays_when_the_file_is_committed", true},
     {"client_step_before_upgrade", "test_client", "ClosedFilesInAnUpgrade.*", true},
     {"meta_purge_overtakes_steps", "test_client", "UnnamedFilesTest.are_not_purged*", true},
-    {"meta_purges_at_fixed_rate", "test_client", "UnnamedFilesTest.go_as_fast*", true},
-    {"data_consolidates_at_fixed_rate", "test_data", "Background.ABacklogOfInline*", true},
     {"client_steps_overtake_spanning", "test_client", "StepQueueTest.*", true},
     {"meta_span_", "test_simulator", "SpanningSteps.*", true},
     {"meta_renamed_directory_not_counted", "test_meta", "QuotaTrees.count_the_content*", true},
@@ -310,7 +294,6 @@ constexpr UnitTest kUnitTests[] = {
     {"nfs_delegation_", "test_access_nfs", "DelegationTest.*", true},
     {"nfs_address_", "test_access_nfs", "AddressUses.*", true},
     {"nfs_secured_", "test_access_nfs", "Gss.*", true},
-    {"client_fetches_passed_files", "test_client", "FilesAheadById.one_of_several_workers_*", true},
     {"address_kept_without_cluster", "test_app", "Floating.an_old_holder_lets_go_before_*", true},
     {"address_old_connections_stay", "test_app", "Floating.an_old_connection_*", true},
     {"meta_address_clients_forgotten", "test_app", "Floating.who_has_connected_*", true},
@@ -348,8 +331,6 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_asks_first_members", "test_raft", "Host.AnEmptyNodeAsksThePresentMembers", true},
     {"raft_host_needs_no_witness", "test_raft", "Host.AFounderWithoutItsLog*", true},
     {"raft_host_read_leaves_silent", "test_raft", "Host.AReadWakesAGroupOfOne", true},
-    {"raft_repeats_slow_appends", "test_raft", "Core.*EntriesTravelOnce*", true},
-    {"raft_host_stands_at_ticks", "test_raft", "Host.FailsOverAtOnceAndTakesLeadersBack", true},
     {"raft_host_left_state_stays", "test_raft", "Host.WhoLeavesAGroupForgetsItsState", true},
     {"raft_host_snapshot_half", "test_raft", "Host.SnapshotsSurviveInterruptionsAndDamage", true},
     {"raft_host_", "", ""},  // found by seeds
@@ -493,7 +474,10 @@ Killed kill(const std::string& name, const KillOptions& options) {
 }  // namespace
 
 int list_mutants() {
-  for (const Mutant* mutant : Mutant::all()) fmt::print("{:40} {}\n", mutant->name(), mutant->what());
+  constexpr std::pair<std::string_view, std::string_view> kDescriptions[] = {
+#include "simtool/mutant_table.inc"
+  };
+  for (const auto& [name, what] : kDescriptions) fmt::print("{:40} {}\n", name, what);
   return 0;
 }
 

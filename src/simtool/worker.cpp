@@ -93,10 +93,7 @@ WorkResult run_here(const WorkItem& item, const simulator::Trace& trace) {
   const double began = clock_seconds(CLOCK_PROCESS_CPUTIME_ID);
   WorkResult result;
   const simulator::Trace looks_at_the_clock = [](const std::string&) { (void)clock_seconds(CLOCK_REALTIME); };
-  result.report = simulator::run(
-      item.plan, CFS_MUTANT(sim_reads_the_clock, "simulator: what runs in a world reads the machine's clock")
-                     ? looks_at_the_clock
-                     : trace);
+  result.report = simulator::run(item.plan, CFS_MUTANT(sim_reads_the_clock) ? looks_at_the_clock : trace);
   result.seconds = clock_seconds(CLOCK_PROCESS_CPUTIME_ID) - began;
   if (item.twice) {
     const u64 again = simulator::run(item.plan).trace_hash;

@@ -11,8 +11,6 @@
 
 namespace claudefs::store {
 
-CFS_DEFINE_MUTANT(store_partner_not_checked, "store: whatever two devices of a node are given go together");
-
 namespace {
 using namespace detail;
 using runtime::Task;

@@ -18,9 +18,7 @@ constexpr std::size_t kRecordPrefix = kRecordOverhead - Cipher::kTagBytes;
 }  // namespace
 
 Buffer encrypt_record(const CipherPtr& cipher, Buffer envelope) {
-  if (!cipher || cipher->version() == 0 ||
-      CFS_MUTANT(store_record_in_plaintext, "store: log records are not encrypted"))
-    return envelope;
+  if (!cipher || cipher->version() == 0 || CFS_MUTANT(store_record_in_plaintext)) return envelope;
   const Cipher::KeyId key = cipher->new_key();
   Buffer record = Buffer::allocate(envelope.size() + kRecordOverhead);
   const MutableByteSpan out = record.mutable_span();

@@ -47,8 +47,7 @@ struct KnownGaps {
   // before the new row; ascending numbers are looked up after it.
   void cut(const std::string& key) {
     const auto gap = ending_after(key);
-    if (!hit(gap, key) || CFS_MUTANT(store_gap_hides_row, "store: a new row in a cached gap is not found"))
-      return;
+    if (!hit(gap, key) || CFS_MUTANT(store_gap_hides_row)) return;
     if (gap->second.has_tombstones) {
       auto front = by_end.extract(gap);
       front.key() = KeptKey(key);
@@ -78,7 +77,7 @@ class GapIterator final : public KvIterator {
   // Pins the view before a write. The gaps no longer describe it afterwards.
   void detach() {
     open();
-    current_ = CFS_MUTANT(store_gap_of_old_view, "store: an old iterator uses and learns current gaps");
+    current_ = CFS_MUTANT(store_gap_of_old_view);
   }
 
   void seek(std::string_view key, std::string_view end) override {

@@ -120,8 +120,7 @@ class LogJournal final : public Journal {
   std::vector<LogFileInfo> files() const override { return log_->files(); }
   Task<Result<void>> verify(u32 file) override {
     const Result<void> checked = co_await log_->verify(file).result();
-    if (checked || checked.error().code != Errc::corrupt ||
-        CFS_MUTANT(store_scrub_keeps_journal_file, "store: a damaged file of a journal is written on"))
+    if (checked || checked.error().code != Errc::corrupt || CFS_MUTANT(store_scrub_keeps_journal_file))
       co_return checked;
     if (file == log_->current_file()) log_->roll();
     index_.know_file(file);

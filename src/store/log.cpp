@@ -196,7 +196,7 @@ class GroupLog final : public Log {
     std::vector<Buffer> blocks = group.finish();
     add_zeros(group, blocks);
     Result<void> written;
-    if (CFS_MUTANT(store_log_skips_flush, "store: the log answers before its bytes are durable"))
+    if (CFS_MUTANT(store_log_skips_flush))
       written = co_await file_.file->write_at(group.start(), std::move(blocks)).result();
     else
       written = co_await file_.file->write_durably_at(group.start(), std::move(blocks)).result();

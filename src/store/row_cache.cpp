@@ -100,8 +100,7 @@ class RowCache final : public KvWrapper {
     Result<void> space = co_await below().check_space(dirty_bytes_).result();
     if (space || space.error().code == Errc::no_space) disk_full_ = !space;
     if (!space) co_return space;
-    if (!CFS_MUTANT(store_flush_skips_dirty, "store: a flush leaves dirty rows in the cache"))
-      co_await write_back();
+    if (!CFS_MUTANT(store_flush_skips_dirty)) co_await write_back();
     co_return co_await below().flush().result();
   }
 
@@ -152,7 +151,7 @@ class RowCache final : public KvWrapper {
       row = op.value;
     else
       row.reset();
-    if (!row && CFS_MUTANT(store_caches_removed_row, "store: a removed row stays in the cache")) return;
+    if (!row && CFS_MUTANT(store_caches_removed_row)) return;
     remember(op.key, row);
   }
 

@@ -127,9 +127,7 @@ class PlacedShards final : public ShardStore {
     if (has_failed()) co_return index_status();
     const bool replaces = contains(key) || !checked_;
     if (contains(key)) {
-      if (!CFS_MUTANT(store_index_trusted_unchecked,
-                      "store: a write is acknowledged by an unchecked index row"))
-        co_await index_status();
+      if (!CFS_MUTANT(store_index_trusted_unchecked)) co_await index_status();
       const auto same = co_await holds_same(info, data).result();
       if (same && *same) co_return Result<void>();
       if (same) co_return fail(Errc::exists, name_of(key) + " is there with other bytes");
@@ -248,9 +246,7 @@ class PlacedShards final : public ShardStore {
     if (length == 0) co_return Buffer();
     Buffer blocks = Buffer::allocate(round_up(end - from, kShardBlock), kShardBlock);
     u64 place = u64{shard_data_at(info.length)} + from;
-    if (CFS_MUTANT(store_shard_reads_wrong_block, "store: a shard is read from one block too early") &&
-        from != 0)
-      place -= kShardBlock;
+    if (CFS_MUTANT(store_shard_reads_wrong_block) && from != 0) place -= kShardBlock;
     const std::size_t got = co_await shard->image->read_at(place, blocks.mutable_span());
     if (got < end - from) co_return fail(Errc::corrupt, name_of(key) + " is cut short");
     const std::vector<u32> checksums =

@@ -90,8 +90,7 @@ Task<Result<FoundDirectory>> look(runtime::Env& env, std::string directory) {
     }
   }
   // The process that wrote the superblock may have failed before its name was durable.
-  if (out.superblock && !CFS_MUTANT(store_trusts_unsynced_superblock,
-                                    "store: a node runs on a superblock that a power cut may take"))
+  if (out.superblock && !CFS_MUTANT(store_trusts_unsynced_superblock))
     co_await env.disk().sync_directory(directory);
   co_return out;
 }
@@ -157,8 +156,7 @@ Task<Result<void>> write_superblock(runtime::Env& env, DevicePath where, Superbl
 }
 
 Task<Result<void>> verify_superblock(runtime::Env& env, DevicePath where, Superblock opened) {
-  if (CFS_MUTANT(store_scrub_skips_superblock, "store: a scrub does not look at the superblock"))
-    co_return Result<void>();
+  if (CFS_MUTANT(store_scrub_skips_superblock)) co_return Result<void>();
   const std::string path = where.raw ? where.path : where.path + "/superblock";
   Result<Superblock> found;
   if (where.raw)

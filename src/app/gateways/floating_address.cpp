@@ -105,8 +105,7 @@ void AddressKeeper::prolong(Place& place) {
 // connects again from the same port, so our kernel would take its newer connection for such an old one, and
 // would never reset it.
 void AddressKeeper::end_old_connections(Place& place) {
-  if (CFS_MUTANT(address_old_connections_stay, "address: old connections stay when an address comes back"))
-    return;
+  if (CFS_MUTANT(address_old_connections_stay)) return;
   auto ended = parts_.interfaces.end_connections(place.address.address, options_.port);
   if (!ended)
     log::info("address", "old connections are left to end by themselves",
@@ -177,7 +176,7 @@ runtime::Task<void> AddressKeeper::ask_cluster() {
                 {log::kv("error", reply.error().to_string())});
   }
   const runtime::Instant now = parts_.env.now();
-  if (!reply && CFS_MUTANT(address_kept_without_cluster, "address: who loses the cluster keeps the address"))
+  if (!reply && CFS_MUTANT(address_kept_without_cluster))
     for (Place& place : places_) place.trusted_until = now + meta::kAddressTrusted;
   if (!reply) co_return;
   std::map<std::string, std::set<std::string>> clients;

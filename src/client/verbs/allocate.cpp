@@ -35,10 +35,7 @@ Task<Result<void>> change_range(State& state, HandleId handle, FilePtr file,
     const StoreAgain checked{.precondition = state.files.may_change(handle)};
     reply = co_await state.session.command(file->id().shard(), std::move(commit), false, checked);
   }
-  if (punch &&
-      CFS_MUTANT(client_hole_swallows_writes,
-                 "client: what is written while a hole is made goes with it, and so does the size it gave"))
-    file->dirty.erase(punch->offset, punch->length);
+  if (punch && CFS_MUTANT(client_hole_swallows_writes)) file->dirty.erase(punch->offset, punch->length);
   // A later write-back must not set the time back.
   file->written_at = std::max(file->written_at, reply.inode.modified);
   state.files.note_own_change(reply.inode, before);

@@ -35,8 +35,7 @@ Task<Result<Buffer>> pin_again(State* state, SessionId session, meta::TimedWrite
     co_await state->session.renew(session);
     co_return fail(lost_with_session());
   }
-  if (!CFS_MUTANT(client_copy_keeps_old_pins, "client: a copy whose pins have ended is sent for ever"))
-    commit.valid_until = *until;
+  if (!CFS_MUTANT(client_copy_keeps_old_pins)) commit.valid_until = *until;
   co_return wire::encode(commit);
 }
 

@@ -53,9 +53,8 @@ Task<Result<InodeId>> parent_of(State& state, InodeId directory) {
 // takes such an entry for the answer to a lookup.
 void refresh(State& state, InodeId place, std::vector<DirectoryEntry>& entries) {
   for (DirectoryEntry& entry : entries) {
-    const bool is_there = state.leases.name(place, entry.name) == entry.inode ||
-                          CFS_MUTANT(client_open_listing_revives_name,
-                                     "client: an open listing brings back a name that has gone");
+    const bool is_there =
+        state.leases.name(place, entry.name) == entry.inode || CFS_MUTANT(client_open_listing_revives_name);
     const Inode* known = is_there ? state.leases.attributes(entry.inode) : nullptr;
     entry.attributes = known == nullptr ? std::nullopt : std::optional(state.files.present(*known));
   }

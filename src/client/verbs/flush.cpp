@@ -6,9 +6,7 @@ namespace claudefs::client {
 namespace {
 
 Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
-  if (CFS_MUTANT(client_fsync_returns_early,
-                 "client: fsync and flush return before the bytes are written back"))
-    co_return Result<void>();
+  if (CFS_MUTANT(client_fsync_returns_early)) co_return Result<void>();
   const FilePtr file = co_await state.files.file_of(handle);
   const Result<void> flushed = co_await state.write_back.flush(file, mode).result();
   // This also reports an earlier write-back that failed in the background.

@@ -98,9 +98,7 @@ Task<Result<bool>> FileSystem::may_have_set_id(InodeId inode) {
   State& state = *state_;
   const FilePtr file = state.files.find(inode);
   if (file == nullptr) co_return true;
-  if (CFS_MUTANT(client_believes_old_set_id,
-                 "client: a write leaves set-id bits that another client has set meanwhile"))
-    co_return (file->attributes.mode & 06000) != 0;
+  if (CFS_MUTANT(client_believes_old_set_id)) co_return (file->attributes.mode & 06000) != 0;
   if (state.leases.knows_no_set_id(inode)) co_return false;
   if (co_await state.range_leases.acquire(file)) co_return (file->attributes.mode & 06000) != 0;
   // The caller is about to write and needs the write lease anyway. Under it the bits are known.

@@ -26,9 +26,7 @@ Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle
   state.note_name(*file);
   // Linux does not wait for the answer to a close: the next program's request for the lock may come while the
   // closed handle still holds it.
-  while (file->locks.releasing != 0 &&
-         !CFS_MUTANT(client_lock_overtakes_close,
-                     "client: a lock is asked for while a handle that was closed before still holds it"))
+  while (file->locks.releasing != 0 && !CFS_MUTANT(client_lock_overtakes_close))
     co_await file->locks.released.wait();
   // Others may have locked it for reading without a word. They tell when the promise is taken back.
   std::optional<Promises::Change> alone;
@@ -76,9 +74,7 @@ std::vector<meta::LockOwner> owners_of(const std::vector<meta::FileLock>& locks)
 // was cancelled.
 Task<bool> pause(State& state, runtime::Duration time, LockWait& wait, u64 seen) {
   const runtime::Instant until = state.env.now() + time;
-  if (CFS_MUTANT(client_misses_released_lock,
-                 "client: a lock that is released while the answer about it is on its way wakes nobody"))
-    seen = state.lease_session.locks_released();
+  if (CFS_MUTANT(client_misses_released_lock)) seen = state.lease_session.locks_released();
   while (!wait.cancelled() && state.env.now() < until && state.lease_session.locks_released() == seen) {
     const runtime::Instant next = std::min(until, state.env.now() + kLookAtCancel);
     (void)co_await state.lease_session.lock_released().wait_until(next);

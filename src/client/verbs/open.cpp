@@ -64,8 +64,7 @@ Task<Result<meta::InodeReply>> attributes_to_open(State& state, InodeId inode, O
 // Pages that have outlived a lease may be used again only under a new one, and with the same content.
 bool has_stale_pages(const State& state, const Inode& inode) {
   const std::optional<u64> retained = state.kernel.retained_version(inode.id);
-  if (!retained || CFS_MUTANT(client_keeps_stale_pages, "client: retained pages survive a write"))
-    return false;
+  if (!retained || CFS_MUTANT(client_keeps_stale_pages)) return false;
   const Inode* leased = state.leases.attributes(inode.id);
   return leased == nullptr || leased->data_version != *retained;
 }

@@ -21,9 +21,7 @@ Task<Result<QuotaTable>> FileSystem::quotas(InodeId where, Caller caller) {
   caller = state.session.known_as(std::move(caller));
   const Inode inode = co_await get_attributes(where);
   // The servers count only what they have got.
-  if (!CFS_MUTANT(client_quotas_before_own_changes,
-                  "client: a report of quotas lacks this client's last changes"))
-    co_await state.held.flush();
+  if (!CFS_MUTANT(client_quotas_before_own_changes)) co_await state.held.flush();
   caller.groups.push_back(caller.gid);
   QuotaTable out;
   InodeId next = inode.quota_directory, none{};

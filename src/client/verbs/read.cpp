@@ -29,8 +29,7 @@ Task<Result<Buffer>> content_of(State& state, meta::Extent extent, Range range) 
                            .read_chunk(ref, static_cast<u32>(ref.offset_in_chunk + from),
                                        static_cast<u32>(to - from), range.in_order)
                            .result();
-  if (!got && CFS_MUTANT(client_zeros_for_missing, "client: a chunk that cannot be read reads as zeros"))
-    co_return Buffer::zeros(to - from);
+  if (!got && CFS_MUTANT(client_zeros_for_missing)) co_return Buffer::zeros(to - from);
   co_return got;
 }
 
@@ -128,15 +127,11 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
     ReadResult got = co_await read_known(state, file, offset, length);
     const u64 before = std::exchange(size, state.files.visible(*file).size);
     // The file was cut meanwhile. What it has lost must not read as zeros.
-    if (got.size() != 0 && size < offset + got.size() &&
-        !CFS_MUTANT(read_beyond_new_size, "client: bytes that are cut off during a read come as zeros"))
-      continue;
+    if (got.size() != 0 && size < offset + got.size() && !CFS_MUTANT(read_beyond_new_size)) continue;
     if (before >= offset + length) co_return got;
     // The kernel fills the rest of a short answer with zeros. If it has heard of a larger size meanwhile, it
     // takes these zeros for content.
-    if (size <= before ||
-        CFS_MUTANT(read_ends_at_old_size, "client: a read ends before a size that was told meanwhile"))
-      co_return got;
+    if (size <= before || CFS_MUTANT(read_ends_at_old_size)) co_return got;
   }
 }
 
@@ -152,9 +147,7 @@ Task<Result<ReadResult>> FileSystem::read(HandleId handle, u64 offset, u64 lengt
     const SessionId session = state_->session.id();
     Result<ReadResult> got = co_await read_once(*state_, handle, offset, length).result();
     // Bytes that went with the session would lie over what others have written since.
-    if (got && session != state_->session.id() &&
-        !CFS_MUTANT(read_outlives_its_session, "client: a read mixes lost bytes with newer content"))
-      continue;
+    if (got && session != state_->session.id() && !CFS_MUTANT(read_outlives_its_session)) continue;
     if (got) co_return got;
     const Error error = got.error();
     if (!co_await state_->session.may_try_again(began, error)) co_return got;

@@ -13,8 +13,7 @@ Task<Result<void>> FileSystem::release(HandleId handle) {
   co_await release_locks(&state.session, file, take_lock_owners(handle, *found));
   // At the last use of an unlinked file: nobody will ever read the bytes that are not written yet.
   const bool last = file->handles == 1 && file->is_lost_at_close();
-  const bool pointless =
-      last || CFS_MUTANT(client_close_without_flush, "client: closing a file does not write back");
+  const bool pointless = last || CFS_MUTANT(client_close_without_flush);
   if (!pointless && !flush_behind_if_reserved(state, file))
     (void)co_await state.write_back.flush(file).result();
   if (file->handles == 1 && file->quota.may_be_there) co_await state.write_back.release_quota(file);

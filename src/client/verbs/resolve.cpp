@@ -105,11 +105,7 @@ Task<Result<Inode>> FileSystem::resolve(std::string path, Caller caller) {
         co_return state.files.learn(guesses.started, last);
       }
       at = next.id;
-      is_right =
-          is_as_guessed ||
-          CFS_MUTANT(
-              client_believes_guessed_path,
-              "client: what was found below a guessed directory counts though the path leads elsewhere");
+      is_right = is_as_guessed || CFS_MUTANT(client_believes_guessed_path);
     }
     CFS_PROBE(client_path_guessed_wrong, "a path leads elsewhere than its names say");
     names.erase(names.begin(), names.begin() + static_cast<std::ptrdiff_t>(known));

@@ -64,14 +64,10 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
     co_await state.write_back.flush_locked(file);
   const Inode changed = co_await apply(state, file->id(), change);
   // A closed file leaves the table with its last write-back, and hears of no change after that.
-  if (state.files.find(file->id()) != file &&
-      !CFS_MUTANT(client_answers_for_closed_file,
-                  "client: a change that waits for a closed file is answered with the old attributes"))
-    co_return changed;
+  if (state.files.find(file->id()) != file && !CFS_MUTANT(client_answers_for_closed_file)) co_return changed;
   if (change.uid || change.gid) file->quota.bytes = 0;
   if (change.size) {
-    if (!CFS_MUTANT(client_truncate_keeps_dirty, "client: buffered bytes survive a truncation"))
-      file->dirty.truncate(*change.size);
+    if (!CFS_MUTANT(client_truncate_keeps_dirty)) file->dirty.truncate(*change.size);
     // The shard gave the file the time of the truncation, and a later write-back must not set it back.
     file->written_at = state.session.stamp();
     state.files.recount(*file);
@@ -83,9 +79,7 @@ Task<Result<Inode>> apply_to_open(State& state, FilePtr file, AttributeChange ch
 // come, unless they would overtake other changes by that.
 bool may_ride(const State& state, const OpenFile& file) {
   return file.write_back.behind && file.write_back.riding &&
-         (state.held.has_last_place(file.id()) ||
-          CFS_MUTANT(client_attributes_overtake_steps,
-                     "client: the times of a closed file become durable before earlier changes"));
+         (state.held.has_last_place(file.id()) || CFS_MUTANT(client_attributes_overtake_steps));
 }
 
 // True if the change may wait for the next commit, which comes at the latest when the writer closes the file.
@@ -93,15 +87,13 @@ bool may_ride(const State& state, const OpenFile& file) {
 // check more than this client's kernel did, or if the change has side effects.
 bool may_wait(const State& state, const OpenFile& file, const AttributeChange& change) {
   if (!state.session.may_buffer()) return false;
-  if (state.leases.held(file.id()) != LeaseMode::write &&
-      !CFS_MUTANT(client_keeps_attributes_without_lease,
-                  "client: a change of attributes waits for a commit though others may look"))
+  if (state.leases.held(file.id()) != LeaseMode::write && !CFS_MUTANT(client_keeps_attributes_without_lease))
     return false;
   // The quota of the new owner may have no room for the file.
   if ((change.uid || change.gid) && state.leaders.limited_at(file.id().shard()) != meta::Hlc{}) return false;
   // In a sticky directory the old owner could still remove the file.
   if (change.uid && *change.uid != file.attributes.uid && file.attributes.uid != 0 &&
-      !CFS_MUTANT(client_old_owner_keeps_rights, "client: who has just lost a file may still remove it"))
+      !CFS_MUTANT(client_old_owner_keeps_rights))
     return false;
   const bool written_here = file.writers != 0 || may_ride(state, file);
   const Inode now = state.files.visible(file);
@@ -153,9 +145,7 @@ Task<Result<std::optional<Inode>>> FileSystem::commit_attributes(InodeId inode) 
   const u64 failures = file->failures.count;
   co_await state_->write_back.flush_attributes(inode);
   // If the changes were lost with the session during another flush, nothing was left to commit here.
-  if (file->failures.count != failures &&
-      !CFS_MUTANT(lost_attributes_committed,
-                  "client: a change of attributes that went with its session counts as committed"))
+  if (file->failures.count != failures && !CFS_MUTANT(lost_attributes_committed))
     co_return fail(file->failures.last);
   co_return std::optional<Inode>(state_->files.visible(*file));
 }

@@ -18,10 +18,9 @@ Task<Result<net::Reply>> State::on_write_through(net::Request request) {
   const meta::WriteThrough asked = co_await wire::decode<meta::WriteThrough>(request.body);
   if (asked.end) {
     session.write_through().end(asked.ref);
-  } else if (!CFS_MUTANT(snapshot_without_flush, "client: a snapshot lacks buffered writes")) {
+  } else if (!CFS_MUTANT(snapshot_without_flush)) {
     if (!scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
-    if (!CFS_MUTANT(snapshot_keeps_buffering, "client: a snapshot has later writes without earlier ones"))
-      session.write_through().begin(asked.ref);
+    if (!CFS_MUTANT(snapshot_keeps_buffering)) session.write_through().begin(asked.ref);
     const auto done = std::make_shared<runtime::Promised<Result<void>>>(env.executor());
     scope.spawn(flush_for_snapshot(this, done));
     const Result<void> flushed = co_await done->wait().result();

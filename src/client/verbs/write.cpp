@@ -48,8 +48,7 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
 
 // Linux removes a file's capability before a write into its pages, but not before one that goes past them.
 Task<Result<void>> drop_capability(FileSystem& fs, InodeId file, Caller caller) {
-  if (CFS_MUTANT(write_keeps_capability, "client: a write past the kernel's pages leaves the capability"))
-    co_return Result<void>();
+  if (CFS_MUTANT(write_keeps_capability)) co_return Result<void>();
   const std::string name(meta::kCapability);
   const Result<Buffer> found = co_await fs.get_xattr(file, name, caller).result();
   Result<void> done;
@@ -96,9 +95,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     turn = co_await take_turn(&state, file, needs);
   }
   // After all that waiting the session may be another, which holds no lease yet.
-  while (turn.use.has_ended() &&
-         !CFS_MUTANT(write_outlives_its_lease,
-                     "client: a write that waited until its session was another is buffered without a lease"))
+  while (turn.use.has_ended() && !CFS_MUTANT(write_outlives_its_lease))
     turn = co_await take_turn(&state, file, needs);
   if (mapped && file->divert_stale_pages(offset, data)) co_return Result<void>();
   // The handle may have lost its locks with that session, or may be closed because its program was killed.
@@ -124,19 +121,14 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
     ++state.leases.counts().range_writes;
     state.kernel.forget_content_soon(file->id());  // the lease covers no reads
   }
-  if (pending.was_missed() && !mapped && !past_cache &&
-      !CFS_MUTANT(client_keeps_missed_pages,
-                  "client: pages that were read during a write lack it for good")) {
+  if (pending.was_missed() && !mapped && !past_cache && !CFS_MUTANT(client_keeps_missed_pages)) {
     co_await state.kernel.no_open_questions(file->id());
     co_await state.kernel.forget_content_within(file->id(), kMissedPagesTimeout);
   }
-  if (!CFS_MUTANT(write_voids_question,
-                  "client: a write is answered while the kernel waits for the attributes of that file"))
-    co_await state.kernel.no_open_questions(file->id());
+  if (!CFS_MUTANT(write_voids_question)) co_await state.kernel.no_open_questions(file->id());
   // Other programs on this machine may have read the file, and their pages lack these bytes. If other mounts
   // have appended, the kernel's last page may lie before them.
-  if (past_cache && !CFS_MUTANT(append_leaves_old_pages,
-                                "client: after a write past the kernel's pages these stay as they were"))
+  if (past_cache && !CFS_MUTANT(append_leaves_old_pages))
     co_await state.kernel.forget_end(file->id(), std::min(offset, kernels_offset));
   co_return Result<void>();
 }

@@ -59,9 +59,7 @@ Heartbeat Heard::begin(Heartbeat own) {
 }
 
 void Heard::go_on_after(u64 beat) {
-  if (beat <= own_beat_ ||
-      CFS_MUTANT(cluster_beats_begin_anew, "cluster: a node restarted with an earlier clock is not heard"))
-    return;
+  if (beat <= own_beat_ || CFS_MUTANT(cluster_beats_begin_anew)) return;
   own_beat_ = beat;
   own_lasting_ = {};  // the figures that the others have are of another process
 }
@@ -83,9 +81,7 @@ void Heard::hear(const Heartbeat& beat, const Buffer& as_sent) {
 
 // What others say first of a node only tells where its beats stand. It may have died a moment ago.
 void Heard::note(Member& member, u64 beat, bool from_itself) {
-  if (beat <= member.beat &&
-      !CFS_MUTANT(cluster_old_sign_counts, "cluster: a dead node lives on in what others say of it"))
-    return;
+  if (beat <= member.beat && !CFS_MUTANT(cluster_old_sign_counts)) return;
   if (from_itself || member.beat != 0) member.at = env_.now();
   member.beat = std::max(member.beat, beat);
 }
@@ -97,8 +93,7 @@ void Heard::learn(Member& member, const Heartbeat& beat, const Buffer& as_sent) 
 }
 
 void Heard::hear(const Heartbeat& beat, const SignsOfLife& signs) {
-  if (CFS_MUTANT(cluster_signs_ignored, "cluster: only those count as alive that a node hears itself"))
-    return;
+  if (CFS_MUTANT(cluster_signs_ignored)) return;
   auto member = members_.begin();
   for (const SignsOfLife::Sign& sign : signs.signs) {
     while (member != members_.end() && member->node < sign.node) ++member;
@@ -184,9 +179,7 @@ std::vector<NodeId> Heard::next(Listeners group) {
 }
 
 Heard::Listeners Heard::listeners(const Member& member) const {
-  if (!member.passes_on && !CFS_MUTANT(cluster_older_release_waits,
-                                       "cluster: nodes of older releases hear others only now and then"))
-    return Listeners::of_older_release;
+  if (!member.passes_on && !CFS_MUTANT(cluster_older_release_waits)) return Listeners::of_older_release;
   return state_of(member) == NodeState::up ? Listeners::up : Listeners::absent;
 }
 

@@ -16,8 +16,7 @@ void Leaders::take(const Heartbeat& before, const Heartbeat& beat, const std::fu
     const Term term = i < beat.terms.size() ? beat.terms[i] : Term{};
     // Without terms, a claim that is merely repeated does not replace a new leader.
     bool counts = !claims(before, beat.leads[i]) || shard.leader == NodeId{} || !is_up(shard.leader);
-    if (term != Term{} && shard.term != Term{} &&
-        !CFS_MUTANT(cluster_late_claim_counts, "cluster: a leader of long ago replaces the present one"))
+    if (term != Term{} && shard.term != Term{} && !CFS_MUTANT(cluster_late_claim_counts))
       counts = term >= shard.term;
     if (counts) {
       shard.leader = beat.from;

@@ -119,9 +119,7 @@ ChunkCipher::ChunkCipher(const DomainKey& domain, const ChunkHash& hash, const C
 
 AeadNonce ChunkCipher::nonce_for(const ChunkHeader& header, ByteSpan content) const {
   // For raw content, the chunk's hash already identifies the content, and the key depends on this hash.
-  const bool is_named = header.encoding == ChunkEncoding::raw ||
-                        CFS_MUTANT(codec_nonce_without_content,
-                                   "codec: two compressed forms of a chunk may be encrypted under one nonce");
+  const bool is_named = header.encoding == ChunkEncoding::raw || CFS_MUTANT(codec_nonce_without_content);
   // The content comes first, because BLAKE3 is a quarter slower if the content is not aligned to its tree.
   AeadNonce out;
   keyed_hash(nonce_key, {is_named ? ByteSpan() : content, associated()}, out);

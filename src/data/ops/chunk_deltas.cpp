@@ -32,8 +32,7 @@ void share(ApplyContext& context, ChunkRecord& record, VolumeId volume, IndexEff
   if (volume == record.volume || volume == VolumeId{} ||
       meta::tier_policy_of(context, record.volume).use != meta::TierUse::tiered ||
       meta::tier_policy_of(context, volume).use != meta::TierUse::cache ||
-      CFS_MUTANT(data_shared_is_kept_back,
-                 "data: content of a volume stays out of the object store because another one had it before"))
+      CFS_MUTANT(data_shared_is_kept_back))
     return;
   effects.shared.insert(record.location.segment);
   record.volume = volume;  // of the same domain
@@ -56,8 +55,7 @@ void add(ApplyContext& context, const ChunkDeltas::Delta& delta, VolumeId volume
                 std::string(as_text(delta.hash.bytes)));
   }
   share(context, *record, volume, effects);
-  if (!CFS_MUTANT(data_reference_not_counted, "data: a further reference to a known chunk is not counted") ||
-      record->references == 0)
+  if (!CFS_MUTANT(data_reference_not_counted) || record->references == 0)
     record->references += static_cast<u64>(delta.references);
   take_reference(context, delta.hash, *record, effects);
   record->changed = context.hlc();
@@ -74,13 +72,8 @@ void subtract(ApplyContext& context, const ChunkDeltas::Delta& delta, IndexEffec
                 log::kv("held", record ? record->references : 0)});
   if (!record || record->references == 0) return;
   record->references -= std::min(count, record->references);
-  if (CFS_MUTANT(data_reference_freed_twice, "data: dropping a reference drops two") &&
-      record->references != 0)
-    --record->references;
-  if (CFS_MUTANT(data_reclaims_live_chunks,
-                 "data: a chunk with one reference left is queued for reclaiming") &&
-      record->references == 1)
-    record->references = 0;
+  if (CFS_MUTANT(data_reference_freed_twice) && record->references != 0) --record->references;
+  if (CFS_MUTANT(data_reclaims_live_chunks) && record->references == 1) record->references = 0;
   if (record->references == 0) drop_to_zero(context, delta.hash, *record, effects);
   record->changed = context.hlc();
   context.store(chunk_key(delta.hash), *record);

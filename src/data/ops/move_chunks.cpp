@@ -13,8 +13,7 @@ Result<MoveChunksReply> apply_move_chunks(meta::ApplyContext& context, const Mov
     if (!record || record->location != move.from || move.to.length != move.from.length) continue;
     move_chunk(context, move.hash, *record, move.to, effects);
     context.store(chunk_key(move.hash), *record);
-    if (CFS_MUTANT(data_move_leaves_count, "data: a moved chunk still counts as live where it was"))
-      effects.live_bytes[move.from.segment] += move.from.length;
+    if (CFS_MUTANT(data_move_leaves_count)) effects.live_bytes[move.from.segment] += move.from.length;
     reply.moved_bytes += move.to.length;
   }
   effects.emit(context);

@@ -15,8 +15,7 @@ Result<PinBasesReply> apply_pin_bases(meta::ApplyContext& context, const PinBase
     PinBasesReply::Base& base = reply.bases.emplace_back();
     std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(hash));
     if (!record || record->references == 0) continue;
-    if (record->base &&
-        !CFS_MUTANT(data_delta_of_delta, "data: a delta is accepted as the base of another")) {
+    if (record->base && !CFS_MUTANT(data_delta_of_delta)) {
       CFS_PROBE(data_base_is_delta, "a chunk that is to be a base is a delta: its own base is told");
       base.base = record->base;
       continue;

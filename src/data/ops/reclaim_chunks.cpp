@@ -20,9 +20,7 @@ Hlc unreferenced_before(const meta::ApplyContext& context, Hlc safe) {
 }
 
 bool may_go(const ChunkRecord& record, Hlc safe, Hlc before, Hlc now) {
-  if (CFS_MUTANT(data_outage_ignores_pins,
-                 "data: a chunk goes that an unavailable shard may have referenced"))
-    safe = before;
+  if (CFS_MUTANT(data_outage_ignores_pins)) safe = before;
   return record.references == 0 && record.pinned_until < std::min(safe, now) && record.zero_since < before &&
          later(record.zero_since, kChunkGrace) < now;
 }
@@ -55,9 +53,7 @@ Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, con
     effects.live_bytes[record->location.segment] -= record->location.length;
     effects.totals.zero_bytes -= record->location.length;
     effects.totals.saved_bytes -= record->saved;
-    if (record->base &&
-        !CFS_MUTANT(data_base_not_given_back, "data: a reclaimed delta keeps its reference to its base"))
-      --effects.bases[*record->base];
+    if (record->base && !CFS_MUTANT(data_base_not_given_back)) --effects.bases[*record->base];
     context.remove(chunk_key(entry.hash));
     if (context.get(lost_chunk_key(entry.hash))) context.remove(lost_chunk_key(entry.hash));
     forget_want(context, entry.hash);

@@ -10,9 +10,7 @@ bool may_become(const ChunkRecord& record, const ReduceChunks::Form& form) {
   if (record.location != form.from || record.references == 0 || record.base) return false;
   if (form.to.length >= form.from.length) return false;
   if (!form.base) return true;
-  return *form.base != form.hash &&
-         (!record.is_base ||
-          CFS_MUTANT(data_base_becomes_delta, "data: a chunk that others build on becomes a delta itself"));
+  return *form.base != form.hash && (!record.is_base || CFS_MUTANT(data_base_becomes_delta));
 }
 
 }  // namespace
@@ -33,8 +31,7 @@ Result<ReduceChunksReply> apply_reduce_chunks(meta::ApplyContext& context, const
     record->base = form.base;
     record->saved += saved;
     context.store(chunk_key(form.hash), *record);
-    if (form.base && !CFS_MUTANT(data_base_not_counted, "data: a delta takes no reference to its base"))
-      ++effects.bases[*form.base];
+    if (form.base && !CFS_MUTANT(data_base_not_counted)) ++effects.bases[*form.base];
     if (form.base) effects.volume = record->volume;  // what is written together is kept alike
     if (form.base) want_of_base(context, form.hash, *form.base);
     effects.totals.saved_bytes += saved;

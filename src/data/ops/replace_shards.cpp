@@ -23,9 +23,7 @@ Result<meta::Nothing> apply_replace_shards(meta::ApplyContext& context, const Re
   for (std::size_t i = 0; i < op.nodes.size(); ++i) {
     if (op.nodes[i] == NodeId{}) continue;
     record->nodes[i] = op.nodes[i];
-    if (!CFS_MUTANT(data_replaced_shard_has_old_name,
-                    "data: the table has a replaced shard under the generation of the one that went"))
-      record->generations[i] = op.generation;
+    if (!CFS_MUTANT(data_replaced_shard_has_old_name)) record->generations[i] = op.generation;
   }
   record->generation = op.generation;
   record->changed = context.hlc();

@@ -36,9 +36,7 @@ Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& seale
     return fail(Errc::invalid_argument,
                 fmt::format("segment {} has {} bytes, not {}", sealed.id, record->length, sealed.length));
   // No reference to a proof will come, so the segment does not wait for one before it may go.
-  if (!record->is_final() &&
-      !CFS_MUTANT(data_proofs_hold_segment, "data: a dead segment waits for references to its proofs"))
-    record->indexed_bytes += proof_bytes;
+  if (!record->is_final() && !CFS_MUTANT(data_proofs_hold_segment)) record->indexed_bytes += proof_bytes;
   record->state = SegmentState::sealed;
   record->layout = sealed.layout;
   record->generation = sealed.generation;

@@ -45,8 +45,7 @@ Result<SegmentsReply> apply_evict_segments(meta::ApplyContext& context, const Ev
   for (const SegmentId segment : op.segments) {
     std::optional<SegmentRecord> record = context.load<SegmentRecord>(segment_key(segment));
     if (!record || record->state != SegmentState::sealed) continue;
-    if (!context.load<StoredPlace>(stored_key(segment)) &&
-        !CFS_MUTANT(data_evicts_what_is_not_stored, "data: segments leave flash that no object holds"))
+    if (!context.load<StoredPlace>(stored_key(segment)) && !CFS_MUTANT(data_evicts_what_is_not_stored))
       continue;
     // It may be wanted on flash since the leader has chosen it.
     const auto kept = context.load<KeptRecord>(kept_key(segment));
@@ -65,7 +64,7 @@ Result<meta::Nothing> apply_keep_segments(meta::ApplyContext& context, const Kee
     const auto record = context.load<SegmentRecord>(segment_key(segment));
     const KeptRecord before = context.load<KeptRecord>(kept_key(segment)).value_or(KeptRecord{});
     if (record && record->state != SegmentState::away && before.until < op.until &&
-        !CFS_MUTANT(data_pin_not_noted, "data: nobody notes that a pinned file needs a segment"))
+        !CFS_MUTANT(data_pin_not_noted))
       context.store(kept_key(segment), KeptRecord{op.until});
   }
   return meta::Nothing{};

@@ -31,7 +31,7 @@ bool raise(meta::ApplyContext& context, const std::string& key, Redundancy wante
 }
 
 void tell_base(meta::ApplyContext& context, const codec::ChunkHash& base, Redundancy wanted) {
-  if (!CFS_MUTANT(data_base_left_weaker, "data: what a chunk builds on lies weaker than the chunk"))
+  if (!CFS_MUTANT(data_base_left_weaker))
     context.emit(meta::shard_of_chunk(base, context.shard_count()), meta::WantChunks{wanted, {base}});
 }
 
@@ -41,11 +41,7 @@ Result<meta::Nothing> apply_want_chunks(meta::ApplyContext& context, const meta:
   std::map<ShardId, WantSegments> segments;
   for (const codec::ChunkHash& hash : op.hashes) {
     const std::optional<ChunkRecord> record = context.load<ChunkRecord>(chunk_key(hash));
-    if (!record ||
-        CFS_MUTANT(data_weaker_duplicate,
-                   "data: who refers to chunks that are there already may have fewer failures survived than "
-                   "asked for") ||
-        !raise(context, key_of(hash), op.redundancy))
+    if (!record || CFS_MUTANT(data_weaker_duplicate) || !raise(context, key_of(hash), op.redundancy))
       continue;
     const SegmentId segment = record->location.segment;
     std::vector<SegmentId>& told = segments[shard_of(segment)].segments;
@@ -91,9 +87,7 @@ void grant_redundancy(meta::ApplyContext& context, SegmentId segment, Redundancy
   if (wanted.is_set()) context.store(key_of(segment), wanted);
 }
 void want_of_segment(meta::ApplyContext& context, const codec::ChunkHash& hash, SegmentId segment) {
-  if (CFS_MUTANT(data_move_forgets_redundancy,
-                 "data: where a chunk moves to nobody knows how many failures it is to survive"))
-    return;
+  if (CFS_MUTANT(data_move_forgets_redundancy)) return;
   if (const auto wanted = context.load<Redundancy>(key_of(hash)))
     context.emit(shard_of(segment), WantSegments{*wanted, {segment}});
 }

@@ -188,7 +188,7 @@ class ClusterCache final : public Cache {
     std::vector<Buffer> pieces;
     u64 bytes = 0;
     for (Result<Buffer>& piece : co_await runtime::join_all(env_.executor(), std::move(reads))) {
-      if (!piece && CFS_MUTANT(kv_partial_hit, "kv: a value with a lost chunk is a hit")) co_return file.size;
+      if (!piece && CFS_MUTANT(kv_partial_hit)) co_return file.size;
       pieces.push_back(co_await std::move(piece));
       bytes += pieces.back().size();
     }

@@ -26,8 +26,7 @@ void use_allowance(ApplyContext& context, const Payers& payers, const QuotaUse& 
                       std::clamp<i64>(growth.inodes, 0, record->left.inodes)};
   if (used.is_nothing()) return;
   for (const AllowanceRecord::Part& part : record->parts) receive_quota(context, part.subject, part.of(used));
-  if (!CFS_MUTANT(meta_allowance_stays, "meta: what a change takes of an allowance can be used again"))
-    record->left += -used;
+  if (!CFS_MUTANT(meta_allowance_stays)) record->left += -used;
   if (record->left.is_nothing())
     context.remove(std::move(key));
   else

@@ -75,9 +75,7 @@ void index_cached_file(ApplyContext& context, const Inode& before, const Inode& 
   if (!is_cached_file(inode) || !context.keeps_accounts()) return;
   const std::optional<CachedFile> indexed = find_cached_file(context, inode.volume, inode.id);
   if (inode.nlink == 0) return replace_cached_file(context, inode.volume, indexed, std::nullopt);
-  const bool is_read =
-      inode.accessed != before.accessed &&
-      !CFS_MUTANT(meta_cache_ignores_reads, "meta: a cache volume evicts in the order of writing");
+  const bool is_read = inode.accessed != before.accessed && !CFS_MUTANT(meta_cache_ignores_reads);
   if (!indexed || is_read || inode.data_version != before.data_version ||
       indexed->bytes != cached_bytes(inode))
     replace_cached_file(context, inode.volume, indexed,
@@ -102,8 +100,7 @@ void count_cached_name(ApplyContext& context, const Inode& parent, const Dentry&
   const CountCachedName op{parent.volume, {entry.inode, directory_of(parent), parent.id, entry.name}, count};
   if (is_local(context, entry.inode))
     (void)apply_count_cached_name(context, op);
-  else if (!CFS_MUTANT(meta_cache_loses_moved_files,
-                       "meta: a file that moves to another shard is never evicted"))
+  else if (!CFS_MUTANT(meta_cache_loses_moved_files))
     context.emit(entry.inode.shard(), op);
 }
 

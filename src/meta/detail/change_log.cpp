@@ -57,10 +57,7 @@ Result<void> ChangeLog::start_if_requested(const store::KvBatch& batch) {
   const auto row = find(log_changes_key());
   if (row == batch.ops().end()) return {};
   // A piece of a Raft snapshot has that row too, but not the removals since then.
-  if (find(applied_key()) == batch.ops().end() &&
-      !CFS_MUTANT(meta_change_log_spans_snapshot,
-                  "meta: an increment lacks what a replica got by a snapshot"))
-    return {};
+  if (find(applied_key()) == batch.ops().end() && !CFS_MUTANT(meta_change_log_spans_snapshot)) return {};
   TRY_ASSIGN(const LogChanges request, wire::decode<LogChanges>(as_bytes(row->value)));
   std::erase_if(head_->starts,
                 [&](const ChangeLogHead::Start& start) { return start.backup != request.base; });

@@ -150,9 +150,7 @@ void charge_moved(ApplyContext& context, InodeId inode, InodeId payer) {
   const Result<Inode> moved = load_inode(context, inode);
   if (!moved || moved->quota_directory == payer) return;
   // A directory crosses no border of a quota. It must go on the list, or its content would never be counted.
-  if (moved->type != FileType::directory ||
-      CFS_MUTANT(meta_renamed_directory_not_counted,
-                 "meta: a directory that a step renames is left out of a new quota"))
+  if (moved->type != FileType::directory || CFS_MUTANT(meta_renamed_directory_not_counted))
     recharge(context, *moved, payer);
   else if (payer != InodeId{})
     charge_to(context, inode, payer);

@@ -18,10 +18,7 @@ std::vector<Extent> extents_in(const ReadContext& context, const Inode& inode, u
   // A database writes the same pages again and again. Their rows are cached, while a scan goes to the store.
   if (end <= size && end - begin <= kInlineMax) {
     const auto last = context.load<Extent>(extent_key(inode.id, inode.extent_generation, end));
-    if (last && (last->offset <= begin ||
-                 CFS_MUTANT(meta_cut_sees_last_extent,
-                            "meta: a short write replaces only the last extent that it covers")))
-      return {*last};
+    if (last && (last->offset <= begin || CFS_MUTANT(meta_cut_sees_last_extent))) return {*last};
   }
   std::vector<Extent> found;
   scan_extents(context, inode, begin, size, [&](Extent extent, std::size_t) {
@@ -131,8 +128,7 @@ void ContentEdit::drop(const Extent& extent) {
   context_.remove(extent_key(inode_.id, inode_.extent_generation, end_of(extent)));
   inode_.allocated_bytes -= extent.length;
   if (const auto* chunk = std::get_if<ChunkRef>(&extent.content)) {
-    if (!CFS_MUTANT(meta_reference_leaked, "meta: an overwritten chunk keeps its reference"))
-      add_reference(deltas_, *chunk, -1);
+    if (!CFS_MUTANT(meta_reference_leaked)) add_reference(deltas_, *chunk, -1);
   } else {
     --inline_extents_;
     inline_bytes_ -= static_cast<i64>(extent.length);
@@ -146,9 +142,7 @@ void ContentEdit::cut(u64 begin, u64 end) {
   for (const Extent& extent : touched) {
     drop(extent);
     if (extent.offset < begin) put(part_of(extent, extent.offset, begin));
-    if (end_of(extent) > end &&
-        !CFS_MUTANT(meta_cut_drops_rest, "meta: overwriting the middle of an extent drops its end"))
-      put(part_of(extent, end, end_of(extent)));
+    if (end_of(extent) > end && !CFS_MUTANT(meta_cut_drops_rest)) put(part_of(extent, end, end_of(extent)));
   }
 }
 

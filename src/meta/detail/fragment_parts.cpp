@@ -54,9 +54,7 @@ void put_entries(ApplyContext& context, InodeId directory, const std::vector<Ent
 }  // namespace
 
 Locks CutEntries::locks() const {
-  if (CFS_MUTANT(meta_split_without_lock,
-                 "meta: entries that are made while others move to another fragment are lost"))
-    return {};
+  if (CFS_MUTANT(meta_split_without_lock)) return {};
   return {{inode_lock(from), true}};
 }
 

@@ -18,10 +18,7 @@ std::optional<FragmentRecord> load_fragments(const ReadContext& context, InodeId
 Result<void> check_holds(const ReadContext& context, const Inode& inode, u64 cookie) {
   if ((inode.flags & (kIsSplit | kIsFragment)) == 0) return {};
   const std::optional<FragmentRecord> record = load_fragments(context, inode.id);
-  if (!record || record->holds(cookie) ||
-      CFS_MUTANT(meta_fragment_answers_for_others,
-                 "meta: a fragment answers for names that are in another range"))
-    return {};
+  if (!record || record->holds(cookie) || CFS_MUTANT(meta_fragment_answers_for_others)) return {};
   CFS_PROBE(meta_fragment_asked_in_vain, "a name is asked for where it is not, or is no more");
   return fail(Errc::moved, fmt::format("it is in another fragment of directory {:#x}", directory_of(inode)));
 }
@@ -65,8 +62,7 @@ std::vector<Part> parts_to_set(const ReadContext& context, const Inode& before, 
   to.inode.changed = std::max(now, later);
   std::vector<Part> parts;
   const std::optional<FragmentRecord> record = load_fragments(context, before.id);
-  if (record &&
-      !CFS_MUTANT(meta_fragment_keeps_old_rights, "meta: chmod of a split directory reaches no fragment")) {
+  if (record && !CFS_MUTANT(meta_fragment_keeps_old_rights)) {
     for (const Fragment& fragment : record->map) {
       SetDirectory copy{to, accessed, modified, std::nullopt};
       copy.to.inode.id = fragment.inode;

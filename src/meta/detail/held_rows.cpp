@@ -43,9 +43,7 @@ u64 cookie_in(std::string_view key) { return SearchedKey::number(key, 9); }
 // Operations differ by the cluster's level, and shards take steps only from level 2 on.
 std::optional<std::string> row_of_other_table(std::string_view key) {
   static const std::string level = level_key();
-  if (key != level ||
-      CFS_MUTANT(meta_held_at_first_level, "meta: a client judges by the first release's rules"))
-    return std::nullopt;
+  if (key != level || CFS_MUTANT(meta_held_at_first_level)) return std::nullopt;
   return wire::encode_text(NumberRecord{2});
 }
 
@@ -258,8 +256,7 @@ void HeldRows::put_range(const ReadFragments::Reply& range) {
 }
 
 void HeldRows::put_lists(InodeId inode, const AccessLists& lists) {
-  if (CFS_MUTANT(meta_held_without_lists, "meta: a client judges without the access lists of what it holds"))
-    return;
+  if (CFS_MUTANT(meta_held_without_lists)) return;
   if (!lists.access_acl.empty()) set(xattr_key(inode, kAccessAcl), lists.access_acl);
   if (!lists.default_acl.empty()) set(xattr_key(inode, kDefaultAcl), lists.default_acl);
 }

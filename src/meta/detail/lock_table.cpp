@@ -83,7 +83,7 @@ bool LockTable::is_reclaimable(const ReadContext& context, LockOwner id) const {
 
 std::vector<FileLock> LockTable::conflicts(const ReadContext& context, const FileLock& wanted) const {
   std::vector<FileLock> out = in_the_way(locks, wanted);
-  if (CFS_MUTANT(share_flock_ignores_nfs, "meta: flock ignores NFS locks")) return out;
+  if (CFS_MUTANT(share_flock_ignores_nfs)) return out;
   for (const FileLock& lock : locks)
     if (lock.flock != wanted.flock && (lock.exclusive || wanted.exclusive) &&
         is_nfs_flock(context, lock.flock ? wanted : lock))
@@ -92,7 +92,7 @@ std::vector<FileLock> LockTable::conflicts(const ReadContext& context, const Fil
 }
 
 bool LockTable::admit_share(LockOwner id, u8 access, u8 deny) {
-  if (CFS_MUTANT(share_denies_nothing, "meta: share reservations deny nothing")) return true;
+  if (CFS_MUTANT(share_denies_nothing)) return true;
   std::vector<LockOwner> expired;
   for (const NfsOwner& other : owners) {
     if (other.id == id || ((other.deny & access) == 0 && (other.access & deny) == 0)) continue;

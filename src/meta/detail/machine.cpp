@@ -57,9 +57,7 @@ class Machine::Context final : public ApplyContext {
       return;
     }
     const u64 number = next(fmt::format("outbox.{}", to));
-    if (CFS_MUTANT(meta_message_lost, "meta: every ninth message to another shard is forgotten") &&
-        number % 9 == 0)
-      message.body = {};
+    if (CFS_MUTANT(meta_message_lost) && number % 9 == 0) message.body = {};
     ApplyContext::store(outbox_key(to, number), message);
     batch_.emitted = true;
     batch_.emitted_urgent |= kind < kFirstDataKind;
@@ -213,8 +211,7 @@ Outcome Machine::execute(Batch& batch, const CommandEntry& entry, bool may_refus
     const bool frozen = entry.kind == Decide::kKind
                             ? history::is_frozen_for(context, entry.id.session)
                             : context.changes_frozen_volume && entry.kind != Prepare::kKind;
-    if (frozen && may_refuse &&
-        !CFS_MUTANT(snapshot_without_freeze, "meta: shards are cut at different moments"))
+    if (frozen && may_refuse && !CFS_MUTANT(snapshot_without_freeze))
       result = fail(Errc::busy, "a snapshot is being taken");
   }
   const bool lacks = result && !context.needs.needs.empty();
@@ -256,9 +253,7 @@ Outcome Machine::deliver(Batch& batch, const CommandEntry& entry) {
             fmt::format("message {} of shard {} came before {}", op->first, op->source, last + 1),
             {}};
   for (std::size_t i = 0; i < op->messages.size(); ++i) {
-    if (op->first + i <= last &&
-        !CFS_MUTANT(meta_outbox_delivered_twice,
-                    "meta: a message of another shard that comes again is executed again")) {
+    if (op->first + i <= last && !CFS_MUTANT(meta_outbox_delivered_twice)) {
       CFS_PROBE(meta_outbox_delivered_again, "a message that was delivered before is ignored");
       continue;
     }

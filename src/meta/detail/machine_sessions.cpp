@@ -6,7 +6,6 @@
 
 namespace claudefs::meta {
 
-CFS_DEFINE_MUTANT(meta_retry_applied_twice, "meta: a request that comes again is executed again");
 namespace {
 
 constexpr u64 kDropEvery = 32;          // outcomes are dropped in bunches
@@ -42,7 +41,7 @@ std::optional<Outcome> Machine::recall(const Batch& batch, const cluster::Reques
   if (id.sequence != 0)
     if (std::optional<Outcome> outcome = find(get, id, stored_.shard())) return outcome;
   const SessionRecord session = decode_session(get(session_key(id.session)), stored_.shard());
-  if (session.fenced && !CFS_MUTANT(fence_not_checked, "meta: a fenced session's commands are executed"))
+  if (session.fenced && !CFS_MUTANT(fence_not_checked))
     return Outcome{Errc::fenced, fmt::format("session {} has expired; open a new one", id.session), {}};
   if (id.sequence == 0 || id.sequence >= session.dropped_below) return std::nullopt;
   return Outcome{

@@ -60,9 +60,7 @@ Result<void> check_name(std::string_view name) {
 }
 
 Result<void> check_same_quota(InodeId of_one, InodeId of_other) {
-  if (of_one == of_other ||
-      CFS_MUTANT(meta_quota_moves_freely, "meta: files are moved out of a directory with a quota"))
-    return {};
+  if (of_one == of_other || CFS_MUTANT(meta_quota_moves_freely)) return {};
   return fail(Errc::cross_device,
               "it would leave or enter a directory with a quota: copy it, then remove it");
 }

@@ -99,9 +99,7 @@ void AdjustLinks::perform(ApplyContext& context) const {
 }
 
 Checked MakeInode::check(const ReadContext& context) const {
-  if (context.get(inode_key(born.inode.id)) &&
-      !CFS_MUTANT(meta_directory_id_given_twice,
-                  "meta: a new directory takes the place of one that was moved away from its name"))
+  if (context.get(inode_key(born.inode.id)) && !CFS_MUTANT(meta_directory_id_given_twice))
     return fail(Errc::exists);
   return born.inode;
 }
@@ -114,9 +112,7 @@ Checked RemoveDirInode::check(const ReadContext& context) const {
   TRY(retention::check_unprotected(after));
   // The procedure that asked for this then removes the fragments and plans again.
   if (is_split(after)) return fail(Errc::cross_device, "the directory is split");
-  if (after.size != 0 &&
-      !CFS_MUTANT(meta_rename_over_full_directory, "meta: a directory that is not empty can be removed"))
-    return fail(Errc::not_empty);
+  if (after.size != 0 && !CFS_MUTANT(meta_rename_over_full_directory)) return fail(Errc::not_empty);
   after.nlink = 0;
   return after;
 }
@@ -165,8 +161,7 @@ void KeepInTrash::perform(ApplyContext& context) const { put_in_trash(context, *
 Checked TakeFromTrash::check(const ReadContext& context) const {
   Result<Inode> after = load_inode(context, inode);
   const bool there = after && context.get(trashed_key(inode));
-  if (!there && !(after && CFS_MUTANT(meta_restores_the_living,
-                                      "meta: a file that is not in the trash can be restored")))
+  if (!there && !(after && CFS_MUTANT(meta_restores_the_living)))
     return fail(Errc::not_found, "it is not in the trash any more");
   if (!is_owner(caller, *after))
     return fail(Errc::not_permitted, "only its owner and root take a file out of the trash");
@@ -229,10 +224,7 @@ void DropVolume::perform(ApplyContext& context) const {
 
 Checked ExpectCharged::check(const ReadContext& context) const {
   TRY_ASSIGN(const Inode now, load_inode(context, inode));
-  if (now.quota_directory != directory &&
-      !CFS_MUTANT(meta_quota_believes_old_plans,
-                  "meta: a transaction may charge as it was when it was planned"))
-    return moved_on();
+  if (now.quota_directory != directory && !CFS_MUTANT(meta_quota_believes_old_plans)) return moved_on();
   return std::nullopt;
 }
 

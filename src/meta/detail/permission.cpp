@@ -16,8 +16,7 @@ bool has_prefix(std::string_view name, std::string_view prefix) { return name.st
 
 bool allowed(const ReadContext& context, const Inode& inode, const Caller& caller, Access want) {
   std::optional<std::string> list;
-  if ((inode.flags & kHasAccessAcl) != 0 && !is_root(caller) &&
-      !CFS_MUTANT(meta_permission_ignores_acl, "meta: permission is judged by mode bits alone"))
+  if ((inode.flags & kHasAccessAcl) != 0 && !is_root(caller) && !CFS_MUTANT(meta_permission_ignores_acl))
     list = context.get(xattr_key(inode.id, kAccessAcl));
   return allows(inode, list, caller, want);
 }
@@ -36,8 +35,7 @@ bool may_have_user_xattrs(const Inode& inode) {
 bool is_member(const Caller& caller, u32 group) {
   if (caller.gid == group) return true;
   auto end = caller.groups.end();
-  if (CFS_MUTANT(meta_permission_first_groups_only, "meta: only the first 16 supplementary groups count") &&
-      caller.groups.size() > 16)
+  if (CFS_MUTANT(meta_permission_first_groups_only) && caller.groups.size() > 16)
     end = caller.groups.begin() + 16;
   return std::find(caller.groups.begin(), end, group) != end;
 }
@@ -75,7 +73,7 @@ Result<Inode> open_directory(const ReadContext& context, InodeId id, const Calle
 
 std::optional<u32> sticky_owner(const Inode& directory, const Caller& caller) {
   if ((directory.mode & 01000) == 0 || is_owner(caller, directory)) return std::nullopt;
-  if (CFS_MUTANT(meta_permission_skips_sticky, "meta: the sticky bit protects nothing")) return std::nullopt;
+  if (CFS_MUTANT(meta_permission_skips_sticky)) return std::nullopt;
   return caller.uid;
 }
 

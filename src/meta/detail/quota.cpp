@@ -29,8 +29,7 @@ void change_use(ApplyContext& context, const QuotaSubject& subject, const QuotaU
   record.use += change;
   if (change.bytes <= 0) lack.bytes = 0;
   if (change.inodes <= 0) lack.inodes = 0;
-  if (!lack.is_nothing() &&
-      !CFS_MUTANT(meta_quota_not_asked, "meta: a shard uses more than its part of a limit")) {
+  if (!lack.is_nothing() && !CFS_MUTANT(meta_quota_not_asked)) {
     const bool unheard =
         unaware && lack.inodes == 0 && context.hlc() <= hlc_after(record.limited_since, kUnheard);
     if (!refusable || unheard || !context.lacks(subject, lack)) {
@@ -62,8 +61,7 @@ void use_reserve(ApplyContext& context, InodeId inode, i64 growth) {
   std::optional<ReserveRecord> reserve = context.load<ReserveRecord>(key);
   if (!reserve) return;
   const i64 taken = std::min(growth, reserve->bytes);
-  if (!CFS_MUTANT(meta_quota_reserve_stays, "meta: what a commit takes of a reservation stays reserved"))
-    change_reserved(context, *reserve, -taken);
+  if (!CFS_MUTANT(meta_quota_reserve_stays)) change_reserved(context, *reserve, -taken);
   reserve->bytes -= taken;
   context.store(key, *reserve);
   // The rest was reserved only for rounding up.
@@ -195,12 +193,10 @@ void add_use(ApplyContext& context, Table table, const QuotaSubject& subject, co
 
 void charge(ApplyContext& context, InodeId inode, const Charge& before, const Charge& given) {
   Charge after = given;
-  if (CFS_MUTANT(meta_quota_forgets_chown, "meta: what a file costs stays with its former owner") &&
-      before.use.inodes != 0 && after.use.inodes != 0)
+  if (CFS_MUTANT(meta_quota_forgets_chown) && before.use.inodes != 0 && after.use.inodes != 0)
     after.payers.uid = before.payers.uid;
   if (before == after || !context.keeps_accounts() ||
-      (CFS_MUTANT(meta_quota_charges_the_dead, "meta: an inode that goes is still charged for") &&
-       after.use.inodes == 0))
+      (CFS_MUTANT(meta_quota_charges_the_dead) && after.use.inodes == 0))
     return;
   bool taken_before = false;  // by a client that may not have heard of the limits
   std::vector<QuotaSubject> reserved;

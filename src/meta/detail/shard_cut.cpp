@@ -47,7 +47,7 @@ class RowsAtCut final : public ShardCut {
       it_->seek(full, full + '\0');
       if (it_->valid())
         out.rows.push_back({std::string(key), std::string(it_->value())});
-      else if (!CFS_MUTANT(meta_copy_forgets_removed, "meta: a copy of what changed leaves out removed rows"))
+      else if (!CFS_MUTANT(meta_copy_forgets_removed))
         out.removed.emplace_back(key);
       TRY(it_->status());  // what cannot be read is not gone
     }

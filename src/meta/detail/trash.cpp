@@ -44,8 +44,7 @@ void put_in_trash(ApplyContext& context, const KeepInTrash& part) {
       record.was_closed = !orphan->was_open;
   context.store(trash_key(context.hlc(), inode.id), record);
   context.store(trashed_key(inode.id), HlcRecord{context.hlc()});
-  if (!CFS_MUTANT(meta_trash_is_purged, "meta: what goes to the trash is purged like what does not"))
-    context.remove(orphan_key(inode.id));
+  if (!CFS_MUTANT(meta_trash_is_purged)) context.remove(orphan_key(inode.id));
   change_usage(context, {.trashed_inodes = 1, .trashed_bytes = static_cast<i64>(record.bytes)});
 }
 

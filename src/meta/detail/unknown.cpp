@@ -52,9 +52,7 @@ std::optional<std::string> unknown_in(const OperationTable& table, u16 kind, con
 
 std::optional<raft::UnknownEntry> first_unknown_entry(const OperationTable& table,
                                                       const std::vector<raft::Committed>& entries) {
-  if (CFS_MUTANT(meta_unknown_command_skipped,
-                 "meta: a replica goes on after a command that it does not know"))
-    return std::nullopt;
+  if (CFS_MUTANT(meta_unknown_command_skipped)) return std::nullopt;
   for (const raft::Committed& entry : entries) {
     if (entry.command.empty()) continue;
     const Result<ProposedCommand> proposed = wire::decode<ProposedCommand>(entry.command);
@@ -66,8 +64,7 @@ std::optional<raft::UnknownEntry> first_unknown_entry(const OperationTable& tabl
 }
 
 Result<void> check_known(const OperationTable& table, u16 kind, const Buffer& body) {
-  if (CFS_MUTANT(meta_unknown_command_proposed, "meta: a leader proposes commands that it does not know"))
-    return {};
+  if (CFS_MUTANT(meta_unknown_command_proposed)) return {};
   const std::optional<std::string> unknown = unknown_in(table, kind, body);
   if (!unknown) return {};
   CFS_PROBE(meta_unknown_refused, "a leader refuses a command that its release does not know");

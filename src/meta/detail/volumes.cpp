@@ -145,8 +145,7 @@ Result<void> check_volume_lives(const ReadContext& context, VolumeId volume) {
 }
 
 Result<void> check_same_volume(VolumeId there, VolumeId here) {
-  if (there == here || CFS_MUTANT(volume_link_across, "meta: a file of one volume gets a name in another"))
-    return {};
+  if (there == here || CFS_MUTANT(volume_link_across)) return {};
   return fail(Errc::cross_device, "it is in another volume");
 }
 

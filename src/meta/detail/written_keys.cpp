@@ -39,9 +39,7 @@ std::optional<KeyTexts> WrittenKeys::since(u64 cut) const {
   if (first == parts_.end()) return std::nullopt;
   KeyTexts out;
   for (auto part = first; part != parts_.end(); ++part) out.push_back(part->keys);
-  if (CFS_MUTANT(meta_copy_forgets_failed_one,
-                 "meta: after a copy that failed, the next one has only what changed since that"))
-    out.erase(out.begin(), out.end() - 1);
+  if (CFS_MUTANT(meta_copy_forgets_failed_one)) out.erase(out.begin(), out.end() - 1);
   return out;
 }
 

@@ -48,8 +48,7 @@ Result<Nothing> apply_trim(ApplyContext& context, const TrimFeed& op) {
   std::size_t removed = 0;
   for (const history::KeyValue& row : retention.oldest(context, Section::commit, op.max_rows / 16 + 1)) {
     if (!retention.has_expired(Section::commit, row)) break;
-    if (!CFS_MUTANT(feed_hides_gap, "feed: changes expire, and their reader is not told"))
-      head.events_trimmed = Retention::stamp_of(row);
+    if (!CFS_MUTANT(feed_hides_gap)) head.events_trimmed = Retention::stamp_of(row);
     context.remove(row.key);
     ++removed;
   }
@@ -99,7 +98,7 @@ void append_events(ApplyContext& context, Hlc at, std::vector<FeedEvent> events)
 
 void save_past_names(ApplyContext& context, VolumeId volume, Hlc committed,
                      const std::vector<PastName>& names) {
-  if (names.empty() || CFS_MUTANT(feed_uses_present_names, "feed: earlier changes get today's paths")) return;
+  if (names.empty() || CFS_MUTANT(feed_uses_present_names)) return;
   Head head = active_head(context, volume).value();
   for (const PastName& past : names) {
     std::string key =

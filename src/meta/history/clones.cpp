@@ -107,7 +107,7 @@ Result<ImportInodes::Reply> apply_import(ApplyContext& context, const ImportInod
   ImportInodes::Reply reply;
   for (const InodeId original : op.inodes) {
     const auto known = context.load<NumberRecord>(copy_key(op.volume, original));
-    if (known && !CFS_MUTANT(snapshot_clone_splits_links, "meta: a clone's hard links are separate files")) {
+    if (known && !CFS_MUTANT(snapshot_clone_splits_links)) {
       reply.copies[original] = InodeId{known->value};
       continue;
     }

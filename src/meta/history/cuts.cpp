@@ -53,7 +53,7 @@ runtime::Task<Result<Buffer>> drain_and_cut(NamespaceService& leader, Asked<CutS
   co_await leader.service().barrier(asked.shard);
   const ReadContext& state = leader.state(asked.shard);
   std::vector<KeyValue> prepared = read_rows(state, key_of_table(Table::prepared), kAllRows);
-  if (CFS_MUTANT(snapshot_splits_transaction, "meta: a snapshot has half of a transaction")) prepared.clear();
+  if (CFS_MUTANT(snapshot_splits_transaction)) prepared.clear();
   while (!prepared.empty() && is_frozen(state, asked.op.ref) && leader.service().leads(asked.shard)) {
     CFS_PROBE(meta_snapshot_drains, "a snapshot waits for a transaction");
     co_await leader.service().env().executor().sleep(std::chrono::milliseconds(2));
@@ -93,8 +93,7 @@ std::optional<ChunkRef> pass_on(ApplyContext& context, const VersionKey& key, Sn
   const auto seen = heir == SnapshotId{} ? std::nullopt : find_version(context, older.ref, key.row);
   remove_version(context, key, value);
   if (seen && seen->id == key.ref.id) {
-    if (!CFS_MUTANT(snapshot_delete_changes_older, "meta: deleting a snapshot changes the one before it"))
-      store_version(context, older, value);
+    if (!CFS_MUTANT(snapshot_delete_changes_older)) store_version(context, older, value);
     return std::nullopt;
   }
   if (seen) {
@@ -124,8 +123,7 @@ std::size_t purge_rows(ApplyContext& context, SnapshotRef ref, std::size_t max) 
     if (const std::optional<ChunkRef> chunk = pass_on(context, key, heir))
       add_reference(released, *chunk, -1);
   }
-  if (!CFS_MUTANT(snapshot_delete_leaks, "meta: a deleted snapshot keeps its chunks"))
-    emit_deltas(context, released);
+  if (!CFS_MUTANT(snapshot_delete_leaks)) emit_deltas(context, released);
   if (rows.size() == max || !cursor.empty()) {
     context.put(dropped, rows.size() == max ? rows.back().key : "");
   } else {

@@ -58,7 +58,7 @@ class Recorder {
       return;
     }
     store_version(context_, key, before);
-    if (CFS_MUTANT(snapshot_without_references, "meta: a snapshot does not keep its chunks")) return;
+    if (CFS_MUTANT(snapshot_without_references)) return;
     if (const std::optional<ChunkRef> chunk = chunk_of(row, before))
       add_reference(volume.references, *chunk, 1);
   }

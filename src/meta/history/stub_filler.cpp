@@ -64,7 +64,7 @@ std::vector<InodeId> StubFiller::needed_by(const ReadContext& state, const clust
   if ((decoded == nullptr && kind != AcquireLease::kKind && kind != AcquireRanges::kKind) ||
       !is_used(state, Table::clone))
     return {};
-  if (CFS_MUTANT(snapshot_clone_shows_stubs, "meta: a new clone lacks entries")) return {};
+  if (CFS_MUTANT(snapshot_clone_shows_stubs)) return {};
   std::vector<InodeId> inodes;
   if (decoded != nullptr) {
     Claims claims = decoded->claims(state);

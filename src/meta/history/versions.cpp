@@ -128,8 +128,7 @@ SnapshotId newest_reader(const ReadContext& state, SnapshotRef ref, std::string_
   const Value inode = value_in(state, ref, inode_key(inode_in(extent_row)));
   if (can_read(inode, generation)) return ref.id;
   if (inode && decode_row<Inode>(*inode).extent_generation < generation) return {};
-  if (CFS_MUTANT(snapshot_ignores_older_readers, "meta: a purge takes extents from older snapshots"))
-    return {};
+  if (CFS_MUTANT(snapshot_ignores_older_readers)) return {};
   SnapshotId newest;
   scan_readers(state, ref.volume, extent_row, [&](SnapshotId id, bool reads) {
     if (id < ref.id && reads) newest = id;

@@ -109,9 +109,7 @@ void FloatingAddresses::hear(const AskForAddresses& op, Process& process, const 
       connected_[one.address] = {op.process, one.clients};
   std::erase_if(holders_, [&](const auto& known) {
     const bool lets_go = known.second.process == op.process && !held.contains(known.first);
-    if (lets_go &&
-        CFS_MUTANT(meta_address_clients_forgotten, "meta: who gives up an address takes its clients along"))
-      connected_.erase(known.first);
+    if (lets_go && CFS_MUTANT(meta_address_clients_forgotten)) connected_.erase(known.first);
     return lets_go;
   });
 }
@@ -158,9 +156,7 @@ Result<AskForAddresses::Reply> FloatingAddresses::ask(const AskForAddresses& op,
     process.number = op.number;
     hear(op, process, moment);
     // Those that the leader before us knew may still trust its answers.
-    const bool knows_all =
-        moment.came - since_ >= kAddressSilent ||
-        CFS_MUTANT(meta_address_given_at_once, "meta: a new leader gives addresses that others may have");
+    const bool knows_all = moment.came - since_ >= kAddressSilent || CFS_MUTANT(meta_address_given_at_once);
     if (knows_all) {
       give(op, moment);
       balance(op.process, moment);

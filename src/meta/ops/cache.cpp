@@ -46,8 +46,7 @@ Result<ReadCacheUsage::Reply> read_cache_usage(const ReadContext& context, const
 // Every eviction goes through this, whatever the index or a leader believes.
 Result<Plan<UnlinkReply>> plan_eviction(const ReadContext& context, const EvictName& op, Time now) {
   TRY_ASSIGN(const Inode parent, load_directory(context, op.name.parent));
-  if (!is_cache_volume(parent.volume) &&
-      !CFS_MUTANT(meta_cache_evicts_anywhere, "meta: a file of an ordinary volume can be evicted"))
+  if (!is_cache_volume(parent.volume) && !CFS_MUTANT(meta_cache_evicts_anywhere))
     return fail(Errc::not_permitted, "only files of cache volumes are evicted");
   TRY_ASSIGN(const std::optional<DentrySlot> slot, find_settled(context, parent.id, op.name.name));
   if (!slot || slot->dentry.inode != op.name.inode) return fail(Errc::not_found);

@@ -37,13 +37,11 @@ Result<Nothing> apply_make_token(ApplyContext& context, const MakeToken& op) {
 
 Result<UseToken::Reply> apply_use_token(ApplyContext& context, const UseToken& op) {
   std::optional<TokenRecord> token = context.load<TokenRecord>(token_key(op.hash));
-  if (!token || (token->until <= seconds_of(context) &&
-                 !CFS_MUTANT(meta_token_for_ever, "meta: a token opens the cluster after its time")))
+  if (!token || (token->until <= seconds_of(context) && !CFS_MUTANT(meta_token_for_ever)))
     return fail(Errc::access_denied,
                 "the token has ended, or was made for another cluster: ask for a new one");
   const bool used = token->used_by != TokenHash{};
-  if (used && token->used_by != op.key &&
-      !CFS_MUTANT(meta_token_used_twice, "meta: two machines come in with one token"))
+  if (used && token->used_by != op.key && !CFS_MUTANT(meta_token_used_twice))
     return fail(Errc::access_denied, "another machine has used this token: each needs its own");
   if (!used) {
     token->used_by = op.key;

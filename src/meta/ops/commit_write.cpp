@@ -16,8 +16,7 @@ namespace {
 Result<void> check(const ApplyContext& context, const CommitWrite& op, const Inode& inode) {
   if (inode.type != FileType::regular) return fail(Errc::invalid_argument, "only regular files have content");
   if (op.if_data_version && *op.if_data_version != inode.data_version &&
-      !CFS_MUTANT(meta_rewrite_ignores_version,
-                  "meta: background rewriting overwrites what was written meanwhile"))
+      !CFS_MUTANT(meta_rewrite_ignores_version))
     return fail(Errc::conflict, "the file was written meanwhile");
   if (op.valid_until != Hlc{} && context.hlc() > op.valid_until)
     return fail(Errc::conflict, "the promise that its chunks stay has run out; write again");
@@ -33,10 +32,7 @@ Result<void> check(const ApplyContext& context, const CommitWrite& op, const Ino
 }
 
 bool goes_on(u64 end, const Extent& next) {
-  return next.offset == end ||
-         (CFS_MUTANT(meta_run_fills_gaps,
-                     "meta: what lies between the extents of one write is lost like what they cover") &&
-          next.offset > end);
+  return next.offset == end || (CFS_MUTANT(meta_run_fills_gaps) && next.offset > end);
 }
 
 // A client that appends knows only an old end of the file. Moves its bytes to the end as it is here.
@@ -48,8 +44,7 @@ CommitWrite at_the_end(const CommitWrite& asked, u64 end) {
     if (extent.offset < from) end = std::max(end, extent.offset + extent.length);
   if (end == from) return op;
   const auto moved = [&](u64 offset) { return offset < from ? offset : offset - from + end; };
-  if (CFS_MUTANT(meta_appends_where_told, "meta: an append goes where the client believes the end to be"))
-    return op;
+  if (CFS_MUTANT(meta_appends_where_told)) return op;
   for (Extent& extent : op.extents) extent.offset = moved(extent.offset);
   if (op.size_at_least) op.size_at_least = moved(*op.size_at_least);
   return op;
@@ -120,9 +115,7 @@ class SetAsideContext final : public ContextAround {
 };
 
 Result<InodeReply> apply_timed_write(ApplyContext& context, const TimedWrite& op) {
-  const bool stamps_anew =
-      CFS_MUTANT(meta_write_changes_when_applied,
-                 "meta: a file's time of change moves when what was written is committed");
+  const bool stamps_anew = CFS_MUTANT(meta_write_changes_when_applied);
   const std::optional<Time> changed = stamps_anew ? std::nullopt : op.changed;
   const std::optional<u32> writer =
       op.writer == 0 && is_squashed(context.request().session) ? kNobody : op.writer;

@@ -88,9 +88,7 @@ void take_over(const ReadContext& context, LockTable& table, const FileLock& wan
   });
   if (it != locks.end()) locks.erase(it);
   for (FileLock other : in_the_way(locks, wanted)) {
-    if (!table.is_reclaimable(context, owner_of(other)) &&
-        !CFS_MUTANT(meta_reclaim_takes_any, "meta: who reclaims a lock gets it from a session that lives"))
-      continue;
+    if (!table.is_reclaimable(context, owner_of(other)) && !CFS_MUTANT(meta_reclaim_takes_any)) continue;
     other.start = wanted.start;
     other.end = wanted.end;
     replace_range(locks, other, true);
@@ -110,15 +108,12 @@ Result<SetLockReply> apply_set_lock(ApplyContext& context, const SetLock& op) {
   if (!op.unlock) {
     TRY(load_inode(context, op.inode));
     const bool identified = op.identity != 0 && level_of(context) >= 3;
-    if (op.reclaim && identified &&
-        !CFS_MUTANT(share_lost_lock_returns, "meta: a lost lock can be reclaimed"))
+    if (op.reclaim && identified && !CFS_MUTANT(share_lost_lock_returns))
       return reclaim_kept_lock(context, op);
     if (op.reclaim) take_over(context, table, lock);
     const std::vector<FileLock> conflicts = table.conflicts(context, lock);
     std::vector<FileLock> others = without_expired(table, conflicts);
-    if (!others.empty() &&
-        !CFS_MUTANT(lock_granted_to_two, "meta: a lock is granted though another holder is in the way"))
-      return SetLockReply{std::move(others)};
+    if (!others.empty() && !CFS_MUTANT(lock_granted_to_two)) return SetLockReply{std::move(others)};
     for (const FileLock& other : conflicts)
       if (table.is_expired(other)) table.revoke(owner_of(other));
     if (table.locks.size() >= kLocksMax) table.revoke_expired();

@@ -77,8 +77,7 @@ Result<GetFilesReply> read_files(const ReadContext& context, const GetFiles& op)
 // It claims none of them, because a guess must not take leases from others.
 void name_files(ClaimCollector& out, const GetFiles& op) {
   out.cover();
-  if (CFS_MUTANT(meta_files_of_any_volume, "meta: a client gets files of a volume that is not its own"))
-    return;
+  if (CFS_MUTANT(meta_files_of_any_volume)) return;
   if (op.inodes.size() > kGetFilesMost) return;
   for (const InodeId inode : op.inodes) out.name(inode);
 }

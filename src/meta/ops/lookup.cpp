@@ -43,7 +43,7 @@ Result<InodeReply> read_attributes(const ReadContext& context, const GetAttribut
 
 // Another client may hold the directory, and make names that this shard has not heard of yet.
 void claim_entry(ClaimCollector& out, const Lookup& op) {
-  if (CFS_MUTANT(meta_lookup_without_directory, "meta: a lookup does not ask back a directory that is held"))
+  if (CFS_MUTANT(meta_lookup_without_directory))
     out.name(op.parent);
   else
     out.read(op.parent);

@@ -15,9 +15,7 @@ namespace {
 Result<Nothing> apply_put_nodes(ApplyContext& context, const PutNodes& op) {
   if (context.shard() != ShardId{0}) return fail(Errc::invalid_argument, "the list of nodes is in shard 0");
   const u64 epoch = load_nodes(context).value_or(cluster::NodeMap{}).epoch;
-  if (op.map.epoch != epoch + 1 &&
-      !CFS_MUTANT(meta_nodes_overwritten,
-                  "meta: of two changes to the node map at once the later undoes the other"))
+  if (op.map.epoch != epoch + 1 && !CFS_MUTANT(meta_nodes_overwritten))
     return fail(Errc::conflict, fmt::format("the list of nodes has epoch {} already", epoch));
   context.store(nodes_key(), op.map);
   return Nothing{};

@@ -47,8 +47,7 @@ Result<Nothing> apply_require_file(ApplyContext& context, const RequireFile& op)
 }  // namespace
 
 bool checks_preconditions(const ReadContext& context) {
-  return level_of(context) >= 3 &&
-         !CFS_MUTANT(meta_ignores_preconditions, "meta: a late request overwrites a newer change");
+  return level_of(context) >= 3 && !CFS_MUTANT(meta_ignores_preconditions);
 }
 
 Checked ExpectUnchanged::check(const ReadContext& context) const {
@@ -59,9 +58,7 @@ Checked ExpectUnchanged::check(const ReadContext& context) const {
 
 Checked ExpectDataVersion::check(const ReadContext& context) const {
   TRY_ASSIGN(const Inode now, load_inode(context, inode));
-  if (now.data_version != data_version &&
-      !CFS_MUTANT(meta_ignores_data_version, "meta: a conditional change destroys a write into the file"))
-    return unmet_precondition();
+  if (now.data_version != data_version && !CFS_MUTANT(meta_ignores_data_version)) return unmet_precondition();
   return std::nullopt;
 }
 

@@ -53,7 +53,7 @@ Result<StepEvents> try_out(const NamespaceService& leader, const ShardMachine& m
       step = {StepShare::kKind, wire::encode(share), step.at};
     }
     const Result<void> done = run_promised(dry, step, limited);
-    if (!done && !CFS_MUTANT(meta_promises_steps_untried, "meta: a shard promises steps that it will refuse"))
+    if (!done && !CFS_MUTANT(meta_promises_steps_untried))
       return fail(done.error().code, fmt::format("a step of kind {:#x} in shard {}: {}", step.kind,
                                                  dry.shard(), done.error().text));
     (void)dry.tick();
@@ -117,8 +117,7 @@ void PromiseSteps::perform(ApplyContext& context) const {
 }
 
 Hlc promises_kept_until(const ReadContext& context, Hlc delivered) {
-  if (CFS_MUTANT(meta_promised_chunks_go, "meta: chunks are reclaimed that promised steps refer to"))
-    return delivered;
+  if (CFS_MUTANT(meta_promised_chunks_go)) return delivered;
   // The messages of a late commit have stamps that are too new to protect its chunks.
   if (const auto late = context.load<NumberRecord>(late_commit_key()); late && delivered.value < late->value)
     return {};

@@ -85,16 +85,14 @@ Result<PurgeReply> apply_purge_extents(ApplyContext& context, const PurgeExtents
   Purge purge;
   for (std::string& entry : entries)
     if (!purge_extents(context, std::move(entry), op.extents_max, purge)) break;
-  if (!CFS_MUTANT(meta_purge_leaks_references, "meta: a removed file keeps its references to chunks"))
-    emit_deltas(context, purge.deltas);
+  if (!CFS_MUTANT(meta_purge_leaks_references)) emit_deltas(context, purge.deltas);
   change_usage(context, {.inline_bytes = -purge.inline_bytes});
   return PurgeReply{true};
 }
 
 // A client may still have steps for a file that it unlinked while open. The recall makes it send them.
 void claim_purged(ClaimCollector& out, const PurgeInodes& op) {
-  if (CFS_MUTANT(meta_purge_overtakes_steps, "meta: a file is purged while its holder has changes for it"))
-    return;
+  if (CFS_MUTANT(meta_purge_overtakes_steps)) return;
   for (const InodeId id : op.inodes)
     if (const auto orphan = out.state().load<OrphanRecord>(orphan_key(id)); orphan && orphan->was_open)
       out.read_without_right(id);

@@ -50,9 +50,7 @@ void expect_charges(std::vector<Part>& parts, const Inode& from, const Inode& to
                     const Dentry* back) {
   parts.push_back(ExpectCharged{from.id, from.quota_directory});
   if (to.id != from.id) parts.push_back(ExpectCharged{to.id, to.quota_directory});
-  if (CFS_MUTANT(meta_quota_misses_the_moved,
-                 "meta: what moves while a directory is counted for its first quota can be left out"))
-    return;
+  if (CFS_MUTANT(meta_quota_misses_the_moved)) return;
   if (to.quota_directory != InodeId{}) parts.push_back(ChargeTo{moved.inode, to.quota_directory});
   if (back != nullptr && from.quota_directory != InodeId{})
     parts.push_back(ChargeTo{back->inode, from.quota_directory});
@@ -122,8 +120,7 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
     old_name.type = left.inode.type;
     plan.parts.push_back(MakeInode{std::move(left)});
   }
-  if (!exchange || !CFS_MUTANT(meta_exchanges_half, "meta: an exchange moves one of the two"))
-    plan.parts.push_back(std::move(old_name));
+  if (!exchange || !CFS_MUTANT(meta_exchanges_half)) plan.parts.push_back(std::move(old_name));
   plan.parts.push_back(ChangeDentry{op.new_parent, op.new_name, there, moved.inode, moved.type});
   plan.parts.push_back(follow(moved, old_parent, new_parent, op.caller, now));
   if (exchange) plan.parts.push_back(follow(*target, new_parent, old_parent, op.caller, now));
@@ -171,9 +168,7 @@ Result<void> check_move(const ReadContext& context, const MoveDirectory& op,
   if (op.path.empty() || path_of_move(op, find) != op.path)
     return fail(Errc::cross_device, "the move has another path than the one that it names");
   TRY(check_unlocked(context, op.path));
-  if (is_on_path(move.directory) &&
-      !CFS_MUTANT(meta_step_moves_into_itself, "meta: a step moves a directory below itself"))
-    return fail(Errc::would_loop);
+  if (is_on_path(move.directory) && !CFS_MUTANT(meta_step_moves_into_itself)) return fail(Errc::would_loop);
   CFS_PROBE(meta_directory_moved_by_step, "a step moves a directory into another one");
   return {};
 }

@@ -25,10 +25,7 @@ Result<OpenSessionReply> apply_admit_session(ApplyContext& context, const AdmitS
   if (op.volume != VolumeId{}) {
     const std::optional<Volume> volume = load_volume(context, op.volume);
     if (!volume || volume->state != VolumeState::active) return fail(Errc::stale, "the volume was deleted");
-    if (volume->policy.data.dedupe != Dedupe::cluster &&
-        !CFS_MUTANT(meta_domain_shared,
-                    "meta: a volume that shares chunks with none gets the key of all others"))
-      own = op.volume;
+    if (volume->policy.data.dedupe != Dedupe::cluster && !CFS_MUTANT(meta_domain_shared)) own = op.volume;
   }
   std::optional<DomainKeyRecord> record = context.load<DomainKeyRecord>(domain_key_key(own));
   if (!record) {
@@ -60,10 +57,7 @@ Result<Nothing> fence_session(ApplyContext& context, const FenceSession& op) {
   context.store(session_key(op.session), record);
   // Keep the outcomes. A request that was executed before the fence and is asked for again must not be
   // refused.
-  if (!record.leaves_locks ||
-      CFS_MUTANT(meta_left_locks_go,
-                 "meta: what clients of an ended gateway have locked goes to others at once"))
-    drop_locks_of(context, op.session);
+  if (!record.leaves_locks || CFS_MUTANT(meta_left_locks_go)) drop_locks_of(context, op.session);
   drop_reserves_of(context, op.session);
   drop_allowances_of(context, op.session);
   return Nothing{};

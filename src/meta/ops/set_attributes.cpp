@@ -50,9 +50,8 @@ Result<void> check(const ReadContext& context, const SetAttributes& op, const In
 void drop_set_id(Inode& inode, const Caller& caller) {
   if (inode.type == FileType::directory) return;  // there the bit says that entries inherit the group
   inode.mode &= static_cast<u16>(~kSetUser);
-  const bool may_keep = is_root(caller) || is_member(caller, inode.gid) ||
-                        CFS_MUTANT(meta_stranger_keeps_set_gid,
-                                   "meta: who is not of the group leaves its bit on what cannot be executed");
+  const bool may_keep =
+      is_root(caller) || is_member(caller, inode.gid) || CFS_MUTANT(meta_stranger_keeps_set_gid);
   if ((inode.mode & kGroupExecute) != 0 || !may_keep) inode.mode &= static_cast<u16>(~kSetGroup);
 }
 
@@ -88,8 +87,7 @@ Result<void> resize(ApplyContext& context, Inode& inode, u64 size) {
   if (size > kFileSizeMax) return fail(Errc::file_too_big);
   if (size < inode.size) {
     ContentEdit edit(context, inode);
-    if (CFS_MUTANT(meta_truncate_keeps_content,
-                   "meta: what a truncation cuts off is there again when the file grows"))
+    if (CFS_MUTANT(meta_truncate_keeps_content))
       ;
     else if (size == 0)
       edit.discard_all();
@@ -119,9 +117,7 @@ Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, con
   const bool owner_changes = op.uid || op.gid;
   if (op.mode)
     if (const auto list = set_mode(context, inode, op)) context.put(xattr_key(inode.id, kAccessAcl), *list);
-  if (op.clear_set_id ||
-      (owner_changes && !op.mode &&
-       !CFS_MUTANT(meta_permission_keeps_set_id, "meta: a change of owner keeps the set-id bits")))
+  if (op.clear_set_id || (owner_changes && !op.mode && !CFS_MUTANT(meta_permission_keeps_set_id)))
     drop_set_id(inode, op.caller);
   if (op.uid) inode.uid = *op.uid;
   if (op.gid) inode.gid = *op.gid;

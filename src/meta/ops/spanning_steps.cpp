@@ -112,8 +112,7 @@ Result<SpanningStep> as_found_here(const ApplyContext& context, SpanningStep ste
       TRY(read_other_end(context, op, step));
       const InodeId payer = std::exchange(step.other->quota_directory, told.quota_directory);
       if (step.kind == Rename::kKind && payer != payer_of(told, payers) &&
-          !CFS_MUTANT(meta_span_keeps_old_payer,
-                      "meta: a file that a step moves into a new quota is not counted"))
+          !CFS_MUTANT(meta_span_keeps_old_payer))
         payers.push_back({ends.other, payer});
     }
   }
@@ -153,8 +152,7 @@ Result<std::vector<InodeId>> inodes_of(const SpanningStep& step) {
 Result<StepShare> share_of(const ApplyContext& context, const Step& step, std::vector<NewPayer>& payers) {
   TRY_ASSIGN(SpanningStep told, wire::decode<SpanningStep>(step.body));
   TRY_ASSIGN(const SpanningStep found, as_found_here(context, told, step.at, payers));
-  if (wire::encode(found) != step.body &&
-      !CFS_MUTANT(meta_span_believes_plan, "meta: a shard performs whatever a client has planned"))
+  if (wire::encode(found) != step.body && !CFS_MUTANT(meta_span_believes_plan))
     return fail(Errc::invalid_argument,
                 fmt::format("shard {} and the client disagree on what a change of names does (kind {:#x}): "
                             "mount with names=sync, and report this as a bug",

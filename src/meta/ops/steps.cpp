@@ -74,11 +74,10 @@ Result<void> run_answered(ApplyContext& context, const Step& step, bool limited)
 Result<Nothing> run_each(ApplyContext& context, const std::vector<Step>& steps, const auto& run) {
   const bool limited = context.get(limited_key()).has_value();
   for (std::size_t i = 0; i < steps.size(); ++i) {
-    if (i != 0 && !CFS_MUTANT(meta_steps_share_stamp, "meta: the steps of a batch have one stamp"))
-      (void)context.tick();
+    if (i != 0 && !CFS_MUTANT(meta_steps_share_stamp)) (void)context.tick();
     const Result<void> done = run(context, steps[i], limited);
     if (done) continue;
-    if (CFS_MUTANT(meta_steps_half, "meta: of a batch that fails the first steps stay")) break;
+    if (CFS_MUTANT(meta_steps_half)) break;
     return fail(done.error().code, fmt::format("step {} of {} (kind {:#x}): {}", i + 1, steps.size(),
                                                steps[i].kind, done.error().text));
   }

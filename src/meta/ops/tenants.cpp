@@ -48,7 +48,7 @@ Result<Nothing> apply_tenant_volume(ApplyContext& context, const TenantVolume& o
   // The root exists already, and files do if this message is late.
   for (const Table table : {Table::quota_use, Table::quota_recount})
     if (const auto used = context.load<QuotaRecord>(quota_key(table, {QuotaKind::volume, op.volume, 0}));
-        used && !CFS_MUTANT(tenant_forgets_earlier_use, "meta: a tenant is not charged for a volume's root"))
+        used && !CFS_MUTANT(tenant_forgets_earlier_use))
       add_use(context, table, {QuotaKind::tenant, {}, op.tenant}, used->use);
   // Clients may have cached that no limit applies to this volume.
   if (auto limited = context.load<LimitedRecord>(limited_key())) {

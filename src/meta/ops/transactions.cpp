@@ -25,9 +25,7 @@ void tell_content(const ReadContext& context, const Part& part, PrepareReply& re
 
 Result<void> check_session_lives(const ReadContext& context, SessionId session) {
   const std::optional<SessionRecord> record = context.load<SessionRecord>(session_key(session));
-  if (!record || !record->fenced ||
-      CFS_MUTANT(meta_fenced_steps_span, "meta: steps come to a shard that has given their inodes to others"))
-    return {};
+  if (!record || !record->fenced || CFS_MUTANT(meta_fenced_steps_span)) return {};
   return fail(Errc::fenced, fmt::format("session {} has expired", session));
 }
 
@@ -78,7 +76,7 @@ Result<PrepareReply> apply_prepare(ApplyContext& context, const Prepare& op) {
   record->step = op.step;
   record->parts.insert(record->parts.end(), op.parts.begin(), op.parts.end());
   context.store(key, *record);
-  if (CFS_MUTANT(meta_prepares_without_locks, "meta: a prepared transaction holds no locks")) return reply;
+  if (CFS_MUTANT(meta_prepares_without_locks)) return reply;
   for (const Part& part : op.parts)
     for (const LockNeed& need : locks_of(part)) take_lock(context, need.object, op.txn, need.exclusive);
   return reply;
@@ -100,15 +98,14 @@ Result<Nothing> apply_commit(ApplyContext& context, const CommitTransaction& op)
     return fail(Errc::corrupt, fmt::format("transaction {:#x} was decided but is not prepared", op.txn));
   for (const Part& part : record->parts) {
     perform(context, part);
-    if (CFS_MUTANT(meta_transaction_half, "meta: only the first part of a decided transaction is performed"))
-      break;
+    if (CFS_MUTANT(meta_transaction_half)) break;
   }
   return Nothing{};
 }
 
 Result<Nothing> apply_abort(ApplyContext& context, const AbortTransaction& op) {
   const std::optional<PreparedRecord> record = take_prepared(context, op.txn);
-  if (CFS_MUTANT(meta_abort_performs, "meta: an aborted transaction is performed") && record)
+  if (CFS_MUTANT(meta_abort_performs) && record)
     for (const Part& part : record->parts) perform(context, part);
   return Nothing{};
 }

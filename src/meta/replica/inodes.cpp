@@ -114,8 +114,7 @@ Inode create_unnamed_replica(ApplyContext& context, Inode inode) {
 }
 
 bool overwrites_local_change(const InodeWrite& write, const Inode& inode, Tracking tracking) {
-  if (CFS_MUTANT(site_overwrites_unobserved, "site: a write since the agent looked is overwritten"))
-    return false;
+  if (CFS_MUTANT(site_overwrites_unobserved)) return false;
   const auto is_newer = [&](Aspect aspect) { return tracking.changes[aspect].at > write.observed; };
   const SetAttributes& set = write.attributes;
   return inode.born != write.inode.born ||

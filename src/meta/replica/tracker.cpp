@@ -108,7 +108,7 @@ void forget_tracking(ApplyContext& context, VolumeId volume, LocalId local) {
 
 void track_changes(ApplyContext& context, const Overlay& overlay, std::size_t mark,
                    std::vector<InodeId> renamed) {
-  if (CFS_MUTANT(site_misses_renames, "site: a rename is not queued")) renamed.clear();
+  if (CFS_MUTANT(site_misses_renames)) renamed.clear();
   Tracker(context, renamed).run(overlay, mark);
 }
 

@@ -26,8 +26,7 @@ namespace retention {
 
 Result<void> check_write(const Inode& file, const CommitWrite& write) {
   if (!is_protected(file)) return {};
-  if (write.appended_from && CFS_MUTANT(retention_allows_append, "meta: a retained file can be appended to"))
-    return {};
+  if (write.appended_from && CFS_MUTANT(retention_allows_append)) return {};
   const auto overwrites = [&file](const Extent& extent) { return extent.offset < file.size; };
   if (is_immutable(file) || !write.punch.empty() || std::ranges::any_of(write.extents, overwrites))
     return write_protected(file);

@@ -103,8 +103,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   TRY_ASSIGN(const Rights rights, parse_rights(from.rights));
   const ClientUse use = table.use_by_clients(request.kind);
   if (use == ClientUse::nothing) return fail(not_for(rights));
-  if (use == ClientUse::change && rights.read_only &&
-      !CFS_MUTANT(meta_reader_writes, "meta: a client that may only read changes files"))
+  if (use == ClientUse::change && rights.read_only && !CFS_MUTANT(meta_reader_writes))
     return fail(Errc::read_only, fmt::format("client {} may only read", rights.name));
   if (request.kind == OpenSession::kKind) return open_within(rights, request);
   if (request.kind == ReadQueue::kKind) return check_queue_read(rights, request);
@@ -115,7 +114,7 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
   if (use == ClientUse::open || request.kind >= kFirstDataKind) return {};
   const SessionId session = request.id.session;
   if (!rights.volumes.empty() && !rights.may_mount(volume_of(session)) &&
-      !CFS_MUTANT(meta_client_leaves_volume, "meta: a client reads volumes that it may not mount"))
+      !CFS_MUTANT(meta_client_leaves_volume))
     return fail(Errc::access_denied, fmt::format("client {} may not use this volume", rights.name));
   if (rights.squash_root && !is_squashed(session))
     return fail(Errc::access_denied, fmt::format("the root of client {} is nobody", rights.name));

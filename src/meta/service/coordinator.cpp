@@ -46,9 +46,7 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
   Decide decide = begin(shard, txn.id);
   std::map<ShardId, std::vector<Part>> remote, moved;
   for (Part& part : work.parts) {
-    if (std::holds_alternative<SetParent>(part) &&
-        !CFS_MUTANT(meta_moved_directory_not_locked,
-                    "meta: steps go on below a directory that servers move")) {
+    if (std::holds_alternative<SetParent>(part) && !CFS_MUTANT(meta_moved_directory_not_locked)) {
       moved[shard_of(part)].push_back(std::move(part));
       continue;
     }
@@ -73,8 +71,7 @@ runtime::Task<Result<Buffer>> Coordinator::run(ShardId shard, cluster::RequestId
   }
   if (prepared) prepared = co_await prepare_all(txn, std::move(remote)).result();
   if (prepared) decide.reply = work.answer(txn.after);
-  if (work.event && service_.machine(shard)->may_have_feed() &&
-      !CFS_MUTANT(feed_misses_transactions, "feed: a change that spans shards is not recorded"))
+  if (work.event && service_.machine(shard)->may_have_feed() && !CFS_MUTANT(feed_misses_transactions))
     txn.events[0] = {*work.event};
   Result<Buffer> done = co_await finish(txn, id, std::move(decide), std::move(prepared)).result();
   if (ended != nullptr) ended->set();

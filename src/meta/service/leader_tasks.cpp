@@ -64,7 +64,6 @@ runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
       if (orphans) orphans = (co_await purge(shard, &search).result()).value_or(false);
       if (trash) trash = (co_await expire_trash(shard).result()).value_or(false);
       if (!orphans && !trash) break;
-      if (CFS_MUTANT(meta_purges_at_fixed_rate, "meta: removed files pile up")) break;
       co_await env.executor().sleep(1ms + (env.now() - began) / 2);
     }
     // The files that wait for the purge may free enough space. So the trash loses only one batch meanwhile.
@@ -89,7 +88,7 @@ bool NamespaceService::is_held(ShardId shard, InodeId inode) const {
 
 bool NamespaceService::is_old_orphan(Hlc removed, bool was_open) {
   runtime::WallTime now = service_.env().wall_now();
-  if (was_open && !CFS_MUTANT(meta_clock_step_purges_open_file, "meta: a clock step purges an open file"))
+  if (was_open && !CFS_MUTANT(meta_clock_step_purges_open_file))
     now = orphan_clock_.read(service_.env(), kHoldOpenFor);
   return removed < hlc_before(hlc_of(now), was_open ? kOpenOrphanAge : kOrphanAge);
 }

@@ -71,8 +71,7 @@ void LeaseKeeper::begin_leading(ShardId shard, Term term) {
     if (record->has_left_locks()) led->left_locks[session] = led->since;
     return true;
   });
-  if (!CFS_MUTANT(new_leader_does_not_wait, "meta: a new leader serves before old leases are known or over"))
-    led->unreclaimed = led->attached;
+  if (!CFS_MUTANT(new_leader_does_not_wait)) led->unreclaimed = led->attached;
   led_[shard] = led;
   for (const SessionId session : led->unreclaimed)
     scope_.spawn(push(session, LeaderChanged::kMethod, wire::encode(LeaderChanged{})));
@@ -137,9 +136,7 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
       // wait for this request. A change that the session asks for itself is refused when it is applied, or
       // gets its old answer if it was executed before. A part of a transaction would be applied.
       const bool is_refused_later =
-          claims.session == SessionId{} ||
-          CFS_MUTANT(fenced_transaction_skips_recalls,
-                     "meta: a transaction for a fenced session changes what others hold leases on");
+          claims.session == SessionId{} || CFS_MUTANT(fenced_transaction_skips_recalls);
       if (!claims.changes.empty() && is_refused_later) co_return std::move(guard);
       co_return fail(Errc::fenced, fmt::format("session {} has expired", session));
     }
@@ -151,26 +148,20 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
     for (const InodeId inode : claims.reads)
       for (const SessionId other : led->table.in_the_way(inode, session, false))
         start_recall(led, inode, other, true);
-    if (CFS_MUTANT(recall_not_awaited, "meta: a change does not wait for the leases that it recalls") &&
-        !claims.changes.empty())
-      co_return std::move(guard);
+    if (CFS_MUTANT(recall_not_awaited) && !claims.changes.empty()) co_return std::move(guard);
     if (!co_await led->changed.wait_until(deadline))
       co_return fail(Errc::unavailable, "another client has not given its lease back yet");
   }
 }
 
 bool LeaseKeeper::is_fenced(ShardId shard, SessionId session) const {
-  if (session == SessionId{} ||
-      CFS_MUTANT(fenced_waits_for_leases,
-                 "meta: a request of a fenced session waits for the leases of others"))
-    return false;
+  if (session == SessionId{} || CFS_MUTANT(fenced_waits_for_leases)) return false;
   const auto record = service_.machine(shard)->reader().load<SessionRecord>(session_key(session));
   return record && record->fenced;
 }
 
 Result<void> LeaseKeeper::check_not_fenced(const LedShard& led, SessionId session) const {
-  if (led.attached.contains(session) || !is_fenced(led.shard, session) ||
-      CFS_MUTANT(fenced_session_reads, "meta: the questions of a fenced session are answered"))
+  if (led.attached.contains(session) || !is_fenced(led.shard, session) || CFS_MUTANT(fenced_session_reads))
     return {};
   return fail(Errc::fenced, fmt::format("session {} has expired", session));
 }
@@ -201,10 +192,7 @@ void LeaseKeeper::grant(LedShard& led, SessionId session, const std::vector<Inod
 
 // The client knows no number of this grant, and gives it back with 0.
 void LeaseKeeper::grant_made(LedShard& led, SessionId session, const std::vector<InodeId>& inodes) {
-  if (led.over || !led.attached.contains(session) ||
-      CFS_MUTANT(meta_made_elsewhere_without_lease,
-                 "meta: what a batch for several shards makes is never recalled"))
-    return;
+  if (led.over || !led.attached.contains(session) || CFS_MUTANT(meta_made_elsewhere_without_lease)) return;
   for (const InodeId inode : inodes)
     if (led.table.mode_of(inode, session) == LeaseMode::none)
       (void)led.table.grant(inode, session, LeaseMode::write, 0);
@@ -237,9 +225,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
     }
     if (led->over || !led->table.holds_more(inode, holder, to)) break;
     // A client must not trust any lease by the time it is fenced, so stop prolonging them now.
-    if (!is_overdue && waited > kRecallAnswered - kSessionSilent &&
-        !CFS_MUTANT(overdue_leases_prolonged,
-                    "meta: who owes an answer to a recall trusts its leases when it is fenced")) {
+    if (!is_overdue && waited > kRecallAnswered - kSessionSilent && !CFS_MUTANT(overdue_leases_prolonged)) {
       is_overdue = true;
       ++led->overdue[holder];
     }

@@ -43,7 +43,7 @@ runtime::Task<Result<bool>> LeaseKeeper::recall_for_range(LedPtr led, SessionId 
     if (!led->attached.contains(session) || led->fencing.contains(session)) co_return false;
     if (led->unreclaimed.empty()) {
       for (const SessionId holder : table.holders(inode)) start_recall(led, inode, holder, false);
-      if (!CFS_MUTANT(range_leases_overlap, "meta: two clients buffer writes to the same bytes"))
+      if (!CFS_MUTANT(range_leases_overlap))
         for (const SessionId holder : table.ranges().conflicts(inode, session, needed))
           start_recall(led, inode, holder, false);
       const RangeSet* const own = table.ranges().find(inode, session);
@@ -98,7 +98,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_ranges(cluster::ShardRequest 
 }
 
 void LeaseKeeper::restore_ranges(LedShard& led, SessionId session, const RangeLease& lease) {
-  if (CFS_MUTANT(range_leases_not_reclaimed, "meta: a new leader forgets range leases")) return;
+  if (CFS_MUTANT(range_leases_not_reclaimed)) return;
   led.table.ranges().add(lease.inode, session, {}, env_.now());
   for (const ByteRange range : lease.ranges)
     if (is_within_a_file(range)) led.table.ranges().add(lease.inode, session, range, env_.now());

@@ -29,10 +29,7 @@ constexpr runtime::Duration kConnectedKept = 10min;
 // How long this process has been awake since `since`. Messages that came while it stood still are not read
 // yet, so no client is late because of that time.
 runtime::Duration LeaseKeeper::awake_for(runtime::Instant since) const {
-  return env_.now() - (CFS_MUTANT(standstill_counts,
-                                  "meta: a leader that stood still counts that time as the clients' silence")
-                           ? since
-                           : std::max(since, awake_since_));
+  return env_.now() - (CFS_MUTANT(standstill_counts) ? since : std::max(since, awake_since_));
 }
 
 bool LeaseKeeper::is_silent(const LedShard& led, SessionId session) const {
@@ -115,7 +112,7 @@ Result<void> LeaseKeeper::check_owner(const net::Subject& from, SessionId sessio
   const auto heard = heard_.find(session);
   if (heard == heard_.end() || heard->second.from == nullptr ||
       (heard->second.from->kind == from.kind && heard->second.from->client == from.client) ||
-      CFS_MUTANT(meta_session_of_another, "meta: a client speaks for the session of another one"))
+      CFS_MUTANT(meta_session_of_another))
     return {};
   return fail(Errc::access_denied, fmt::format("session {} is not of {}", session, net::name_of(from)));
 }
@@ -244,9 +241,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::reclaim(cluster::ShardRequest request
   co_await raft_.read_barrier(request.shard);
   const LedPtr led = this->led(request.shard);
   // Do not return not_leader: the client would go on looking for a leader of a term that is over.
-  if (led != nullptr && led->term > op.term &&
-      !CFS_MUTANT(reclaims_for_ever,
-                  "meta: who tells of leases for a term that has passed is sent to look for its leader"))
+  if (led != nullptr && led->term > op.term && !CFS_MUTANT(reclaims_for_ever))
     co_return fail(Errc::conflict, fmt::format("shard {} is in a later term", request.shard));
   if (led == nullptr || led->term != op.term)
     co_return fail(Errc::not_leader,

@@ -8,8 +8,7 @@ namespace claudefs::meta {
 
 std::vector<SessionId> LeaseTable::in_the_way(InodeId inode, SessionId session, bool changes) const {
   std::vector<SessionId> out = ranges_.holders(inode);
-  if (!changes && CFS_MUTANT(range_leases_ignored_by_reads, "meta: a read misses buffered ranges"))
-    out.clear();
+  if (!changes && CFS_MUTANT(range_leases_ignored_by_reads)) out.clear();
   const auto at = entries_.find(inode);
   if (at == entries_.end()) return out;
   for (const auto& [holder, lease] : at->second.holders)

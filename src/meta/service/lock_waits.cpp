@@ -6,8 +6,6 @@
 
 namespace claudefs::meta {
 
-CFS_DEFINE_MUTANT(old_waits_count, "meta: who waited for a lock a moment ago counts as waiting now");
-
 bool LockWaits::wait(const LockOwner& waiter, const std::vector<LockOwner>& holders, runtime::Instant now) {
   std::erase_if(waiting_, [&](const auto& entry) { return entry.second.told + kEdgeLives <= now; });
   if (holders.empty()) {

@@ -10,8 +10,6 @@
 
 namespace claudefs::meta {
 
-CFS_DEFINE_MUTANT(volume_delete_forgets_tree, "meta: a deleted volume's inodes stay where they are");
-
 namespace {
 
 using namespace std::chrono_literals;

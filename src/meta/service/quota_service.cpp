@@ -217,8 +217,7 @@ Task<Result<Buffer>> QuotaService::ask_quota(Asked<AskQuota> asked) {
   const runtime::Instant arrived = service_.env().now();
   const auto turn = co_await round->lock();
   // Its sender has retried by now. Serving every copy would make the queue grow without bound.
-  if (service_.env().now() - arrived > kHeardWithin &&
-      !CFS_MUTANT(meta_quota_queue_grows, "meta: retries queue up at a quota"))
+  if (service_.env().now() - arrived > kHeardWithin && !CFS_MUTANT(meta_quota_queue_grows))
     co_return fail(Errc::conflict, "many shards ask for this quota");
   const auto granted = [&] { return load_limit(service_.machine(asked.shard)->reader(), subject).granted; };
   GrantQuota::Reply reply;

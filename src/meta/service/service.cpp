@@ -185,9 +185,8 @@ cluster::ShardReply Service::not_leader(ShardId shard) const {
 runtime::Task<cluster::ShardReply> Service::execute(cluster::ShardRequest request) {
   const runtime::Span span(runtime::is_traced() ? parts_.table.name_of(request.kind) : "");
   if (span) span->detail = fmt::format("shard {}", request.shard);
-  const bool stale_query =
-      CFS_MUTANT(meta_any_replica_answers, "meta: a query is answered by replicas that do not lead") &&
-      shards_.contains(request.shard) && parts_.table.find_query(request.kind) != nullptr;
+  const bool stale_query = CFS_MUTANT(meta_any_replica_answers) && shards_.contains(request.shard) &&
+                           parts_.table.find_query(request.kind) != nullptr;
   if (stale_query) co_return reply_of(shards_.at(request.shard)->machine->query(request.kind, request.body));
   if (!leads(request.shard)) co_return not_leader(request.shard);
   if (request.id.sequence == 0) co_return co_await retry_while_busy(std::move(request));
@@ -282,9 +281,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
                                              cluster::LeaseGrants* grants) {
   // After the barrier, all is applied that was acknowledged before the request came. So the answer is right
   // even if this node stops leading meanwhile.
-  if (!CFS_MUTANT(meta_query_without_barrier,
-                  "meta: a query is answered from whatever state the replica has"))
-    co_await parts_.raft.read_barrier(request.shard);
+  if (!CFS_MUTANT(meta_query_without_barrier)) co_await parts_.raft.read_barrier(request.shard);
   ShardMachine& machine = *shards_.at(request.shard)->machine;
   if (decoded == nullptr) co_return machine.query(request.kind, request.body);
   for (;;) {
@@ -366,9 +363,7 @@ runtime::Task<Result<Buffer>> Service::propose(ShardId shard, u16 kind, cluster:
         in_flight->second->admitted != at->second->leading)
       co_return fail(Errc::not_leader, fmt::format("shard {} has another leader", shard));
     Hlc cause = std::max(machine.last_hlc(), seen_hlc());
-    if (CFS_MUTANT(feed_ignores_causes, "feed: changes in different shards are ordered by their clocks") &&
-        kind != TrimFeed::kKind)
-      cause = machine.last_hlc();
+    if (CFS_MUTANT(feed_ignores_causes) && kind != TrimFeed::kKind) cause = machine.last_hlc();
     const Hlc stamp = std::max(hlc_of(parts_.env.wall_now()), Hlc{cause.value + 1});
     const ProposedCommand entry{{kind, stamp, id, body}, true};
     const Buffer reply = co_await parts_.raft.propose(shard, wire::encode(entry));

@@ -33,7 +33,7 @@ std::optional<QuotaUse> charged_in_trash(const ReadContext& state, TrashPlace pl
   if (!inode) return std::nullopt;
   const Charge charge = charge_of(*inode);
   if (std::ranges::count(subjects_of(state, charge.payers), subject) == 0 &&
-      !CFS_MUTANT(meta_evicts_trash_of_others, "meta: a user at the limit empties the trash of others"))
+      !CFS_MUTANT(meta_evicts_trash_of_others))
     return std::nullopt;
   return charge.use;
 }

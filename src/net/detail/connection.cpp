@@ -147,8 +147,7 @@ void Connection::dispatch(Frame frame) {
     case FrameType::request:
       if (Result<void> fits = check_welcome(); !fits) return close(fits.error());
       if (Result<void> believed = check_certificate();
-          !believed && !CFS_MUTANT(net_connection_outlives_certificate,
-                                   "net: who was let in once stays, whatever becomes of its certificate"))
+          !believed && !CFS_MUTANT(net_connection_outlives_certificate))
         return close(believed.error());
       update_rights();
       return start_handler(std::move(frame));
@@ -194,8 +193,7 @@ void Connection::start_handler(Frame frame) {
   if (row == nullptr)
     return refuse_call(Errc::unsupported,
                        fmt::format("method {:#06x} is not known here; upgrade", header.method));
-  if (subject_->kind < row->least &&
-      !CFS_MUTANT(net_anybody_calls, "net: a client's certificate opens what is only for nodes"))
+  if (subject_->kind < row->least && !CFS_MUTANT(net_anybody_calls))
     return refuse_call(Errc::access_denied,
                        fmt::format("{} may not call method {:#06x}", name_of(*subject_), header.method));
   if (handlers_ == nullptr || !handlers_->accepting()) return refuse_call(Errc::unavailable, "shutting down");

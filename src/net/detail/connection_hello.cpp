@@ -76,8 +76,7 @@ Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
     co_await refuse(wrong_secret(stream_->peer()).error());
     co_return wrong_secret(stream_->peer());
   }
-  if (dialled.expected != NodeId{} && theirs.node != dialled.expected &&
-      !CFS_MUTANT(net_speaks_to_anybody, "net: another node than the expected one gets its messages")) {
+  if (dialled.expected != NodeId{} && theirs.node != dialled.expected && !CFS_MUTANT(net_speaks_to_anybody)) {
     CFS_PROBE(net_wrong_node_answered, "another node than the expected one answers at an address");
     const Error wrong = not_the_one(stream_->peer(), theirs.node, dialled.expected);
     co_await refuse(wrong);
@@ -140,9 +139,7 @@ Hello Connection::make_hello() {
 // This comes last: the peer has proved who it is, and both sides have heard both births. A client of another
 // birth goes by itself.
 Result<void> Connection::check_birth(const Hello& theirs) {
-  if (theirs.node == NodeId{} ||
-      CFS_MUTANT(net_birth_ignored, "net: two beginnings of a cluster speak with each other"))
-    return {};
+  if (theirs.node == NodeId{} || CFS_MUTANT(net_birth_ignored)) return {};
   const Identity& self = context_->self;
   if (context_->first_birth == Birth::none) context_->first_birth = theirs.birth;
   peer_birth_ = theirs.birth;
@@ -157,9 +154,7 @@ Result<void> Connection::check_welcome() const {
     return fail(Errc::wrong_version, "the cluster requires TLS now");
   TRY(check_format(peer_, peer_reads_, context_->self));
   const Birth own = context_->birth();
-  if (own == said_birth_ || own == peer_birth_ ||
-      CFS_MUTANT(net_birth_after_hello_ignored, "net: a connection from before the birth stays open"))
-    return {};
+  if (own == said_birth_ || own == peer_birth_ || CFS_MUTANT(net_birth_after_hello_ignored)) return {};
   return fail(Errc::connection_lost,
               "this process has joined the cluster since the hello, and says it again");
 }

@@ -83,8 +83,7 @@ AccountStatus Coordinator::charge(const Consumer& consumer, Resource resource, u
   const std::size_t index = std::to_underlying(resource);
   const runtime::Instant now = executor_.now();
   Ledger& ledger = ledgers_.at(index);
-  if (!is_limited(classify(consumer, index), index) ||
-      CFS_MUTANT(qos_node_trusts_clients, "qos: a client that ignores its gate is not slowed"))
+  if (!is_limited(classify(consumer, index), index) || CFS_MUTANT(qos_node_trusts_clients))
     ledger.forget(consumer.payer);
   else if (now - configured_at_ >= kRuleGrace)
     ledger.charge(consumer.payer, std::min(served, kMaxReported), now);
@@ -100,7 +99,7 @@ runtime::Task<AcquireCredit::Reply> Coordinator::acquire(Consumer consumer, Acqu
   const u64 wanted = std::min(request.amount, kMaxReported);
   request.amount = wanted + ledger.debt(consumer.payer);
   AcquireCredit::Reply reply = co_await schedule(consumer, request);
-  if (!CFS_MUTANT(qos_node_charges_twice, "qos: granted credit does not cover what nodes serve"))
+  if (!CFS_MUTANT(qos_node_charges_twice))
     reply.granted = ledger.grant(consumer.payer, reply.granted, executor_.now());
   reply.granted = std::min(reply.granted, wanted);
   co_return reply;
@@ -145,8 +144,7 @@ void Coordinator::sample(runtime::Duration elapsed) {
     for (RateClass& each : active.classes) each.sample(elapsed);
     if (active.target_us() != 0) pressure = std::max(pressure, active.latency.end_second());
   }
-  if (CFS_MUTANT(qos_never_backs_off, "qos: a missed latency target slows nothing"))
-    pressure = Pressure::none;
+  if (CFS_MUTANT(qos_never_backs_off)) pressure = Pressure::none;
   for (std::size_t i = 0; i < schedulers_.size(); ++i) {
     RateClass& others = schedulers_[i].best_effort;
     others.sample(elapsed);

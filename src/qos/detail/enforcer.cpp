@@ -59,8 +59,7 @@ struct Enforcer::Account {
   }
   // Full buffers pass at once. The rate matters only if recalls never end, as when it causes them itself.
   bool borrow_for_recall(i64 amount, Instant now) {
-    return status.recalled &&
-           !CFS_MUTANT(qos_node_blocks_recall, "qos: nodes hold the write-back that a recall waits for") &&
+    return status.recalled && !CFS_MUTANT(qos_node_blocks_recall) &&
            borrow(recall_tag, overdraft_of(resource) / (kLoanBurst / 1s), amount, now);
   }
 

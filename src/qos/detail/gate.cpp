@@ -79,7 +79,7 @@ struct Gate::State {
   bool is_recall_late() {
     drop_ended_recalls();
     return !recalls.empty() && executor.now() - *recalls.front().lock() >= kRecallGrace &&
-           !CFS_MUTANT(qos_blocks_recall, "qos: a recall waits for throttled calls");
+           !CFS_MUTANT(qos_blocks_recall);
   }
   void drop_ended_recalls() {
     while (!recalls.empty() && recalls.front().expired()) recalls.pop_front();

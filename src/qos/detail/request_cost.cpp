@@ -64,8 +64,7 @@ RequestCost metadata_cost(const cluster::ShardRequest& request, const meta::Shar
 u64 RequestCost::of(Resource resource, data::Layout layout) const {
   if (resource != Resource::write) return resource == Resource::read ? read : ops;
   const u64 strips = std::max<u64>(layout.data_shards, 1);
-  const u64 parity =
-      CFS_MUTANT(qos_node_charges_parity, "qos: clients pay for redundancy") ? 0 : layout.parity_shards;
+  const u64 parity = CFS_MUTANT(qos_node_charges_parity) ? 0 : layout.parity_shards;
   return inline_bytes + journal_bytes / (1 + parity) + strip_bytes * strips / (strips + parity);
 }
 

@@ -34,7 +34,7 @@ Instant own_limit(const Scheduler::Request& request) {
 }
 
 Instant reservation_of(const RateClass& of) {
-  if (CFS_MUTANT(qos_ignores_minimums, "qos: only weights decide")) return Instant::never();
+  if (CFS_MUTANT(qos_ignores_minimums)) return Instant::never();
   return of.min == 0 ? Instant::never() : of.reservation_tag;
 }
 
@@ -130,7 +130,7 @@ void Scheduler::serve(Request& request, RateClass* reserved, Instant now) {
     each->granted += granted;
     if (each->max == 0) continue;
     if (tightest == 0 || each->max < tightest) tightest = each->max;
-    const bool per_client = CFS_MUTANT(qos_cap_per_client, "qos: each client gets the whole cap");
+    const bool per_client = CFS_MUTANT(qos_cap_per_client);
     advance(each->limit_tag, each->max, per_client ? amount / static_cast<double>(queue_.size()) : amount,
             now);
   }

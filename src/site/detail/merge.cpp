@@ -92,7 +92,7 @@ class Merger {
     const Field deletion = merged.at(kContent), &own = local_.at(id).at(kContent);
     const bool edited = content_of(local_.at(id)).type == FileType::regular && is_lost(own, deletion);
     if (!edited && content_of(merged).version == names_digest(merged)) return;
-    if (CFS_MUTANT(site_deletes_edits, "site: a deletion removes an edit that it has not seen")) return;
+    if (CFS_MUTANT(site_deletes_edits)) return;
     Field kept = own;
     Author{author_.id, own.site}.write(kept, own.value, Hlc{deletion.stamp.time.value + 1}, own.uid);
     kept.seen.push_back(deletion.stamp);
@@ -224,7 +224,7 @@ class Merger {
   }
 
   void isolate_journals() {
-    if (CFS_MUTANT(site_mixes_journals, "site: a journal stays beside another site's database")) return;
+    if (CFS_MUTANT(site_mixes_journals)) return;
     const std::map<Place, std::vector<Claim>> all = claims();
     for (const auto& [place, journals] : all) {
       const std::optional<Place> database_place = database_of(place);

@@ -22,8 +22,7 @@ void MoveOrder::add(ObjectId id, bool is_directory, const std::set<Place>& now, 
 // In one step, so that the name is never missing.
 bool MoveOrder::replaces(const Move& arriving, const Move* leaving) const {
   return leaving != nullptr && !leaving->failed && !leaving->to && !leaving->is_directory &&
-         !arriving.is_directory &&
-         !CFS_MUTANT(site_replaces_in_two_steps, "site: a name is missing while its file is replaced");
+         !arriving.is_directory && !CFS_MUTANT(site_replaces_in_two_steps);
 }
 
 const MoveOrder::Move* MoveOrder::blocker_of(const Move& move) const {

@@ -20,8 +20,7 @@ bool is_valid_name(std::string_view name) {
 }  // namespace
 
 bool Field::covers(Stamp other) const {
-  if (CFS_MUTANT(site_hides_conflicts, "site: a later write counts as having seen an earlier one"))
-    return true;
+  if (CFS_MUTANT(site_hides_conflicts)) return true;
   return std::ranges::any_of(seen,
                              [&](Stamp one) { return one.author == other.author && one.time >= other.time; });
 }

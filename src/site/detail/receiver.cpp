@@ -69,8 +69,7 @@ void Receiver::note_outcome(const Batch& batch) {
   for (const auto& [id, offer] : batch.offers)
     if (!batch.deferred.contains(id) || batch.applied.contains(id)) waiting_.erase(id);
   for (const auto& [id, why] : batch.deferred) {
-    if (!CFS_MUTANT(site_drops_deferred, "site: a change that cannot be applied at once is forgotten"))
-      requeue_.push_back(id);
+    if (!CFS_MUTANT(site_drops_deferred)) requeue_.push_back(id);
     if (waiting_.size() >= kMaxWaiting && !waiting_.contains(id)) continue;
     Waiting& each = waiting_.try_emplace(id, Waiting{now}).first->second;
     // A retry is no reason to stop reporting the error.

@@ -127,8 +127,7 @@ struct Capture {
     // A write that was replayed after an outage must not beat what was written elsewhere meanwhile.
     if (const Hlc written = meta::hlc_of({(state.inode.changed.seconds + 1) * 1'000'000'000});
         alive && (aspect == Aspect::content || aspect == Aspect::mtime) &&
-        meta::hlc_after(written, kMaxWriteBackMs) < at &&
-        !CFS_MUTANT(site_dates_by_commit, "site: a replayed write counts as new"))
+        meta::hlc_after(written, kMaxWriteBackMs) < at && !CFS_MUTANT(site_dates_by_commit))
       at = written;
     Field& field = record.object[key];
     author.write(field, std::move(value), at, change.uid);
@@ -166,7 +165,7 @@ std::map<std::string, std::string> values_of(const meta::InodeState& state) {
 
 void capture(ObjectId id, Record& record, const meta::InodeState& state, const std::set<Place>& places,
              const Author& author, Hlc now) {
-  if (CFS_MUTANT(site_forgets_intent, "site: the agent's changes count as a user's")) record.intended.clear();
+  if (CFS_MUTANT(site_forgets_intent)) record.intended.clear();
   Capture{id, record, state, places, author, now}.run();
 }
 

@@ -19,9 +19,7 @@ Task<meta::GetExtentsReply> get_extents(Replica* replica, FileVersion file, meta
   if (!body) co_return fail(body.error().code == Errc::stale ? gone : body.error());
   auto reply = co_await wire::decode<meta::GetExtentsReply>(*body);
   if (reply.inode.volume != replica->volume.id) co_return fail(gone);
-  if (reply.inode.data_version != file.data_version &&
-      !CFS_MUTANT(site_mixes_versions, "site: a transfer goes on in a newer version"))
-    co_return fail(gone);
+  if (reply.inode.data_version != file.data_version && !CFS_MUTANT(site_mixes_versions)) co_return fail(gone);
   co_return reply;
 }
 

@@ -193,9 +193,8 @@ Task<Result<Devices>> open_data_disks(runtime::Env& env, DeviceDirectories direc
   // Before the first run nothing can be lost, so whatever is wrong is a mistake in the options.
   for (const SeenDisk& one : seen)
     if (!home.has_run && !one.disk.fault.empty()) co_return fail(one.error, one.disk.fault);
-  const bool may_format = missing.empty() || replace || !home.has_run ||
-                          CFS_MUTANT(store_formats_unmounted_disk,
-                                     "store: an empty directory in place of a data disk is formatted");
+  const bool may_format =
+      missing.empty() || replace || !home.has_run || CFS_MUTANT(store_formats_unmounted_disk);
 
   Devices out;
   std::vector<DeviceId> named;

@@ -111,9 +111,7 @@ Task<Result<FoundDirectory>> look_at_device(runtime::Env& env, std::string path)
   } else if (has_magic(head)) {
     co_return fail(not_readable(path, found.error()));
   } else if (const std::string what = name_of_content(head);
-             !what.empty() &&
-             !CFS_MUTANT(store_device_formats_anything,
-                         "store: a raw device is formatted whatever somebody else keeps on it")) {
+             !what.empty() && !CFS_MUTANT(store_device_formats_anything)) {
     co_return fail(not_empty(path, what));
   }
   co_return out;

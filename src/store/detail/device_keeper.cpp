@@ -13,10 +13,6 @@
 
 namespace claudefs::store::detail {
 
-CFS_DEFINE_MUTANT(
-    store_device_reuses_at_once,
-    "store: units of a raw device are written anew while its table still tells of the old shard");
-
 using namespace std::chrono_literals;
 using runtime::Task;
 
@@ -46,9 +42,7 @@ Task<Result<void>> DeviceKeeper::open() {
   if (units_ == 0)
     co_return fail(Errc::no_space,
                    fmt::format("{} has {} KiB: give a device of some GiB", path_, bytes / 1024));
-  if (!CFS_MUTANT(store_device_trusts_unflushed_table,
-                  "store: a node counts on entries of a raw device that a power cut may take"))
-    co_await file_->flush_and_drop_cache();
+  if (!CFS_MUTANT(store_device_trusts_unflushed_table)) co_await file_->flush_and_drop_cache();
   index_.set_device_bytes(bytes);
   if (index_.totals().built) sequence_ = index_.totals().max_sequence + kSequenceGap;
   co_return Result<void>();
@@ -218,9 +212,7 @@ Task<Result<void>> DeviceKeeper::verify(ShardKey key) {
 Task<Result<void>> DeviceKeeper::take_turn() {
   const u64 turn = asked_;
   const std::vector<Strip> ready = std::exchange(ready_, {});
-  if (!ready.empty() && !CFS_MUTANT(store_device_entry_before_bytes,
-                                    "store: a shard is entered on a raw device before its bytes are flushed"))
-    co_await file_->flush();
+  if (!ready.empty() && !CFS_MUTANT(store_device_entry_before_bytes)) co_await file_->flush();
   for (const Strip& strip : ready) {
     mark(strip.pieces(), dirty_);
     map_.stage(strip);
@@ -244,10 +236,7 @@ Task<Result<void>> DeviceKeeper::write_pages(Pages pages) {
     co_await index_.status();  // an incomplete page would erase strips
     co_await file_->write_at(place_of_entry(first * kUnitsPerPage), std::move(together));
   }
-  if (!pages.empty() &&
-      !CFS_MUTANT(store_device_skips_flush,
-                  "store: a shard on a raw device is acknowledged before its entry is flushed"))
-    co_await file_->flush();
+  if (!pages.empty() && !CFS_MUTANT(store_device_skips_flush)) co_await file_->flush();
   co_return Result<void>();
 }
 
@@ -284,10 +273,7 @@ Task<void> DeviceKeeper::write_tables() {
 void DeviceKeeper::release() {
   bool any = false;
   std::erase_if(leaving_, [&](const Leaving& leaving) {
-    const bool read =
-        readers_.contains(leaving.first) &&
-        !CFS_MUTANT(store_device_reuses_what_is_read,
-                    "store: units of a raw device are written anew while somebody reads the old shard");
+    const bool read = readers_.contains(leaving.first) && !CFS_MUTANT(store_device_reuses_what_is_read);
     if (leaving.turn > done_ || read) return false;
     any = true;
     if (direct_ == nullptr || room_.has_waiters())

@@ -103,10 +103,7 @@ std::vector<Run> DeviceMap::resolve(Pages& dirty) {
 
 // Indexes a strip if it is complete, and newer than all that claim its key or its units.
 bool DeviceMap::admit(const std::vector<Piece>& pieces, std::vector<Piece>& discarded) {
-  const bool whole =
-      is_whole(pieces) ||
-      CFS_MUTANT(store_device_counts_half_shards,
-                 "store: a shard on a raw device counts although some of its pieces are missing");
+  const bool whole = is_whole(pieces) || CFS_MUTANT(store_device_counts_half_shards);
   if (!whole || !is_disjoint(pieces)) return false;
   const Strip strip = strip_of(pieces);
   std::vector<Piece> rivals = index_.find(strip.info.key).value_or(Strip()).pieces();
@@ -146,8 +143,7 @@ Buffer DeviceMap::page(u32 number) const {
       pieces.push_back(at->second);
   };
   add(staged_);
-  if (!CFS_MUTANT(store_index_erases_unresolved, "store: a write during the check erases unindexed entries"))
-    add(unresolved_);
+  if (!CFS_MUTANT(store_index_erases_unresolved)) add(unresolved_);
   for (const Piece& piece : pieces)
     encode_entry(out.mutable_span().subspan(u64{piece.start - begin} * kEntryBytes, kEntryBytes), piece,
                  device_);

@@ -75,11 +75,8 @@ class DirectoryPlace final : public ShardPlace {
       (void)co_await env_.disk().remove(temporary).result();
       co_return fail(stored.error());
     }
-    if (!CFS_MUTANT(store_shard_name_not_synced, "store: the name of a new shard is not made durable"))
-      co_await syncs_.sync(directory);
-    if (is_being_checked(info.key) &&
-        !CFS_MUTANT(store_index_drops_new_strip,
-                    "store: the check drops a strip that is newer than its listing"))
+    if (!CFS_MUTANT(store_shard_name_not_synced)) co_await syncs_.sync(directory);
+    if (is_being_checked(info.key) && !CFS_MUTANT(store_index_drops_new_strip))
       written_during_scan_.insert(info.key);
     index_.put({info});
     co_return index_.status();
@@ -153,8 +150,7 @@ class DirectoryPlace final : public ShardPlace {
         log::warn("store", "not a shard", {log::kv("file", directory + "/" + name)});
     }
     // The last process may have died after a rename. A repeated write finds that shard and flushes nothing.
-    if (!out.empty() &&
-        !CFS_MUTANT(store_trusts_unsynced_shard, "store: a node counts on a shard that a power cut may take"))
+    if (!out.empty() && !CFS_MUTANT(store_trusts_unsynced_shard))
       co_await env_.disk().sync_directory(directory);
     co_return out;
   }
@@ -170,8 +166,7 @@ class DirectoryPlace final : public ShardPlace {
   Task<Result<void>> put_temporary(std::string temporary, std::vector<Buffer> image) {
     const std::unique_ptr<File> file = co_await env_.disk().open(temporary, runtime::OpenMode::create);
     co_await file->write_at(0, std::move(image));
-    if (!CFS_MUTANT(store_shard_skips_flush, "store: a shard is acknowledged before its bytes are flushed"))
-      co_await file->flush();
+    if (!CFS_MUTANT(store_shard_skips_flush)) co_await file->flush();
     co_return Result<void>();
   }
 

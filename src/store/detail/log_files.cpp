@@ -28,9 +28,7 @@ runtime::Task<Result<std::vector<u32>>> LogFiles::list() {
   co_await disk.make_directory(directory_);
   const std::vector<std::string> names = co_await disk.list(directory_);
   // The last process may have died after a rename. A spare must not get its old name back once it is reused.
-  if (!names.empty() &&
-      !CFS_MUTANT(store_replay_trusts_names, "store: a log counts on names that a power cut may undo"))
-    co_await disk.sync_directory(directory_);
+  if (!names.empty() && !CFS_MUTANT(store_replay_trusts_names)) co_await disk.sync_directory(directory_);
   std::vector<u32> numbers;
   for (const std::string& name : names) {
     const std::string whole = directory_ + "/" + name;
@@ -69,8 +67,7 @@ runtime::Task<Result<LogFile>> LogFiles::create(LogFileHeader header) {
   co_await file->write_at(0, std::move(area));
   co_await file->flush();
   co_await disk.rename(working, path(header.number));
-  if (!CFS_MUTANT(store_log_file_not_synced, "store: the name of a new log file is not made durable"))
-    co_await disk.sync_directory(directory_);
+  if (!CFS_MUTANT(store_log_file_not_synced)) co_await disk.sync_directory(directory_);
   // Open it again, so that errors name the final path.
   file = co_await disk.open(path(header.number), runtime::OpenMode::read_write);
   Known& known = known_[header.number];

@@ -131,8 +131,7 @@ Result<void> check_log_file(ByteSpan file, const LogFileHeader& header, u64 end_
   };
   const Buffer area = encode_log_file_header(header);
   const bool same = file.size() >= area.size() && std::ranges::equal(file.first(area.size()), area.span());
-  if (!same &&
-      !CFS_MUTANT(store_scrub_skips_log_header, "store: a scrub does not look at the headers of log files"))
+  if (!same && !CFS_MUTANT(store_scrub_skips_log_header))
     return bad(0, "the file header is not as it was written");
   u64 expected = header.first_sequence;
   u64 end = kLogHeaderArea;
@@ -144,8 +143,7 @@ Result<void> check_log_file(ByteSpan file, const LogFileHeader& header, u64 end_
     end = last;
     ++expected;
   }
-  if (CFS_MUTANT(store_scrub_believes_log_end, "store: a scrub takes damage for the end of a log file"))
-    return {};
+  if (CFS_MUTANT(store_scrub_believes_log_end)) return {};
   if (expected != end_sequence) return bad(end, "a record does not check");
   if (!zeros_until(file.size())) return bad(end, "what lies behind the records is not as it was written");
   return {};

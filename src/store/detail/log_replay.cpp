@@ -43,8 +43,7 @@ Task<Result<FoundFile>> look_at(runtime::Env& env, const LogFiles& files, u32 nu
 // The owner takes all replayed records for durable. Only the last file can have others.
 Task<Result<void>> settle_last_file(runtime::Disk* disk, std::string path) {
   const std::unique_ptr<File> file = co_await disk->open(std::move(path), runtime::OpenMode::read_write);
-  if (CFS_MUTANT(store_replay_reads_cache, "store: a log replays records that only the page cache has"))
-    co_return co_await file->flush().result();
+  if (CFS_MUTANT(store_replay_reads_cache)) co_return co_await file->flush().result();
   co_return co_await file->flush_and_drop_cache().result();
 }
 

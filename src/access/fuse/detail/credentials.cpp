@@ -150,10 +150,8 @@ Task<Result<Reply>> CheckedRequest::run_opendir() {
 // kernel has used stale attributes.
 Task<Result<Reply>> CheckedRequest::run_privileged(Error denial) {
   const client::Inode inode = co_await context_.fs.get_attributes(request_.node());
-  if (co_await is_kernel_check_current() ||
-      CFS_MUTANT(fuse_trusts_stale_owner, "fuse: a former owner may still change a file")) {
-    if (!sticky_entries_.empty() &&
-        !CFS_MUTANT(fuse_sticky_retry_as_root, "fuse: a retry removes another user's new file"))
+  if (co_await is_kernel_check_current() || CFS_MUTANT(fuse_trusts_stale_owner)) {
+    if (!sticky_entries_.empty() && !CFS_MUTANT(fuse_sticky_retry_as_root))
       co_return co_await run_in_sticky_directory();
     co_return co_await run_as(privileged_caller(Ownership::of(inode)));
   }

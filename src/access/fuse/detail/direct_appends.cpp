@@ -2,9 +2,6 @@
 
 #include "base/mutant.h"
 
-CFS_DEFINE_MUTANT(fuse_direct_append_in_any_order,
-                  "fuse: the pieces of an append with O_DIRECT are done in the order in which they arrive");
-
 namespace claudefs::access::fuse::detail {
 namespace {
 

@@ -46,8 +46,7 @@ void GrowingFiles::read(InodeId file, u32 thread, u64 end, bool is_short) {
 }
 
 runtime::Task<void> GrowingFiles::may_grow(InodeId file) {
-  if (CFS_MUTANT(fuse_append_overtakes_size, "fuse: an append ends while a thread takes an older size"))
-    co_return;
+  if (CFS_MUTANT(fuse_append_overtakes_size)) co_return;
   // Whoever gets an answer from now on gets a size and pages that contain the write.
   const ThreadsAtWork::Which older = [file, now = env_.now()](const Work& work) {
     return work.file == file && work.since <= now && !work.is_late && (work.resizes || work.at_end);
@@ -76,8 +75,7 @@ void GrowingFiles::end_drop(InodeId file) {
 bool GrowingFiles::has_zeros_before(InodeId file, u64 size) const {
   const File* const known = find(file);
   return known != nullptr && known->last_page && known->last_page->zeros_from < size &&
-         !CFS_MUTANT(fuse_size_overtakes_page,
-                     "fuse: one thread gets a larger size while another reads the old last page");
+         !CFS_MUTANT(fuse_size_overtakes_page);
 }
 
 bool GrowingFiles::may_resize(InodeId file, u64 size) const {
@@ -112,10 +110,10 @@ ThreadsAtWork::Which GrowingFiles::hinders(const client::Inode& file, Asker aske
     if (work.is_late) return false;
     if (work.reads && has_zeros_before(id, size)) return true;
     if (((work.clears && asker.reads) || ((work.reads || work.fetches) && may_clear(id, size, asker))) &&
-        !CFS_MUTANT(fuse_change_clears_page, "fuse: a chmod brings a larger size while another thread reads"))
+        !CFS_MUTANT(fuse_change_clears_page))
       return true;
     return work.size != size && (work.resizes || (work.at_end && may_resize(id, size))) &&
-           !CFS_MUTANT(fuse_two_sizes_at_once, "fuse: two threads work with different sizes of a file");
+           !CFS_MUTANT(fuse_two_sizes_at_once);
   };
 }
 
@@ -158,7 +156,7 @@ bool GrowingFiles::is_news(const client::Inode& file) {
   File* const known = find(file.id);
   return known != nullptr &&
          (std::exchange(known->readers_size, file.size) != file.size || uncovers_zeros(file)) &&
-         !CFS_MUTANT(fuse_notice_voids_size, "fuse: a notice comes before a reader has taken a new size");
+         !CFS_MUTANT(fuse_notice_voids_size);
 }
 
 bool GrowingFiles::lags_behind(InodeId file, u64 end) const {

@@ -41,8 +41,7 @@ std::optional<InodeId> MovedDirectories::take_second_try(const Request& request)
   // Linux would make the walk wait for this lookup.
   if (request.opcode() == FUSE_LOOKUP && Place{request.node(), request.names[0]} == first.place)
     return std::nullopt;
-  if (CFS_MUTANT(fuse_second_try_at_once, "fuse: a program tries again before a moved directory is in place"))
-    return std::nullopt;
+  if (CFS_MUTANT(fuse_second_try_at_once)) return std::nullopt;
   return first.directory;
 }
 

@@ -58,9 +58,7 @@ Task<void> Session::drop_attributes(InodeId inode) {
   for (;;) {
     const Result<void> told = co_await device_->write(inode_notice(context_.node_of(inode), -1)).result();
     const bool is_unknown =
-        !told && told.error().code == Errc::not_found &&
-        !CFS_MUTANT(fuse_notice_before_answer,
-                    "fuse: a notice about an inode that the kernel does not know yet is lost");
+        !told && told.error().code == Errc::not_found && !CFS_MUTANT(fuse_notice_before_answer);
     if (!is_unknown || context_.lookups.count_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
     co_await env_.executor().sleep(kTellAgain);
   }
@@ -124,10 +122,7 @@ Task<void> Session::wait_for_expiring_renames(InodeId directory) {
 // again. These lookups then wait until the notice has succeeded.
 Task<bool> Session::unhook(InodeId directory, Place now) {
   const std::optional<Place> old = context_.places.of(directory);
-  const bool is_elsewhere =
-      old && old->parent != now.parent &&
-      !CFS_MUTANT(fuse_directory_in_two_places,
-                  "fuse: the kernel is not told that another mount has moved a directory");
+  const bool is_elsewhere = old && old->parent != now.parent && !CFS_MUTANT(fuse_directory_in_two_places);
   if (is_elsewhere && !unhooking_.contains(directory)) {
     unhooking_[directory] = {old->parent, now.parent, std::make_shared<runtime::Event>(env_.executor())};
     scope_.spawn(drop_old_place(directory, *old));

@@ -104,7 +104,7 @@ std::optional<Place> RenameRaces::source_of(const Lookup& lookup, const client::
   Attempt* attempt = attempt_of(lookup.thread, lookup.place);
   if (attempt == nullptr) return std::nullopt;
   attempt->checked_inode = found.id;
-  if (CFS_MUTANT(fuse_both_renames_win, "fuse: two mounts both succeed with one rename")) return std::nullopt;
+  if (CFS_MUTANT(fuse_both_renames_win)) return std::nullopt;
   const bool is_directory = found.type == client::FileType::directory;
   std::vector<Source> sources = cached_sources(lookup, attempt->history, found.id);
   // Checking a hard link costs a lookup. Under a lease, it cannot move before it times out or is invalidated.

@@ -273,9 +273,7 @@ Task<void> Session::interrupt(Request request) {
   // Any signal causes this, even that of a timer or one that a runtime sends to itself. So only waits for a
   // lock end here. Programs do not expect that a signal ends a call that a local disk would finish, and might
   // repeat it.
-  if (!CFS_MUTANT(fuse_any_signal_ends_a_call,
-                  "fuse: a signal that the program handles ends its call with EINTR"))
-    co_return;
+  if (!CFS_MUTANT(fuse_any_signal_ends_a_call)) co_return;
   found->second->answered = true;
   co_await answer_error(target, EINTR);
 }

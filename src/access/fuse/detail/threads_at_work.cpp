@@ -49,9 +49,7 @@ bool ThreadsAtWork::any(const Which& which) const {
 }
 
 bool ThreadsAtWork::is_held_back(Thread& thread, const ThreadState& state) const {
-  if (CFS_MUTANT(fuse_starved_thread_is_done,
-                 "fuse: a thread that has not run counts as done with its answer"))
-    return false;
+  if (CFS_MUTANT(fuse_starved_thread_is_done)) return false;
   if (state.does == ThreadState::Does::block) return reads_.contains(thread.work.file);
   if (state.does != ThreadState::Does::run) return false;
   if (!thread.ran) thread.ran = state.ran;

@@ -94,10 +94,7 @@ Task<Result<void>> AddressUse::adopt(std::set<std::string> here, News* news) {
   for (const meta::AddressUsers& users : known.all) {
     if (!here.contains(users.address)) continue;
     Place& place = place_at(users.address);
-    if (users.gateway == place.self ||
-        CFS_MUTANT(nfs_address_users_unknown,
-                   "nfs: who gets an address does not ask who has locks through it"))
-      continue;
+    if (users.gateway == place.self || CFS_MUTANT(nfs_address_users_unknown)) continue;
     for (const std::string& machine : users.lockers) {
       news->came[users.address].insert(machine);
       if (place.lockers.insert_or_assign(machine, env_.now()).second) ++place.changes;

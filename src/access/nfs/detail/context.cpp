@@ -11,8 +11,7 @@ Task<Result<Target>> Context::find(Buffer handle, const Call& call) const {
   if (!read) co_return fail(Errc::wrong_cluster, "no server of this cluster made the file handle");
   Target out;
   out.share = co_await exports.find(read->volume, read->root, call.peer);
-  if (!out.share->takes(call.who.by) &&
-      !CFS_MUTANT(nfs_weak_call_gets_in, "nfs: an export for Kerberos takes calls without it"))
+  if (!out.share->takes(call.who.by) && !CFS_MUTANT(nfs_weak_call_gets_in))
     co_return fail(Errc::access_denied, "the export needs other security");
   co_await check_port(*out.share, call);
   const InodeId inode = read->in_snapshot ? out.files().id_in_snapshot(*read->in_snapshot) : read->inode;

@@ -81,10 +81,7 @@ struct Context {
   Result<void> check_writable(const Target& target) const;
   // Changes when written content was lost that no client has committed.
   u64 write_verifier(const client::FileSystem& files) const {
-    const u64 process =
-        CFS_MUTANT(nfs_restart_keeps_verifier, "nfs: clients do not hear that a crash has lost their writes")
-            ? 0
-            : started;
+    const u64 process = CFS_MUTANT(nfs_restart_keeps_verifier) ? 0 : started;
     return process + open.losses() + files.lease_stats().sessions_lost;
   }
 

@@ -32,8 +32,7 @@ std::optional<Buffer> open_arguments(runtime::KerberosSession& session, const Gs
   if (call.service == GssService::integrity) {
     const std::optional<Signed> body = read_xdr<Signed>(in);
     if (!body ||
-        (!session.is_signed(body->content, body->signature) &&
-         !CFS_MUTANT(nfs_secured_call_changed, "nfs: arguments of a call with Kerberos can be changed")))
+        (!session.is_signed(body->content, body->signature) && !CFS_MUTANT(nfs_secured_call_changed)))
       return std::nullopt;
     return without_sequence(body->content, call.sequence);
   }

@@ -133,8 +133,7 @@ Task<std::vector<Buffer>> GssCalls::answer(GssCall call, Ask ask) {
     const auto turn = co_await context->turn.lock();
     Opened opened = co_await open(context, call);
     if (!opened.is_signed) co_return deny(id, Denial::no_context);
-    if (!context->window.take(sequence) &&
-        !CFS_MUTANT(nfs_secured_call_repeated, "nfs: a call with Kerberos can be sent again by others"))
+    if (!context->window.take(sequence) && !CFS_MUTANT(nfs_secured_call_repeated))
       co_return std::vector<Buffer>();
     if (opened.arguments)
       call.call.arguments = std::move(*opened.arguments);

@@ -63,7 +63,7 @@ Task<Result<void>> OpenFiles::sync(std::shared_ptr<Entry> entry) {
   const u64 sessions_lost = entry->key.files->lease_stats().sessions_lost;
   const bool with_session = std::exchange(entry->sessions_lost, sessions_lost) != sessions_lost;
   if (synced) co_return Result<void>();
-  if (!CFS_MUTANT(nfs_loss_keeps_verifier, "nfs: clients do not hear that their writes are lost")) ++losses_;
+  if (!CFS_MUTANT(nfs_loss_keeps_verifier)) ++losses_;
   co_return with_session ? Result<void>() : synced;
 }
 

@@ -160,7 +160,7 @@ Task<void> Locks::close(LockerPtr locker, detail::LockFate fate) {
       (void)co_await reserve_for(locker, v4::Mode(), false).result();
   }
   const std::optional<client::HandleId> handle = std::exchange(locker->handle, std::nullopt);
-  if (handle && !CFS_MUTANT(nlm_locks_outlive_client, "nlm: the locks of a machine that is gone stay"))
+  if (handle && !CFS_MUTANT(nlm_locks_outlive_client))
     (void)co_await locker->share->files->release(*handle).result();
 }
 
@@ -203,8 +203,7 @@ Task<Status> Locks::lock(Target file, std::string from, LockArgs args) {
     const bool is_sure = co_await call_back(before);
     if (!is_sure && before->starts) co_return Status::grace;
   }
-  if (!args.reclaim && context_.env.now() < grace_until_ &&
-      !CFS_MUTANT(nlm_no_grace, "nlm: after a restart others are quicker than who had the lock"))
+  if (!args.reclaim && context_.env.now() < grace_until_ && !CFS_MUTANT(nlm_no_grace))
     co_return Status::grace;
   const std::optional<Locker::Key> key =
       key_of(args.place.file, args.place.machine, args.place.process, args.place.owner);
@@ -336,8 +335,7 @@ Task<bool> Locks::give_up(MachinePtr machine, LockerPtr locker, WaiterPtr waiter
   forget(*machine, *locker, waiter);
   const bool held = is_held(*waiter);
   waiter->outcome = client::LockOutcome::interrupted;
-  if (!held || CFS_MUTANT(nlm_unwanted_lock_stays, "nlm: a lock that nobody waits for any more stays"))
-    co_return true;
+  if (!held || CFS_MUTANT(nlm_unwanted_lock_stays)) co_return true;
   const auto turn = co_await locker->turn.lock();
   // The program may have had some of it before.
   for (const HeldRanges::Range part : locker->held.missing_in(range_of(waiter->lock))) {

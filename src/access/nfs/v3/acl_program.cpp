@@ -82,8 +82,7 @@ Task<Answer> AclProgram::answer(Call call) {
     bool is_for_later = false;
     Answer got = co_await answer_now(call, &is_for_later);
     const std::shared_ptr<ClientCalls> client = call.connection.lock();
-    if (!is_for_later || client == nullptr || client->has_ended() ||
-        CFS_MUTANT(nfs_acl_says_try_later, "nfs: a call for an access control list is told to try again"))
+    if (!is_for_later || client == nullptr || client->has_ended() || CFS_MUTANT(nfs_acl_says_try_later))
       co_return got;
     co_await context_.env.executor().sleep(kAclAgainAfter);
   }

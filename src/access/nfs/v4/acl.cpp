@@ -96,7 +96,7 @@ class Writer {
   }
   void deny(const Acl::Entry& entry, u16 later) {
     const auto rest = static_cast<u16>(later & ~effective(entry));
-    if (rest != 0 && !CFS_MUTANT(nfs_acl_denies_nothing, "nfs: a list allows to all what one is denied"))
+    if (rest != 0 && !CFS_MUTANT(nfs_acl_denies_nothing))
       put(AclEntry::Type::deny, entry, rights_of(rest, directory_));
   }
 
@@ -172,10 +172,7 @@ class Reader {
   u32 decide(Decided& one, AclEntry::Type type, u32 rights, u32 denied_before) {
     const u32 open = one.decide(type, rights);
     if (type == AclEntry::Type::deny) return open;
-    if ((open & denied_before) != 0 &&
-        !CFS_MUTANT(nfs_acl_forgets_groups,
-                    "nfs: a list that denies a group something lets its members do it"))
-      refuse(kDeniedFirst);
+    if ((open & denied_before) != 0 && !CFS_MUTANT(nfs_acl_forgets_groups)) refuse(kDeniedFirst);
     return 0;
   }
   void decide_group(Decided& one, AclEntry::Type type, u32 rights) {

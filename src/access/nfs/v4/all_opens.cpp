@@ -23,8 +23,7 @@ void AllOpens::remove(const File& file, Mode mode) {
 
 bool AllOpens::is_in_the_way(const File& file, Mode wanted, Mode own) const {
   const auto at = files_.find(file);
-  if (at == files_.end() || CFS_MUTANT(nfs_open_denied_to_nobody, "nfs: nobody is kept out of an open file"))
-    return false;
+  if (at == files_.end() || CFS_MUTANT(nfs_open_denied_to_nobody)) return false;
   Counts others = at->second.counts;
   const Counts mine = counts_of(own), asked = counts_of(wanted);
   for (std::size_t i = 0; i < others.size(); ++i) others[i] -= mine[i];

@@ -65,8 +65,7 @@ Values describe(const Compound& c, const Target& target, const Bitmap& wanted,
   if (has(wanted, kHandle)) of.handle = c.context.handle_of(*target.share, target.inode);
   const bool is_file = target.inode.type == client::FileType::regular;
   if (is_file && c.session != nullptr && c.server.clients.relies_on_lost(*c.session->client) &&
-      !CFS_MUTANT(nfs_delegation_hides_change,
-                  "nfs: a client that has lost a delegation does not see what has changed since"))
+      !CFS_MUTANT(nfs_delegation_hides_change))
     of.change_plus = ++c.server.changes_shown;
   return describe(of, wanted);
 }

@@ -160,8 +160,7 @@ Done clone(Compound& c) {
   co_await copy_range(&c, args);
   // Some of it may have been copied through buffers, and no COMMIT follows a CLONE.
   const Target to = co_await c.target();
-  if (!CFS_MUTANT(nfs_clone_not_durable, "nfs: CLONE is answered before all of the copy is durable"))
-    co_await c.context.open.sync(to.files(), to.inode.id);
+  if (!CFS_MUTANT(nfs_clone_not_durable)) co_await c.context.open.sync(to.files(), to.inode.id);
   co_return Result<void>();
 }
 

@@ -52,8 +52,7 @@ std::optional<DataServers::Part> DataServers::part_of(InodeId inode, u64 offset,
   if (all_.size() < 2 || usable.empty()) return std::nullopt;
   // The cluster's lease for writing is on a whole file. If several gateways wrote one file, it would go from
   // hand to hand.
-  const bool whole =
-      write && !CFS_MUTANT(pnfs_writers_share_file, "pnfs: several gateways write stretches of one file");
+  const bool whole = write && !CFS_MUTANT(pnfs_writers_share_file);
   const u64 stretch = whole ? 0 : offset / kStretch;
   const meta::Gateway& server = *usable[(spread(inode) + stretch) % usable.size()];
   return whole ? Part{0, ~u64{0}, server} : Part{stretch * kStretch, kStretch, server};

@@ -60,9 +60,7 @@ void begin_recall(Server& server, const DelegationPtr& given) {
 
 Task<void> take_back(Server* server, std::vector<DelegationPtr> all) {
   for (const DelegationPtr& given : all) begin_recall(*server, given);
-  if (CFS_MUTANT(nfs_delegation_not_awaited,
-                 "nfs: a file changes before the clients that read it by themselves know"))
-    co_return;
+  if (CFS_MUTANT(nfs_delegation_not_awaited)) co_return;
   for (const DelegationPtr& given : all) co_await given->over.wait();
 }
 

@@ -75,8 +75,7 @@ bool Layouts::is_avoided(const AllOpens::File& file, runtime::Instant now) const
 }
 
 bool Layouts::is_avoided(const DeviceId& server, runtime::Instant now) const {
-  if (CFS_MUTANT(pnfs_lost_server_in_layouts, "pnfs: layouts name servers that the client cannot reach"))
-    return false;
+  if (CFS_MUTANT(pnfs_lost_server_in_layouts)) return false;
   return is_in(avoided_servers_, server, now);
 }
 

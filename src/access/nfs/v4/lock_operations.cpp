@@ -128,8 +128,7 @@ Done lock(Compound& c) {
   const u32 needed = wanted.exclusive ? kWrite : kRead;
   if ((locks->open->mode.access & needed) == 0) co_return c.refuse(Status::open_mode);
   client::FileSystem& files = *locks->open->share->files;
-  const bool takes_left =
-      reclaim && !CFS_MUTANT(nfs_restart_shuts_out_holder, "nfs: after a restart own locks are in the way");
+  const bool takes_left = reclaim && !CFS_MUTANT(nfs_restart_shuts_out_holder);
   bool got = takes_left ? co_await reclaim_range(&c, locks->open, wanted)
                         : co_await files.set_lock(locks->open->use.handle(), wanted);
   if (!got && reclaim) {
@@ -145,8 +144,7 @@ Done lock(Compound& c) {
     co_return c.refuse(Status::denied);
   }
   // It was closed while the cluster gave the lock: nobody else would end it.
-  if (locks->open->closed &&
-      !CFS_MUTANT(nfs_lock_outlives_close, "nfs: a lock that comes after a close stays")) {
+  if (locks->open->closed && !CFS_MUTANT(nfs_lock_outlives_close)) {
     co_await files.unlock(locks->open->use.handle(), wanted);
     co_return c.refuse(Status::bad_stateid);
   }

@@ -96,8 +96,7 @@ Task<Result<std::shared_ptr<Open>>> take_open(Compound* c, Target file, const Op
     if (!c->server.clients.opens().is_in_the_way(key, wanted, open == nullptr ? Mode() : open->mode)) break;
     if (!co_await c->server.clients.end_expired()) co_return c->refuse(Status::share_denied);
   }
-  if (CFS_MUTANT(nfs_open_waits_after_asking,
-                 "nfs: others may open a file between the question and the answer"))
+  if (CFS_MUTANT(nfs_open_waits_after_asking))
     co_await c->context.env.executor().sleep(runtime::Duration(1'000'000));
   if (client->ended) co_return c->refuse(Status::expired);
   if (open != nullptr) {

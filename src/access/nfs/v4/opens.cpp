@@ -115,8 +115,7 @@ Task<void> Opens::close_some(std::vector<std::shared_ptr<Open>> opens, detail::L
     for (std::shared_ptr<Locks>& each : forget(open)) all.push_back(std::move(each));
   for (const std::shared_ptr<Locks>& locks : all) {
     const Open& open = *locks->open;
-    if (locks->held.empty() || CFS_MUTANT(nfs_lock_outlives_owner, "nfs: locks stay when their owner goes"))
-      continue;
+    if (locks->held.empty() || CFS_MUTANT(nfs_lock_outlives_owner)) continue;
     if (!co_await detached_.keep(open.share->files, open.inode, locks->number, fate))
       (void)co_await open.share->files->unlock_all(open.use.handle(), locks->number).result();
   }

@@ -267,7 +267,7 @@ Task<Status> Nfs4::begin(Compound* c, u32 op, u32 count, Begun* out) {
   Slot& slot = session->slots[args->slot];
   if (slot.busy) co_return Status::delay;
   const bool again = args->sequence == slot.sequence && slot.sequence != 0;
-  if (again && !CFS_MUTANT(nfs_request_done_twice, "nfs: a request that comes again is done again")) {
+  if (again && !CFS_MUTANT(nfs_request_done_twice)) {
     if (!slot.answer) co_return Status::retry_uncached;
     out->again = slot.answer;
     co_return Status::ok;

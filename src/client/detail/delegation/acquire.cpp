@@ -190,8 +190,7 @@ Task<Result<std::optional<u64>>> Delegations::load_range(Inode* now) {
   CFS_PROBE(client_range_held, "a client gets a range of a split directory");
   *now = range.inode;
   session_.server_clock().saw(now->changed);
-  if (!CFS_MUTANT(client_holds_beyond_range, "client: a fragment that it holds answers for names of another"))
-    rows_.put_range(range);
+  if (!CFS_MUTANT(client_holds_beyond_range)) rows_.put_range(range);
   co_return std::optional(range.first);
 }
 
@@ -216,9 +215,7 @@ Task<Result<std::map<InodeId, meta::KnownXattrs>>> Delegations::load_xattrs(std:
     if (!known) continue;
     if ((inode.flags & kHasLists) != 0)
       CFS_PROBE(client_lists_held, "a client gets an inode with its access lists");
-    if (CFS_MUTANT(client_emptied_file_without_xattrs,
-                   "client: a file that is emptied seems to lose its extended attributes"))
-      known->are_all = true;
+    if (CFS_MUTANT(client_emptied_file_without_xattrs)) known->are_all = true;
     out[inode.id] = std::move(*known);
   }
   co_return out;

@@ -12,8 +12,7 @@ constexpr int kMaxAcquireAttempts = 10;  // for all that one operation needs
 
 // What a write adds to such a file depends on where its holes are.
 bool has_holes(const Inode& file) {
-  return file.allocated_bytes != file.size &&
-         !CFS_MUTANT(client_overlooks_holes, "client: bytes in the holes of an older file are not counted");
+  return file.allocated_bytes != file.size && !CFS_MUTANT(client_overlooks_holes);
 }
 
 }  // namespace
@@ -128,10 +127,7 @@ bool Delegations::keep_place(InodeId file, u64 from, u64 bytes) {
   if (!now || has_unlinked(file) || (!held->whole && from < now->size && has_holes(*now))) return false;
   if (bytes > kMaxQueuedCommit || steps_.is_full() || steps_.has_place(file)) return false;
   // During an upgrade a shard takes no steps. Only its first ids tell that it does.
-  if (granted_[file.shard()].next == InodeId{} &&
-      !CFS_MUTANT(client_step_before_upgrade,
-                  "client: a closed file becomes a step that its shard cannot take"))
-    return false;
+  if (granted_[file.shard()].next == InodeId{} && !CFS_MUTANT(client_step_before_upgrade)) return false;
   steps_.keep_place(file, bytes);
   return true;
 }
@@ -223,9 +219,7 @@ bool Delegations::moves_directory(const meta::Rename& rename) const {
 }
 
 std::vector<InodeId> Delegations::path_of(const meta::Rename& move) {
-  if (renames_in_flight_ != 0 &&
-      !CFS_MUTANT(client_moves_beside_servers, "client: a step relies on a parent that servers are changing"))
-    return {};
+  if (renames_in_flight_ != 0 && !CFS_MUTANT(client_moves_beside_servers)) return {};
   return meta::path_of_move(move, [this](InodeId directory) -> std::optional<Inode> {
     if (find(directory) != nullptr) return rows_.find_inode(directory);
     const Inode* known = policy_->is_contended(directory) ? nullptr : leases_.attributes(directory);

@@ -17,10 +17,7 @@ std::vector<EntryChange> entry_renamed(const meta::Rename& op, const Buffer& rep
   const std::optional<meta::Dentry> target = before(op.new_parent, op.new_name);
   const bool has_moved = op.mode == meta::RenameMode::no_replace || done->replaced != InodeId{} ||
                          (target && target->inode != done->moved);
-  if (!has_moved &&
-      !CFS_MUTANT(client_follows_idle_rename,
-                  "client: a name seems gone after its rename to another name of the same file"))
-    return {};
+  if (!has_moved && !CFS_MUTANT(client_follows_idle_rename)) return {};
   return {{op.old_parent, {op.old_name}}, {op.new_parent, {op.new_name, moved->inode, moved->type}}};
 }
 

@@ -60,9 +60,7 @@ void Delegations::evict_directories(u64 bytes_left, runtime::Instant unused_sinc
 bool Delegations::has_room_for_range() {
   const u64 most = common_.options.held_names_bytes / 4 * 3;
   if (rows_.entry_bytes() > most) evict_directories(most, common_.env.now() - kIdleAfter);
-  return rows_.entry_bytes() <= most ||
-         CFS_MUTANT(client_ranges_push_each_other_out,
-                    "client: a directory that is too large is listed without end");
+  return rows_.entry_bytes() <= most || CFS_MUTANT(client_ranges_push_each_other_out);
 }
 
 // The servers put small extents together, and tell nobody. So what is known of a file's content does not
@@ -91,10 +89,7 @@ void Delegations::closed_without_name(InodeId file) {
 }
 
 Task<void> Delegations::give_back(InodeId inode, Wanted wanted) {
-  if (steps_.touches(inode) &&
-      !CFS_MUTANT(client_recall_keeps_queue,
-                  "client: a directory is given back before the servers know all that was done in it"))
-    co_await steps_.flush(inode);
+  if (steps_.touches(inode) && !CFS_MUTANT(client_recall_keeps_queue)) co_await steps_.flush(inode);
   invalidate_load(inode);
   const auto held = held_.find(inode);
   if (held == held_.end() && !policy_->has_history(inode)) co_return;

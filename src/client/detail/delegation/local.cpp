@@ -73,8 +73,7 @@ meta::HeldRows::Pays Delegations::payer(const Operation& op, Lacking& lacking) {
   return [this, &op, &lacking](const meta::HeldRows::Cost& cost) {
     if (const auto* write = op.as<meta::TimedWrite>(); write != nullptr && !cost.others_paid)
       return write->set_aside || allowances_.has_any_bytes(op.shard, cost.payers);
-    if (allowances_.take(op.shard, cost.payers, cost.more) ||
-        CFS_MUTANT(client_makes_beyond_quota, "client: a file is made before its quota is set aside"))
+    if (allowances_.take(op.shard, cost.payers, cost.more) || CFS_MUTANT(client_makes_beyond_quota))
       return true;
     lacking.emplace(cost.payers, cost.more);
     return false;
@@ -117,8 +116,7 @@ std::optional<Result<Buffer>> Delegations::run_mutation(const Operation& op, con
 
   std::vector<InodeId> inodes = claims.changes.empty() ? claims.named : claims.changes;
   policy_->on_local(op, inodes.back());
-  if (step.kind == meta::MoveDirectory::kKind &&
-      !CFS_MUTANT(client_gives_path_back_early, "client: the path of a move goes to others before the step"))
+  if (step.kind == meta::MoveDirectory::kKind && !CFS_MUTANT(client_gives_path_back_early))
     inodes.insert(inodes.end(), claims.reads.begin(), claims.reads.end());
   if (op.creates) inodes.push_back(step.made);
   record_mutation(op, inodes, step.made);

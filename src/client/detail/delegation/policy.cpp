@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutant.h"
-
 namespace claudefs::client {
 namespace {
 
@@ -110,17 +108,13 @@ bool DelegationPolicy::should_list(const meta::Inode& directory) {
   listing_credit_ -= unpaid;
   // These changes have paid for one listing. Else each change that makes this client forget the directory
   // would cost another.
-  if (!CFS_MUTANT(client_lists_again_and_again,
-                  "client: a directory is listed anew after each change by the servers"))
-    known.changes = std::min(known.changes, 1u);
+  known.changes = std::min(known.changes, 1u);
   return true;
 }
 
 // Other clients would lose their cached pages, so a large file needs many locks, and more each time.
 bool DelegationPolicy::should_recall_for_locks(InodeId file, const meta::Inode* attributes) {
   if (attributes != nullptr && attributes->size <= kCheapToReread) return true;
-  if (CFS_MUTANT(client_lock_recalls_readers, "client: each lock takes the file's pages from other clients"))
-    return true;
   History& known = history(file);
   if (known.changes < known.recall_at) return false;
   known.changes = 1;

@@ -63,9 +63,7 @@ void StepQueue::add(ShardId shard, meta::Step step, std::vector<InodeId> inodes,
 }
 
 bool StepQueue::Item::waits_for(std::set<ShardId>& shards) const {
-  if (!spans() ||
-      CFS_MUTANT(client_steps_overtake_spanning, "client: steps overtake a move into their shard"))
-    return shards.contains(shard);
+  if (!spans() || CFS_MUTANT(client_steps_overtake_spanning)) return shards.contains(shard);
   if (std::ranges::none_of(inodes, [&](InodeId inode) { return shards.contains(inode.shard()); }))
     return false;
   for (const InodeId inode : inodes) shards.insert(inode.shard());
@@ -136,9 +134,7 @@ Task<bool> StepQueue::room() {
 // fenced after 20 s.
 bool StepQueue::is_silent(ShardId shard) const {
   // mv removes the source of a copy next, and the content would go with it.
-  if (copies_ != 0 &&
-      !CFS_MUTANT(client_steps_overtake_copy, "client: the source of a copy goes before the copy is durable"))
-    return false;
+  if (copies_ != 0 && !CFS_MUTANT(client_steps_overtake_copy)) return false;
   const auto since = under_way_.find(shard);
   return since != under_way_.end() && common_.env.now() - since->second >= common_.options.overtaken_after;
 }
@@ -177,10 +173,7 @@ StepQueue::Batch StepQueue::next_steps(bool of_one_shard) const {
   for (const auto& [shard, since] : under_way_) busy.insert(shard);
   for (u64 number = counts_.durable + 1; number <= counts_.made; ++number) {
     const Item& item = at(number);
-    if (item.stage == Stage::kept && !item.late &&
-        !CFS_MUTANT(client_steps_overtake_content,
-                    "client: changes of names overtake content that is still being stored"))
-      break;
+    if (item.stage == Stage::kept && !item.late && !CFS_MUTANT(client_steps_overtake_content)) break;
     if (item.waits_for(busy) || item.stage != Stage::waiting) continue;
     if (of_one_shard && !batch.empty() && item.shard != at(batch.front()).shard) break;
     if (batch.size() == kBatchSteps || bytes >= batch_bytes_) break;
@@ -266,7 +259,6 @@ Task<void> StepQueue::send(ShardId shard, Batch batch) {
 }
 
 void StepQueue::fit_batches_to(runtime::Duration last_took) {
-  if (CFS_MUTANT(client_batches_outgrow_line, "client: batches stay as large however long they take")) return;
   const auto fitting = static_cast<i64>(batch_bytes_) * kBatchTakes / std::max(last_took, kBatchTakes / 2);
   batch_bytes_ = std::clamp(static_cast<std::size_t>(fitting), kBatchBytesLeast, kBatchBytesMost);
 }
@@ -330,9 +322,7 @@ bool StepQueue::is_through(u64 target, std::optional<ShardId> before) const {
 }
 
 Task<Result<void>> StepQueue::flush_up_to(u64 target, std::optional<ShardId> before) {
-  if (is_through(target, before) ||
-      CFS_MUTANT(client_fsync_without_steps, "client: fsync returns before the changes of names are durable"))
-    co_return Result<void>();
+  if (is_through(target, before) || CFS_MUTANT(client_fsync_without_steps)) co_return Result<void>();
   const u64 era = era_;
   const runtime::Span span("wait for commit");
   at(target).link_current_span();

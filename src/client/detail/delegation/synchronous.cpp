@@ -73,9 +73,7 @@ bool Delegations::must_flush_before(const Operation& op, bool changes,
 // Each fragment has a copy of its directory's mode, owner and access lists. The servers change these, too,
 // and recall nothing from the client that asks for it.
 void Delegations::claim_fragments(const Operation& op, meta::Claims& claims) const {
-  if (!op.sets_permissions || CFS_MUTANT(client_fragment_keeps_old_rights,
-                                         "client: after its own chmod it judges by a fragment's old mode"))
-    return;
+  if (!op.sets_permissions || CFS_MUTANT(client_fragment_keeps_old_rights)) return;
   for (const auto& [fragment, directory] : fragments_)
     if (directory == claims.named.front()) claims.changes.push_back(fragment);
 }
@@ -129,9 +127,7 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
     if (const auto file = files_.find(claims->named.front()); file != files_.end())
       file->second.data_version += op.attributes_only ? 0 : 1;
   if (changes) follow(op, claims, reply, entries);
-  if (reply && !overtaken.empty() &&
-      !CFS_MUTANT(client_listing_shows_old_inodes,
-                  "client: a listing shows inodes without their last changes"))
+  if (reply && !overtaken.empty() && !CFS_MUTANT(client_listing_shows_old_inodes))
     co_return without_attributes(op, *reply, overtaken);
   co_return reply;
 }
@@ -211,8 +207,7 @@ bool Delegations::follow_commit(const Buffer& reply) {
 void Delegations::evict_targets(const Operation& op, const Result<Buffer>& reply) {
   // The answer to an exchange does not name the inode that had the new name.
   const bool hides_inode =
-      op.exchanges && !knows_entries(op.new_name->first) &&
-      !CFS_MUTANT(client_exchange_leaves_old_inode, "client: it keeps an inode that an exchange has moved");
+      op.exchanges && !knows_entries(op.new_name->first) && !CFS_MUTANT(client_exchange_leaves_old_inode);
   if (!reply || hides_inode) {  // nobody knows which
     std::vector<InodeId> all;
     for (auto& [inode, held] : held_) {

@@ -14,8 +14,7 @@ void OpenFile::learn(const Inode& inode) {
   if (inode.data_version < attributes.data_version) return;
   if (inode.data_version == attributes.data_version && inode.changed < attributes.changed) return;
   attributes = inode;
-  if (extents.version() < inode.data_version &&
-      !CFS_MUTANT(client_keeps_stale_extents, "client: a client reads by the extents of an older version"))
+  if (extents.version() < inode.data_version && !CFS_MUTANT(client_keeps_stale_extents))
     extents.reset(inode.data_version);
 }
 
@@ -274,17 +273,12 @@ void OpenFiles::note_nlink(InodeId inode, u32 nlink, bool in_trash) {
   if (file == nullptr) return;
   file->attributes.nlink = nlink;
   file->unlinked = nlink == 0;
-  file->in_trash =
-      in_trash &&
-      !CFS_MUTANT(client_forgets_trashed_bytes,
-                  "client: what was not written yet when a file went to the trash is dropped at its close");
+  file->in_trash = in_trash && !CFS_MUTANT(client_forgets_trashed_bytes);
   drop_if_idle(file);
 }
 
 bool OpenFiles::owns_flushing(const OpenFile& file) const {
-  return file.write_back.session == session_.id() ||
-         CFS_MUTANT(client_shows_ended_session,
-                    "client: bytes of a session that has ended are shown and committed under the next one");
+  return file.write_back.session == session_.id() || CFS_MUTANT(client_shows_ended_session);
 }
 
 void OpenFiles::recount(OpenFile& file) {

@@ -21,8 +21,7 @@ Task<void> PurgeGuard::tell(InodeId inode) {
   if (file == nullptr || file->handles == 0 || file->told_open || is_in_snapshot(inode)) co_return;
   // A file without a name is purged without a recall, so a lease on it does not help.
   if (leases_.granted(inode) != LeaseMode::none && file->attributes.nlink != 0) co_return;
-  if (!CFS_MUTANT(open_file_not_told, "client: a lease is given back without a word that the file is open"))
-    co_await hold_open(inode.shard(), std::vector<InodeId>(1, inode));
+  if (!CFS_MUTANT(open_file_not_told)) co_await hold_open(inode.shard(), std::vector<InodeId>(1, inode));
 }
 
 void PurgeGuard::tell_all() {

@@ -55,8 +55,7 @@ Task<void> ReadTimes::tell(OpenFiles* files) {
       if (!done) continue;
       for (const meta::NoteAccessed::Read& read : reads) {
         // The shard recalls no lease for this change.
-        if (!CFS_MUTANT(client_access_time_goes_back,
-                        "client: it forgets an access time once the shard has it"))
+        if (!CFS_MUTANT(client_access_time_goes_back))
           leases_.learn_access_time(started, read.inode, read.at);
         if (FilePtr file = files->find(read.inode))
           file->attributes.accessed = std::max(file->attributes.accessed, read.at);

@@ -50,9 +50,7 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   if (!left) return runtime::Duration(0);
   // Give only a name that our own cache confirms now. The answer may have waited, and this lease may be newer
   // than it.
-  if (!leases.confirms(place, name, inode) &&
-      !CFS_MUTANT(client_gives_old_name, "client: the kernel keeps a name from an answer that has waited"))
-    return runtime::Duration(0);
+  if (!leases.confirms(place, name, inode) && !CFS_MUTANT(client_gives_old_name)) return runtime::Duration(0);
   const runtime::Instant now = common_.env.now();
   if (const auto contended = contended_.find(place); contended != contended_.end()) {
     if (contended->second > now) return runtime::Duration(0);
@@ -117,9 +115,7 @@ void KernelTrust::forget_attributes(InodeId inode) {
   given.attributes_until = {};
   if (given.fragment_of == InodeId{}) return kernel_->forget_attributes(inode);
   // The kernel knows this fragment as a part of its directory, so it must forget the directory's attributes.
-  if (!CFS_MUTANT(fragment_kept_by_kernel,
-                  "client: with the lease of a fragment the kernel's attributes of its directory stay"))
-    forget_attributes(given.fragment_of);
+  if (!CFS_MUTANT(fragment_kept_by_kernel)) forget_attributes(given.fragment_of);
 }
 
 void KernelTrust::forget_everything() {
@@ -178,9 +174,7 @@ Task<void> KernelTrust::forget_content(InodeId inode) {
 
 Task<void> KernelTrust::forget_end(InodeId inode, u64 from) {
   // A recall does not wait long for pages while a write is held up, so the kernel may still have them.
-  const bool are_leaving = forgetting_.contains(inode) &&
-                           !CFS_MUTANT(append_overtakes_notice,
-                                       "client: a write is answered while the kernel still drops old pages");
+  const bool are_leaving = forgetting_.contains(inode) && !CFS_MUTANT(append_overtakes_notice);
   if (kernel_ != nullptr && (content_.contains(inode) || are_leaving))
     co_await kernel_->forget_end(inode, from);
 }
@@ -191,11 +185,7 @@ Task<void> KernelTrust::forget_content_within(InodeId inode, runtime::Duration l
   common_.scope.spawn(forget_content_then_set(inode, done));
   const runtime::Instant began = common_.env.now();
   while (!*done) {
-    const bool held_up =
-        held_up_.contains(inode) &&
-        !CFS_MUTANT(
-            recall_waits_for_writer,
-            "client: a recall waits for pages that a write locks which waits for other clients itself");
+    const bool held_up = held_up_.contains(inode) && !CFS_MUTANT(recall_waits_for_writer);
     const runtime::Instant end = began + (held_up ? std::min(limit, kKernelHeldUp) : limit);
     if (common_.env.now() >= end) co_return;
     co_await clock_.changed.wait_until(end);
@@ -226,9 +216,7 @@ Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
   }
   runtime::Instant last = std::max(now, given.names_until);
   std::vector<std::string> names;
-  if (given.names_until > now &&
-      !CFS_MUTANT(recall_leaves_many_names,
-                  "client: the kernel keeps most names of a large directory that is recalled"))
+  if (given.names_until > now && !CFS_MUTANT(recall_leaves_many_names))
     names = more_names_.trusted_in(place, now);
   for (const auto& [name, until] : given.names) {
     if (until <= now) continue;
@@ -270,10 +258,7 @@ Task<void> KernelTrust::forget_together(InodeId directory, std::span<const std::
 
 bool KernelTrust::asked_since(InodeId inode, u64 started) const {
   const auto open = questions_.find(inode);
-  return open != questions_.end() && open->second.newest > started &&
-         !CFS_MUTANT(
-             older_answer_overtakes,
-             "client: of two questions of the kernel the older is answered with what was asked first");
+  return open != questions_.end() && open->second.newest > started && !CFS_MUTANT(older_answer_overtakes);
 }
 
 Task<void> KernelTrust::no_open_questions(InodeId inode) {

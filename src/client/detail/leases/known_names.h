@@ -25,9 +25,7 @@ class KnownNames {
   }
   // Call it when the name may have changed.
   void forget(const std::string& name) {
-    if (!has_all_ ||
-        CFS_MUTANT(client_takes_unknown_for_absent,
-                   "client: in a new directory, a name that may have changed is called absent")) {
+    if (!has_all_ || CFS_MUTANT(client_takes_unknown_for_absent)) {
       names_.erase(name);
       return;
     }

@@ -27,11 +27,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       // The grant crossed a recall. A lease that we still hold must not end here, but when its buffered
       // changes have been flushed.
       const Entry* held = find(lease.inode);
-      if (held != nullptr && held->term == grants.term &&
-          !CFS_MUTANT(
-              crossed_grant_ends_lease,
-              "client: an answer that crossed a recall ends the lease before what is buffered is flushed"))
-        continue;
+      if (held != nullptr && held->term == grants.term && !CFS_MUTANT(crossed_grant_ends_lease)) continue;
       lease.mode = std::min(lease.mode, recalled->second.left);
       if (lease.mode == LeaseMode::none) continue;
     }
@@ -39,10 +35,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
     Entry& entry = at->second;
     if (entry.term > grants.term) continue;
     const bool is_older = !is_new && entry.term == grants.term && grants.sequence < entry.sequence;
-    if (is_older &&
-        !CFS_MUTANT(older_grant_lowers_lease,
-                    "client: an answer that another has overtaken makes a lease what it was before that"))
-      continue;
+    if (is_older && !CFS_MUTANT(older_grant_lowers_lease)) continue;
     if (is_new) {
       // An answer that crossed a recall may be older than the change that the lease was recalled for.
       const bool was_asked_back = recalled != recalled_.end() && !recalled->second.by_ourselves;
@@ -78,8 +71,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
 // recall them.
 void LeaseCache::release(InodeId inode, const Entry& entry) {
   released_.push_back({inode, entry.term, entry.sequence});
-  if (!CFS_MUTANT(released_lease_comes_back,
-                  "client: an answer that is older than a lease that was given back brings it back"))
+  if (!CFS_MUTANT(released_lease_comes_back))
     void_older_grants(inode, {entry.term, entry.sequence, LeaseMode::none, true, clock_.tick()});
 }
 
@@ -128,9 +120,7 @@ const LeaseCache::Entry* LeaseCache::find_valid(InodeId inode) const {
   const ShardLeaders::Leader* leader = leaders_.find(inode.shard());
   // A grant that the old leader sends during a reclaim is not in our reclaim list, so do not trust it.
   if (leader == nullptr || leader->reclaiming || leader->term != entry->term) return nullptr;
-  if (common_.env.now() >= leader->trusted_until &&
-      !CFS_MUTANT(lease_outlives_its_time, "client: a lease is trusted after its time"))
-    return nullptr;
+  if (common_.env.now() >= leader->trusted_until && !CFS_MUTANT(lease_outlives_its_time)) return nullptr;
   return entry;
 }
 
@@ -254,10 +244,7 @@ void LeaseCache::learn_name(u64 started, InodeId parent, const std::string& name
 void LeaseCache::learn_all_names(u64 started, InodeId directory, const meta::ReadDirectoryReply& whole) {
   Entry* entry = find(directory);
   if (entry == nullptr) return;
-  if (!may_learn(*entry, started) &&
-      !CFS_MUTANT(client_believes_old_listing,
-                  "client: a listing that is older than a change is taken for all names"))
-    return;
+  if (!may_learn(*entry, started) && !CFS_MUTANT(client_believes_old_listing)) return;
   entry->names.set_none();
   for (const meta::ReadDirectoryReply::Entry& each : whole.entries)
     entry->names.set(each.dentry.name, each.dentry.inode);
@@ -325,13 +312,9 @@ void LeaseCache::touched(InodeId inode, Of of) {
     // older.
     if (entry->own_changes != 0) entry->crossed = true;
     entry->attributes.reset();
-    if (!CFS_MUTANT(client_listing_misses_own_change,
-                    "client: a listing lacks what the client itself has changed"))
-      entry->version = 0;
+    if (!CFS_MUTANT(client_listing_misses_own_change)) entry->version = 0;
     entry->no_capability = false;
-    if (!CFS_MUTANT(client_misses_own_xattr,
-                    "client: a file has no extended attributes though it has set one"))
-      entry->lists.reset();
+    if (!CFS_MUTANT(client_misses_own_xattr)) entry->lists.reset();
     if (of == Of::inode) kernel_.forget_attributes(inode);
   }
 }

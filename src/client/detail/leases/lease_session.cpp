@@ -117,10 +117,8 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
 
 // How long a lease is good for after a message that the leader has answered.
 runtime::Duration LeaseSession::trusted() const {
-  return CFS_MUTANT(client_trusts_beyond_its_end,
-                    "client: who is fenced sooner than others trusts its leases as long as they do")
-             ? meta::kLeaseTrusted
-             : meta::trusted_for(common_.options.silent_after);
+  return CFS_MUTANT(client_trusts_beyond_its_end) ? meta::kLeaseTrusted
+                                                  : meta::trusted_for(common_.options.silent_after);
 }
 
 Task<void> LeaseSession::reclaim(ShardId shard, Term term, runtime::Instant sent) {

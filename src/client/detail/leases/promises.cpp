@@ -31,9 +31,7 @@ void Promises::end(InodeId inode) {
 }
 
 Task<void> Promises::take_back(InodeId inode) {
-  if (has(inode) && !CFS_MUTANT(client_promise_outlives_change,
-                                "client: a file changes while others rely on it that it does not"))
-    co_await take_back_(inode);
+  if (has(inode) && !CFS_MUTANT(client_promise_outlives_change)) co_await take_back_(inode);
 }
 
 Task<Promises::Change> Promises::change(InodeId inode) {

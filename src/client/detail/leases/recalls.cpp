@@ -152,7 +152,7 @@ Task<void> Recalls::give_back(meta::Recall recall) {
     clock_.changed.notify_all();
     co_return;
   }
-  if (!CFS_MUTANT(invalidate_skipped, "client: a recalled lease is given back but its caches stay")) {
+  if (!CFS_MUTANT(invalidate_skipped)) {
     // The kernel may have read pages since the first notice. Drop them before the recall is answered: a later
     // notice would void the answer to a question that the kernel asks then.
     if (!retain_pages(files_, kernel_, inode)) co_await kernel_.forget_content_within(inode, kKernelVoids);

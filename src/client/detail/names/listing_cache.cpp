@@ -9,8 +9,7 @@ std::optional<meta::ReadDirectoryReply> ListingCache::find(const meta::ReadDirec
   const std::optional<u64> version = leases_.version_of(read.directory, leases_.now());
   const Page* const page = version ? pages_.find({*version, read.after_cookie}) : nullptr;
   if (page == nullptr) return std::nullopt;
-  if (read.opener && read.opener != page->opener &&
-      !CFS_MUTANT(client_lists_for_anybody, "client: a user gets the listing that another one was allowed"))
+  if (read.opener && read.opener != page->opener && !CFS_MUTANT(client_lists_for_anybody))
     return std::nullopt;
   meta::ReadDirectoryReply reply = page->head;
   reply.entries.reserve(page->entries.size());

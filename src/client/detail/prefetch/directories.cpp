@@ -49,15 +49,13 @@ Task<void> Prefetcher::list_all(std::vector<InodeId> directories, meta::ReadDire
 Task<void> Prefetcher::list_one(meta::ReadDirectory read) {
   const InodeId directory = read.directory;
   // The read lease shows that no other client holds the directory, so this guess recalls nothing.
-  if (leases_.held(directory) == LeaseMode::read ||
-      CFS_MUTANT(client_guess_recalls_directory, "client: a guess takes a directory from another client")) {
+  if (leases_.held(directory) == LeaseMode::read) {
     const u64 started = leases_.now();
     // Whoever needs this page asks for it, and hears the error.
     const Result<meta::ReadDirectoryReply> page = co_await session_.ask(directory.shard(), read).result();
     if (page) {
       CFS_PROBE(client_directory_ahead, "a client lists a directory before a program comes to it");
-      const bool is_careless =
-          CFS_MUTANT(client_believes_old_guess, "client: a page that it got ahead hides a later change");
+      const bool is_careless = CFS_MUTANT(client_believes_old_guess);
       listings_.learn(is_careless ? leases_.now() : started, read, *page);
       files_.learn_listed(started, *page);
       fetch_files_of(*page);

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutant.h"
-
 namespace claudefs::client {
 namespace {
 constexpr u64 kNear = 8;  // ids; directories lie between files, and threads overtake each other
@@ -31,8 +29,6 @@ std::vector<InodeId> InodeRuns::note_read(InodeId file, const AheadBudget& budge
   if (id == run.last) return {};
 
   u64 passed = id > run.last ? id - run.last - 1 : 0;
-  if (CFS_MUTANT(client_fetches_passed_files, "client: files are fetched ahead for who reads few of them"))
-    passed = 0;
   // A late file was counted as passed over.
   const u64 wider = run.window + (id < run.last ? 2 * kStep : kStep);
   run.window = std::min(wider - std::min(wider, passed * kStep), kMaxReadWindow);

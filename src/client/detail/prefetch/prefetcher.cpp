@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 
-#include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/get_files.h"
 
@@ -53,9 +52,7 @@ void Prefetcher::on_first_read(const OpenFile& file) {
 // The object store takes long for the first byte, so files that are too large for the usual prefetch are
 // requested early too. The read-ahead of a very large file would push them out of memory again.
 void Prefetcher::prefetch_cold(const OpenFile& file) {
-  if (!common_.scope.accepting() ||
-      CFS_MUTANT(client_no_cold_prefetch, "client: each file of a cold directory waits for the object store"))
-    return;
+  if (!common_.scope.accepting()) return;
   const u64 count = session_.chunk_io()->reads_cold_data()
                         ? std::min(kMaxColdBytes / file.attributes.size, kMaxColdWindow)
                         : 0;

@@ -73,8 +73,7 @@ void Prefetcher::count_new_names(InodeId place, const meta::ReadDirectoryReply& 
 
 std::vector<InodeId> Prefetcher::learn_page(u64 started, InodeId place,
                                             const meta::ReadDirectoryReply& page) {
-  if (CFS_MUTANT(client_believes_old_page, "client: a page that is older than a change brings a name back"))
-    started = leases_.now();
+  if (CFS_MUTANT(client_believes_old_page)) started = leases_.now();
   count_new_names(place, page);
   files_.learn_listed(started, page);
   std::vector<InodeId> elsewhere;

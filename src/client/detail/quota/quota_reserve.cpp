@@ -18,17 +18,14 @@ i64 blocks(u64 bytes) { return static_cast<i64>((bytes + kRounding - 1) / kRound
 }  // namespace
 
 bool QuotaReserve::is_enough(const OpenFile& file, u64 bytes) {
-  if (CFS_MUTANT(client_buffers_beyond_quota, "client: a write is taken before its bytes are reserved"))
-    return true;
+  if (CFS_MUTANT(client_buffers_beyond_quota)) return true;
   const ShardId shard = file.id().shard();
   if (leaders_.limited_at(shard) == meta::Hlc{}) return true;
   // The attributes may be older than a quota of a directory above, so check when they were charged.
   if (file.quota.charged_as_of == leaders_.limited_at(shard) &&
       allowances_.has_any_bytes(shard, meta::payers_of(file.attributes)))
     return true;
-  if (file.quota.as_of != leaders_.limited_at(shard) &&
-      !CFS_MUTANT(client_reserve_outlives_limits,
-                  "client: what was set aside of one limit counts for one that came later"))
+  if (file.quota.as_of != leaders_.limited_at(shard) && !CFS_MUTANT(client_reserve_outlives_limits))
     return false;
   return file.buffered_bytes() + bytes + kRounding <= file.quota.bytes;
 }

@@ -59,17 +59,13 @@ void ExtentCache::learn(u64 offset, u64 end, std::vector<meta::Extent> extents) 
 
 void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extents) {
   if (version <= version_) return;
-  if (CFS_MUTANT(client_commit_drops_extents, "client: each commit drops the known extents of a large file"))
-    learnt_memory_ = 0;
   const u64 most = std::min(kOwnExtentsMost + kTimesLearnt * learnt_memory_, kMemoryMost);
   if (version != version_ + 1 || memory_ > most) reset(version);
   version_ = version;
   for (const meta::Extent& extent : extents) {
     const u64 end = extent.offset + extent.length;
     for (const meta::Extent& old : in(extent.offset, end)) {
-      if (CFS_MUTANT(client_own_write_keeps_old_extents,
-                     "client: a client reads what was there before its own last commit"))
-        return;
+      if (CFS_MUTANT(client_own_write_keeps_old_extents)) return;
       extents_.erase(old.offset);
       memory_ -= memory_of(old);
       if (old.offset < extent.offset) put(meta::part_of(old, old.offset, extent.offset));

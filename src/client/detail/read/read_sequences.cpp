@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/mutant.h"
-
 namespace claudefs::client {
 namespace {
 
@@ -21,9 +19,6 @@ constexpr u64 kReordered = 2_MiB;
 u64 wanted_ahead(const ReadSequence& sequence, const ReadSequences::Read& read) {
   const u64 before = sequence.next - sequence.begun;
   const bool is_stream = before >= kRecordMost || sequence.ahead != 0;
-  if (before != 0 &&
-      CFS_MUTANT(client_record_is_stream, "client: two small reads in order count as a stream"))
-    return kReadAheadFirst;
   if (sequence.begun != 0) return is_stream ? before : 0;
   const bool wants_all = read.end - read.offset >= kLargeRead || read.file_size <= kReadAheadFirst;
   return is_stream || wants_all ? std::max(kReadAheadFirst, 4 * before) : 0;

@@ -68,8 +68,7 @@ InodeId file_at_stake(u16 kind, const Buffer& body, const std::array<InodeId, 2>
 
 void ReplayLog::add(Pending pending, const std::set<InDoubt>& applied) {
   const auto is_applied = [&](InDoubt request) {
-    return applied.contains(request) &&
-           !CFS_MUTANT(replay_applies_twice, "client: a replay repeats a request");
+    return applied.contains(request) && !CFS_MUTANT(replay_applies_twice);
   };
   std::erase_if(pending.changes, [&](const PendingChange& change) { return is_applied(change.in_doubt); });
   for (const PendingChange& change : pending.changes)
@@ -136,7 +135,7 @@ std::size_t ReplayLog::batch_size(std::size_t max) const {
 
 std::vector<std::vector<ReplayLog::Precondition>> ReplayLog::preconditions(std::size_t count) const {
   std::vector<std::vector<Precondition>> out(count);
-  if (CFS_MUTANT(replay_ignores_conflicts, "client: a replay overwrites what others wrote")) return out;
+  if (CFS_MUTANT(replay_ignores_conflicts)) return out;
   std::map<InodeId, u64> raised;  // by earlier changes of the batch
   for (std::size_t i = 0; i < count; ++i) {
     const PendingChange& change = changes_[i];

@@ -164,7 +164,7 @@ Task<void> Replayer::check_pages() {
 }
 
 Task<void> Replayer::lose_locks(InodeId file) {
-  if (CFS_MUTANT(replay_hides_lost_lock, "client: a program goes on under a revoked lock")) co_return;
+  if (CFS_MUTANT(replay_hides_lost_lock)) co_return;
   if (!run_->lost_locks.insert(file).second) co_return;
   CFS_PROBE(client_lock_revoked, "a returning client finds that another one took its lock");
   run_->log.mark_conflict(file);
@@ -224,7 +224,7 @@ Task<Result<void>> Replayer::keep_conflict(Error why) {
     co_await lose_locks(change.inodes.front());
     co_return Result<void>();
   }
-  if (CFS_MUTANT(replay_drops_conflicts, "client: conflicting changes vanish")) co_return Result<void>();
+  if (CFS_MUTANT(replay_drops_conflicts)) co_return Result<void>();
   CFS_PROBE(client_conflict_kept, "a change that cannot be replayed goes to a recovery directory");
   ++run_->conflicts;
   const std::string line = co_await run_->paths.describe(change) + ": " + conflict_reason(why);

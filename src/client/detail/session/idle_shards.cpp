@@ -16,8 +16,7 @@ std::set<ShardId> find_idle_shards(State& state) {
   for (const ShardId shard : state.leaders.attached())
     if (state.leaders.is_idle_for(shard, kDetachAfter)) idle.insert(shard);
   if (idle.empty()) return idle;
-  if (!CFS_MUTANT(client_detaches_with_leases,
-                  "client: it keeps leases of a shard that no longer recalls them"))
+  if (!CFS_MUTANT(client_detaches_with_leases))
     for (const InodeId inode : state.leases.all_granted()) idle.erase(inode.shard());
   for (const auto& [inode, file] : state.files.all()) idle.erase(inode.shard());
   return idle;

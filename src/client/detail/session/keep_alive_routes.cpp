@@ -30,8 +30,7 @@ std::set<NodeId> KeepAliveRoutes::choose(const std::vector<NodeId>& nodes, std::
     }
   }
   is_broadcast_ = found != shards || now < broadcast_until_;
-  if (CFS_MUTANT(client_keeps_old_routes, "client: keep-alives do not follow a shard to its new leader"))
-    return out;
+  if (CFS_MUTANT(client_keeps_old_routes)) return out;
   if (is_broadcast_) return {nodes.begin(), nodes.end()};
   const std::size_t wanted = std::min(nodes.size(), out.size() + kNodesInTurn);
   while (out.size() < wanted) out.insert(nodes[next_in_turn_++ % nodes.size()]);

@@ -82,8 +82,7 @@ struct TraitsTable {
   static Traits of(const meta::TimedWrite& op) {
     Traits out{.local = mutation, .writes = true, .punches = !op.punch.empty()};
     out.attributes_only = op.keep_data_version && op.extents.empty() && op.punch.empty() && !op.then.empty();
-    if (CFS_MUTANT(client_overwrites_unknown_extents, "client: bytes over older ones count as added ones"))
-      return out;
+    if (CFS_MUTANT(client_overwrites_unknown_extents)) return out;
     for (const meta::Extent& extent : op.extents)
       if (extent.offset < op.appended_from.value_or(UINT64_MAX))
         out.overwrites_from = std::min(out.overwrites_from, extent.offset);

@@ -42,9 +42,7 @@ void ServerClock::take_median() {
 }
 
 i64 ServerClock::now_ns() const {
-  if (offsets_.empty() ||
-      CFS_MUTANT(client_stamps_by_own_clock, "client: files get the time of the client's own clock"))
-    return env_.wall_now().ns;
+  if (offsets_.empty() || CFS_MUTANT(client_stamps_by_own_clock)) return env_.wall_now().ns;
   return env_.now().ns + offset_;
 }
 

@@ -56,15 +56,11 @@ Task<Result<Buffer>> ClusterSession::send_to_servers(ShardId shard, u16 kind, cl
 
 Task<Result<Buffer>> ClusterSession::ask_again(const Operation& op, cluster::RequestId id, Error why) {
   const runtime::Instant began = common_.env.now();
-  while (is_silence(why.code) &&
-         !CFS_MUTANT(client_append_sent_as_another,
-                     "client: an append that was not answered is sent again as another request")) {
+  while (is_silence(why.code) && !CFS_MUTANT(client_append_sent_as_another)) {
     if (!co_await may_try_again(began, why))
       co_return fail(Errc::io_error, "a write was not answered, and may have been done: " + why.text);
     CFS_PROBE(client_append_asked_again, "an append that was not answered is asked for as the same request");
-    const bool as_new =
-        filter_ == nullptr || CFS_MUTANT(client_append_repeated_as_step,
-                                         "client: an append that was not answered is done again here");
+    const bool as_new = filter_ == nullptr || CFS_MUTANT(client_append_repeated_as_step);
     auto again = as_new ? execute(op, id) : filter_->resend(op, id);
     Result<Buffer> reply = co_await std::move(again).result();
     if (reply) co_return reply;
@@ -237,8 +233,7 @@ Task<Result<void>> ClusterSession::resume(Handover from) {
 }
 
 Task<Result<void>> ClusterSession::pause(runtime::Duration patience) {
-  paused_ = !CFS_MUTANT(client_commands_after_handover,
-                        "client: a process still changes things after another has its session");
+  paused_ = !CFS_MUTANT(client_commands_after_handover);
   const runtime::Instant until = common_.env.now() + patience;
   while (!sequence_.all_answered()) {
     if (common_.env.now() >= until) {

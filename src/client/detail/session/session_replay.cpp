@@ -17,7 +17,7 @@ bool is_undecided(Errc code) {
 }  // namespace
 
 bool ClusterSession::replays() const {
-  if (CFS_MUTANT(replay_skipped, "client: pending changes are dropped with their session")) return false;
+  if (CFS_MUTANT(replay_skipped)) return false;
   const Options& options = common_.options;
   return options.replay && !options.leaves_locks && level_ >= meta::kReplayLevel && !volume_deleted_ &&
          common_.scope.accepting();

@@ -31,7 +31,7 @@ void join_parts(CommitPart& part, CommitPart next) {
   const data::StoredChunks& more = next.stored->value().value();
   std::ranges::move(next.extents, std::back_inserter(part.extents));
   std::ranges::copy(more.chunks, std::back_inserter(stored.chunks));
-  if (!CFS_MUTANT(client_joined_part_outlives_pins, "client: a commit heeds only the pins of its first part"))
+  if (!CFS_MUTANT(client_joined_part_outlives_pins))
     stored.valid_until = std::min(stored.valid_until, more.valid_until);
   part.bytes += next.bytes;
   part.inline_bytes += next.inline_bytes;

@@ -43,9 +43,7 @@ bool is_refusal(Errc code) {
 // By default just under two segments of chunks, so that a part never takes three. A write without a lease is
 // one part, because other clients could change the file between two.
 u64 part_bytes(const Options& options, const OpenFile& file) {
-  const bool stays_whole =
-      file.write_back.is_one_write &&
-      !CFS_MUTANT(client_write_in_parts, "client: a long write without a lease takes several commits");
+  const bool stays_whole = file.write_back.is_one_write && !CFS_MUTANT(client_write_in_parts);
   return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 15;
 }
 
@@ -66,8 +64,7 @@ void cache_if_small(data::ChunkIo& io, u64 file_size, const CommitPart& part,
                     const data::StoredChunks& stored) {
   if (file_size > io.cache_bytes() / kCachePartOfFile) return;
   std::vector<Buffer> chunks = chunks_of(part);
-  if (CFS_MUTANT(client_caches_wrong_chunk, "client: a written chunk is cached under another one's hash"))
-    std::ranges::reverse(chunks);
+  if (CFS_MUTANT(client_caches_wrong_chunk)) std::ranges::reverse(chunks);
   for (std::size_t i = 0; i < chunks.size(); ++i)
     if (stored.chunks[i].ref.chunk_length == chunks[i].size())  // with dedupe=off it has a suffix
       io.keep(stored.chunks[i].ref.hash, chunks[i]);
@@ -111,9 +108,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
   CommitParts parts;
   const bool whole =
       co_await plan_parts(file, runs_of(file->flushing, mode, file->flushing.appended_from()), parts);
-  if (CFS_MUTANT(client_times_overtake_bytes,
-                 "client: times that are set during a write-back are committed before earlier bytes"))
-    changes = file->changes.list;
+  if (CFS_MUTANT(client_times_overtake_bytes)) changes = file->changes.list;
   if (!whole || parts.empty()) changes.clear();
   for (bool streams = mode == FlushMode::keep_stream;;) {
     streams = streams && !file->write_back.lock.has_waiters();  // let waiting flushes have their turn soon
@@ -163,8 +158,7 @@ bool Committer::may_take_more(const OpenFile& file) const {
   if (!is_enough || !file.changes.empty() || !files_.owns_flushing(file)) return false;
   if (file.dirty.appended_from().has_value() != file.flushing.appended_from().has_value()) return false;
   return file.dirty.runs().front().offset >= file.flushing.end() ||
-         CFS_MUTANT(client_stream_overtakes_itself,
-                    "client: bytes written again while they are committed are taken along with that commit");
+         CFS_MUTANT(client_stream_overtakes_itself);
 }
 
 // Returns false if no chunk can be cut off the stream yet.
@@ -230,9 +224,7 @@ Task<Result<void>> Committer::commit_part(FilePtr file, CommitPart& part,
     if (!files_.owns_flushing(*file)) co_return fail(session_.expired_error());
     if (!stored.chunks.empty())
       cache_if_small(*session_.chunk_io(), files_.visible(*file).size, part, stored);
-    if (CFS_MUTANT(client_part_forgotten_early,
-                   "client: a part of a stream is forgotten before its commit has succeeded"))
-      forget_part(*file, part);
+    if (CFS_MUTANT(client_part_forgotten_early)) forget_part(*file, part);
     const u64 before = file->attributes.data_version;
     StoreAgain again = keep(&session_, part, commit);
     again.is_awaited = part.is_awaited;

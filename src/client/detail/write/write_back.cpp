@@ -201,8 +201,7 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
     files_.recount(*file);
     co_return Result<void>();
   }
-  if (CFS_MUTANT(client_forgets_failed_write_back,
-                 "client: bytes whose write-back failed are forgotten and fsync succeeds")) {
+  if (CFS_MUTANT(client_forgets_failed_write_back)) {
     file->flushing.clear();
     files_.recount(*file);
     co_return Result<void>();

@@ -45,9 +45,7 @@ bool NodeWatch::gone(NodeId node, runtime::Instant now) const {
   if (down_since_.empty()) return false;  // nothing is known yet
   const auto it = down_since_.find(node);
   if (it == down_since_.end()) return true;
-  if (std::ranges::find(maintained_, node) != maintained_.end() &&
-      !CFS_MUTANT(data_maintenance_ignored,
-                  "data: what a node holds is made anew while it is away on purpose"))
+  if (std::ranges::find(maintained_, node) != maintained_.end() && !CFS_MUTANT(data_maintenance_ignored))
     return false;
   return it->second.has_value() && now - *it->second > kRestartTime;
 }

@@ -53,8 +53,7 @@ void look_for_pins(const meta::ReadContext* state, SegmentBatch& batch, Hlc now)
 
 runtime::Task<Result<PackedChunks>> ChunkPacker::write(std::vector<Buffer> chunks, KeptAs kept,
                                                        bool reduced) {
-  if (kept.apart == VolumeId{} ||
-      CFS_MUTANT(data_move_forgets_volume, "data: what moves to another segment belongs to no volume there"))
+  if (kept.apart == VolumeId{} || CFS_MUTANT(data_move_forgets_volume))
     co_return co_await write(writer_, std::move(chunks), kept, reduced).result();
   // The segment's owner says whose it is. No session has this id: it is the volume alone.
   SegmentPool pool(background_.env, background_.router, SessionId{meta::session_bits_of(kept.apart)});
@@ -86,8 +85,7 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
     seal.segments.push_back(written.sealed);
     seal.segments.back().reduced = reduced;
     co_await background_.router.call(shard_of(written.sealed.id), std::move(seal));
-    if (kept.pinned &&
-        !CFS_MUTANT(data_move_forgets_pin, "data: where pinned content moves to, it may leave flash"))
+    if (kept.pinned && !CFS_MUTANT(data_move_forgets_pin))
       co_await keep_segments(background_.env, background_.router, {written.sealed.id},
                              later(background_.wall(), kPinnedMeanwhile));
     out.valid_until = std::min(out.valid_until, later(written.granted, kGrantUse));

@@ -1,7 +1,6 @@
 // ChunkIo::expect: finds out where chunks lie before a stream reads them.
 #include <set>
 
-#include "base/mutant.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 #include "data/detail/index/find_places.h"
 
@@ -16,8 +15,7 @@ void ChunkIoImpl::expect(std::vector<meta::ChunkRef> chunks) {
 
 // This ignores errors. The reads ask again, and report them.
 Task<void> ChunkIoImpl::prepare_reads(std::vector<meta::ChunkRef> chunks) {
-  if (!CFS_MUTANT(data_expects_at_old_place, "data: nothing is prepared for chunks that have moved"))
-    co_await follow_moved(chunks);
+  co_await follow_moved(chunks);
   // This also fetches the records of the new segments, which reads from flash need too.
   const std::set<SegmentId> away = co_await segments_in(SegmentState::away, std::move(chunks));
   if (direct_reader_.is_in_use()) direct_reader_.expect({away.begin(), away.end()});

@@ -66,9 +66,7 @@ Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, b
   auto batch = std::make_shared<Batch>();
   batch->options = codec_;
   batch->key = codec_.encrypt ? domain_key_ : unencrypted_key_;
-  if (CFS_MUTANT(data_unencrypted_hit,
-                 "data: what is stored unencrypted has the name that encrypted content has"))
-    batch->key = domain_key_;
+  if (CFS_MUTANT(data_unencrypted_hit)) batch->key = domain_key_;
   batch->chunks.resize(plain.size());
   for (std::size_t i = 0; i < plain.size(); ++i) {
     if (plain[i].empty() || plain[i].size() > codec::kMaxChunkLength)

@@ -65,9 +65,7 @@ Task<std::optional<Buffer>> DiskCacheImpl::read(u32 slot, u32 offset, u32 length
     switch_off(*got ? Error{Errc::io_error, "somebody has shortened the file"} : got->error());
     co_return std::nullopt;
   }
-  if (sequences_[slot] != sequence &&
-      !CFS_MUTANT(data_disk_cache_gives_what_follows,
-                  "data: a read does not notice that its slot is used again")) {
+  if (sequences_[slot] != sequence && !CFS_MUTANT(data_disk_cache_gives_what_follows)) {
     CFS_PROBE(data_disk_cache_read_overtaken, "a slot of the disk cache is emptied while somebody reads it");
     co_return std::nullopt;
   }

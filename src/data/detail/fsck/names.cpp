@@ -219,9 +219,7 @@ Task<InodeId> place_of(FsckRun& run, InodeId directory, std::string name) {
   const Result<meta::ReadFragments::Reply> map =
       co_await run.router.call(directory.shard(), meta::ReadFragments(directory)).result();
   InodeId place = directory;
-  if (!map || CFS_MUTANT(data_fsck_knows_no_fragments,
-                         "fsck: what it finds without a name gets one in a range that another fragment has"))
-    co_return place;
+  if (!map || CFS_MUTANT(data_fsck_knows_no_fragments)) co_return place;
   for (const meta::Fragment& fragment : map->fragments)
     if (fragment.first <= meta::cookie_of(name)) place = fragment.inode;
   co_return place;

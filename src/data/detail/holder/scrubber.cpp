@@ -47,8 +47,7 @@ Task<void> Scrubber::pass() {
   status_.running = true;
   const std::vector<store::OpenSegment> journal = journal_.segments();
   std::vector<ScrubFile> files;
-  if (files_ && !CFS_MUTANT(data_scrub_skips_logs, "data: scrubbing does not read the files of the logs"))
-    files = files_();
+  if (files_ && !CFS_MUTANT(data_scrub_skips_logs)) files = files_();
   status_.pass_bytes = status_.pass_total = 0;
   for (const ScrubFile& file : files) status_.pass_total += file.bytes;
   for (const store::OpenSegment& held : journal) status_.pass_total += held.length;
@@ -124,8 +123,7 @@ void Scrubber::begin_now() {
 
 // Damage here does no harm while another journal is good: sealing refuses this copy and takes the other one.
 Task<void> Scrubber::check(store::OpenSegment held) {
-  if (CFS_MUTANT(data_scrub_skips_journals, "data: scrubbing does not read the journal") || held.length == 0)
-    co_return;
+  if (CFS_MUTANT(data_scrub_skips_journals) || held.length == 0) co_return;
   const Result<Buffer> bytes = co_await journal_.read(held.segment, 0, held.length).result();
   note_verified(held.length);
   if (bytes || bytes.error().code != Errc::corrupt || !bad_journals_.insert(held.segment).second) co_return;
@@ -144,8 +142,7 @@ Task<void> Scrubber::check(store::ShardInfo shard) {
   if (std::exchange(bad.counted, true)) co_return;
   CFS_PROBE(data_scrub_found_shard, "scrubbing finds a damaged shard");
   ++status_.found;
-  if (!CFS_MUTANT(data_scrub_repairs_nothing, "data: damage that scrubbing finds is only counted"))
-    handlers_.note_bad(shard.key, checked.error());
+  if (!CFS_MUTANT(data_scrub_repairs_nothing)) handlers_.note_bad(shard.key, checked.error());
 }
 
 Task<void> Scrubber::check(ScrubFile file) {
@@ -206,10 +203,7 @@ Task<void> Scrubber::report() {
     const auto reply = co_await background_.router.call(shard_of(key.segment), bad).result();
     if (background_.stopping) co_return;
     const auto found = bad_shards_.find(key);
-    if (!reply || found == bad_shards_.end() ||
-        CFS_MUTANT(data_scrub_keeps_leftovers,
-                   "data: a damaged shard that nothing refers to is left to the sweeps"))
-      continue;
+    if (!reply || found == bad_shards_.end() || CFS_MUTANT(data_scrub_keeps_leftovers)) continue;
     // A repair writes shards before the table has them. So do not remove the shard at the first such answer.
     const bool was_unneeded = std::exchange(found->second.unneeded, !reply->needed);
     if (reply->needed || !was_unneeded) continue;

@@ -158,9 +158,7 @@ class ShardDisksImpl final : public ShardDisks {
   std::vector<One*> sound() const {
     std::vector<One*> out;
     for (const auto& disk : disks_)
-      if (disk->health.sound() ||
-          CFS_MUTANT(data_failed_disk_counts, "data: what a disk holds counts after it was taken out"))
-        out.push_back(disk.get());
+      if (disk->health.sound() || CFS_MUTANT(data_failed_disk_counts)) out.push_back(disk.get());
     return out;
   }
   // The sound ones come first.

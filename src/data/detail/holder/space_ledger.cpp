@@ -22,8 +22,7 @@ u64 SpaceLedger::free_bytes() const {
 }
 
 u64 SpaceLedger::unreserved_bytes() const {
-  if (CFS_MUTANT(data_space_reserved_twice, "data: space that one writer has reserved goes to others"))
-    return free_bytes();
+  if (CFS_MUTANT(data_space_reserved_twice)) return free_bytes();
   return std::max(free_bytes(), reserved_) - reserved_;
 }
 

@@ -155,8 +155,7 @@ std::vector<NodeId> choose_nodes(SegmentId segment, std::vector<NodeId> candidat
     candidates = rank_nodes(segment, std::move(candidates), sizes);
   }
   candidates = cluster::spread_over_racks(candidates, count, racks);
-  if (CFS_MUTANT(data_shards_on_one_node, "data: all shards of a segment go to one node"))
-    std::ranges::fill(candidates, candidates.front());
+  if (CFS_MUTANT(data_shards_on_one_node)) std::ranges::fill(candidates, candidates.front());
   return candidates;
 }
 

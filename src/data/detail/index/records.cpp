@@ -59,9 +59,7 @@ std::optional<SegmentId> parse_segment_key(std::string_view key) {
 }
 
 static bool is_empty(const SegmentRecord& record) {
-  if (CFS_MUTANT(data_half_dead_segment_freed,
-                 "data: a segment counts as empty when less than half of it is in use") &&
-      record.indexed_bytes != 0)
+  if (CFS_MUTANT(data_half_dead_segment_freed) && record.indexed_bytes != 0)
     return record.live_bytes < i64{record.length} / 2;
   return record.live_bytes == 0;
 }
@@ -152,9 +150,7 @@ bool settled(const SegmentRecord& record, Hlc safe) {
 // True if all chunks that were ever placed in the segment have been counted, so its live bytes can only fall.
 static bool is_closed_to_commits(const SegmentRecord& record, Hlc safe) {
   return record.is_final() &&
-         (safe > later(record.granted, kGrantUse) ||
-          CFS_MUTANT(data_outage_ignores_grants,
-                     "data: a segment goes that an unavailable shard may have referenced"));
+         (safe > later(record.granted, kGrantUse) || CFS_MUTANT(data_outage_ignores_grants));
 }
 
 bool removable(const meta::ReadContext& context, const SegmentRecord& record, Hlc safe, Hlc now) {

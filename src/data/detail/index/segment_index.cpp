@@ -246,9 +246,7 @@ SegmentChange::~SegmentChange() = default;
 void SegmentChange::commit() {
   if (!head_) return;
   const Indexed after = indexed(context_, segment_);
-  if (CFS_MUTANT(data_index_misses_garbage, "data: the segment index misses new garbage") &&
-      after.totals.flash_dead > before_->totals.flash_dead)
-    return;
+  if (CFS_MUTANT(data_index_misses_garbage) && after.totals.flash_dead > before_->totals.flash_dead) return;
   update_index(context_, *head_, *before_, after);
   context_.store(std::string(kIndexHeadKey), *head_);
 }

@@ -30,9 +30,7 @@ Task<Result<void>> KeyEpochs::fetch(runtime::Instant newer_than) {
 
 Task<Result<codec::ChunkKeys>> KeyEpochs::current() {
   const runtime::Instant oldest = env_.now() + -kKeyLease;
-  if (!asked_ || (*asked_ <= oldest &&
-                  !CFS_MUTANT(data_key_lease_never_ends, "data: a writer keeps its first key epoch")))
-    co_await fetch(oldest);
+  if (!asked_ || (*asked_ <= oldest && !CFS_MUTANT(data_key_lease_never_ends))) co_await fetch(oldest);
   co_return keys_.back();
 }
 

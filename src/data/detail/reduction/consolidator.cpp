@@ -46,10 +46,7 @@ Task<void> Consolidator::run(ShardId shard) {
     const runtime::Instant began = env.now();
     const Result<std::size_t> moved = co_await round(shard, skips).result();
     if (moved && *moved < kInodesAtOnce / 2) caught_up = env.now();
-    if (moved && env.now() - caught_up >= kBacklogAfter &&
-        !CFS_MUTANT(data_consolidates_at_fixed_rate,
-                    "data: the content of small files piles up in the metadata"))
-      pause = std::min(pause, (env.now() - began) / 2);
+    if (moved && env.now() - caught_up >= kBacklogAfter) pause = std::min(pause, (env.now() - began) / 2);
     if (!moved)
       log::debug("data", "inline content stays for now",
                  {log::kv("shard", shard), log::kv("error", moved.error().to_string())});
@@ -152,16 +149,10 @@ Task<Result<void>> Consolidator::move(std::vector<Rewrite> rewrites, Skips& skip
 // The volume as which to write. If `volume` asks for a redundancy, or has a say in what goes to the object
 // store, writes as its own mounts do, so that the content is kept so from the start.
 static VolumeId writer_for(const meta::ReadContext* shard, VolumeId volume, VolumeId domain) {
-  if (CFS_MUTANT(data_consolidates_into_another_domain,
-                 "data: inline content of a volume with its own dedupe domain is stored under the key that "
-                 "others share"))
-    return VolumeId{};
+  if (CFS_MUTANT(data_consolidates_into_another_domain)) return VolumeId{};
   const bool asks = shard != nullptr && (meta::redundancy_of(*shard, volume).is_set() ||
                                          meta::tier_policy_of(*shard, volume).use != meta::TierUse::cache);
-  if (CFS_MUTANT(data_consolidates_as_nobody,
-                 "data: inline content that moves to chunks lies as the number of nodes says at "
-                 "first, whatever its volume asks for"))
-    return domain;
+  if (CFS_MUTANT(data_consolidates_as_nobody)) return domain;
   return asks ? volume : domain;
 }
 

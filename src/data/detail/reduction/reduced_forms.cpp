@@ -121,9 +121,7 @@ Task<Result<void>> Reducer::pin_neighbours(BatchPtr batch) {
       if (chunk.base != base) continue;  // refused
       CFS_PROBE(data_neighbour_delta, "a chunk becomes a delta against one that lies next to it");
       chunk.stored = std::move(chunk.beside_neighbour);
-      if (CFS_MUTANT(data_neighbour_untold,
-                     "data: the index is told no base for a form that builds on a neighbour"))
-        chunk.base.reset();
+      if (CFS_MUTANT(data_neighbour_untold)) chunk.base.reset();
     }
   co_return Result<void>();
 }
@@ -143,9 +141,7 @@ Task<Result<void>> Reducer::tell_index(BatchPtr batch) {
     ReduceChunks& op = asks[meta::shard_of_chunk(chunk.hash, background_.router.shard_count())];
     op.valid_until = batch->valid_until;
     op.forms.push_back({chunk.hash, chunk.from, chunk.to, chunk.base});
-    if (CFS_MUTANT(data_delta_names_another_base,
-                   "data: the index is told another base than the one that the form builds on") &&
-        chunk.base)
+    if (CFS_MUTANT(data_delta_names_another_base) && chunk.base)
       op.forms.back().base = batch->chunks.front().hash;
   }
   const auto replies = co_await cluster::ask_shards(background_.env, background_.router, std::move(asks));

@@ -40,10 +40,7 @@ Task<HolderAnswer> ask_holder(Nodes* nodes, NodeId node, ShardHolds message) {
 }  // namespace
 
 bool needs_protection(const SegmentRecord& record) {
-  if (record.live_bytes <= 0 &&
-      CFS_MUTANT(data_repair_waits_for_references,
-                 "data: a segment is not repaired while its references are on their way"))
-    return false;
+  if (record.live_bytes <= 0 && CFS_MUTANT(data_repair_waits_for_references)) return false;
   return record.state == SegmentState::sealed && record.may_be_needed();
 }
 
@@ -119,9 +116,7 @@ void InventoryCheck::watch_open_segments(const Starts& starts, bool checks_nodes
   });
   std::set<std::pair<SegmentId, NodeId>> doubts;
   for (const SegmentId id : open) {
-    if (checks_nodes && !CFS_MUTANT(data_repair_trusts_late_seal,
-                                    "data: shards that enter the table after a check count as there"))
-      pending_.insert(id);
+    if (checks_nodes && !CFS_MUTANT(data_repair_trusts_late_seal)) pending_.insert(id);
     const SegmentRecord record = load(id).value_or(SegmentRecord());
     for (const NodeId node : record.journals)
       if (is_in_doubt(record, node, starts)) doubts.emplace(id, node);
@@ -136,8 +131,7 @@ void InventoryCheck::watch_open_segments(const Starts& starts, bool checks_nodes
 bool InventoryCheck::is_in_doubt(const SegmentRecord& open, NodeId journal, const Starts& starts) const {
   // With a journal down the segment counts as weak anyway, and may stay open for long.
   if (!std::ranges::all_of(open.journals, [&](NodeId node) { return starts.contains(node); }) ||
-      CFS_MUTANT(data_restarted_journal_trusted,
-                 "data: a node that came back empty counts as a journal's copy"))
+      CFS_MUTANT(data_restarted_journal_trusted))
     return false;
   // A segment that is younger than the node's start has lost nothing. So a mere change of the leader raises
   // no doubt.
@@ -233,8 +227,7 @@ Task<std::set<NodeId>> InventoryCheck::ask_holders(std::vector<SegmentRecord> re
   for (const HolderAnswer& answer :
        co_await runtime::join_all(background_.env.executor(), std::move(calls))) {
     if (!answer.held) silent.insert(answer.node);
-    if (!answer.held || CFS_MUTANT(data_repair_skips_missing, "data: lost shards are never noticed"))
-      continue;
+    if (!answer.held || CFS_MUTANT(data_repair_skips_missing)) continue;
     for (std::size_t n = 0; n < answer.held->size(); ++n) {
       const auto [r, i] = places[answer.node][n];
       ((*answer.held)[n] != 0 ? held : absent)[r] |= ShardMask{1} << i;

@@ -114,8 +114,7 @@ Task<Result<std::vector<Buffer>>> Rebuilder::make_shards(SegmentPtr record, std:
   // Make nothing from a copy that is wrong although its checksums match.
   const auto parity = shards.begin() + record->layout.data_shards;
   co_await check_segment_content(background_.env, std::vector(shards.begin(), parity), record->length);
-  if (CFS_MUTANT(data_rebuilt_shard_is_another, "data: a lost shard is made anew with the bytes of another"))
-    std::reverse(shards.begin(), parity);
+  if (CFS_MUTANT(data_rebuilt_shard_is_another)) std::reverse(shards.begin(), parity);
   co_return shards;
 }
 

@@ -176,8 +176,7 @@ void Repairer::summarize(ShardId shard, const StorageSummary& op, StorageSummary
   reply.repair_rate = led.rate.per_second();
   for (const NodeId node : background_.lagging(shard))
     if (std::ranges::count(led.behind, node) != 0 && std::ranges::count(op.up, node) != 0 &&
-        !CFS_MUTANT(data_metadata_counts_as_back,
-                    "data: a node counts as whole before it has its metadata again"))
+        !CFS_MUTANT(data_metadata_counts_as_back))
       reply.behind.push_back(node);
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutant.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
 
@@ -17,9 +16,7 @@ std::vector<NodeId> PlaceSearch::candidates() const {
   std::vector<NodeId> out = nodes_.writable();
   // A node is also avoided after one slow read. If this write has not failed yet, a try is better than a
   // wait.
-  if (failed_.empty() && !widest_layout(out.size(), nodes_.total()) &&
-      !CFS_MUTANT(data_slow_read_stops_writes, "data: writes wait for nodes that were slow to read"))
-    out = nodes_.writable_by_map();
+  if (failed_.empty() && !widest_layout(out.size(), nodes_.total())) out = nodes_.writable_by_map();
   std::erase_if(out, [this](NodeId node) { return full_.contains(node); });
   std::vector<NodeId> willing = out;
   std::erase_if(willing, [this](NodeId node) { return failed_.contains(node); });

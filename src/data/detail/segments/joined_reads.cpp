@@ -37,8 +37,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, const Pati
   std::shared_ptr<Call> call = unsent_[read.key];
   if (call != nullptr && call->is_continued_by(holder, read)) {
     CFS_PROBE(data_reads_joined, "reads of neighbouring chunks share a call");
-    if (CFS_MUTANT(data_joins_without_gap, "data: joined reads forget the bytes between two chunks"))
-      read.offset = call->read.offset + call->read.length;
+    if (CFS_MUTANT(data_joins_without_gap)) read.offset = call->read.offset + call->read.length;
     call->read.length = read.offset + read.length - call->read.offset;
   } else {
     unsent_[read.key] = call = std::make_shared<Call>(scope_.executor(), holder, read);
@@ -47,10 +46,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, const Pati
   // A read of a burst waits behind the others. Their answers raise the limit meanwhile.
   const runtime::Instant began = scope_.executor().now();
   while (!co_await call->answered.wait_until(began + patience->limit())) {
-    if (scope_.executor().now() < began + patience->limit() &&
-        !CFS_MUTANT(data_blames_holder_for_queue,
-                    "data: a holder counts as slow when the reader's line is full"))
-      continue;
+    if (scope_.executor().now() < began + patience->limit()) continue;
     nodes_.avoid(holder);
     co_return fail(Errc::timed_out, fmt::format("node {} is slow to answer", holder));
   }

@@ -117,10 +117,7 @@ Task<Result<JournalWriter::Open>> JournalWriter::open_segment(std::vector<NodeId
     open.granted = co_await pool_.grant_open(open.journals);
     // Only the grant says how many failures the data must survive now. If there are too few mirrors, the
     // segment stays empty and is forgotten.
-    if (CFS_MUTANT(
-            data_two_journals_for_all,
-            "data: little writes are acknowledged on two nodes, however many failures they are to survive"))
-      break;
+    if (CFS_MUTANT(data_two_journals_for_all)) break;
   } while (open.journals.size() < journals_for(open.granted.wanted, candidates.size()));
   SegmentRecord record;
   record.id = open.granted.id;
@@ -144,7 +141,7 @@ Task<std::vector<ShardFailure>> JournalWriter::append_to_all(const Open& open, B
                                 bytes, timeout));
   std::vector<Result<void>> results = co_await runtime::join_all(env_.executor(), std::move(appends));
   std::vector<ShardFailure> failures;
-  if (CFS_MUTANT(data_ack_on_one_journal, "data: a write is acknowledged when one of two journals has it") &&
+  if (CFS_MUTANT(data_ack_on_one_journal) &&
       std::any_of(results.begin(), results.end(), [](const auto& done) { return done.has_value(); }))
     co_return failures;
   for (std::size_t i = 0; i < results.size(); ++i)

@@ -1,7 +1,5 @@
 #include "data/detail/segments/nodes.h"
 
-#include "base/mutant.h"
-
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -13,11 +11,7 @@ bool Nodes::is_in(const AvoidedUntil& avoided, NodeId node) const {
   return at != avoided.end() && env_.now() < at->second;
 }
 
-bool Nodes::is_avoided(NodeId node) const {
-  return is_in(avoided_, node) ||
-         (CFS_MUTANT(data_node_blamed_for_store, "data: a node is avoided because the object store fails") &&
-          is_in(avoided_for_store_, node));
-}
+bool Nodes::is_avoided(NodeId node) const { return is_in(avoided_, node); }
 
 bool Nodes::usable(NodeId node) const {
   if (is_avoided(node)) return false;

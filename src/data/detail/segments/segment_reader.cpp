@@ -219,9 +219,7 @@ Task<void> SegmentReader::gather(SegmentPtr record, Place stretch, ShardMask wit
       if (parts[i]) {
         const unsigned count = static_cast<unsigned>(record->nodes.size());
         unsigned index = asked[i];
-        if (CFS_MUTANT(data_rebuild_wrong_index,
-                       "data: a rebuilt shard is computed from shards under wrong numbers"))
-          index = (index + 1) % count;
+        if (CFS_MUTANT(data_rebuild_wrong_index)) index = (index + 1) % count;
         gathered->good.push_back({index, std::move(*parts[i])});
         continue;
       }

@@ -49,8 +49,7 @@ Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, Sh
   std::vector<Result<void>> results = co_await runtime::join_all(env.executor(), std::move(writes));
   std::vector<ShardFailure> failures;
   for (std::size_t i = 0; i < results.size(); ++i)
-    if (!results[i] &&
-        !CFS_MUTANT(data_seal_loses_a_shard, "data: a segment is sealed although a shard was not written"))
+    if (!results[i] && !CFS_MUTANT(data_seal_loses_a_shard))
       failures.push_back({to[i], std::move(results[i].error())});
   co_return failures;
 }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutant.h"
-
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -12,9 +10,7 @@ constexpr u64 kWindowLeast = 2_MiB;
 constexpr u64 kBypassesWindow = 16_KiB;
 
 runtime::Task<TransferWindow::Slot> TransferWindow::enter(std::shared_ptr<TransferWindow> window, u64 bytes) {
-  if (bytes <= kBypassesWindow ||
-      CFS_MUTANT(data_floods_line, "data: a client transfers more at once than its line carries"))
-    co_return Slot();
+  if (bytes <= kBypassesWindow) co_return Slot();
   runtime::Event admitted(window->executor_);
   const u64 number = window->next_number_++;
   Slot slot(window, number);

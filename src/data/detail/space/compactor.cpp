@@ -114,9 +114,7 @@ Task<Result<u64>> Compactor::compact(SegmentBatch batch) {
   std::vector<SegmentRecord>& segments = batch.segments;
   Moving moving;
   moving.reduced = std::ranges::all_of(segments, &SegmentRecord::reduced);
-  if (!CFS_MUTANT(data_compaction_forgets_redundancy,
-                  "data: what compaction moves lies as the number of nodes says, whatever was asked for"))
-    moving.kept.wanted = batch.kept.wanted;
+  if (!CFS_MUTANT(data_compaction_forgets_redundancy)) moving.kept.wanted = batch.kept.wanted;
   moving.kept.apart = batch.kept.apart;
   moving.kept.pinned = batch.kept.pinned;
   co_await find_chunks(moving, segments);
@@ -137,8 +135,7 @@ Task<Result<u64>> Compactor::compact(SegmentBatch batch) {
     moving.chunks.erase(id);
   }
   if (moving.chunks.empty()) co_return nothing_moved;
-  if (CFS_MUTANT(data_compaction_frees_first,
-                 "data: compaction frees the old copy before the new one is durable"))
+  if (CFS_MUTANT(data_compaction_frees_first))
     co_await remove_shards(background_.env, background_.nodes, std::move(old));
   co_await write_chunks(moving);
   co_await epochs_.check_current(moving.epoch);
@@ -193,8 +190,7 @@ bool all_check(const Chunks& chunks, const StoredRun& run, const Buffer& bytes) 
 }
 // `bytes` begin with a stored chunk of this length.
 Buffer chunk_and_proof(const Buffer& bytes, u32 length) {
-  if (CFS_MUTANT(data_compaction_drops_proofs, "data: a chunk moves without its proof"))
-    return bytes.slice(0, length);
+  if (CFS_MUTANT(data_compaction_drops_proofs)) return bytes.slice(0, length);
   return bytes.slice(0, length + codec::find_proof(bytes.span().first(length), bytes.span().subspan(length)));
 }
 }  // namespace
@@ -228,7 +224,7 @@ Task<Result<void>> Compactor::reencrypt(Moving& moving, SegmentId segment) {
   for (Moving::Chunk& chunk : moving.chunks.at(segment)) {
     const codec::KeyEpoch epoch = codec::key_epoch_of(chunk.stored);
     if (!codec::is_encrypted(chunk.stored) || epoch >= moving.epoch ||
-        CFS_MUTANT(data_compaction_keeps_old_key, "data: a chunk moves without being re-encrypted"))
+        CFS_MUTANT(data_compaction_keeps_old_key))
       continue;
     const ServerChunks::OfVolume policy = co_await domains_.policy_of(chunk.volume);
     const ServerChunks::Domain domain = co_await domains_.open(policy.domain);
@@ -250,10 +246,7 @@ Task<Result<void>> Compactor::write_chunks(Moving& moving) {
   std::vector<Buffer> stored;
   for (const auto& [segment, chunks] : moving.chunks)
     for (const Moving::Chunk& chunk : chunks) stored.push_back(chunk.stored);
-  if (CFS_MUTANT(data_compaction_drops_a_chunk,
-                 "data: compaction leaves out a live chunk's bytes and moves its place all the same") &&
-      stored.size() > 1)
-    stored.front() = Buffer();
+  if (CFS_MUTANT(data_compaction_drops_a_chunk) && stored.size() > 1) stored.front() = Buffer();
   const PackedChunks packed = co_await packer_.write(std::move(stored), moving.kept, moving.reduced);
   moving.valid_until = packed.valid_until;
   auto place = packed.places.begin();

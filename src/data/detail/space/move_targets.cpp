@@ -9,9 +9,7 @@ namespace claudefs::data {
 // True if more shards of the segment would share a rack with `to` in place of holder `i`.
 static bool crowds_a_rack(const std::vector<NodeId>& holders, std::size_t i, NodeId to,
                           const cluster::Racks& racks) {
-  if (racks.empty() || CFS_MUTANT(data_balance_crowds_racks,
-                                  "data: balancing brings shards of a segment together in one rack"))
-    return false;
+  if (racks.empty() || CFS_MUTANT(data_balance_crowds_racks)) return false;
   std::vector<NodeId> nodes = holders;
   nodes[i] = to;
   return cluster::most_in_a_rack(nodes, racks) > cluster::most_in_a_rack(holders, racks);
@@ -24,8 +22,7 @@ std::optional<NodeId> MoveTargets::choose(const std::vector<NodeId>& holders, st
   std::vector<NodeId> takers;
   for (const auto& [node, left] : plan.take) {
     const bool holds =
-        std::ranges::find(holders, node) != holders.end() &&
-        !CFS_MUTANT(data_balance_doubles_up, "data: balancing gives a node two shards of a segment");
+        std::ranges::find(holders, node) != holders.end() && !CFS_MUTANT(data_balance_doubles_up);
     if (!holds && left != 0 && !crowds_a_rack(holders, i, node, racks)) takers.push_back(node);
   }
   if (takers.empty()) return std::nullopt;

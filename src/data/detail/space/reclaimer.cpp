@@ -37,9 +37,7 @@ void SafePoints::observe(Hlc least, Hlc greatest) {
     ceiling_ = greatest;
   }
   if (!candidate_) candidate_ = least;
-  if (CFS_MUTANT(data_segment_safe_after_one_message,
-                 "data: a segment goes although the message that says what lives in it may be under way"))
-    two_ = least;
+  if (CFS_MUTANT(data_segment_safe_after_one_message)) two_ = least;
 }
 
 Task<std::optional<Hlc>> CachedSafePoint::get(Refresh refresh) {

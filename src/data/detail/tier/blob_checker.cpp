@@ -157,7 +157,7 @@ Task<Result<void>> BlobChecker::check(ShardId shard, std::optional<u64> round) {
     if (was_lost || there) continue;
     CFS_PROBE(data_lost_object_found, "a lost object is found before anybody needs it");
     progress.checked_in.reset();  // backups wait for the rest
-    asks_all = !CFS_MUTANT(data_one_loss_at_a_time, "data: after a lost object nobody asks for the others");
+    asks_all = !CFS_MUTANT(data_one_loss_at_a_time);
   }
   for (const BlobId blob : suspects) progress.suspects.erase(blob);
   co_return Result<void>();

@@ -24,8 +24,7 @@ Hlc ColdStore::backup_at(ShardId shard) const {
 bool ColdStore::backup_may_need(const Background& background, const SegmentRecord& record) const {
   const Hlc at = backup_at(shard_of(record.id));
   if (at == Hlc{} || record.granted > at) return false;
-  if (CFS_MUTANT(data_backup_skips_deleted, "data: a backup lacks content that is deleted after it"))
-    return false;
+  if (CFS_MUTANT(data_backup_skips_deleted)) return false;
   if (record.ever_live && record.changed > at) return true;  // it died after the moment
   if (later(record.granted, kGrantUse + kReferenceDelayMax) < at) return false;
   if (record.is_final()) return record.may_be_needed();

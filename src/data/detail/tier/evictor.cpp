@@ -204,7 +204,7 @@ Task<Result<void>> Evictor::evict(ShardId shard, std::vector<StoredSegment> chos
     for (const StoredSegment& one : inside) op.segments.push_back(one.record.id);
     const runtime::Instant* seen = checked_.find(blob);
     if (seen == nullptr || background_.env.now() - *seen > kSeenFor) {
-      if (!CFS_MUTANT(data_evicts_unseen, "data: segments leave flash though nobody looked at their object"))
+      if (!CFS_MUTANT(data_evicts_unseen))
         if (!co_await confirm_object(&background_, shard, blob, std::move(inside))) continue;
       checked_.put(blob, background_.env.now(), 1);
     }

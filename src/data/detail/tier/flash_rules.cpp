@@ -12,9 +12,7 @@ meta::TierPolicy FlashRules::policy_of(VolumeId volume) {
   if (volume == VolumeId{}) return {};
   const auto [at, fresh] = policies_.try_emplace(volume);
   if (fresh) at->second = meta::tier_policy_of(state_, volume);
-  if (at->second.use == TierUse::off &&
-      CFS_MUTANT(data_stores_what_is_to_stay, "data: content of a volume with tier=off goes to the store"))
-    return {};
+  if (at->second.use == TierUse::off && CFS_MUTANT(data_stores_what_is_to_stay)) return {};
   return at->second;
 }
 
@@ -29,9 +27,7 @@ bool FlashRules::is_unused(const SegmentRecord& record, const meta::TierPolicy& 
 }
 
 bool FlashRules::is_new(const SegmentRecord& record) const {
-  return later(record.changed, kPinsKnownAfter) > now_ &&
-         !CFS_MUTANT(data_evicts_before_pins_are_known,
-                     "data: content leaves flash before anybody could see that its file is pinned");
+  return later(record.changed, kPinsKnownAfter) > now_ && !CFS_MUTANT(data_evicts_before_pins_are_known);
 }
 
 bool FlashRules::is_kept(const SegmentRecord& record) const {

@@ -2,7 +2,6 @@
 
 #include <span>
 
-#include "base/mutant.h"
 #include "data/detail/index/records.h"
 #include "data/detail/index/segment_index.h"
 
@@ -23,8 +22,7 @@ std::vector<SegmentId> ReadHistory::add(const meta::ReadContext& state, const Re
     const auto record = state.load<SegmentRecord>(segment_key(segment));
     if (!record) continue;
     const bool is_evicted = record->state == SegmentState::away;
-    if (!CFS_MUTANT(data_eviction_ignores_reads, "data: segments leave flash by age alone"))
-      frequencies.add(segment);
+    frequencies.add(segment);
     if (is_evicted) window.note_miss(segment);
     if (is_evicted && flash_score(frequencies, segment) > kColdScore) repeated.push_back(segment);
     if (is_sampled(segment)) sample_.push_back({now, {segment, record->length, !is_evicted}});

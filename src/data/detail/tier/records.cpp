@@ -51,9 +51,7 @@ void forget_stored(meta::ApplyContext& context, SegmentId segment) {
   std::optional<BlobRecord> blob = context.load<BlobRecord>(blob_key(place->blob));
   if (!blob || blob->segments == 0) return;
   --blob->segments;
-  if (CFS_MUTANT(data_blob_dies_early, "data: an object is deleted while a segment still lies in it") &&
-      blob->segments == 1)
-    blob->segments = 0;
+  if (CFS_MUTANT(data_blob_dies_early) && blob->segments == 1) blob->segments = 0;
   if (blob->segments == 0) blob->emptied = context.hlc();
   put_blob(context, *blob);
 }

@@ -75,8 +75,7 @@ Task<Result<bool>> warm_segments(runtime::Env& env, cluster::Router& router,
 Task<Result<bool>> warm_content(runtime::Env* env, cluster::Router* router, Residence content) {
   // Nodes of the first release do not know the request, and with them nothing leaves flash.
   if (content.away.empty() && cluster::formats_of(router->map()).level < 2) co_return true;
-  if (!CFS_MUTANT(data_warm_forgets_flash, "data: a warmed file loses the parts that were on flash already"))
-    co_await warm_segments(*env, *router, std::move(content.flash));
+  if (!CFS_MUTANT(data_warm_forgets_flash)) co_await warm_segments(*env, *router, std::move(content.flash));
   co_return co_await warm_segments(*env, *router, std::move(content.away));
 }
 

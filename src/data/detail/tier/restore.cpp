@@ -58,8 +58,7 @@ void UploadsAtBackup::remove(std::string_view key) {
 
 Task<Result<void>> adopt_later_objects(cluster::Router& router, objects::ObjectStore& store,
                                        net::ClusterId cluster, ShardId shard, LaterObjects later) {
-  if (CFS_MUTANT(data_restore_drops_uploads, "data: a restore drops uploads that were in flight"))
-    later.uploads.in_flight.clear();
+  if (CFS_MUTANT(data_restore_drops_uploads)) later.uploads.in_flight.clear();
   for (const u64 number : later.uploads.in_flight)
     co_await adopt_object(router, store, cluster, shard, number, later);
   u64 missing = 0;

@@ -63,8 +63,7 @@ Task<Result<u32>> StoredReader::checksum_of(SegmentId segment, BlobId blob) {
 }
 
 Task<Result<Buffer>> StoredReader::read_once(StoredRead range) {
-  if (range.verify && !CFS_MUTANT(data_copies_other_object, "data: another object's bytes replace a segment"))
-    co_return co_await read_verified(range).result();
+  if (range.verify && !CFS_MUTANT(data_copies_other_object)) co_return co_await read_verified(range).result();
   const u64 end = u64{range.offset} + range.length;
   const bool again = was_read_lately(range.segment);
   const bool in_order = was_read_lately(SegmentId{range.segment.value - 1});

@@ -78,7 +78,7 @@ void StoredSegments::settle(SegmentId segment, std::optional<Result<Buffer>> got
 Task<void> take_if_good(runtime::Env& env, SegmentId segment, Buffer content, StoredSegments::Take take) {
   const Result<void> checked =
       co_await check_segment_content(env, std::vector(1, content), content.size()).result();
-  if (checked || CFS_MUTANT(data_store_believed, "data: what the object store answers is not checked"))
+  if (checked || CFS_MUTANT(data_store_believed))
     take(segment, std::move(content));
   else
     CFS_PROBE(data_store_answers_wrong, "the object store answers with wrong bytes");

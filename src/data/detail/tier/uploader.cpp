@@ -88,9 +88,7 @@ Task<std::vector<Uploader::Batch>> Uploader::choose(ShardId shard, runtime::Inst
   for (const auto& [volume, sums] : load_volume_sums(*queues->rows())) {
     if (sums.uploads == 0) continue;
     meta::TierPolicy policy = FlashRules(*queues->state(), figures.began).policy_of(volume);
-    if (CFS_MUTANT(data_copies_wait_for_flash,
-                   "data: copies of the metadata wait for content that stays out of the object store"))
-      policy.use = meta::TierUse::cache;
+    if (CFS_MUTANT(data_copies_wait_for_flash)) policy.use = meta::TierUse::cache;
     const bool uploads_all = policy.use == meta::TierUse::cache;
     const u64 before = figures.unstored;
     if (uploads_all || (tiered_due && policy.use == meta::TierUse::tiered))
@@ -149,8 +147,7 @@ Task<void> Uploader::choose_of(const SegmentQueues* queues, VolumeId volume, met
 Task<void> Uploader::wait_for_turn(ShardId shard, Hlc granted, u64 length) {
   constexpr runtime::Duration kLookAgain = 100ms;
   while (background_.throttle.busy() && granted > store_.backup_at(shard) &&
-         !store_.is_room_short(background_) && later(granted, store_.pace.gives_way) > background_.wall() &&
-         !CFS_MUTANT(data_uploads_disturb_clients, "data: uploads do not wait while clients move data"))
+         !store_.is_room_short(background_) && later(granted, store_.pace.gives_way) > background_.wall())
     co_await background_.env.executor().sleep(kLookAgain);
   co_await background_.throttle.pay(length);
 }
@@ -201,8 +198,7 @@ Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
   co_await objects->put(blob_name(store_.cluster, begun.blob), std::move(content));
   CFS_PROBE(data_segments_stored, "segments are in the object store");
   // The old objects will be deleted, and they may have the only copy.
-  if (!op.replaces.empty() &&
-      !CFS_MUTANT(data_rewrites_unseen, "data: objects are given up for one that nobody has looked at")) {
+  if (!op.replaces.empty() && !CFS_MUTANT(data_rewrites_unseen)) {
     co_await check_object(&store_, begun.blob, std::move(inside));
     CFS_PROBE(data_object_rewritten, "what lives in objects that are mostly dead goes into a new one");
   }

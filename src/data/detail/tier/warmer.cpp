@@ -62,8 +62,7 @@ bool Warmer::must_wait_for_figures(bool wanted) {
        recent_.pop_front())
     unreported_bytes_ -= recent_.front().second;
   const double limit = has_room(wanted) ? fill_limit(wanted) : store_.pace.evict_above;
-  return is_below(limit) && !is_below(limit, unreported_bytes_) &&
-         !CFS_MUTANT(data_promotes_on_old_figures, "data: a burst of promotions overfills flash");
+  return is_below(limit) && !is_below(limit, unreported_bytes_) && !CFS_MUTANT(data_promotes_on_old_figures);
 }
 
 std::optional<Warmer::Promotion> Warmer::plan(ShardId shard, SegmentId segment) const {

@@ -48,16 +48,11 @@ bool Configuration::quorum(const std::function<bool(NodeId)>& agrees) const {
 }
 
 u64 Configuration::quorum_value(const std::function<u64(NodeId)>& value_of) const {
-  if (CFS_MUTANT(raft_learner_counts, "raft: learners count like voters"))
-    return majority_value(everyone(), value_of);
+  if (CFS_MUTANT(raft_learner_counts)) return majority_value(everyone(), value_of);
   const u64 incoming = majority_value(voters, value_of);
-  if (outgoing.empty() ||
-      CFS_MUTANT(raft_joint_counts_new_only, "raft: a joint configuration decides without the old voters"))
-    return incoming;
+  if (outgoing.empty() || CFS_MUTANT(raft_joint_counts_new_only)) return incoming;
   const u64 outgoing_value = majority_value(outgoing, value_of);
-  return CFS_MUTANT(raft_joint_counts_old_only, "raft: a joint configuration decides without the new voters")
-             ? outgoing_value
-             : std::min(incoming, outgoing_value);
+  return CFS_MUTANT(raft_joint_counts_old_only) ? outgoing_value : std::min(incoming, outgoing_value);
 }
 
 // First looks at all replicas, because only then it is known who votes. After that only voters count: what

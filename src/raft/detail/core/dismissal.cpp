@@ -30,10 +30,7 @@ void Core::on_dismiss(const Message& message) {
   if (!members || members->voters.empty() || members->is_member(options_.self)) return;
   // A log that goes on behind it is that of a replica which was made a member again since, and others count
   // on it.
-  if (LogEnd{message.log_term, message.index} < log_end() &&
-      !CFS_MUTANT(raft_late_dismissal_counts,
-                  "raft: a member is dismissed by what was said before it came back"))
-    return;
+  if (LogEnd{message.log_term, message.index} < log_end() && !CFS_MUTANT(raft_late_dismissal_counts)) return;
   CFS_PROBE(raft_dismissed, "a replica hears that it is no member any more");
   role_ = Role::follower;
   leader_ = message.from;

@@ -22,9 +22,7 @@ Core::Core(CoreOptions options, Recovered recovered, Instant now)
   // covers is committed. But it is not known who the members are: the log may name those of long ago.
   if (applied_ > log_.start() && !log_.matches(applied_, recovered.applied_term)) {
     log_.restart_at(applied_, recovered.applied_term);
-    if (!CFS_MUTANT(raft_members_of_long_ago,
-                    "raft: a crash after a snapshot, before the log says so, leaves the members of before"))
-      base_ = Configuration{};
+    if (!CFS_MUTANT(raft_members_of_long_ago)) base_ = Configuration{};
     changes_.clear();
     start_changed_ = true;
   }
@@ -144,8 +142,7 @@ void Core::step_same_term(Message& message, Instant now) {
 }
 
 void Core::promise(Message message) {
-  if (CFS_MUTANT(raft_answers_before_flush, "raft: promises leave before they are durable"))
-    return send(std::move(message));
+  if (CFS_MUTANT(raft_answers_before_flush)) return send(std::move(message));
   promises_.push_back(std::move(message));
 }
 
@@ -224,10 +221,7 @@ Persist Core::take_persist() {
   persist_under_way_ = true;
   Persist out;
   if (hard_ != hard_durable_) out.hard_state = hard_;
-  if (CFS_MUTANT(raft_vote_not_persisted,
-                 "raft: the term is durable before a vote leaves, the vote is not") &&
-      out.hard_state)
-    out.hard_state->vote = NodeId{};
+  if (CFS_MUTANT(raft_vote_not_persisted) && out.hard_state) out.hard_state->vote = NodeId{};
   if (start_changed_) out.start = LogStart{log_.start(), log_.start_term(), base_};
   persist_start_ = start_changed_;
   start_changed_ = false;
@@ -251,9 +245,7 @@ void Core::persisted() {
 }
 
 LogIndex Core::match_of(NodeId node) const {
-  if (node == options_.self &&
-      CFS_MUTANT(raft_own_entries_unflushed, "raft: a leader counts its own entries before they are durable"))
-    return log_.last();
+  if (node == options_.self && CFS_MUTANT(raft_own_entries_unflushed)) return log_.last();
   if (node == options_.self) return log_.persisted();
   auto it = peers_.find(node);
   return it == peers_.end() ? LogIndex{} : it->second.match;

@@ -56,8 +56,7 @@ bool Core::is_only_voter() const {
 // and use it again for other entries, or give it to another replica.
 bool Core::has_won_alone() const {
   return role_ == Role::candidate && is_only_voter() &&
-         (hard_durable_ == hard_ ||
-          CFS_MUTANT(raft_only_voter_leads_at_once, "raft: the only voter leads before its term is durable"));
+         (hard_durable_ == hard_ || CFS_MUTANT(raft_only_voter_leads_at_once));
 }
 
 // Asks for votes only when this replica's own vote and term are durable, because it counts itself.
@@ -75,13 +74,12 @@ void Core::ask_votes(MessageKind kind, Term term, bool force) {
 
 // True if a leader was heard within the shortest election timeout, or if this replica leads.
 bool Core::keeps_faith(Instant now) const {
-  if (CFS_MUTANT(raft_breaks_faith, "raft: a follower votes although a leader was promised its faith"))
-    return role_ == Role::leader;
+  if (CFS_MUTANT(raft_breaks_faith)) return role_ == Role::leader;
   return role_ == Role::leader || now - contact_at_ < options_.election_timeout;
 }
 
 void Core::rejoin(const Stand& others, Instant now) {
-  if (CFS_MUTANT(raft_forgets_floor, "raft: a replica that lost its memory votes at once")) return;
+  if (CFS_MUTANT(raft_forgets_floor)) return;
   CFS_PROBE(raft_rejoined, "a member without memory has heard all the others");
   // This replica may have voted in that term and forgotten it, so it votes for nobody in it.
   if (others.term > hard_.term || (others.term == hard_.term && hard_.vote.value == 0))
@@ -120,17 +118,14 @@ bool Core::remembers() const {
 // A voter that is about to leave may have the newest log, and be needed as leader, until the change is
 // committed (thesis, section 4.2.2). Its own vote does not count then.
 bool Core::may_stand() const {
-  const bool leaves =
-      config_index_ > commit_ &&
-      !CFS_MUTANT(raft_leaver_does_not_stand,
-                  "raft: who leaves does not stand, although its log may be the only one that can win") &&
-      configuration_at(LogIndex{config_index_.value - 1}).is_voter(options_.self);
+  const bool leaves = config_index_ > commit_ && !CFS_MUTANT(raft_leaver_does_not_stand) &&
+                      configuration_at(LogIndex{config_index_.value - 1}).is_voter(options_.self);
   return !needs_snapshot_ && !doubts_ && log_end() >= floor_ &&
          (leaves || configuration_.is_voter(options_.self));
 }
 
 bool Core::is_up_to_date(const Message& candidate) const {
-  if (CFS_MUTANT(raft_votes_for_older_logs, "raft: a vote does not compare the logs")) return true;
+  if (CFS_MUTANT(raft_votes_for_older_logs)) return true;
   if (doubts_) return false;
   return log_.is_newer_or_equal(candidate.index, candidate.log_term) &&
          LogEnd{candidate.log_term, candidate.index} >= floor_;
@@ -147,8 +142,7 @@ void Core::on_pre_vote(const Message& message, Instant now) {
 void Core::on_vote(const Message& message, Instant now) {
   // The term may have grown since this replica promised a lease to a leader.
   if (keeps_faith(now) && !message.force) return;
-  const bool again =
-      CFS_MUTANT(raft_votes_twice, "raft: a vote is given again in the same term") && role_ == Role::follower;
+  const bool again = CFS_MUTANT(raft_votes_twice) && role_ == Role::follower;
   const bool free = again || hard_.vote == message.from || (hard_.vote.value == 0 && leader_.value == 0);
   const bool grant = free && is_up_to_date(message);
   if (grant) {

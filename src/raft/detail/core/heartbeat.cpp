@@ -59,9 +59,7 @@ void Core::check_reminder(const Message& message) {
   if (message.hint_index.value == 0 || message.hint_index < log_.start()) return;
   if (log_.matches(message.hint_index, message.hint_term)) {
     commit_ = std::max(commit_, message.hint_index);
-  } else if (log_end() >= floor_ && !needs_snapshot_ &&
-             !CFS_MUTANT(raft_rolled_back_unnoticed,
-                         "raft: a replica that lost acknowledged entries goes on voting")) {
+  } else if (log_end() >= floor_ && !needs_snapshot_ && !CFS_MUTANT(raft_rolled_back_unnoticed)) {
     CFS_PROBE(raft_rolled_back_noticed, "a follower learns that it lost what it had acknowledged");
     doubts_ = true;
   }
@@ -104,9 +102,7 @@ void Core::on_heartbeat_reply(const Message& message, Instant now) {
   if (stalled)
     CFS_PROBE(raft_appends_stalled, "appends are not answered, so the leader asks what has arrived");
   progress.moved_at = now;
-  if (CFS_MUTANT(raft_repeats_slow_appends, "raft: entries that are only slow are sent again and again"))
-    progress.begin_probe();
-  else if (log_.term_at(LogIndex{progress.next.value - 1}))
+  if (log_.term_at(LogIndex{progress.next.value - 1}))
     emit_append(message.from, progress, {}, now);
   else
     needs_snapshot_at(message.from, progress, now);

@@ -11,10 +11,7 @@ namespace claudefs::raft {
 
 std::optional<LogIndex> Core::change_members(std::vector<NodeId> voters, std::vector<NodeId> learners,
                                              Instant now) {
-  const bool settled =
-      (!is_changing() || CFS_MUTANT(raft_change_before_commit,
-                                    "raft: a change begins while the one before is not committed")) &&
-      commit_ >= term_start_;
+  const bool settled = (!is_changing() || CFS_MUTANT(raft_change_before_commit)) && commit_ >= term_start_;
   if (role_ != Role::leader || is_transferring() || !settled || voters.empty()) return std::nullopt;
   Configuration next = Configuration::of(std::move(voters));
   next.learners = Configuration::of(std::move(learners)).voters;
@@ -24,9 +21,7 @@ std::optional<LogIndex> Core::change_members(std::vector<NodeId> voters, std::ve
   if (next == configuration_) return std::nullopt;
   wake(now);
   used_at_ = now;
-  if (next.voters != configuration_.voters &&
-      !CFS_MUTANT(raft_change_in_one_step,
-                  "raft: any change of voters takes one step, without a joint configuration"))
+  if (next.voters != configuration_.voters && !CFS_MUTANT(raft_change_in_one_step))
     next.outgoing = configuration_.voters;
   return append_configuration(std::move(next));
 }
@@ -45,8 +40,7 @@ Configuration Core::configuration_at(LogIndex index) const {
 
 // Call this after every change of the log.
 void Core::follow_configuration() {
-  if (!CFS_MUTANT(raft_change_survives_truncation,
-                  "raft: a configuration counts although its entry was truncated"))
+  if (!CFS_MUTANT(raft_change_survives_truncation))
     changes_.erase(changes_.upper_bound(log_.last()), changes_.end());
   const LogIndex start = log_.start();
   if (!changes_.empty() && changes_.begin()->first <= start) {
@@ -66,9 +60,7 @@ void Core::follow_configuration() {
 
 // The leader calls this whenever its commit index has moved.
 void Core::configuration_committed() {
-  const bool may = commit_ >= config_index_ ||
-                   CFS_MUTANT(raft_joint_not_committed,
-                              "raft: the new configuration follows before the joint one is committed");
+  const bool may = commit_ >= config_index_ || CFS_MUTANT(raft_joint_not_committed);
   if (!may || commit_ < term_start_ || is_transferring()) return;
   if (!configuration_.outgoing.empty()) {
     Configuration next = configuration_;

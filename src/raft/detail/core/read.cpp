@@ -8,14 +8,11 @@ namespace claudefs::raft {
 
 bool Core::holds_lease(Instant now) const {
   if (role_ != Role::leader || is_transferring() || commit_ < term_start_) return false;
-  if (CFS_MUTANT(raft_quiescent_leader_keeps_lease, "raft: a silent leader trusts its lease for ever") &&
-      quiescent_)
-    return true;
-  if (CFS_MUTANT(raft_lease_never_ends, "raft: a leader trusts its lease for ever")) return true;
+  if (CFS_MUTANT(raft_quiescent_leader_keeps_lease) && quiescent_) return true;
+  if (CFS_MUTANT(raft_lease_never_ends)) return true;
   const u64 heard = std::min(quorum_stamp(), static_cast<u64>(now.ns));
   i64 length = options_.election_timeout.count() - options_.lease_drift_max.count();
-  if (CFS_MUTANT(raft_lease_ignores_drift, "raft: a lease lasts until followers may elect, and longer"))
-    length *= 2;
+  if (CFS_MUTANT(raft_lease_ignores_drift)) length *= 2;
   return static_cast<i64>(heard) + length > now.ns;
 }
 
@@ -25,10 +22,8 @@ bool Core::read(u64 id, Instant now) {
   used_at_ = now;
   // Until the no-op is committed, entries of earlier terms may be committed without our knowing it.
   LogIndex index = std::max(commit_, term_start_);
-  if (CFS_MUTANT(raft_new_leader_reads_at_once, "raft: a new leader reads before its no-op is committed"))
-    index = commit_;
-  if (holds_lease(now) ||
-      CFS_MUTANT(raft_stale_leader_reads, "raft: a read is served without asking a quorum")) {
+  if (CFS_MUTANT(raft_new_leader_reads_at_once)) index = commit_;
+  if (holds_lease(now) || CFS_MUTANT(raft_stale_leader_reads)) {
     ready_.reads.push_back({id, true, index});
     return true;
   }

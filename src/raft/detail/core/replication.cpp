@@ -28,10 +28,8 @@ void Core::on_append(Message& message, Instant now) {
   if (role_ == Role::leader || !is_well_formed(message)) return;
   heard_from_leader(message.from, now);
   check_reminder(message);
-  const bool matches =
-      log_.matches(message.index, message.log_term) ||
-      (CFS_MUTANT(raft_append_unchecked, "raft: a follower appends without comparing the entry before") &&
-       message.index == log_.last());
+  const bool matches = log_.matches(message.index, message.log_term) ||
+                       (CFS_MUTANT(raft_append_unchecked) && message.index == log_.last());
   if (needs_snapshot_ || !matches) {
     // What we committed matches the log of every leader. So this is an old message that came late: skip to
     // its new entries.
@@ -42,10 +40,7 @@ void Core::on_append(Message& message, Instant now) {
   bool changed = false;
   for (Entry& entry : message.entries) {
     if (entry.index <= commit_ || log_.matches(entry.index, entry.term)) continue;
-    if (CFS_MUTANT(raft_keeps_conflicting_entries,
-                   "raft: a follower keeps entries that conflict with the leader") &&
-        entry.index <= log_.last())
-      continue;
+    if (CFS_MUTANT(raft_keeps_conflicting_entries) && entry.index <= log_.last()) continue;
     if (entry.index <= log_.last()) {
       CFS_PROBE(raft_conflicting_entries_removed, "entries of a deposed leader are removed");
       log_.truncate_from(entry.index);
@@ -77,8 +72,7 @@ void Core::on_append(Message& message, Instant now) {
   Message reply = make(MessageKind::append_reply, message.from);
   reply.index = last;
   reply.stamp = message.stamp;
-  if (CFS_MUTANT(raft_acks_before_persist, "raft: a follower acknowledges entries before they are durable"))
-    return send(std::move(reply));
+  if (CFS_MUTANT(raft_acks_before_persist)) return send(std::move(reply));
   promise(std::move(reply));
 }
 
@@ -211,18 +205,13 @@ void Core::fetched(NodeId peer, std::vector<Entry> entries, Instant now) {
 
 void Core::advance_commit() {
   u64 reached = configuration_.quorum_value([&](NodeId node) { return match_of(node).value; });
-  if (CFS_MUTANT(raft_commits_on_one_copy, "raft: the leader commits what only itself has"))
-    reached = log_.persisted().value;
-  if (CFS_MUTANT(raft_commit_off_by_one, "raft: a leader commits one entry more than a quorum has") &&
-      reached < log_.last().value)
-    ++reached;
+  if (CFS_MUTANT(raft_commits_on_one_copy)) reached = log_.persisted().value;
+  if (CFS_MUTANT(raft_commit_off_by_one) && reached < log_.last().value) ++reached;
   const LogIndex candidate{reached};
   if (candidate <= commit_) return;
   // An entry of an earlier term is committed only together with a later one of our term (paper, figure 8).
   const bool own_term = log_.term_at(candidate) == hard_.term;
-  if (!own_term &&
-      !CFS_MUTANT(raft_commits_older_terms, "raft: entries of earlier terms commit by counting (figure 8)"))
-    return;
+  if (!own_term && !CFS_MUTANT(raft_commits_older_terms)) return;
   commit_ = candidate;
   configuration_committed();
 }

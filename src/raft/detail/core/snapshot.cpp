@@ -42,8 +42,7 @@ bool Core::snapshot_heard(NodeId leader, Term term, Instant now) {
 }
 
 void Core::snapshot_begins() {
-  if (CFS_MUTANT(raft_snapshot_installed_half, "raft: a replica goes on while its state machine is replaced"))
-    return;
+  if (CFS_MUTANT(raft_snapshot_installed_half)) return;
   needs_snapshot_ = true;
   applied_ = LogIndex{};
 }

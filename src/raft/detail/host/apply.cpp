@@ -9,10 +9,6 @@
 
 namespace claudefs::raft {
 
-CFS_DEFINE_MUTANT(
-    raft_host_answers_lost_proposal,
-    "raft: a proposal outlives its leader and is answered with the reply of the entry that took its place");
-
 namespace {
 constexpr std::size_t kApplyBytes = 1_MiB;
 constexpr u64 kFollowerWaitsLeast = 5'000, kFollowerWaitsMost = 15'000;  // microseconds
@@ -74,8 +70,7 @@ void HostImpl::apply_batch(Group& group, std::vector<Entry> entries) {
     stop_replica(group, *unknown);
     if (batch.empty()) return;
   }
-  if (CFS_MUTANT(raft_host_applies_twice, "raft: a batch of entries is applied twice") &&
-      batch.front().index.value % 16 == 0)
+  if (CFS_MUTANT(raft_host_applies_twice) && batch.front().index.value % 16 == 0)
     (void)group.machine.apply(batch);
   std::vector<Buffer> replies = group.machine.apply(batch);
   CFS_CHECK(replies.size() == batch.size());

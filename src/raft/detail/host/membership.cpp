@@ -33,7 +33,7 @@ void HostImpl::leave_groups() {
     const Core& core = group->core;
     const bool has_left = core.is_dismissed() && core.remembers() && !group->install && !group->applying;
     if (!has_left || group->stopped || group->machine.applied() == LogIndex{} ||
-        CFS_MUTANT(raft_host_left_state_stays, "raft: a node keeps what it had of a group that it has left"))
+        CFS_MUTANT(raft_host_left_state_stays))
       continue;
     const Result<void> removed = group->machine.begin_install();
     if (removed)

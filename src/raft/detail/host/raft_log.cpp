@@ -278,8 +278,7 @@ u32 RaftLog::keep_from_file() const {
 // have them durable, and its hard states and starts are written again.
 runtime::Task<Result<void>> RaftLog::verify(u32 file) {
   const Result<void> checked = co_await log_->verify(file).result();
-  if (checked || checked.error().code != Errc::corrupt ||
-      CFS_MUTANT(raft_scrub_keeps_log_file, "raft: a damaged file of the log is kept"))
+  if (checked || checked.error().code != Errc::corrupt || CFS_MUTANT(raft_scrub_keeps_log_file))
     co_return checked;
   if (file == log_->current_file()) log_->roll();
   keep_none_below_ = std::max(keep_none_below_, file + 1);

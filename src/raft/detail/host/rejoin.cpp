@@ -25,9 +25,7 @@ constexpr runtime::Duration kAskAgainAfter = 15s;
 // True if these members cannot have decided anything without a node other than `self`. That node remembers
 // the decision, also one that brought other members.
 bool has_witness(const Configuration& members, NodeId self) {
-  if (CFS_MUTANT(raft_host_needs_no_witness,
-                 "raft: a node without memory that knows of no other voter goes on although nobody answers"))
-    return true;
+  if (CFS_MUTANT(raft_host_needs_no_witness)) return true;
   return !members.voters.empty() && !members.quorum([&](NodeId node) { return node == self; });
 }
 }  // namespace
@@ -112,9 +110,7 @@ runtime::Task<void> HostImpl::ask_one(Told* told, NodeId node) {
   for (std::size_t i = 0; i < said.groups.size(); ++i) {
     const GroupStand& group = said.groups[i];
     Stand stand{group.term, group.end, {}};
-    if (i < said.members.size() &&
-        !CFS_MUTANT(raft_host_asks_first_members,
-                    "raft: a node with a new log asks the members that its shards were created with"))
+    if (i < said.members.size() && !CFS_MUTANT(raft_host_asks_first_members))
       stand.configuration = said.members[i];
     told->groups[group.group][node] = std::move(stand);
   }
@@ -142,9 +138,7 @@ bool HostImpl::is_complete(Told& told) {
     const std::map<NodeId, Stand>& stands = told.groups[id];
     const Stand newest = newest_of(stands);
     Configuration members = newest.configuration;
-    const bool looks_new =
-        newest.end == LogEnd{} && !CFS_MUTANT(raft_host_begins_without_all,
-                                              "raft: members with new logs begin anew while others are away");
+    const bool looks_new = newest.end == LogEnd{} && !CFS_MUTANT(raft_host_begins_without_all);
     if ((looks_new || !has_witness(members, options_.self)) && !told.silent.empty()) {
       waits_for_ = to_start(*told.silent.begin());
       return false;

@@ -64,15 +64,10 @@ runtime::Task<Result<void>> HostImpl::read_barrier(ShardId id) {
                                id, options_.self));
   const runtime::Instant now = env_.now();
   group->core.used(now);
-  if (CFS_MUTANT(raft_host_query_without_barrier,
-                 "raft: a read is served without lease or quorum: a stale leader answers") &&
-      group->announced)
-    co_return Result<void>{};
+  if (CFS_MUTANT(raft_host_query_without_barrier) && group->announced) co_return Result<void>{};
   // An only voter keeps its Raft lease while silent. Wake it, because a silent shard renews no client's
   // lease.
-  const bool must_wake =
-      group->core.is_quiescent() &&
-      !CFS_MUTANT(raft_host_read_leaves_silent, "raft: a read does not wake a group of one");
+  const bool must_wake = group->core.is_quiescent() && !CFS_MUTANT(raft_host_read_leaves_silent);
   if (!must_wake && holds_lease(id) && group->core.applied_index() >= group->core.commit())
     co_return Result<void>{};
   const u64 read = next_read_++;

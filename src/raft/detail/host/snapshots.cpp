@@ -15,9 +15,6 @@ constexpr runtime::Duration kResumeFor{15'000'000'000};
 constexpr runtime::Duration kBetweenSnapshots{200'000'000};
 }  // namespace
 
-CFS_DEFINE_MUTANT(raft_host_snapshot_half,
-                  "raft: a piece of a snapshot that got lost counts as delivered, and the rest is installed");
-
 runtime::Task<void> HostImpl::stream_snapshot(Group* group, NodeId peer) {
   std::optional<LogIndex> sent;
   if (streams_ < kStreamsMax) {
@@ -137,8 +134,7 @@ runtime::Task<Result<SnapshotReply>> HostImpl::install_piece(Group* group, Snaps
   const bool next = install->next_offset == piece.offset || CFS_MUTANT(raft_host_snapshot_half);
   if (!next) co_return reply;
   if (!piece.last) {
-    if (!CFS_MUTANT(raft_host_snapshot_pieces_lost, "raft: pieces of a snapshot are thrown away"))
-      co_await group->machine.install(content);
+    if (!CFS_MUTANT(raft_host_snapshot_pieces_lost)) co_await group->machine.install(content);
     install->next_offset += content.size();
     reply.next_offset = install->next_offset;
   } else {

@@ -2,7 +2,6 @@
 // serves all groups.
 #include <algorithm>
 
-#include "base/mutant.h"
 #include "raft/detail/host/host_impl.h"
 
 namespace claudefs::raft {
@@ -47,8 +46,7 @@ runtime::Instant HostImpl::next_tick(runtime::Instant now) const {
   // Ticks are aligned to multiples of the interval, as heartbeats are, so that these leave at once.
   const i64 step = std::max<i64>(1, options_.heartbeat.count() / (all_silent() ? 1 : 2));
   runtime::Instant due{(now.ns / step + 1) * step};
-  if (takes_part_ &&
-      !CFS_MUTANT(raft_host_stands_at_ticks, "raft: members stand at regular ticks, several at once"))
+  if (takes_part_)
     for (const auto& [id, group] : groups_)
       if (!group->stopped) due = std::min(due, group->core.stands_at());
   return std::max(due, now + kTickMin);

@@ -16,7 +16,7 @@ NodePtr node_or_null(const auto& map, const auto& key) {
 
 bool can_bind(const Node& node, const fuse_attr& attr) {
   if (node.is_stale || node.site.id != 0 || node.type != (attr.mode & S_IFMT)) return false;
-  if (CFS_MUTANT(failover_any_version, "failover: an open file continues with older content")) return true;
+  if (CFS_MUTANT(failover_any_version)) return true;
   const bool has_content = node.type == S_IFREG || node.type == S_IFLNK;
   return !has_content || node.version == Version::of(attr);
 }
