@@ -26,6 +26,7 @@ struct EnforcementRig : QosRig {
   }
   void mount_without_gate(const std::string& on) {
     mount(on);
+    machines.back().node->set_reactors(3);  // bulk connections carry no keep-alives
     files().gate().stop();
   }
   void store_forever(const std::string& group, u64 bytes) {
