@@ -31,9 +31,8 @@ class Gate {
   // A client passes the methods that nodes may call on it, once they include meta::Recall.
   Gate(runtime::Env& env, cluster::Router& router, net::MethodTable* pushes = nullptr);
 
-  // Call this before taking a lease or a lock. What is unpaid at the deadline delays later work.
-  runtime::Task<Timer> admit(Resource resource = Resource::ops, u64 amount = 1,
-                             runtime::Instant deadline = runtime::Instant::never());
+  // Call this before taking a lease or a lock.
+  runtime::Task<Timer> admit(Resource resource = Resource::ops, u64 amount = 1);
   Timer timer() const;  // for an operation that needs no credit
   void announce(u64 version, SessionId session);
   void stop();  // nothing waits from now on

@@ -85,18 +85,18 @@ struct Gate::State {
     while (!recalls.empty() && recalls.front().expired()) recalls.pop_front();
   }
 
-  Task<void> pay(Resource resource, u64 amount, Instant deadline) {
+  Task<void> pay(Resource resource, u64 amount) {
     Account& account = account_of(resource);
     for (Payment payment(account, amount); payment.left != 0;) {
       const auto turn = co_await account.turn.lock();
       u64 part = std::min(payment.left, kTurnAmount);
       while (account.balance < static_cast<i64>(part)) {
         refill_if_low(resource);
-        if (!account.limited || stopped || unreachable || executor.now() >= deadline || is_recall_late()) {
+        if (!account.limited || stopped || unreachable || is_recall_late()) {
           part = payment.left;
           break;
         }
-        co_await account.changed.wait_until(std::min(deadline, executor.now() + kRecheck));
+        co_await account.changed.wait_until(executor.now() + kRecheck);
       }
       payment.pay(part, executor.now());
       if (unreachable) account.balance = 0;
@@ -169,8 +169,8 @@ Gate::Gate(runtime::Env& env, cluster::Router& router, net::MethodTable* pushes)
                     });
 }
 
-Task<Gate::Timer> Gate::admit(Resource resource, u64 amount, Instant deadline) {
-  if (state_->account_of(resource).limited) co_await state_->pay(resource, amount, deadline);
+Task<Gate::Timer> Gate::admit(Resource resource, u64 amount) {
+  if (state_->account_of(resource).limited) co_await state_->pay(resource, amount);
   co_return timer();
 }
 
