@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "tests", "cluster"))
-import lib  # noqa: E402
+import lib as lib  # noqa: E402
 
 RUNS = 3
 Work = Callable[[str, int], float]  # works below a directory, on so many files; gives the seconds that count
