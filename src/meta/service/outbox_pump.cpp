@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <set>
 
 #include "base/probe.h"
@@ -15,6 +16,10 @@ constexpr std::size_t kBatchMessages = 256;
 constexpr std::size_t kBatchBytes = 512 << 10;
 // How long to gather counts of references. Nobody waits for them, and a batch costs as much as one message.
 constexpr runtime::Duration kGather = 1s;
+// Each destination costs several log entries, so a stream whose chunks go to hundreds of shards gathers
+// longer.
+constexpr runtime::Duration kGatherPerDestination = 20ms;
+constexpr runtime::Duration kMaxGather = 4s;
 constexpr runtime::Duration kGatherAcks = 500ms;
 
 class Pump {
@@ -26,11 +31,14 @@ class Pump {
     scope_.spawn(acknowledge());
     for (;;) {
       shard_.outbox_dirty = shard_.outbox_urgent = false;
-      for (const ShardId to : waiting())
+      const std::vector<ShardId> destinations = waiting();
+      for (const ShardId to : destinations)
         if (sending_.insert(to).second) scope_.spawn(send(to));
       if (!shard_.outbox_dirty)
         co_await shard_.outbox_grew.wait_until(runtime::next_round(executor().now(), 1s));
-      const runtime::Instant gathered = executor().now() + kGather;
+      const runtime::Instant gathered =
+          executor().now() +
+          std::clamp(kGatherPerDestination * std::ssize(destinations), kGather, kMaxGather);
       while (!shard_.outbox_urgent && shard_.outbox_dirty && executor().now() < gathered)
         co_await shard_.outbox_grew.wait_until(gathered);
     }
