@@ -8,8 +8,9 @@ namespace claudefs::meta {
 struct MountedVolume : Volume {
   u32 tenant = 0;
   bool audits_opens = false;
+  bool has_feed = false;  // so the users in requests are recorded
   static auto fields(auto& self) {
-    return std::tuple_cat(Volume::fields(self), std::tie(self.tenant, self.audits_opens));
+    return std::tuple_cat(Volume::fields(self), std::tie(self.tenant, self.audits_opens, self.has_feed));
   }
 };
 struct FindMountedVolume : FindVolume {

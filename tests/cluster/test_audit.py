@@ -111,6 +111,14 @@ def opens(pg: Playground) -> None:
     check("/data/brief" in admin(pg, "changes", "default", "--kind", "open-read").out, "the feed hides opens")
     admin(pg, "volume", "set", "default", "audit=on")
     wait_for(lambda: file.read_text() and not new_opens(), 30, "the end of the reports")
+    if me == 0:  # with ID mapping allowed, Linux does not say who calls
+        file.parent.chmod(0o777)
+        file.chmod(0o666)
+        new_opens()
+        must(["setpriv", "--reuid=1003", "--regid=1003", "--clear-groups", "sh", "-c",
+              "echo more >>file && sync file && mv file moved && rm moved && sync ."], cwd=file.parent)
+        last = records(pg, "default")[-3:]
+        check([each["uid"] for each in last] == [1003] * 3, f"a user's changes are recorded as {last}")
     nfs.stop()
     s3.finish()
 

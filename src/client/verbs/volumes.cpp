@@ -1,4 +1,5 @@
 #include "client/detail/state.h"
+#include "client/mounted_volume.h"
 #include "meta/tenants.h"
 
 namespace claudefs::client {
@@ -28,5 +29,10 @@ Task<Result<meta::Volume>> FileSystem::delete_volume(std::string name, bool purg
 }
 
 const meta::Volume& FileSystem::volume() const { return state_->session.volume(); }
+
+const meta::MountedVolume& mounted_volume(const FileSystem& files) {
+  static_assert(std::is_same_v<decltype(std::declval<State>().session.volume()), const meta::MountedVolume&>);
+  return static_cast<const meta::MountedVolume&>(files.volume());
+}
 
 }  // namespace claudefs::client

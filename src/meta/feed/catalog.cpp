@@ -1,5 +1,6 @@
 #include "meta/feed/catalog.h"
 
+#include "meta/detail/keys.h"
 #include "meta/detail/volumes.h"
 #include "meta/feed/log.h"
 #include "meta/ops/propose_if_known.h"
@@ -22,7 +23,7 @@ Result<Nothing> apply_set_feed(ApplyContext& context, const SetFeed& op) {
   Feed feed = load_feed(context, op.volume).value_or(Feed{op.volume});
   if (feed.retention_seconds == op.retention_seconds) return Nothing{};
   feed.retention_seconds = op.retention_seconds;
-  const std::optional<Volume> volume = load_volume(context, op.volume);
+  std::optional<Volume> volume = load_volume(context, op.volume);
   const bool is_active = volume && volume->state == VolumeState::active;
   if (op.retention_seconds == 0) {
     if (is_active && !feed.consumers.empty())
@@ -37,6 +38,10 @@ Result<Nothing> apply_set_feed(ApplyContext& context, const SetFeed& op) {
     if (op.retention_seconds > kMaxFeedSeconds)
       return fail(Errc::invalid_argument, "changes are kept for at most 366 days");
     context.store(catalog_key(op.volume), feed);
+  }
+  if (is_active) {
+    ++volume->version;  // so that clients fetch MountedVolume::has_feed
+    context.store(volume_key(op.volume), *volume);
   }
   for (u16 shard = 0; shard < context.shard_count(); ++shard) context.emit(ShardId{shard}, TellFeed{op});
   return Nothing{};
@@ -76,6 +81,10 @@ Result<ListFeeds::Reply> list_feeds(const ReadContext& state, const ListFeeds&) 
 }
 
 }  // namespace
+
+bool is_in_catalog(const ReadContext& state, VolumeId volume) {
+  return state.get(catalog_key(volume)).has_value();
+}
 
 std::vector<Feed> all_feeds(const ReadContext& state) {
   std::vector<Feed> feeds;

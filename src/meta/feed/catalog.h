@@ -7,5 +7,6 @@
 namespace claudefs::meta::feed {
 
 std::vector<Feed> all_feeds(const ReadContext& state);
+bool is_in_catalog(const ReadContext& state, VolumeId volume);
 
 }  // namespace claudefs::meta::feed

@@ -11,6 +11,7 @@
 #include "meta/detail/redundancy.h"
 #include "meta/detail/trash.h"
 #include "meta/detail/volumes.h"
+#include "meta/feed/catalog.h"
 #include "meta/history/catalog.h"
 #include "meta/level.h"
 #include "meta/mounted_volume.h"
@@ -77,7 +78,8 @@ Result<MountedVolume> read_volume(const ReadContext& context, const FindMountedV
   TRY(check_shard(context));
   std::optional<Volume> volume = find_volume(context, op.name);
   if (!volume || volume->state != VolumeState::active) return no_such_volume(context, op.name);
-  return MountedVolume{*volume, tenant_of(context, volume->id), audits_opens(context, volume->id)};
+  return MountedVolume{*volume, tenant_of(context, volume->id), audits_opens(context, volume->id),
+                       feed::is_in_catalog(context, volume->id)};
 }
 
 Result<void> check_cache_volume(const Volume& volume) {

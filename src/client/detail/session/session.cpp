@@ -179,20 +179,14 @@ void ClusterSession::end_volume() {
   on_end_.volume();
 }
 
-void ClusterSession::adopt_volume(const meta::MountedVolume& volume) {
-  volume_ = static_cast<const meta::Volume&>(volume);
-  tenant_ = volume.tenant;
-  audits_opens_ = volume.audits_opens;
-}
-
 // Finds the volume once. If it is deleted and another one gets the same name, that is not ours.
 Task<Result<void>> ClusterSession::find_volume() {
   if (volume_.id != VolumeId{}) co_return Result<void>();
   if (common_.options.volume.empty())
     volume_.root = meta::kRootInode;
   else
-    adopt_volume(
-        co_await router_.call(ShardId{0}, meta::FindMountedVolume(meta::FindVolume(common_.options.volume))));
+    volume_ =
+        co_await router_.call(ShardId{0}, meta::FindMountedVolume(meta::FindVolume(common_.options.volume)));
   co_return Result<void>();
 }
 
@@ -204,7 +198,7 @@ Task<void> ClusterSession::follow_volume() {
   volume_asked_ = false;
   if (!now || now->id != volume_.id || now->version <= volume_.version) co_return;
   CFS_PROBE(client_policy_followed, "a mount follows a change of its volume's policy");
-  adopt_volume(*now);
+  volume_ = *now;
   chunk_io_->set_codec(codec_of(volume_.policy));
 }
 

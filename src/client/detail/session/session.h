@@ -142,9 +142,9 @@ class ClusterSession {
   SessionId id() const { return id_; }
   const codec::DomainKey& domain_key() const { return key_; }
   u64 last_request() const { return sequence_.last(); }
-  const meta::Volume& volume() const { return volume_; }  // id 0 before the first session
-  u32 tenant() const { return tenant_; }
-  bool audits_opens() const { return audits_opens_; }
+  const meta::MountedVolume& volume() const { return volume_; }  // id 0 before the first session
+  u32 tenant() const { return volume_.tenant; }
+  bool audits_opens() const { return volume_.audits_opens; }
   // The option of the mount, or else the volume's policy. It may change at any time.
   NameSync names() const { return common_.options.names.value_or(volume_.policy.names); }
   cluster::Router& router() const { return router_; }
@@ -176,7 +176,6 @@ class ClusterSession {
   Task<Result<cluster::ShardReply>> call(ShardId shard, u16 kind, cluster::RequestId id, Buffer body);
   Task<Result<void>> send_batch(ShardId shard, cluster::RequestId id, meta::ApplySteps batch);
   Task<Result<void>> find_volume();
-  void adopt_volume(const meta::MountedVolume& volume);
   Task<Result<void>> attach(ShardId shard);  // before its first other request
   Task<Result<void>> until_detached(ShardId shard);
   Task<bool> lives_everywhere(SessionId session);
@@ -193,11 +192,9 @@ class ClusterSession {
   WriteThroughWindows write_through_{common_.env};
   SessionId id_{};
   codec::DomainKey key_;
-  meta::Volume volume_;
+  meta::MountedVolume volume_;
   bool volume_deleted_ = false;
   bool volume_asked_ = false;  // follow_volume() is under way
-  bool audits_opens_ = false;
-  u32 tenant_ = 0;
   std::shared_ptr<data::ChunkIo> chunk_io_;
   RequestSequence sequence_;
   bool paused_ = false;
