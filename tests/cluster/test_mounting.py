@@ -4,6 +4,7 @@ import fcntl
 import glob
 import os
 import signal
+import ssl
 import stat
 import subprocess
 import time
@@ -191,7 +192,13 @@ class Mounting:
         check(not shows("second") and not shows(None), "the page is shown without its token")
         write_token("second")
         os.kill(living(pid_file), signal.SIGHUP)
-        wait_for(lambda: shows("second"), 10, "the renewed token", 0.05)
+
+        def is_renewed():
+            try:
+                return shows("second")
+            except (ConnectionError, ssl.SSLEOFError):  # the reload closes open connections
+                return False
+        wait_for(is_renewed, 10, "the renewed token", 0.05)
         if IS_ROOT:
             must([claudefs(), "mount", "--replace", where], 40, env=self.env)
             check(shows("second") and not shows("first"), "the page of the mount's next process")
