@@ -28,7 +28,8 @@ std::vector<Feature> client_features(bool fuse_io_uring) {
 static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(NodeDescription state, bool io_uring,
                                                                         u64 up_seconds) {
   state.version = CLAUDEFS_VERSION;
-  state.features = server_features(io_uring);
+  const auto common = server_features(io_uring);
+  state.features.insert(state.features.begin(), common.begin(), common.end());
   state.up_seconds = up_seconds;
   co_return net::TypedReply<NodeDescription>{std::move(state), {}};
 }
