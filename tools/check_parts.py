@@ -26,6 +26,11 @@ UNIT = 'tools/unit-tests "$@"'
 # These take minutes each with a sanitizer. Smaller tests cover the same code.
 SLOW_TESTS = "Seeds.*once_*:Seeds.one_seed*:Crowd.InAnHour*:Crowd.ManyNodes*:Crowd/OfSize.*/4"
 SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}'"
+# Long simulations, which the area `long` runs. The gate has shorter tests of the same capabilities.
+LONG_TESTS = ":".join([
+    SLOW_TESTS, "Seeds.mixed_load", "Growth.*maintenance*", "Growth.*rack*", "Growth.a_node_that_leaves*",
+    "LargeCluster.space_is_reclaimed*", "Homes/DataDisks.a_server_goes_on_without_one/1", "ManySnapshots.ten_thousand*",
+])
 
 
 def must_find_violation(arguments: str) -> str:
@@ -55,7 +60,7 @@ GATE = [
         "tools/build sim $NINJA_FLAGS claudefs-sim unit_tests linked_alone",
     ], needs=["setup"], background=True),
     Part("simulator", "whole clusters with faults, power cuts and damage, from fixed seeds", [
-        f"{SIM} run --from 11 --seeds 8 --max-unjudged 25",  # the unit tests have some twenty more
+        f"{SIM} run --from 11 --seeds 8 --max-unjudged 25",  # the area `long` has some twenty more
         f"{SIM} run --seeds 4 --dense --max-unjudged 25",
         f"{SIM} run --seeds 2 --job-files",
         f"{SIM} crashes --ops 1 --sample 2",
@@ -76,7 +81,7 @@ GATE = [
         f"env -u CLAUDEFS_LAB {CLUSTER} --gate --jobs 3",
     ], needs=["build", "samba"]),
     Part("unit", "unit and property tests", [
-        f"{UNIT} sim --exclude '*/CoreSimulationKills.*'",  # the part `mutants` runs these searches
+        f"{UNIT} sim --exclude '*/CoreSimulationKills.*:{LONG_TESTS}'",  # the area `mutants` runs the former
     ], needs=["build-tests"]),
     Part("fuzz-compile", "the fuzz targets compile", ["tools/build sim $NINJA_FLAGS fuzzers_compile"], needs=["setup"]),
 ]
@@ -95,6 +100,9 @@ FULL = [
         f"CLAUDEFS_PLAYGROUND_SHARDS=256 env -u CLAUDEFS_LAB {CLUSTER} --gate",
         f"{SIM} scale --servers 30 --clients 100",
     ], needs=["build", "build-tests", "samba"]),
+    Part("long", "the long unit tests, with the seeds that once found bugs", [
+        f"{UNIT} sim simulator cluster --only '{LONG_TESTS}'",
+    ], needs=["build-tests"]),
     Part("seeds", "the simulator and the consensus search, from fresh seeds", [
         f"{SIM} run --from $SEED --minutes $((SEARCH_SECONDS / 90 + 1)) --max-unjudged 10",
         "CFS_SITE_SEEDS=$SEED-$((SEED + SEARCH_SECONDS / 20)) build/sim/bin/test_simulator --gtest_filter='SiteRuns.*'",

@@ -6,7 +6,7 @@ import time
 from lib import Playground, call, check, mib, note
 from test_volumes import listed, refused, volume
 
-SCENARIO = {"area": "space", "limit": 420, "gate": True}
+SCENARIO = {"area": "space", "limit": 420, "gate": False}
 
 SMALL = 60  # files that servers move out of the metadata
 

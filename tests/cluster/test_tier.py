@@ -9,7 +9,7 @@ import time
 from lib import Playground, call, check, claudefs, clean_environment, wait_for
 from stores import CheckingStore, Store
 
-SCENARIO = {"area": "store", "limit": 180, "gate": True}
+SCENARIO = {"area": "store", "limit": 180, "gate": False}
 
 
 def tier_of(pg, verb, *more, code=0):
