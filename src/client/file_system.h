@@ -22,6 +22,7 @@
 #include "cluster/shard_call.h"
 #include "data/chunk_io.h"
 #include "meta/lease_operations.h"
+#include "meta/mounted_volume.h"
 #include "meta/trash.h"
 #include "meta/volumes.h"
 #include "qos/gate.h"
@@ -156,6 +157,7 @@ class FileSystem {
   // The volume that this mount is bound to. If it is bound to none: id 0 and the root of the default volume.
   // When the volume is deleted, every verb fails with stale.
   const meta::Volume& volume() const;
+  const meta::MountedVolume& mounted_volume() const;  // the same, with the settings of format level 3
 
   // Snapshots are read by the other verbs, through the hidden directory `.snapshots`. These convert the ids
   // of their files for protocols whose handles outlive this client.

@@ -1,5 +1,4 @@
 #include "client/detail/state.h"
-#include "client/mounted_volume.h"
 #include "meta/tenants.h"
 
 namespace claudefs::client {
@@ -29,10 +28,6 @@ Task<Result<meta::Volume>> FileSystem::delete_volume(std::string name, bool purg
 }
 
 const meta::Volume& FileSystem::volume() const { return state_->session.volume(); }
-
-const meta::MountedVolume& mounted_volume(const FileSystem& files) {
-  static_assert(std::is_same_v<decltype(std::declval<State>().session.volume()), const meta::MountedVolume&>);
-  return static_cast<const meta::MountedVolume&>(files.volume());
-}
+const meta::MountedVolume& FileSystem::mounted_volume() const { return state_->session.volume(); }
 
 }  // namespace claudefs::client

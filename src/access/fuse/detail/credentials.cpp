@@ -10,7 +10,6 @@
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/permission_facts.h"
 #include "base/mutant.h"
-#include "client/mounted_volume.h"
 #include "meta/acl.h"
 #include "meta/retention.h"
 #include "meta/squash.h"
@@ -253,7 +252,7 @@ client::Caller CheckedRequest::privileged_caller(const Ownership& cached) const 
 Task<Result<bool>> CheckedRequest::can_skip_caller() {
   if (request_.header.uid != kNoCallerId || !may_act_as_root() || facts_.creates) co_return false;
   // The change feed and the audit log would name the substitute.
-  if (client::mounted_volume(context_.fs).has_feed && request_.opcode() != FUSE_LOOKUP) co_return false;
+  if (context_.fs.mounted_volume().has_feed && request_.opcode() != FUSE_LOOKUP) co_return false;
   const Ownership cached = context_.owners.find(request_.node()).value_or(Ownership());
   if (facts_.sets_set_id || (facts_.may_clear_set_gid && (cached.mode & S_ISGID) != 0)) co_return false;
   if (facts_.removes_names)
