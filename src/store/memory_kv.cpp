@@ -1,6 +1,6 @@
 #include "store/memory_kv.h"
 
-#include <algorithm>
+#include <utility>
 
 namespace claudefs::store {
 namespace {
@@ -9,12 +9,15 @@ class MapIterator final : public KvIterator {
   explicit MapIterator(std::shared_ptr<const MemoryKv::Map> map)
       : map_(std::move(map)), at_(map_->end()), end_(at_) {}
   void seek(std::string_view key, std::string_view end) override {
-    at_ = map_->lower_bound(key);
-    end_ = end.empty() ? map_->end() : map_->lower_bound(std::max(key, end));
+    end_ = at_ = map_->lower_bound(SearchedKey(key));
+    if (end.empty())
+      end_ = map_->end();
+    else if (at_ != map_->end() && at_->first.text < end)
+      end_ = map_->lower_bound(SearchedKey(end));
   }
   bool valid() const override { return at_ != end_; }
   void next() override { ++at_; }
-  std::string_view key() const override { return at_->first; }
+  std::string_view key() const override { return at_->first.text; }
   std::string_view value() const override { return at_->second; }
 
  private:
@@ -25,7 +28,7 @@ class MapIterator final : public KvIterator {
 }  // namespace
 
 Result<std::optional<std::string>> MemoryKv::get(std::string_view key) const {
-  const auto at = now_->find(key);
+  const auto at = now_->find(SearchedKey(key));
   if (at == now_->end()) return std::nullopt;
   return at->second;
 }
@@ -36,42 +39,46 @@ MemoryKv::Map& MemoryKv::own() {
   return *now_;
 }
 
-void MemoryKv::apply(Map& map, const KvBatch& batch) const {
-  for (const KvBatch::Op& op : batch.ops()) {
-    switch (op.kind) {
-      case KvBatch::Op::Kind::put:
-        map.insert_or_assign(op.key, op.value);
-        break;
-      case KvBatch::Op::Kind::remove:
-        map.erase(op.key);
-        break;
-      case KvBatch::Op::Kind::remove_range:
-        if (op.key < op.value) map.erase(map.lower_bound(op.key), map.lower_bound(op.value));
-        break;
-    }
-  }
-}
-
 Result<void> MemoryKv::write(const KvBatch& batch) {
   if (batch.empty()) return {};
-  apply(own(), batch);
-  since_.push_back(batch);
+  Map& map = own();
+  Undo& undo = undo_.emplace_back();
+  for (const KvBatch::Op& op : batch.ops()) {
+    auto at = map.lower_bound(SearchedKey(op.key));
+    const auto is_affected = [&] {
+      if (at == map.end()) return false;
+      return op.kind == KvBatch::Op::Kind::remove_range ? at->first.text < op.value
+                                                        : at->first.text == op.key;
+    };
+    if (op.kind != KvBatch::Op::Kind::put) {
+      for (; is_affected(); at = map.erase(at)) undo.emplace_back(at->first.text, std::move(at->second));
+    } else if (is_affected()) {
+      undo.emplace_back(op.key, std::exchange(at->second, op.value));
+    } else {
+      undo.emplace_back(op.key, std::nullopt);
+      map.emplace_hint(at, op.key, op.value);
+    }
+  }
   return {};
 }
 
 std::unique_ptr<KvIterator> MemoryKv::iterate() const { return std::make_unique<MapIterator>(now_); }
 
 runtime::Task<Result<void>> MemoryKv::flush() {
-  for (const KvBatch& batch : since_) apply(durable_, batch);
-  since_.clear();
+  undo_.clear();
   co_return Result<void>();
 }
 
 void MemoryKv::crash(runtime::Random& random) {
-  const std::size_t kept = random.between(0, since_.size());
-  for (std::size_t i = 0; i < kept; ++i) apply(durable_, since_[i]);
-  since_.clear();
-  now_ = std::make_shared<Map>(durable_);
+  Map& map = own();
+  for (const std::size_t kept = random.between(0, undo_.size()); undo_.size() > kept; undo_.pop_back())
+    for (auto row = undo_.back().rbegin(); row != undo_.back().rend(); ++row) {
+      if (row->second)
+        map.insert_or_assign(KeptKey(row->first), *row->second);
+      else
+        map.erase(KeptKey(row->first));
+    }
+  undo_.clear();
 }
 
 }  // namespace claudefs::store

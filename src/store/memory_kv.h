@@ -1,16 +1,15 @@
-// A Kv in memory, for the simulator and for tests of state machines. It remembers the content at the last
-// flush and the batches since, so that it can simulate a crash.
+// A Kv in memory, for the simulator and for tests of state machines. It can undo the batches since the last
+// flush, so that it can simulate a crash.
 #pragma once
 
-#include <map>
-
+#include "base/ordered_key.h"
 #include "store/kv.h"
 
 namespace claudefs::store {
 
 class MemoryKv final : public Kv {
  public:
-  using Map = std::map<std::string, std::string, std::less<>>;
+  using Map = KeyMap<std::string>;
 
   Result<std::optional<std::string>> get(std::string_view key) const override;
   Result<void> write(const KvBatch& batch) override;
@@ -23,15 +22,16 @@ class MemoryKv final : public Kv {
   // prefix. What is left counts as durable.
   void crash(runtime::Random& random);
   // Batches written since the last flush.
-  std::size_t unflushed() const { return since_.size(); }
+  std::size_t unflushed() const { return undo_.size(); }
 
  private:
-  void apply(Map& map, const KvBatch& batch) const;
+  // The previous values of the rows that a batch changed, in order.
+  using Undo = std::vector<std::pair<std::string, std::optional<std::string>>>;
+
   Map& own();
 
   std::shared_ptr<Map> now_ = std::make_shared<Map>();
-  Map durable_;
-  std::vector<KvBatch> since_;
+  std::vector<Undo> undo_;
 };
 
 }  // namespace claudefs::store
