@@ -227,6 +227,7 @@ runtime::Task<Result<void>> Node::start_services() {
   raft_options.proposals_max = options_.proposals_max;
   raft_options.nodes = [nodes = nodes_] { return nodes->map().ids(); };
   raft_options.waits_for = [this] { return founding_->waits_for(); };
+  raft_options.is_store_stalled = [this] { return kv_->is_stalled(); };
   raft_options.groups = spec.shards;
   raft_options.adopt = [this](ShardId shard) { return service_->add_shard(shard, {}); };
   std::function<std::string(NodeId)> addresses = [this](NodeId id) { return address_of(id); };

@@ -41,6 +41,8 @@ struct HostOptions {
   std::function<Result<void>(ShardId)> adopt;
   // What else a node with a new log waits for, as the end of "it takes part once ..."; empty: nothing.
   std::function<std::string()> waits_for;
+  // True while the state machines' store needs a pause in writes. Empty: never.
+  std::function<bool()> is_store_stalled;
 };
 
 struct GroupStatus {

@@ -456,6 +456,10 @@ void Chaos::strike(FaultKind kind, sim::RandomStream random) {
     case FaultKind::lose_replies:
       return lose_replies(server, random.between_times(10ms, 3s));
     case FaultKind::slow_server:
+      if (random.coin()) {
+        server.store_stalled = true;
+        return after(time, [&server] { server.store_stalled = false; });
+      }
       server.machine->slow_down(static_cast<u32>(u64{1} << random.between(3, 12)));
       return after(time, [&server] { server.machine->slow_down(1); });
     case FaultKind::jump_clock:
@@ -498,6 +502,7 @@ void Chaos::heal() {
     server->machine->fail_flushes(0);
     server->machine->fill_disk(std::nullopt);
     server->machine->slow_down(1);
+    server->store_stalled = false;
     const bool is_older = std::exchange(server->reads, store::kNewestFormat) != store::kNewestFormat;
     // An operator restarts a node after its disk has failed, and upgrades those that are left.
     if (plan_.victim == server->number || is_older) cluster_.restart_server(*server);

@@ -132,7 +132,9 @@ void Cluster::start_server(Server& server) {
   options.scrub_every = kScrubEvery;
   options.reduce_after = kReduceAfter;
   options.balance_tolerance = kBalanceTolerance;
-  options.open_kv = ImageKv::open;
+  options.open_kv = [&server](runtime::Env& env, std::string directory) {
+    return ImageKv::open_with_stalls(env, std::move(directory), &server.store_stalled);
+  };
   if (options_.encrypted) options.keys.initial = node::KeySource::cluster_file;
   options.register_methods = [this](node::Node& node, net::MethodTable&) {
     watch_evictions(node.operations());

@@ -72,6 +72,7 @@ struct Server {
   std::vector<std::string> bad_disks;   // those that its operator replaces before the next start
   bool pairs_first = false;             // its operator has replaced the lost device with an empty one
   bool wants_place = false;             // its operator must add it to the cluster before it starts
+  bool store_stalled = false;           // see store::Kv::is_stalled
   bool serves() const { return started && *started; }
 };
 

@@ -74,6 +74,8 @@ class Kv {
   virtual std::unique_ptr<KvIterator> iterate() const = 0;
   // When this ends, everything that was written before the call is durable.
   virtual runtime::Task<Result<void>> flush() = 0;
+  // Flushes or compactions are behind. Writes still succeed, but will soon block: pause them if possible.
+  virtual bool is_stalled() const { return false; }
   virtual u64 disk_bytes() const = 0;
   // How much must be free on its disk, so that it can flush however many rows it has in memory.
   virtual u64 room_to_flush() const { return 0; }

@@ -14,6 +14,7 @@ class KvWrapper : public Kv {
   Result<void> write(const KvBatch& batch) override { return below_->write(batch); }
   std::unique_ptr<KvIterator> iterate() const override { return below_->iterate(); }
   runtime::Task<Result<void>> flush() override { return below_->flush(); }
+  bool is_stalled() const override { return below_->is_stalled(); }
   u64 disk_bytes() const override { return below_->disk_bytes(); }
   u64 room_to_flush() const override { return below_->room_to_flush(); }
   std::vector<KvFile> files() const override { return below_->files(); }

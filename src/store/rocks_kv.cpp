@@ -23,7 +23,10 @@ namespace {
 
 constexpr std::string_view kChecksumName = "FileChecksumCrc32c";
 constexpr u64 kFreeLeast = 16_MiB;  // free space that its disk must have beyond what it is about to write
+// At these limits the store reports a stall. RocksDB's own, at which it blocks the reactor, are higher.
 constexpr int kWriteBuffers = 2;
+constexpr int kMaxLevel0Files = 20;
+constexpr u64 kMaxCompactionDebt = 64_GiB;
 
 std::atomic<u64> rows_read = 0;  // only for a metric
 
@@ -74,7 +77,10 @@ rocksdb::Options options_for(const RocksOptions& wanted) {
   options.create_if_missing = true;
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   options.write_buffer_size = wanted.write_buffer_bytes;
-  options.max_write_buffer_number = kWriteBuffers;
+  options.max_write_buffer_number = kWriteBuffers + 1;
+  options.level0_slowdown_writes_trigger = 2 * kMaxLevel0Files;
+  options.level0_stop_writes_trigger = 3 * kMaxLevel0Files;
+  options.soft_pending_compaction_bytes_limit = 2 * kMaxCompactionDebt;
   // Most searches for missing rows (names to be made, requests not seen before) end here, without a look at
   // the tables.
   options.memtable_prefix_bloom_size_ratio = 0.04;
@@ -225,6 +231,7 @@ class RocksKv final : public Kv, public Rewritable {
     rocksdb::WriteOptions how;
     how.disableWAL = true;
     const rocksdb::Status status = db_->Write(how, &rows);
+    may_be_stalled_ = true;
     if (status.ok()) return {};
     return fail(error_of(status, directory_));
   }
@@ -303,19 +310,29 @@ class RocksKv final : public Kv, public Rewritable {
     co_return Result<void>();
   }
 
-  u64 disk_bytes() const override {
-    u64 tables = 0;
-    db_->GetIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &tables);
-    return tables;
+  bool is_stalled() const override {
+    may_be_stalled_ = may_be_stalled_ && is_behind();
+    return may_be_stalled_;
   }
+  u64 disk_bytes() const override { return property(Properties::kTotalSstFilesSize); }
   u64 room_to_flush() const override { return room_for(std::max(unflushed_bytes(), memory_most_)); }
 
  private:
+  using Properties = rocksdb::DB::Properties;
+
   static u64 room_for(u64 unflushed) { return 2 * unflushed + kFreeLeast; }
-  u64 unflushed_bytes() const {
-    u64 memory = 0;
-    db_->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &memory);
-    return memory;
+  u64 property(const std::string& name) const {
+    u64 value = 0;
+    db_->GetIntProperty(name, &value);
+    return value;
+  }
+  u64 unflushed_bytes() const { return property(Properties::kCurSizeAllMemTables); }
+  bool is_behind() const {
+    std::string level0_files = "0";
+    db_->GetProperty(Properties::kNumFilesAtLevelPrefix + "0", &level0_files);
+    return property(Properties::kNumImmutableMemTable) >= kWriteBuffers ||
+           std::stoi(level0_files) >= kMaxLevel0Files ||
+           property(Properties::kEstimatePendingCompactionBytes) >= kMaxCompactionDebt;
   }
   // Empty if the table was made without a checksum, or is gone.
   std::string checksum_of(const std::string& file) const {
@@ -330,7 +347,8 @@ class RocksKv final : public Kv, public Rewritable {
   CipherPtr cipher_;
   std::string directory_;
   std::shared_ptr<rocksdb::DB> db_;
-  const u64 memory_most_;  // of rows that are not flushed, while the disk has room
+  const u64 memory_most_;               // of rows that are not flushed, while the disk has room
+  mutable bool may_be_stalled_ = true;  // only writes cause a stall, and asking RocksDB takes its mutex
 };
 
 // Rewriting files changes no row, so it may bypass the caches.

@@ -485,6 +485,31 @@ TEST(Host, LeadersLeaveASlowNode) {
   expect_that_leaders_leave([](sim::Node& node) { node.slow_down(8192); }, "a slow processor");
 }
 
+TEST(Host, AStalledStoreGetsNoWritesAndItsGroupsContinueElsewhere) {
+  HostCluster cluster(64, {});
+  const auto stalled = std::make_shared<bool>(false);
+  for (const int i : {1, 2}) cluster.boot(i);
+  cluster.options.is_store_stalled = [stalled] { return *stalled; };
+  cluster.boot(0);
+  cluster.world().run_for(15s);
+  for (int i = 0; i < 3; ++i) cluster.start_workload(i);
+  cluster.world().run_for(1s);
+  const auto status = [&] { return cluster.member(0).host->status(ShardId{0}); };
+  const GroupStatus before = status();
+  ASSERT_TRUE(before.leader);
+
+  *stalled = true;
+  cluster.world().run_for(1500ms);  // longer than any election timeout
+  EXPECT_EQ(status().term, before.term);
+  cluster.world().run_for(4s);
+  EXPECT_GT(cluster.leader_of(ShardId{0}), 0);
+  EXPECT_LE(status().applied, before.applied);
+
+  cluster.stop_workload();
+  EXPECT_TRUE(cluster.reach(&HostCluster::converged, 40s)) << "the pause has a limit";
+  EXPECT_EQ(cluster.violation(), "");
+}
+
 TEST(Host, ANodeThatCannotKeepItsStateLeavesItsGroups) {
   HostCluster cluster(63, {});
   for (int i = 0; i < 3; ++i) cluster.boot(i);

@@ -52,8 +52,11 @@ ImageKv::ImageKv(runtime::Env& env, std::string directory)
       writing_(env.executor()),
       scope_(env.executor()) {}
 
-runtime::Task<Result<std::unique_ptr<store::Kv>>> ImageKv::open(runtime::Env& env, std::string directory) {
+runtime::Task<Result<std::unique_ptr<store::Kv>>> ImageKv::open_with_stalls(runtime::Env& env,
+                                                                            std::string directory,
+                                                                            const bool* stalled) {
   auto kv = std::make_unique<ImageKv>(env, std::move(directory));
+  kv->stalled_ = stalled;
   co_await env.disk().make_directory(kv->directory_);
   co_await kv->load();
   co_return std::unique_ptr<store::Kv>(std::move(kv));

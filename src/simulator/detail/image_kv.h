@@ -18,13 +18,20 @@ namespace claudefs::simulator {
 class ImageKv final : public store::Kv {
  public:
   // Errors: corrupt (the image fails its check), and those of the disk.
-  static runtime::Task<Result<std::unique_ptr<store::Kv>>> open(runtime::Env& env, std::string directory);
+  static runtime::Task<Result<std::unique_ptr<store::Kv>>> open(runtime::Env& env, std::string directory) {
+    return open_with_stalls(env, std::move(directory), nullptr);
+  }
+  // `stalled` must outlive the store.
+  static runtime::Task<Result<std::unique_ptr<store::Kv>>> open_with_stalls(runtime::Env& env,
+                                                                            std::string directory,
+                                                                            const bool* stalled);
 
   ImageKv(runtime::Env& env, std::string directory);
   Result<std::optional<std::string>> get(std::string_view key) const override { return memory_->get(key); }
   Result<void> write(const store::KvBatch& batch) override;
   std::unique_ptr<store::KvIterator> iterate() const override { return memory_->iterate(); }
   runtime::Task<Result<void>> flush() override;
+  bool is_stalled() const override { return stalled_ != nullptr && *stalled_; }
   u64 disk_bytes() const override { return image_bytes_; }
 
  private:
@@ -36,6 +43,7 @@ class ImageKv final : public store::Kv {
   runtime::Env& env_;
   std::string directory_;
   std::unique_ptr<store::Kv> memory_;
+  const bool* stalled_ = nullptr;
   u64 image_bytes_ = 0;
   u64 written_ = 0, durable_ = 0;  // numbers of batches
   runtime::Mutex writing_;

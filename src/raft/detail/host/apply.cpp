@@ -12,7 +12,16 @@ namespace claudefs::raft {
 namespace {
 constexpr std::size_t kApplyBytes = 1_MiB;
 constexpr u64 kFollowerWaitsLeast = 5'000, kFollowerWaitsMost = 15'000;  // microseconds
+constexpr runtime::Duration kStallPoll = std::chrono::milliseconds(10);
+// The log grows during a pause. After this time, the store's own limits block the node instead.
+constexpr runtime::Duration kMaxStallPause = std::chrono::seconds(30);
 }  // namespace
+
+bool HostImpl::must_pause_writes() {
+  const bool stalled = options_.is_store_stalled && options_.is_store_stalled();
+  pace_.store_checked(stalled, env_.now());
+  return stalled && pace_.stalled_for(env_.now()) < kMaxStallPause;
+}
 
 void HostImpl::apply_if_needed(Group& group) {
   if (group.stopped) return;
@@ -32,6 +41,10 @@ runtime::Task<void> HostImpl::apply(Group* group) {
     co_await env_.executor().sleep(
         std::chrono::microseconds(env_.random().between(kFollowerWaitsLeast, kFollowerWaitsMost)));
   while (!stopping_ && !group->stopped && core.applied_index() < core.apply_limit()) {
+    if (must_pause_writes()) {
+      co_await env_.executor().sleep(kStallPoll);
+      continue;
+    }
     const LogIndex from{core.applied_index().value + 1};
     std::vector<Entry> entries = core.log().slice(from, core.apply_limit(), kApplyBytes);
     if (entries.empty()) {

@@ -43,6 +43,7 @@ void HostImpl::balance() {
 }
 
 void HostImpl::leave_if_slow() {
+  const bool paused = must_pause_writes();
   const runtime::Instant now = env_.now();
   const u32 mine = pace_.microseconds(now);
   std::vector<NodeId> quick;
@@ -52,7 +53,8 @@ void HostImpl::leave_if_slow() {
   if (looked_slow_ < kLooksBefore) return;
   int begun = 0;
   for (auto& [id, group] : groups_) {
-    const bool settled = group->announced && now - group->led_since >= 2 * options_.election_timeout;
+    const bool leads = group->announced || (paused && group->core.is_leader());  // announcing needs an apply
+    const bool settled = leads && now - group->led_since >= 2 * options_.election_timeout;
     if (!settled || begun == kTransfersAtOnce) continue;
     const Configuration& members = group->core.configuration();
     for (std::size_t i = 0; i < quick.size(); ++i) {

@@ -133,6 +133,7 @@ class HostImpl final : public Host {
   // balance.cpp
   void balance();
   void leave_if_slow();
+  bool must_pause_writes();
   bool hand_over(Group& group, NodeId to, const char* why);  // false: it cannot take over now
   u32 pace_of(NodeId node) const;
 

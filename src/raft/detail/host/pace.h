@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 
 #include "runtime/executor.h"
 
@@ -21,9 +22,14 @@ class Pace {
     writes_.add(now - began_);
   }
   void turn_came(runtime::Duration late) { delays_.add(late); }
+  void store_checked(bool stalled, runtime::Instant now) {
+    stalled_since_ = stalled ? std::optional(stalled_since_.value_or(now)) : std::nullopt;
+  }
+  runtime::Duration stalled_for(runtime::Instant now) const { return now - stalled_since_.value_or(now); }
   // 0: not known, because nothing was written lately. A write that hangs counts before it ends.
   u32 microseconds(runtime::Instant now) const {
     if (writing_ && now - began_ >= kHangs) return in_microseconds(now - began_);
+    if (stalled_for(now) >= kHangs) return in_microseconds(stalled_for(now));
     if (!writes_.is_full() || now - ended_ >= kCountsFor) return 0;
     return in_microseconds(std::max(writes_.median(), delays_.median()));
   }
@@ -51,6 +57,7 @@ class Pace {
   Window writes_, delays_;
   bool writing_ = false;
   runtime::Instant began_{}, ended_{};
+  std::optional<runtime::Instant> stalled_since_;
 };
 
 }  // namespace claudefs::raft

@@ -132,7 +132,7 @@ runtime::Task<Result<SnapshotReply>> HostImpl::install_piece(Group* group, Snaps
   if (!is_of_it()) co_return reply;
   reply.next_offset = install->next_offset;
   const bool next = install->next_offset == piece.offset || CFS_MUTANT(raft_host_snapshot_half);
-  if (!next) co_return reply;
+  if (!next || must_pause_writes()) co_return reply;
   if (!piece.last) {
     if (!CFS_MUTANT(raft_host_snapshot_pieces_lost)) co_await group->machine.install(content);
     install->next_offset += content.size();
