@@ -4,7 +4,7 @@ import os
 import shutil
 import time
 
-from lib import Playground, check, claudefs, must, wait_for
+from lib import Playground, call, check, claudefs, must, wait_for
 from stores import Store
 from test_restore import PASSPHRASE, copies_of, write_tree
 from test_tier import refused, status_of, tier_of
@@ -26,6 +26,9 @@ def drill(pg, store):
         out.write(PASSPHRASE)
     options = [*store.options(), "--prefix", "a/", "--key-file", file]
     os.mkdir(where)
+    failed = call([claudefs(), "tier", "open", *options, "--directory", pg.work, "--copy", "2001-01-01T00:00", where],
+                  120, env=store.environment())
+    check(failed.code == 1 and failed.err.count("claudefs: ") == 1, f"a missing backup gives {failed.err!r}")
     must([claudefs(), "tier", "open", *options, "--directory", pg.work, "--log-file", os.path.join(pg.work, "open.log"), where], 120,
          env=store.environment())
     try:

@@ -58,7 +58,7 @@ Result<void> add(const ExportFlags& flags) {
     }));
   TRY(run_on_reactor([&](runtime::Reactor& reactor) { return send_export(reactor.env(), spec, set); }));
   const std::string best = flags.security.substr(0, flags.security.find_first_of(",:"));
-  fmt::print("mount -t nfs {}HOST:{} /mnt        # HOST: any node\n",
+  fmt::print("mount -t nfs {}HOST:{} /mnt        # HOST: any NFS gateway\n",
              flags.security == "sys" ? "" : "-o sec=" + best + " ", access::nfs::path_of(set.to));
   return {};
 }

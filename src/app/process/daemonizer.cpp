@@ -78,6 +78,10 @@ bool Daemonizer::tell(const std::string& what) {
 }
 
 bool Daemonizer::ready() { return tell("ready"); }
-void Daemonizer::failed(const std::string& why) { (void)tell(why); }
+void Daemonizer::failed(const std::string& why) {
+  if (pipe_ < 0 || !tell(why)) return;
+  // The command prints it. If this process still shares the terminal, it would appear twice.
+  ::dup2(1, 2);  // /dev/null
+}
 
 }  // namespace claudefs::app

@@ -71,9 +71,10 @@ runtime::Task<Result<TrashAnswer>> empty_trash(runtime::Env& env, client::FileSy
       older_than_ms == 0 ? meta::Hlc{~u64{0}} : meta::hlc_before(meta::hlc_of(env.wall_now()), older_than_ms);
   client::Trash trash(files, std::move(caller));
   const meta::EmptyTrashReply done = co_await trash.empty(before);
-  co_return TrashAnswer{fmt::format("emptied {} files, {}; their space is free within a minute\n", done.files,
-                                    format_size(done.bytes)),
-                        {}};
+  co_return TrashAnswer{
+      fmt::format("emptied {} files, {} in volume '{}'; their space is free within a minute\n", done.files,
+                  format_size(done.bytes), files.volume().name),
+      {}};
 }
 
 }  // namespace claudefs::app
