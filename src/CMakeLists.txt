@@ -12,7 +12,7 @@ claudefs_module(net DEPS runtime wire LIBS OpenSSL::SSL OpenSSL::Crypto TEST_DEP
 claudefs_module(store DEPS runtime wire LIBS rocksdb Boost::headers TEST_DEPS sim)
 claudefs_module(raft DEPS store net TEST_DEPS sim)
 claudefs_module(cluster DEPS raft TEST_DEPS sim)
-claudefs_module(meta DEPS cluster codec TEST_DEPS sim)
+claudefs_module(meta DEPS cluster codec LIBS nlohmann_json::nlohmann_json TEST_DEPS sim)
 claudefs_module(data DEPS meta codec objects TEST_DEPS sim)
 claudefs_module(qos DEPS data TEST_DEPS simulator)
 claudefs_module(site DEPS data)

@@ -74,10 +74,15 @@ struct RetentionChange {  // changes what is set
   std::optional<bool> immutable, append_only;
   bool movable = false;                // sets kMovable
   std::optional<u64> if_data_version;  // fails with exists if the file has other content by now
+  // For the audit log. A shard cannot find a file's path, so the sender states it.
+  std::string path = {};
+  std::string volume_name = {};  // the leader fills it in
+  bool may_weaken() const { return bypass_governance || legal_hold == false; }
   bool sets_period() const { return until != 0 || seconds != 0; }
   static auto fields(auto& self) {
     return std::tie(self.mode, self.until, self.seconds, self.clear, self.bypass_governance, self.legal_hold,
-                    self.immutable, self.append_only, self.movable, self.if_data_version);
+                    self.immutable, self.append_only, self.movable, self.if_data_version, self.path,
+                    self.volume_name);
   }
 };
 

@@ -20,7 +20,7 @@ from typing import Any
 import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
-from lib import Failure, call, check, claudefs, metrics, must, noise
+from lib import Failure, call, check, claudefs, metrics, must, noise, wait_for
 
 SETUP = json.loads(os.environ["S3_SETUP"])
 DATA = Path(SETUP["mount"], "data")
@@ -538,6 +538,7 @@ def object_lock() -> None:
         plain.delete_object(**held)
     plain.delete_object(**held, BypassGovernanceRetention=True)
     equal([each["Key"] for each in plain.list_object_versions(Bucket="locked")["Versions"]], ["key"])
+    wait_for(lambda: admin("audit", "show").count(" path=/locked/parts ") == 2, 10, "the records of release and bypass")
 
     # A hold from the command line binds S3 too, also without Object Lock.
     admin("volume", "set", "default", "retention=on")

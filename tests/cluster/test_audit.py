@@ -21,6 +21,26 @@ def records(pg: Playground, *volume: str) -> list[dict[str, Any]]:
     return [json.loads(line)["record"] for line in lines]
 
 
+def releases(pg: Playground, top: Path) -> None:
+    """Whatever weakens a protection is recorded with names, which outlive the file."""
+    odd = top / 'a "b"\n'
+    odd.touch()
+    admin(pg, "snapshot", "create", "lab@held")
+    for words in (["hold", "--release", str(top / "b")], ["set", "--for", "1d", str(odd)],
+                  ["clear", "--bypass-governance", str(odd)], ["hold", "--snapshot", "lab@held"],
+                  ["hold", "--release", "--snapshot", "lab@held"]):
+        admin(pg, "retention", *words)
+    odd.unlink()
+
+    def recorded() -> set[tuple[str, str, str]]:
+        return {(each["action"], what["volume_name"], what.get("path") or what["snapshot"])
+                for each in records(pg) if "was_until" in (what := each["arguments"])}
+
+    wait_for(lambda: len(recorded()) == 3, 10, "the records of the releases")
+    check(recorded() == {("retention release-hold", "lab", "/b"), ("retention release-hold", "lab", "held"),
+                         ("retention bypass-governance", "lab", f"/{odd.name}")}, f"the log has {recorded()}")
+
+
 def acts(pg: Playground) -> None:
     before = len(records(pg))
     top = Path(new_volume(pg, "lab", "retention=on", "audit=on"))
@@ -46,8 +66,7 @@ def acts(pg: Playground) -> None:
     check("renamed    /a -> /b" in admin(pg, "audit", "show", "lab").out, "the text lacks the rename")
     refused(pg, "audit=on", "audit", "show", "default")
     if os.geteuid() == 0:
-        admin(pg, "retention", "hold", "--release", str(top / "b"))
-        wait_for(lambda: "retention release-hold" in admin(pg, "audit", "show").out, 10, "the record of the release")
+        releases(pg, top)
 
     web = Gateway(pg).sign_in()
     web.api("POST", "/volumes", name="by-web")

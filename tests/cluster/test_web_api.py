@@ -107,6 +107,7 @@ def retention(web):
     counted = web.api("GET", "/retention")["items"][0]
     check((counted["files"], counted["snapshots"]) == (1, 1), f"the counts are {counted}")
     web.api("POST", route, path="versioned", clear=True, bypass_governance=True)
+    wait_for(lambda: " path=/versioned " in web.command("audit", "show").out, 10, "the servers' record of the bypass")
     Path(web.pg.mount, "versioned").write_text("free")
 
 

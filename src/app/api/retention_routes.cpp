@@ -26,7 +26,9 @@ web::Reply protect_path_or_snapshot(VolumeAdmin admin, std::string path, std::st
     co_return fail(Errc::invalid_argument, "give either path or snapshot");
   if (path.empty())
     co_return co_await protect_snapshot(admin.router, admin.files.volume().name, snapshot, change);
-  const client::Inode file = co_await admin.files.resolve(co_await client::normalize_volume_path(path));
+  path = co_await client::normalize_volume_path(path);
+  const client::Inode file = co_await admin.files.resolve(path);
+  if (change) change->path = "/" + path;
   if (change) co_await client::set_retention(admin.files, file.id, *change);
   co_return protection_json(co_await client::get_retention(admin.files, file.id));
 }

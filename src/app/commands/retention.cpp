@@ -11,6 +11,7 @@
 
 #include "app/manage/admin_access.h"
 #include "app/manage/retention_admin.h"
+#include "app/mount/mount_table.h"
 #include "app/process/ask.h"
 #include "app/process/file_walk.h"
 #include "app/reports/text.h"
@@ -96,9 +97,16 @@ Error explain_refusal(int code, const meta::RetentionStatus& status, const meta:
   return because("only its owner and root may retain it");
 }
 
-Result<json> protect_file(const std::string& path, const Change& change) {
+std::string path_for_audit(const std::string& path) {
+  std::error_code ignored;
+  const std::optional<MountedPath> mounted = path_in_mount(std::filesystem::canonical(path, ignored));
+  return mounted ? mounted->path : path;
+}
+
+Result<json> protect_file(const std::string& path, Change change) {
   TRY_ASSIGN(meta::RetentionStatus status, read_status(path));
   if (!change) return protection_json(status);
+  if (change->may_weaken()) change->path = path_for_audit(path);
   const Buffer value = wire::encode(*change);
   if (::lsetxattr(path.c_str(), meta::kRetentionXattr, value.data(), value.size(), 0) != 0)
     return fail(explain_refusal(errno, status, *change));

@@ -1,6 +1,8 @@
 // Sets, extends and ends the protection of files and snapshots.
 #include "meta/retention/requests.h"
 
+#include <nlohmann/json.hpp>
+
 #include "base/probe.h"
 #include "meta/audit_log.h"
 #include "meta/detail/fragments.h"
@@ -10,6 +12,7 @@
 #include "meta/retention/rows.h"
 #include "meta/service/namespace_service.h"
 #include "meta/session_volume.h"
+#include "meta/volumes.h"
 
 namespace claudefs::meta {
 
@@ -64,14 +67,28 @@ Result<Retention> with_period(const Retention& before, const SetRetention& op, c
   return after;
 }
 
+// The log rejects a long record, which must not be a way to leave none.
+std::string audit_string(const std::string& text) {
+  constexpr std::size_t kMaxBytes = 4096;
+  return nlohmann::json(text.substr(0, kMaxBytes))
+      .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+std::string audit_target(const ReadContext& state, const SetRetention& op) {
+  if (op.inode != InodeId{})
+    return fmt::format(R"("inode":"{:x}","path":{})", op.inode, audit_string(op.change.path));
+  const auto snapshot = state.load<Snapshot>(history::row_key(history::Section::snapshot, op.snapshot));
+  return R"("snapshot":)" + audit_string(snapshot.value_or(Snapshot()).name);
+}
+
 // The record is sent with the change itself, so no client can leave it out.
 void audit_weakening(ApplyContext& context, const char* action, Subject subject, const Retention& before,
-                     const Caller& caller) {
+                     const SetRetention& op) {
   const std::string record = fmt::format(
       R"({{"id":"{:x}-{:x}","time":{},"user":"{}","from":"session-{}","action":"retention {}","arguments":)"
-      R"({{"volume":{},"inode":"{:x}","snapshot":{},"was_until":{}}},"outcome":"done","error":""}})",
-      context.shard(), context.next("audit"), context.now().seconds, caller.uid, context.request().session,
-      action, subject.volume, subject.inode, subject.snapshot, before.until);
+      R"({{"volume":{},"volume_name":{},{},"was_until":{}}},"outcome":"done","error":""}})",
+      context.shard(), context.next("audit"), context.now().seconds, op.caller.uid, context.request().session,
+      action, subject.volume, audit_string(op.change.volume_name), audit_target(context, op), before.until);
   context.emit(shard_of_log(kAdminLog, context.shard_count()), AppendAudit{kAdminLog, {record}});
 }
 
@@ -91,9 +108,8 @@ Result<bool> change_retention(ApplyContext& context, Subject subject, const SetR
   after.legal_hold = change.legal_hold.value_or(before.legal_hold);
   if (after.legal_hold) TRY(check_period_allowed(policy, 0));
   if (before.legal_hold && !after.legal_hold && !is_root(op.caller)) return only_root_may("release a hold");
-  if (before.legal_hold && !after.legal_hold)
-    audit_weakening(context, "release-hold", subject, before, op.caller);
-  if (after.until < before.until) audit_weakening(context, "bypass-governance", subject, before, op.caller);
+  if (before.legal_hold && !after.legal_hold) audit_weakening(context, "release-hold", subject, before, op);
+  if (after.until < before.until) audit_weakening(context, "bypass-governance", subject, before, op);
   store_retention(context, subject, after);
   return after != Retention{};
 }
@@ -165,8 +181,25 @@ u64 read_clock(NamespaceService& leader, ShardId shard) {
   return leader.retention_clocks().read(*leader.service().machine(shard), leader.service().env().now());
 }
 
+runtime::Task<Result<std::string>> find_volume_name(NamespaceService& leader, ShardId shard,
+                                                    SetRetention op) {
+  VolumeId id = op.snapshot.volume;
+  if (op.inode != InodeId{}) {
+    co_await check_free(leader.state(shard), inode_lock(op.inode), false);  // its creation may be prepared
+    id = (co_await load_inode(leader.state(shard), op.inode)).volume;
+  }
+  const auto listed = co_await leader.service().call_op(ShardId{0}, ListVolumes()).result();
+  if (!listed) co_return fail(Errc::busy, "cannot read the volume's name: " + listed.error().text);
+  const auto found = std::ranges::find(listed->volumes, id, &Volume::id);
+  co_return found == listed->volumes.end() ? std::string() : found->name;
+}
+
 runtime::Task<Result<Buffer>> run_set_retention(NamespaceService& leader, Asked<SetRetention> asked) {
   co_await leader.service().barrier(asked.shard);
+  if (asked.op.change.may_weaken()) {
+    asked.op.change.volume_name = co_await find_volume_name(leader, asked.shard, asked.op);
+    co_await leader.service().barrier(asked.shard);
+  }
   if (level_of(leader.state(asked.shard)) < kRetentionLevel) co_return fail(Errc::unsupported, kNeedsLevel);
   asked.op.clock_ms = read_clock(leader, asked.shard);
   asked.body = wire::encode(asked.op);

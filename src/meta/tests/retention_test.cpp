@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include "meta/audit_log.h"
 #include "meta/level.h"
 #include "meta/tests/cluster.h"
 #include "meta/timed_write.h"
@@ -64,6 +65,18 @@ TEST_F(Retained, governance_yields_only_to_root_who_says_so) {
   EXPECT_EQ(unlink("f"), Errc::not_permitted);
   EXPECT_EQ(set(file, {.clear = true, .bypass_governance = true}), Errc::ok);
   EXPECT_EQ(unlink("f"), Errc::ok);
+}
+
+TEST_F(Retained, a_release_is_recorded_whatever_names_the_client_states) {
+  const InodeId file = create("f");
+  ASSERT_EQ(set(file, {.legal_hold = true}), Errc::ok);
+  const std::string path = "/\xff\n" + std::string(20'000, '\1');
+  ASSERT_EQ(set(file, {.legal_hold = false, .path = path, .volume_name = "other"}), Errc::ok);
+  cluster.run_for(2s);
+  const auto lines = cluster.call(ShardId{0}, ReadAudit{kAdminLog, 0, 10}).value().lines;
+  ASSERT_EQ(lines.size(), 1u);
+  EXPECT_TRUE(lines[0].contains(R"("volume_name":"v")"));
+  EXPECT_TRUE(lines[0].contains("\"path\":\"/\uFFFD\\n"));
 }
 
 TEST_F(Retained, compliance_only_grows) {

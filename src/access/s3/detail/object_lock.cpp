@@ -93,18 +93,25 @@ Task<Result<void>> apply_lock(const OpenBucket& bucket, Inode file, meta::Retent
   co_return busy_if_overtaken(co_await client::set_retention(bucket.files(), file.id, change).result());
 }
 
+std::string path_of_key(const OpenBucket& bucket, const std::string& key) {
+  const std::string& directory = bucket.record.place.directory;
+  return (directory.empty() ? "/" : "/" + directory + "/") + key;
+}
+
 Task<Result<void>> allow_moving(client::FileSystem& files, Inode version) {
   if (!meta::is_retained(version) || (version.flags & meta::kMovable) != 0) co_return Result<void>();
   const meta::RetentionChange movable{.movable = true};
   co_return co_await client::set_retention(files, version.id, movable).result();
 }
 
-Task<Result<void>> unlock_for_delete(const OpenBucket& bucket, Inode version, bool bypass_governance) {
+Task<Result<void>> unlock_for_delete(const OpenBucket& bucket, std::string key, Inode version,
+                                     bool bypass_governance) {
   if (!meta::is_protected(version)) co_return Result<void>();
   if (!bypass_governance || (version.flags & meta::kChattrFlags) != 0 ||
       (co_await client::get_retention(bucket.files(), version.id)).retention.legal_hold)
     co_return meta::write_protected(version);
-  const meta::RetentionChange cleared{.clear = true, .bypass_governance = true};
+  const meta::RetentionChange cleared{
+      .clear = true, .bypass_governance = true, .path = path_of_key(bucket, key)};
   co_return co_await client::set_retention(bucket.files(), version.id, cleared, bucket.caller).result();
 }
 

@@ -23,10 +23,13 @@ Task<Result<void>> check_lock_allowed(client::FileSystem& files, InodeId inode, 
 Task<Result<std::optional<meta::RetentionChange>>> plan_lock(const OpenBucket& bucket, ObjectLock asked);
 Task<Result<void>> apply_lock(const OpenBucket& bucket, Inode file, meta::RetentionChange change);
 
+// The path from the root of the volume, for the audit log.
+std::string path_of_key(const OpenBucket& bucket, const std::string& key);
 // Lets a retained version move between its key and the history.
 Task<Result<void>> allow_moving(client::FileSystem& files, Inode version);
 // Ends a governance period if the request may. Errors: AccessDenied, if the version stays protected.
-Task<Result<void>> unlock_for_delete(const OpenBucket& bucket, Inode version, bool bypass_governance);
+Task<Result<void>> unlock_for_delete(const OpenBucket& bucket, std::string key, Inode version,
+                                     bool bypass_governance);
 // Keeps the volume's default retention from one of the gateway's own files.
 Task<Result<void>> mark_transient(client::FileSystem& files, InodeId file);
 

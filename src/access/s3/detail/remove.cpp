@@ -91,7 +91,7 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
                                      WriteConditions conditions, bool bypass_governance) {
   if (current && current->version() == id) {
     co_await conditions.check(current);
-    co_await unlock_for_delete(bucket, *at.entry, bypass_governance);
+    co_await unlock_for_delete(bucket, at.key, *at.entry, bypass_governance);
     if (!at.has_file() || !co_await restore_version(bucket, at, history, 0, conditions.expected_at(at)))
       co_await unlink_entry(bucket, at, conditions);
     co_await history.remove(at.entry->id);
@@ -102,7 +102,7 @@ Task<Result<Deleted>> delete_version(const OpenBucket& bucket, const Location& a
   const Object object = co_await history.load_version(*version);
   co_await check_may_remove(bucket, history.guard(), object.inode.uid);
   co_await conditions.check(object);
-  co_await unlock_for_delete(bucket, object.inode, bypass_governance);
+  co_await unlock_for_delete(bucket, at.key, object.inode, bypass_governance);
   if (!current && version->is_delete_marker && history.versions().front().id == id)
     co_await restore_version(bucket, at, history, 1);
   co_await history.remove(version->inode);

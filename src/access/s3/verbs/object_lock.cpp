@@ -48,6 +48,7 @@ Task<Result<meta::Retention>> read_lock(Call& call) {
 Reply change_lock(Call& call, meta::RetentionChange change) {
   const Object object = co_await find_lockable(call);
   change.bypass_governance = bypasses_governance(call.request);
+  change.path = path_of_key(*call.bucket, call.key);
   const Result<void> changed =
       co_await client::set_retention(call.bucket->files(), object.inode.id, change, call.bucket->caller)
           .result();
