@@ -25,6 +25,19 @@ def command(web: Gateway, line: str, error: str = "") -> str:
     return done.out
 
 
+def full_quota_is_reported(web: Gateway, mount: str) -> None:
+    command(web, "tenant set a --bytes 4MiB --inodes 5")
+    for where, name in (("", "a"), (mount, "")):
+        rows = [row for row in json.loads(command(web, f"quota report --json {where}")) if row["kind"] == "tenant"]
+        check((rows[0]["tenant_name"], rows[0]["limit_bytes"]) == (name, 4 * MIB) and rows[0]["bytes"] >= 4 * MIB,
+              f"the report has {rows}")
+    check(len(rows) == 1, "a mount shows other tenants")
+    for report in ("status", "why"):
+        text = web.command(report).out
+        check("set a --bytes" in text and "set a --inodes" in text and "'b'" not in text, f"{report} prints {text}")
+    command(web, "tenant set a --inodes 0")
+
+
 def volumes(web: Gateway) -> None:
     command(web, "tenant create a --bytes 5MiB")
     web.api("POST", "/tenants", name="b")
@@ -47,7 +60,9 @@ def volumes(web: Gateway) -> None:
         raise Failure("the tenant exceeds its quota")
     except OSError as error:
         check(error.errno == errno.EDQUOT, str(error))
+    full_quota_is_reported(web, mounts["a1"])
     web.api("PATCH", "/tenants/a", limit_bytes=100 * MIB)
+    check("tenant" not in str(web.pg.status()["alerts"]), "the warning stays")
 
     web.api("PATCH", "/qos", scope="tenant", name="a", max_write=MIB)
     command(web, "qos set --volume b1 --p99 10s")
@@ -55,8 +70,9 @@ def volumes(web: Gateway) -> None:
     began = time.monotonic()
     write(f"{capped}/more", content)
     check(time.monotonic() - began > 1.5, "the cap does not hold")
+    done = web.command("volume", "delete", "--purge", "a1")
+    check(done.code == 0 and mounts["a1"] in done.err and capped not in done.err, f"the warning is {done.err!r}")
     web.pg.umount(mounts["a1"])
-    command(web, "volume delete --purge a1")
 
 
 def shared_key(web: Gateway) -> None:

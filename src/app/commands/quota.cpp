@@ -17,6 +17,7 @@
 
 #include "app/cli.h"
 #include "app/manage/cluster_access.h"
+#include "app/manage/tenant_admin.h"
 #include "app/manage/volume_admin.h"
 #include "app/mount/mount_socket.h"
 #include "app/mount/mount_table.h"
@@ -104,8 +105,9 @@ runtime::Task<Result<VolumeNames>> volume_names(cluster::Router& router) {
   co_return out;
 }
 
-runtime::Task<Result<void>> print(cluster::Router& router, QuotaTable table, bool json) {
-  std::fputs(format_quotas(table, co_await volume_names(router), json).c_str(), stdout);
+runtime::Task<Result<void>> print(cluster::Router& router, QuotaTable table, bool json,
+                                  TenantNames tenants = {}) {
+  std::fputs(format_quotas(table, co_await volume_names(router), json, tenants).c_str(), stdout);
   co_return Result<void>();
 }
 
@@ -165,7 +167,13 @@ Result<void> show_own(const std::string& path, QuotaQuestion question) {
 
 runtime::Task<Result<void>> report(cluster::Router& router, bool json) {
   QuotaTable table = co_await client::read_quotas(router);
-  co_return co_await print(router, std::move(table), json).result();
+  const TenantAdmin admin{router};
+  TenantNames tenants;
+  for (const auto& [tenant, used, limit] : co_await admin.totals()) {
+    table[tenant.quota_subject()] = {used, {.hard = limit}};
+    tenants[tenant.id] = tenant.name;
+  }
+  co_return co_await print(router, std::move(table), json, std::move(tenants)).result();
 }
 
 Result<void> run_report(const QuotaFlags& options) {

@@ -5,10 +5,12 @@
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
+#include "admin/clients.h"
 #include "app/cli.h"
 #include "app/manage/cluster_access.h"
 #include "app/manage/volume_admin.h"
 #include "app/reports/text.h"
+#include "meta/session_volume.h"
 
 namespace claudefs::app {
 namespace {
@@ -95,8 +97,34 @@ runtime::Task<Result<void>> set(VolumeAdmin admin, VolumeFlags options) {
   co_return Result<void>();
 }
 
+using ConnectedSessions = std::map<SessionId, admin::ConnectedSession>;
+
+runtime::Task<Result<ConnectedSessions>> read_sessions(VolumeAdmin admin, std::string cluster_file) {
+  co_await admin.router.refresh();
+  const cluster::ClusterSpec spec = co_await load_cluster_file(cluster_file);
+  const ClusterClient cluster = connect_cluster(admin.env, spec, {}, std::chrono::seconds(3));
+  ConnectedSessions sessions = co_await admin::list_sessions({admin.env, *cluster.rpc, admin.router});
+  co_await cluster.rpc->stop();
+  co_return sessions;
+}
+
+void warn_of_clients(const meta::Volume& volume, const ConnectedSessions& sessions) {
+  std::string clients;
+  for (const auto& [id, session] : sessions)
+    if (meta::volume_of(id) == volume.id)
+      clients +=
+          fmt::format("  {} ({} open files)\n", printable_path(session.about.name), session.about.open_files);
+  if (!clients.empty())
+    fmt::print(stderr,
+               "claudefs: warning: '{}' was in use. These clients now get ESTALE; remove their mounts with "
+               "`claudefs umount`:\n{}",
+               volume.name, clients);
+}
+
 runtime::Task<Result<void>> remove(VolumeAdmin admin, VolumeFlags options) {
+  const Result<ConnectedSessions> sessions = co_await read_sessions(admin, options.file).result();
   const meta::Volume volume = co_await remove_volume(admin, options.name, options.purge);
+  if (sessions) warn_of_clients(volume, *sessions);
   fmt::print(
       "volume '{}' is deleted; what was in it goes in the background, `claudefs volume list` shows how "
       "far that is\n",

@@ -68,6 +68,20 @@ runtime::Task<Result<void>> TenantAdmin::erase(std::string name) const {
   co_return co_await client::set_quota(router, tenant.quota_subject(), meta::QuotaLimits()).result();
 }
 
+runtime::Task<Result<std::vector<TenantUsage>>> TenantAdmin::totals() const {
+  const meta::ListTenants::Reply listed = co_await read_tenant_list(router);
+  std::vector<TenantUsage> all;
+  if (listed.tenants.empty()) co_return all;
+  std::map<VolumeId, VolumeUsage> by_volume = co_await read_volume_usage(router);
+  std::map<u64, meta::QuotaLimits> limits = co_await read_tenant_limits(router);
+  std::map<u32, meta::QuotaUse> sums;
+  for (const meta::TenantVolume& row : listed.volumes) sums[row.tenant] += by_volume[row.volume].used;
+  all.reserve(listed.tenants.size());
+  for (const meta::Tenant& tenant : listed.tenants)
+    all.push_back({tenant, sums[tenant.id], limits[tenant.id].hard});
+  co_return all;
+}
+
 runtime::Task<Result<nlohmann::json>> TenantAdmin::usage() const {
   const meta::ListTenants::Reply listed = co_await read_tenant_list(router);
   const meta::ListVolumesReply volumes = co_await router.call(ShardId{0}, meta::ListVolumes());

@@ -17,6 +17,10 @@ struct VolumeOwner {
 struct TenantQuota {  // changes what is set; 0 removes a limit
   std::optional<i64> bytes, inodes;
 };
+struct TenantUsage {
+  meta::Tenant tenant;
+  meta::QuotaUse used, limit;
+};
 
 struct TenantAdmin {
   cluster::Router& router;
@@ -26,6 +30,7 @@ struct TenantAdmin {
   runtime::Task<Result<void>> create(std::string name, TenantQuota quota) const;
   runtime::Task<Result<void>> set_quota(std::string name, TenantQuota quota) const;
   runtime::Task<Result<void>> erase(std::string name) const;
+  runtime::Task<Result<std::vector<TenantUsage>>> totals() const;
   runtime::Task<Result<nlohmann::json>> usage() const;  // an array of tenants, each with its volumes
 };
 

@@ -158,6 +158,10 @@ void diagnose_silence(const StatusReport& status, const admin::LoadReport& load,
   }
 }
 
+std::string cause_of(const cluster::Alert& alert) {
+  return alert.kind == "tenant_quota" ? "A tenant is at or near its quota" : "A node reports " + alert.kind;
+}
+
 void diagnose_status(const StatusReport& status, const admin::LoadReport& load, Problems& out) {
   if (status.shards_without_leader != 0)
     out.push_back({"no_quorum", "Metadata operations are blocked",
@@ -175,7 +179,7 @@ void diagnose_status(const StatusReport& status, const admin::LoadReport& load, 
   std::set<std::string> seen;
   for (const cluster::Alert& reported : status.node_alerts)  // their texts include the fix
     if (seen.insert(reported.text).second)
-      out.push_back({reported.kind, "A node reports " + reported.kind, reported.text, ""});
+      out.push_back({reported.kind, cause_of(reported), reported.text, ""});
   diagnose_background(status, out);
   if (out.empty() && status.state != "healthy")
     out.push_back({"degraded", "The cluster is " + status.state,

@@ -19,18 +19,19 @@ using meta::QuotaKind;
 using meta::QuotaSubject;
 
 std::string name_in(const VolumeNames& names, VolumeId volume) {
+  if (volume == VolumeId{}) return "";  // a tenant's quota covers several
   const auto at = names.find(volume);
   return at == names.end() ? fmt::format("deleted {}", volume) : at->second;
 }
 
 std::string_view kind_name(QuotaKind kind) {
-  constexpr std::string_view kNames[] = {"unknown", "volume", "user", "group", "directory"};
+  constexpr std::string_view kNames[] = {"unknown", "volume", "user", "group", "directory", "tenant"};
   const auto number = static_cast<std::size_t>(kind);
   return kNames[number < std::size(kNames) ? number : 0];
 }
 
 // The name of a user or group on this machine, or the id of a directory; empty for a volume.
-std::string subject_name(const QuotaSubject& subject) {
+std::string subject_name(const QuotaSubject& subject, const TenantNames& tenants) {
   const auto id = static_cast<u32>(subject.id);
   switch (subject.kind) {
     case QuotaKind::user:
@@ -41,6 +42,8 @@ std::string subject_name(const QuotaSubject& subject) {
       return std::to_string(id);
     case QuotaKind::directory:
       return fmt::format("{:x}", subject.id);
+    case QuotaKind::tenant:
+      return tenants.contains(id) ? tenants.at(id) : "";
     default:
       return "";
   }
@@ -76,12 +79,13 @@ std::string grace_of(const QuotaLine& line) {
   return first == 0 ? "" : fmt::format("{:%F %H:%M}", fmt::gmtime(static_cast<std::time_t>(first)));
 }
 
-std::string quotas_to_text(const QuotaTable& table, const VolumeNames& names) {
+std::string quotas_to_text(const QuotaTable& table, const VolumeNames& names, const TenantNames& tenants) {
   std::vector<std::vector<std::string>> rows = {
       {"volume", "quota of", "", "used", "soft", "limit", "inodes", "soft", "limit", "grace ends (UTC)"}};
   for (const auto& [subject, line] : table)
     rows.push_back({name_in(names, subject.volume), std::string(kind_name(subject.kind)),
-                    subject_name(subject), format_size(static_cast<u64>(std::max<i64>(0, line.use.bytes))),
+                    subject_name(subject, tenants),
+                    format_size(static_cast<u64>(std::max<i64>(0, line.use.bytes))),
                     size_or_dash(line.limits.soft.bytes), size_or_dash(line.limits.hard.bytes),
                     std::to_string(line.use.inodes), number_or_dash(line.limits.soft.inodes),
                     number_or_dash(line.limits.hard.inodes), grace_of(line)});
@@ -116,10 +120,14 @@ Result<void> pick(QuotaTable& table, const QuotaSubject& subject) {
 
 }  // namespace
 
-std::string format_quotas(const QuotaTable& table, const VolumeNames& names, bool json) {
-  if (!json) return quotas_to_text(table, names);
+std::string format_quotas(const QuotaTable& table, const VolumeNames& names, bool json,
+                          const TenantNames& tenants) {
+  if (!json) return quotas_to_text(table, names, tenants);
   nlohmann::json all = nlohmann::json::array();
-  for (const auto& [subject, line] : table) all.push_back(quota_to_json(subject, line, names));
+  for (const auto& [subject, line] : table) {
+    all.push_back(quota_to_json(subject, line, names));
+    if (subject.kind == QuotaKind::tenant) all.back()["tenant_name"] = subject_name(subject, tenants);
+  }
   return all.dump(2) + "\n";
 }
 

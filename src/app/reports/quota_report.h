@@ -10,7 +10,9 @@
 namespace claudefs::app {
 
 using VolumeNames = std::map<VolumeId, std::string>;
-std::string format_quotas(const client::QuotaTable& table, const VolumeNames& names, bool json);
+using TenantNames = std::map<u64, std::string>;
+std::string format_quotas(const client::QuotaTable& table, const VolumeNames& names, bool json,
+                          const TenantNames& tenants = {});
 
 struct QuotaQuestion {
   bool asked = false;      // false: the question to the mount is another one

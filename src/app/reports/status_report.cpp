@@ -5,8 +5,10 @@
 
 #include <fmt/format.h>
 
+#include "app/manage/tenant_admin.h"
 #include "app/process/process.h"
 #include "app/reports/status_alerts.h"
+#include "app/reports/text.h"
 #include "app/reports/upgrade_report.h"
 #include "meta/quota.h"
 #include "meta/redundancy.h"
@@ -145,6 +147,29 @@ void find_roles(StatusReport& report) {
   }
 }
 
+std::string tenant_alert(const std::string& name, const std::string& use, const char* option) {
+  return fmt::format(
+      "tenant '{0}' uses {1}, and gets EDQUOT at the limit: delete files and empty the trash, "
+      "or run `claudefs tenant set {0} {2}`",
+      name, use, option);
+}
+
+runtime::Task<Result<void>> warn_of_full_tenants(TenantAdmin admin, StatusReport& report) {
+  const auto is_nearly_full = [](i64 used, i64 limit) { return limit != 0 && used >= limit - limit / 10; };
+  const auto warn = [&report](const std::string& name, const std::string& use, const char* option) {
+    report.node_alerts.push_back({"tenant_quota", tenant_alert(name, use, option), false});
+  };
+  for (const auto& [tenant, used, limit] : co_await admin.totals()) {
+    if (is_nearly_full(used.bytes, limit.bytes))
+      warn(tenant.name,
+           format_size(static_cast<u64>(used.bytes)) + " of " + format_size(static_cast<u64>(limit.bytes)),
+           "--bytes SIZE");
+    if (is_nearly_full(used.inodes, limit.inodes))
+      warn(tenant.name, fmt::format("{} of {} inodes", used.inodes, limit.inodes), "--inodes COUNT");
+  }
+  co_return Result<void>();
+}
+
 }  // namespace
 
 // Errors are ignored, because other alerts report shards that do not answer.
@@ -211,6 +236,7 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
       ++report.shards_without_leader;
   }
   (void)co_await ask_redundancy(router, report).result();
+  if (report.shards_without_leader == 0) (void)co_await warn_of_full_tenants({router}, report).result();
   // An older release does not know the question.
   report.tier = (co_await router.call(ShardId{0}, meta::FindTier()).result()).value_or(meta::Tier());
   std::vector<runtime::Task<Result<data::ScrubReply>>> scrubs;

@@ -7,7 +7,9 @@ namespace claudefs::client {
 namespace {
 
 Task<Result<void>> add_quota(State* state, meta::QuotaSubject subject, QuotaTable* out, InodeId* within) {
-  const ShardId home = meta::home_of(subject, state->session.router().shard_count());
+  meta::QuotaSubject stored = subject;
+  if (subject.kind == meta::QuotaKind::tenant) stored.volume = {};  // the volume only proves the right to ask
+  const ShardId home = meta::home_of(stored, state->session.router().shard_count());
   const meta::QuotaStateReply quota = co_await state->session.ask(home, meta::QuotaState(subject, true));
   *within = quota.within;
   (*out)[subject] = {quota.use, quota.limits, quota.bytes_over_since, quota.inodes_over_since};
@@ -29,6 +31,8 @@ Task<Result<QuotaTable>> FileSystem::quotas(InodeId where, Caller caller) {
   co_await add_quota(&state, {meta::QuotaKind::user, inode.volume, caller.uid}, &out, &none);
   for (const u32 group : std::set<u32>(caller.groups.begin(), caller.groups.end()))
     co_await add_quota(&state, {meta::QuotaKind::group, inode.volume, group}, &out, &none);
+  if (const u32 tenant = state.session.tenant())
+    co_await add_quota(&state, {meta::QuotaKind::tenant, inode.volume, tenant}, &out, &none);
   while (next != InodeId{})
     co_await add_quota(&state, {meta::QuotaKind::directory, inode.volume, next.value}, &out, &next);
   co_return out;

@@ -9,7 +9,7 @@ function Busiest({ title, name, rows }: { title: string; name: string; rows: Sch
       <Table
         rows={rows}
         rowKey={(row) => row.name}
-        empty="No mount is busy."
+        empty="No activity reported. Clients older than 0.3.0 report none."
         columns={{
           [name]: (row) => <span className="text">{row.name}</span>,
           "Operations/s": (row) => count(row.operations_per_second),
