@@ -19,7 +19,7 @@ struct ReactorOptions {
   unsigned queue_entries = 1024;
   unsigned offload_threads = 2;
   unsigned max_offload_threads = 0;  // up to so many are added when work would wait
-  bool device_queues = false;        // for packet devices that can be a QueuedDevice
+  bool device_queues = false;        // for packet devices that can be a QueuedDevice, and for NVMe commands
   bool io_uring = true;              // false: do without it, as if the kernel refused it
   bool polls_briefly = false;        // before it sleeps, if that often saves the sleep
   unsigned reactors = 1;             // this one, and IoReactors, which start when they are first needed

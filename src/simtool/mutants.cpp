@@ -116,6 +116,8 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_clock_step_purges_open_file", "test_meta", "Service.an_open_orphan*", true},
     {"store_index_", "test_store", "*StripIndex*", true},
     {"store_device_", "test_store", "*Device*", true},
+    {"store_nvme_", "test_store", "Nvme.*", true},
+    {"store_zone_", "test_store", "Zones.*", true},
     {"store_trusts_unsynced_superblock", "test_store", "DataDisks.ASuperblockThatWasOpened*", true},
     {"store_trusts_unsynced_shard", "test_store", "*ShardStoreSim*", true},
     {"store_replay_reads_cache", "test_store", "LogCrash.WhatIsReplayedAfterAFailedFlushIsDurable", true},

@@ -12,6 +12,7 @@
 #include "base/probe.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
+#include "store/detail/blocks.h"
 #include "store/detail/fixed.h"
 #include "store/detail/shard_place.h"
 #include "store/memory_kv.h"
@@ -79,13 +80,22 @@ std::string name_of(const ShardKey& key) {
   return fmt::format("shard {:x}.{}.{}", key.segment.value, key.generation, key.index);
 }
 
+// `device` is null for a directory.
+std::unique_ptr<ShardPlace> make_place(runtime::Env& env, std::string path,
+                                       std::unique_ptr<runtime::File> device, DeviceId id,
+                                       StripIndex& index) {
+  if (!device) return shards_in_directory(env, std::move(path), index);
+  const auto make = as_zoned(*device) != nullptr ? shards_in_zones : shards_on_device;
+  return make(env, std::move(path), std::move(device), id, index);
+}
+
 class PlacedShards final : public ShardStore {
  public:
-  PlacedShards(runtime::Env& env, DevicePath where, u64 bytes_max, const StripIndexOptions& options)
+  PlacedShards(runtime::Env& env, std::string path, std::unique_ptr<runtime::File> device, u64 bytes_max,
+               const StripIndexOptions& options)
       : env_(env),
         index_(options.kv != nullptr ? *options.kv : own_kv_, options.device),
-        place_(where.raw ? shards_on_device(env, where.path, options.device, index_)
-                         : shards_in_directory(env, where.path, index_)),
+        place_(make_place(env, std::move(path), std::move(device), options.device, index_)),
         bytes_max_(bytes_max),
         in_use_(std::make_shared<InUse>(env.executor())),
         background_(env.executor()) {}
@@ -117,6 +127,12 @@ class PlacedShards final : public ShardStore {
   }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
+    return write_as(runtime::Lifetime::fresh, key, std::move(data));
+  }
+  Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) override {
+    return write_as(runtime::Lifetime::rewritten, key, std::move(data));
+  }
+  Task<Result<void>> write_as(runtime::Lifetime lifetime, ShardKey key, std::vector<Buffer> data) {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
     u64 length = 0;
@@ -146,7 +162,7 @@ class PlacedShards final : public ShardStore {
     const std::vector<u32> checksums = co_await checksums_of(data, length);
     image.push_back(encode_shard_head(info, checksums));
     for (Buffer& piece : data) image.push_back(std::move(piece));
-    co_await place_->put(info, std::move(image));
+    co_await place_->put(info, std::move(image), lifetime);
     if (replaces) close(key);
     co_return Result<void>();
   }
@@ -320,7 +336,9 @@ class PlacedShards final : public ShardStore {
 
 Task<Result<std::unique_ptr<ShardStore>>> open_place(runtime::Env& env, DevicePath where, u64 bytes_max,
                                                      StripIndexOptions index) {
-  auto store = std::make_unique<PlacedShards>(env, std::move(where), bytes_max, index);
+  std::unique_ptr<runtime::File> device;
+  if (where.raw) device = co_await open_direct(env, where.path);
+  auto store = std::make_unique<PlacedShards>(env, where.path, std::move(device), bytes_max, index);
   co_await store->start(index.check_wait);
   co_return std::unique_ptr<ShardStore>(std::move(store));
 }

@@ -80,6 +80,10 @@ class ShardStore {
   virtual runtime::Task<void> stop() = 0;
   // Checks that the disk still has the shard at its full length, without reading it. Errors: as read().
   virtual runtime::Task<Result<void>> probe(ShardKey key) = 0;
+  // Like write(), for data that the cluster already stores elsewhere. It tends to live longer than new data.
+  virtual runtime::Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) {
+    return write(key, std::move(data));
+  }
 };
 
 }  // namespace claudefs::store

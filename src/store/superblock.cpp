@@ -54,7 +54,9 @@ Result<void> check(const Superblock& found, const DevicePath& where, const Owner
         Errc::wrong_cluster,
         fmt::format("{} belongs to cluster {}, not to {}; give the right --{} or an empty {}", directory,
                     hex_text(found.cluster), hex_text(owner.cluster), name_of(found.device_class),
-                    where.raw ? "device (this one is after " + how_to_empty(directory) + ")" : "directory"));
+                    where.raw ? "device (this one is after " + how_to_empty(directory) +
+                                    ", or `blkzone reset` if it is zoned)"
+                              : "directory"));
   if (owner.node != NodeId{} && found.node != owner.node)
     return fail(Errc::wrong_node, fmt::format("{} belongs to node {}, this is node {}; were {} {} swapped?",
                                               directory, found.node, owner.node, name_of(found.device_class),

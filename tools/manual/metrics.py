@@ -12,6 +12,7 @@ TABLES = {
     "src/app/server/server_metrics.cpp": "metric of a server",
     "src/app/manage/qos_admin.cpp": "metric of a server",
     "src/admin/detail/io_latency.cpp": "metric of a server",
+    "src/admin/detail/device_features.cpp": "metric of a server",
     "src/app/server/cluster_metrics.cpp": "metric of the cluster",
     "src/app/commands/conduit.cpp": "metric of a conduit",
     "src/app/mount/client_metrics.cpp": "metric of a mount",

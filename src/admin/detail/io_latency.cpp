@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "admin/metrics.h"
+#include "runtime/block_device.h"
 #include "runtime/direct_file.h"
 
 namespace claudefs::admin {
@@ -38,12 +39,10 @@ class TimedFile : public runtime::File {
 
  protected:
   const std::unique_ptr<runtime::File> file_;
-
- private:
   IoMonitor::DiskWindows& disk_;
 };
 
-class TimedDirectFile final : public TimedFile, public runtime::DirectFile {
+class TimedDirectFile : public TimedFile, public runtime::DirectFile {
  public:
   using TimedFile::TimedFile;
   Task<Result<void>> go_direct() override { return direct().go_direct(); }
@@ -53,7 +52,29 @@ class TimedDirectFile final : public TimedFile, public runtime::DirectFile {
   runtime::DirectFile& direct() { return dynamic_cast<runtime::DirectFile&>(*file_); }
 };
 
-class TimedEnv final : public runtime::Env, private runtime::Disk {
+class TimedBlockDevice final : public TimedDirectFile, public runtime::BlockDevice {
+ public:
+  using TimedDirectFile::TimedDirectFile;
+  Limits limits() const override { return device_.limits(); }
+  Task<Result<void>> write(u64 offset, std::vector<Buffer> pieces, WriteOptions options) override {
+    return device_.write(offset, std::move(pieces), options);
+  }
+  Task<Result<void>> write_atomically(u64 offset, Buffer bytes) override {
+    return disk_.flush.time(device_.write_atomically(offset, std::move(bytes)), "disk write");
+  }
+  Task<Result<std::vector<runtime::Zone>>> zones() override { return device_.zones(); }
+  Task<Result<u64>> append(u64 zone_start, std::vector<Buffer> pieces, runtime::Lifetime lifetime) override {
+    return device_.append(zone_start, std::move(pieces), lifetime);
+  }
+  Task<Result<void>> manage_zone(u64 zone_start, runtime::ZoneAction action) override {
+    return device_.manage_zone(zone_start, action);
+  }
+
+ private:
+  runtime::BlockDevice& device_ = dynamic_cast<runtime::BlockDevice&>(*file_);
+};
+
+class TimedEnv final : public runtime::Env, public runtime::Disk, public runtime::BlockDevices {
  public:
   TimedEnv(runtime::Env& env, std::deque<IoMonitor::DiskWindows>& disks) : env_(env), disks_(disks) {}
   runtime::Executor& executor() override { return env_.executor(); }
@@ -61,8 +82,13 @@ class TimedEnv final : public runtime::Env, private runtime::Disk {
   runtime::Offload& offload() override { return env_.offload(); }
   runtime::Network& network() override { return env_.network(); }
   runtime::Disk& disk() override { return *this; }
+  void disable(runtime::DeviceFeatures features) override { devices().disable(features); }
+  const runtime::DeviceStatus* status(const std::string& path) const override {
+    return devices().status(path);
+  }
 
  private:
+  runtime::BlockDevices& devices() const { return dynamic_cast<runtime::BlockDevices&>(env_.disk()); }
   // One device may be mounted below another, so the longest match counts.
   IoMonitor::DiskWindows* disk_of(std::string_view path) {
     IoMonitor::DiskWindows* best = nullptr;
@@ -78,6 +104,8 @@ class TimedEnv final : public runtime::Env, private runtime::Disk {
     IoMonitor::DiskWindows* const disk = disk_of(path);
     std::unique_ptr<runtime::File> file = co_await env_.disk().open(std::move(path), mode);
     if (disk == nullptr) co_return std::move(file);
+    if (dynamic_cast<runtime::BlockDevice*>(file.get()) != nullptr)
+      co_return std::make_unique<TimedBlockDevice>(std::move(file), *disk);
     if (dynamic_cast<runtime::DirectFile*>(file.get()) != nullptr)
       co_return std::make_unique<TimedDirectFile>(std::move(file), *disk);
     co_return std::make_unique<TimedFile>(std::move(file), *disk);

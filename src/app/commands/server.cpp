@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "cluster/address.h"
 #include "meta/nodes.h"
+#include "runtime/block_device.h"
 
 namespace claudefs::app {
 namespace {
@@ -32,6 +33,7 @@ struct ServerFlags {
   std::string data;  // the first of them
   std::string fast;
   bool raw_data = false;  // detected, not an option
+  std::vector<std::string> device_disable;
   std::string cluster;
   unsigned node = 0;
   std::string join;
@@ -123,6 +125,10 @@ Result<store::DeviceDirectories> find_directories(ServerFlags& options) {
                 fmt::format("--fast {} is no directory: only --data may be a raw device; give a directory of "
                             "a file system on it",
                             options.fast));
+  // Locks and checks must apply to the block device, which is the one that others mount.
+  for (std::string& path : options.data_disks) {
+    TRY_ASSIGN(path, runtime::resolve_character_device(path));
+  }
   store::DeviceDirectories out;
   out.fast = options.fast;
   out.data = options.data = absolute_path(options.data_disks.front());
@@ -216,9 +222,27 @@ Result<void> join_cluster(ServerFlags& options) {
   return {};
 }
 
+// Runs `work` on a reactor that can open the node's devices.
+Result<void> run_with_devices(const ServerFlags& options, const ServerOptions& server,
+                              const std::function<runtime::Task<Result<void>>(runtime::Reactor&)>& work,
+                              unsigned reactors = 1) {
+  runtime::DeviceFeatures disabled;
+  for (std::size_t i = 0; i < disabled.size(); ++i)
+    disabled[i] = std::ranges::count(options.device_disable, runtime::kDeviceFeatureNames[i]) != 0;
+  const bool has_raw = std::ranges::any_of(server.directories.data_disks(), &store::DevicePath::raw);
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) {
+        dynamic_cast<runtime::BlockDevices&>(reactor.env().disk()).disable(disabled);
+        return work(reactor);
+      },
+      {.device_queues = has_raw, .reactors = reactors});
+}
+
 // Without --node: the data directory knows it, and the cluster knows the node by its address.
 Result<void> find_number(ServerFlags& options, const ServerOptions& server) {
-  TRY(run_on_reactor([&](runtime::Reactor& reactor) { return read_number(reactor, server, options.node); }));
+  TRY(run_with_devices(options, server, [&](runtime::Reactor& reactor) {
+    return read_number(reactor, server, options.node);
+  }));
   if (options.node != 0 || options.join.empty()) return {};
   TRY_ASSIGN(const meta::AddNodeReply added,
              call_cluster(server.spec, meta::AddNode{options.address, options.rack}));
@@ -239,12 +263,15 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
         "cluster add-node` said");
   if (options.pair_devices || options.accept_data_loss) TRY(become_node_owner(server.directories));
   if (options.accept_data_loss)
-    return run_on_reactor([&server](runtime::Reactor& reactor) { return accept_data_loss(reactor, server); });
+    return run_with_devices(
+        options, server, [&server](runtime::Reactor& reactor) { return accept_data_loss(reactor, server); });
   if (options.pair_devices)
-    return run_on_reactor([&server](runtime::Reactor& reactor) { return pair(reactor, server); });
+    return run_with_devices(options, server,
+                            [&server](runtime::Reactor& reactor) { return pair(reactor, server); });
   if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
-  return run_on_reactor([&server](runtime::Reactor& reactor) { return serve(reactor, server); },
-                        {.reactors = options.reactors});
+  return run_with_devices(
+      options, server, [&server](runtime::Reactor& reactor) { return serve(reactor, server); },
+      options.reactors);
 }
 
 void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options);
@@ -324,6 +351,10 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
       command, "fast", options->fast,
       "a second directory for journal, Raft log and metadata, which are small and flushed all the time: "
       "on an SSD when --data is on hard disks (default: in --data)");
+  add_option(command, "device-disable", options->device_disable,
+             "features that raw devices must not use, separated by commas")
+      ->delimiter(',')
+      ->check(CLI::IsMember({"nvme_passthrough", "fdp", "atomic_writes", "discard"}));
   add_option(command, "cluster", options->cluster,
              std::string("the cluster's file; without one (and without ") + kClusterFile +
                  ") a cluster of one node is made");

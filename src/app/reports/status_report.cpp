@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "admin/device_features.h"
 #include "app/process/process.h"
 #include "app/reports/status_alerts.h"
 #include "app/reports/upgrade_report.h"
@@ -172,6 +173,7 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     if (all[i]) report.tls[report.map.nodes[i].id] = tls_of_node(*all[i]);
     if (all[i] && all[i]->refills) report.storage.behind.push_back(report.map.nodes[i].id);
     if (all[i] && report.features.empty()) report.features = all[i]->features;
+    if (all[i]) admin::merge_device_features(all[i]->features, report.map.nodes[i].id, report.features);
     if (all[i]) std::ranges::copy(all[i]->alerts, std::back_inserter(report.node_alerts));
   }
   std::vector<runtime::Task<void>> silent;

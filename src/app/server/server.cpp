@@ -7,6 +7,7 @@
 
 #include "admin/activity.h"
 #include "admin/describe.h"
+#include "admin/device_features.h"
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
 #include "app/audit/changes.h"
@@ -38,12 +39,18 @@ runtime::Task<Result<std::unique_ptr<store::Kv>>> make_rocks(runtime::Env& env, 
   co_return store::open_rocks(env, directory, rocks_budget(hardware, cache_bytes), std::move(cipher));
 }
 
+const runtime::BlockDevices& block_devices(node::Node& node) {
+  return dynamic_cast<runtime::BlockDevices&>(node.env().disk());
+}
+
 admin::NodeDescription describe_state(node::Node& node) {
   admin::NodeDescription out;
   for (const node::Device& device : node.devices())
     out.devices.push_back({device.name, device.directory, device.used, device.total,
                            device.free.value_or(device.total - std::min(device.total, device.used)),
                            device.fault});
+  std::ranges::move(admin::device_features(block_devices(node), out.devices),
+                    std::back_inserter(out.features));
   out.incarnation = node.incarnation();
   out.refills = !node.raft().is_whole();
   out.alerts = node.service().alerts();
@@ -114,7 +121,9 @@ MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
   const auto collect = [at, &activity, &io](admin::MetricSet& set) {
     collect_server(*at, set);
     activity.collect(set);
-    io.collect(describe_state(*at).devices, set);
+    const std::vector<admin::Device> devices = describe_state(*at).devices;
+    io.collect(devices, set);
+    admin::collect_device_features(block_devices(*at), devices, set);
   };
   return {node.env(), collect, default_metrics_address(cluster::listen_address(options.listen, name)),
           [spec = &options.spec, hosts = std::vector{host_of(name), host_of(node.address()), host_name(),
@@ -197,6 +206,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   search.start(node.router());
   background.spawn(audit::record_all_changes(&node.service(), &node.router()));
   warn_if_alone(node, options);
+  admin::log_device_features(block_devices(node), describe_state(node).devices);
   log::info("server", "serving",
             {log::kv("node", options.node), log::kv("address", node.address()),
              log::kv("metrics", metrics->address())});

@@ -11,6 +11,7 @@
 #include <fstream>
 
 #include "runtime/detail/descriptor.h"
+#include "runtime/detail/device_file.h"
 #include "runtime/detail/disk_file.h"
 
 namespace claudefs::runtime::detail {
@@ -78,7 +79,16 @@ Task<Result<std::unique_ptr<File>>> UringDisk::open(std::string path, OpenMode m
     io_uring_prep_openat(sqe, AT_FDCWD, path.c_str(), flags_of(mode), kOwnerOnly);
   });
   if (got < 0) co_return fail_errno(-got, "open " + path);
+  if (struct stat about{};
+      mode == OpenMode::read_write && ::fstat(got, &about) == 0 && S_ISBLK(about.st_mode))
+    co_return co_await open_device_file(loop_, offload_, Descriptor(got), path, disabled_, devices_[path])
+        .result();
   co_return std::unique_ptr<File>(new UringFile(loop_, offload_, Descriptor(got), std::move(path)));
+}
+
+const DeviceStatus* UringDisk::status(const std::string& path) const {
+  const auto found = devices_.find(path);
+  return found == devices_.end() ? nullptr : found->second.get();
 }
 
 Task<Result<void>> UringDisk::remove(std::string path) {

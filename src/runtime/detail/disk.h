@@ -3,6 +3,7 @@
 
 #include <sys/statvfs.h>
 
+#include "runtime/block_device.h"
 #include "runtime/detail/uring_loop.h"
 #include "runtime/env.h"
 
@@ -10,7 +11,7 @@ namespace claudefs::runtime::detail {
 
 DiskSpace space_of(const struct statvfs& about, bool is_root);
 
-class UringDisk final : public Disk {
+class UringDisk final : public Disk, public BlockDevices {
  public:
   UringDisk(UringLoop& loop, Offload& offload) : loop_(loop), offload_(offload) {}
   Task<Result<std::unique_ptr<File>>> open(std::string path, OpenMode mode) override;
@@ -20,10 +21,14 @@ class UringDisk final : public Disk {
   Task<Result<std::vector<std::string>>> list(std::string path) override;
   Task<Result<void>> sync_directory(std::string path) override;
   Task<Result<DiskSpace>> space(std::string path) override;
+  void disable(DeviceFeatures features) override { disabled_ = features; }
+  const DeviceStatus* status(const std::string& path) const override;
 
  private:
   UringLoop& loop_;
   Offload& offload_;
+  DeviceFeatures disabled_;
+  std::map<std::string, std::shared_ptr<DeviceStatus>> devices_;  // by path
 };
 
 }  // namespace claudefs::runtime::detail

@@ -22,6 +22,7 @@ class UringFile final : public File, public DirectFile {
   Task<Result<u64>> size() override;
   Task<Result<void>> go_direct() override;
   Task<Result<void>> discard(u64 offset, u64 length) override;
+  int descriptor() const { return state_->file.get(); }
 
  private:
   // Shared with the tasks under way, so that the descriptor outlives them.

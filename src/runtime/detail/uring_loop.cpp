@@ -28,7 +28,7 @@ std::int64_t read_clock(clockid_t clock) {
 
 // Device commands need entries of double size. With deferred work, the kernel writes to their buffers only
 // while this thread is in io_uring_enter.
-constexpr unsigned kForDevices = IORING_SETUP_SQE128 | IORING_SETUP_DEFER_TASKRUN;
+constexpr unsigned kForDevices = IORING_SETUP_SQE128 | IORING_SETUP_CQE32 | IORING_SETUP_DEFER_TASKRUN;
 // The kernel leaves its work to this thread, and says in the ring's memory that there is some.
 constexpr unsigned kTellsOfWork = IORING_SETUP_DEFER_TASKRUN | IORING_SETUP_TASKRUN_FLAG;
 
@@ -316,7 +316,9 @@ void UringLoop::reap() {
     ++count;
     const u64 tag = io_uring_cqe_get_data64(cqe);
     if (tag == 0 || (tag & kCompanion) != 0) continue;
-    finish(*reinterpret_cast<Operation*>(tag), cqe->res);
+    Operation& operation = *reinterpret_cast<Operation*>(tag);
+    if (takes_device_commands()) operation.device_result = cqe->big_cqe[0];
+    finish(operation, cqe->res);
   }
   io_uring_cq_advance(&ring_, count);
 }

@@ -38,6 +38,7 @@ class Operation {
   bool in_flight() const { return in_ != nullptr; }
 
   int result = 0;
+  u64 device_result = 0;  // of an NVMe command
   WaitNode node;
 
  protected:

@@ -6,10 +6,11 @@
 
 #include "base/mutant.h"
 #include "base/zeros.h"
-#include "runtime/direct_file.h"
+#include "store/detail/blocks.h"
 #include "store/detail/device_table.h"
 #include "store/detail/fixed.h"
 #include "store/detail/superblock_format.h"
+#include "store/detail/zone_head.h"
 
 namespace claudefs::store::detail {
 namespace {
@@ -44,23 +45,12 @@ constexpr Mark kMarks[] = {
     {510, "\x55\xaa", "a partition table (MBR)"},
 };
 
-Task<Result<std::unique_ptr<File>>> open_device(runtime::Env& env, std::string path) {
-  std::unique_ptr<File> file = co_await env.disk().open(path, runtime::OpenMode::read_write);
-  auto* direct = dynamic_cast<runtime::DirectFile*>(file.get());
-  if (direct != nullptr) co_await direct->go_direct();
-  co_return file;
-}
-
 bool has_magic(ByteSpan head) {
   return as_text(head).starts_with("CFSB") || as_text(head).substr(kCopy).starts_with("CFSB");
 }
 
-// Parses the part of the copy that a superblock file would have.
 Result<Superblock> parse_copy(ByteSpan head, u32 copy) {
-  constexpr u32 kHeader = 16;
-  const ByteSpan block = head.subspan(u64{copy} * kCopy, kCopy);
-  const u64 bytes = u64{kHeader} + get_fixed<u32>(block, 8);
-  return parse_superblock(block.first(std::min<u64>(bytes, kCopy)));
+  return parse_padded_superblock(head.subspan(u64{copy} * kCopy, kCopy));
 }
 
 Error not_empty(const std::string& path, const std::string& what) {
@@ -78,6 +68,12 @@ Error not_readable(const std::string& path, const Error& why) {
 }
 }  // namespace
 
+Result<Superblock> parse_padded_superblock(ByteSpan block) {
+  constexpr u32 kHeader = 16;
+  const u64 bytes = u64{kHeader} + get_fixed<u32>(block, 8);
+  return parse_superblock(block.first(std::min<u64>(bytes, block.size())));
+}
+
 std::string how_to_empty(const std::string& path) {
   return fmt::format("`wipefs --all {0} && dd if=/dev/zero of={0} bs=1M count=1 conv=notrunc`", path);
 }
@@ -93,7 +89,13 @@ std::string name_of_content(ByteSpan head) {
 
 // The first copy is written first, so it is right if the second one differs.
 Task<Result<FoundDirectory>> look_at_device(runtime::Env& env, std::string path) {
-  const std::unique_ptr<File> file = co_await open_device(env, path);
+  const std::unique_ptr<File> file = co_await open_direct(env, path);
+  FoundDirectory out;
+  if (as_zoned(*file) != nullptr) {
+    out.superblock = co_await look_at_zones(*file, path);
+    if (out.superblock) out.names.push_back("shards");
+    co_return out;
+  }
   const u64 size = co_await file->size();
   if (units_on(size) == 0)
     co_return fail(Errc::no_space, fmt::format("{} has {} KiB only: give a device, or a file, of some GiB",
@@ -101,7 +103,6 @@ Task<Result<FoundDirectory>> look_at_device(runtime::Env& env, std::string path)
   co_await file->flush_and_drop_cache();
   Buffer head = Buffer::allocate(kGroupsAt, kCopy);
   co_await file->read_at(0, head.mutable_span());
-  FoundDirectory out;
   Result<Superblock> found = parse_copy(head, 0);
   for (u32 copy = 1; copy < kCopies && !found; ++copy)
     if (Result<Superblock> other = parse_copy(head, copy)) found = std::move(other);
@@ -118,22 +119,26 @@ Task<Result<FoundDirectory>> look_at_device(runtime::Env& env, std::string path)
 }
 
 Task<Result<void>> write_device_head(runtime::Env& env, std::string path, Superblock superblock) {
-  const std::unique_ptr<File> file = co_await open_device(env, path);
+  const std::unique_ptr<File> file = co_await open_direct(env, path);
+  if (as_zoned(*file) != nullptr) co_return co_await write_zone_head(*file, superblock).result();
   const Buffer bytes = encode_superblock(superblock);
   CFS_CHECK(bytes.size() <= kCopy);
-  for (u32 copy = 0; copy < kCopies; ++copy) {
-    Buffer block = Buffer::allocate(kCopy, kCopy);
-    std::ranges::fill(block.mutable_span(), std::byte{0});
-    std::ranges::copy(bytes.span(), block.data());
-    std::vector<Buffer> pieces(1, block);
-    co_await file->write_at(u64{copy} * kCopy, std::move(pieces));
+  Buffer copies = aligned_zeros(kCopies * kCopy);
+  for (u64 copy = 0; copy < kCopies; ++copy) copy_bytes(bytes, copies.data() + copy * kCopy);
+  if (auto* device = dynamic_cast<runtime::BlockDevice*>(file.get())) {
+    const Result<void> written = co_await device->write_atomically(0, copies).result();
+    if (written || written.error().code != Errc::unsupported) co_return written;
+  }
+  for (u64 copy = 0; copy < kCopies; ++copy) {
+    co_await file->write_at(copy * kCopy, std::vector(1, copies.slice(copy * kCopy, kCopy)));
     co_await file->flush();
   }
   co_return Result<void>();
 }
 
 Task<Result<Superblock>> read_device_head(runtime::Env& env, std::string path) {
-  const std::unique_ptr<File> file = co_await open_device(env, path);
+  const std::unique_ptr<File> file = co_await open_direct(env, path);
+  if (as_zoned(*file) != nullptr) co_return co_await read_zone_head(*file).result();
   Buffer head = Buffer::allocate(kCopies * kCopy, kCopy);
   co_await file->read_at(0, head.mutable_span());
   const Result<Superblock> first = parse_copy(head, 0);

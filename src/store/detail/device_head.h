@@ -12,6 +12,8 @@ runtime::Task<Result<void>> write_device_head(runtime::Env& env, std::string pat
 // Both copies must exist and be equal. Errors: corrupt, those of the disk.
 runtime::Task<Result<Superblock>> read_device_head(runtime::Env& env, std::string path);
 
+// Parses the part of a block that a superblock file would have.
+Result<Superblock> parse_padded_superblock(ByteSpan block);
 // The commands after which the device can be formatted again.
 std::string how_to_empty(const std::string& path);
 // A name for people, such as "an ext4 file system", for what the head of a device shows. Empty: all zeros.

@@ -8,6 +8,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "base/zeros.h"
+#include "runtime/scope.h"
 #include "store/detail/device_head.h"
 #include "store/detail/fixed.h"
 
@@ -27,9 +28,8 @@ constexpr u64 kSequenceGap = 1u << 24;
 }  // namespace
 
 Task<Result<void>> DeviceKeeper::open() {
-  file_ = co_await env_.disk().open(path_, runtime::OpenMode::read_write);
   direct_ = dynamic_cast<runtime::DirectFile*>(file_.get());
-  if (direct_ != nullptr) co_await direct_->go_direct();
+  block_ = dynamic_cast<runtime::BlockDevice*>(file_.get());
   const u64 bytes = co_await file_->size();
   units_ = units_on(bytes);
   if (const u64 before = index_.totals().device_bytes; units_ < units_on(before))
@@ -162,6 +162,13 @@ void DeviceKeeper::put_back(const std::vector<Run>& runs) {
   room_.notify_all();
 }
 
+Task<Result<void>> DeviceKeeper::write_units(u32 first, std::vector<Buffer> blocks,
+                                             runtime::Lifetime lifetime) {
+  if (block_ == nullptr) return file_->write_at(place_of_unit(first), std::move(blocks));
+  const bool durable = has_atomic_writes() && !CFS_MUTANT(store_nvme_trusts_atomicity);
+  return block_->write(place_of_unit(first), std::move(blocks), {lifetime, durable});
+}
+
 Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs) {
   ready_.push_back({info, ++sequence_, std::move(runs)});
   co_return co_await wait_for(++asked_).result();
@@ -212,7 +219,8 @@ Task<Result<void>> DeviceKeeper::verify(ShardKey key) {
 Task<Result<void>> DeviceKeeper::take_turn() {
   const u64 turn = asked_;
   const std::vector<Strip> ready = std::exchange(ready_, {});
-  if (!ready.empty() && !CFS_MUTANT(store_device_entry_before_bytes)) co_await file_->flush();
+  if (!ready.empty() && !has_atomic_writes() && !CFS_MUTANT(store_device_entry_before_bytes))
+    co_await file_->flush();
   for (const Strip& strip : ready) {
     mark(strip.pieces(), dirty_);
     map_.stage(strip);
@@ -225,7 +233,24 @@ Task<Result<void>> DeviceKeeper::take_turn() {
   co_return Result<void>();
 }
 
+Task<Result<void>> DeviceKeeper::write_pages_atomically(Pages pages) {
+  constexpr std::size_t kMaxInFlight = 64;
+  for (auto page = pages.begin(); page != pages.end();) {
+    std::vector<Task<Result<void>>> writes;
+    for (; page != pages.end() && writes.size() < kMaxInFlight; ++page)
+      writes.push_back(block_->write_atomically(place_of_entry(*page * kUnitsPerPage), map_.page(*page)));
+    co_await index_.status();  // an incomplete page would erase strips
+    std::vector<Result<void>> results = co_await runtime::join_all(env_.executor(), std::move(writes));
+    for (Result<void>& result : results) co_await std::move(result);
+  }
+  co_return Result<void>();
+}
+
 Task<Result<void>> DeviceKeeper::write_pages(Pages pages) {
+  if (has_atomic_writes()) {
+    const Result<void> written = co_await write_pages_atomically(pages).result();
+    if (written || written.error().code != Errc::unsupported) co_return written;
+  }
   for (auto at = pages.begin(); at != pages.end();) {
     const u32 first = *at;
     std::vector<Buffer> together;
@@ -295,6 +320,7 @@ Task<void> DeviceKeeper::discard() {
     for (const Run& run : std::exchange(unused_, {})) joined.add(run);
     const std::vector<Run> runs = joined.runs();
     discarding_ = true;
+    if (CFS_MUTANT(store_nvme_reuses_during_discard)) put_back(runs);
     for (const Run& run : runs) {
       if (direct_ == nullptr || room_.has_waiters()) break;
       const Result<void> given =
@@ -304,7 +330,7 @@ Task<void> DeviceKeeper::discard() {
       direct_ = nullptr;
     }
     discarding_ = false;
-    put_back(runs);
+    if (!CFS_MUTANT(store_nvme_reuses_during_discard)) put_back(runs);
   }
 }
 

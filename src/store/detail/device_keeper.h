@@ -5,6 +5,7 @@
 
 #include <memory>
 
+#include "runtime/block_device.h"
 #include "runtime/direct_file.h"
 #include "runtime/env.h"
 #include "runtime/sync.h"
@@ -15,10 +16,12 @@ namespace claudefs::store::detail {
 // Every frame that uses this holds a reference, because it may be destroyed after the store.
 class DeviceKeeper {
  public:
-  DeviceKeeper(runtime::Env& env, std::string path, const DeviceId& device, StripIndex& index)
+  DeviceKeeper(runtime::Env& env, std::string path, std::unique_ptr<runtime::File> file,
+               const DeviceId& device, StripIndex& index)
       : env_(env),
         path_(std::move(path)),
         device_(device),
+        file_(std::move(file)),
         index_(index),
         map_(index, device),
         changed_(env.executor()),
@@ -35,6 +38,7 @@ class DeviceKeeper {
   // Waits if units are just being freed. Errors: no_space; the error after which nothing is written any more.
   runtime::Task<Result<std::vector<Run>>> take(u32 count);
   void put_back(const std::vector<Run>& runs);  // only units that were not passed to keep()
+  runtime::Task<Result<void>> write_units(u32 first, std::vector<Buffer> blocks, runtime::Lifetime lifetime);
   // Call this when the shard's bytes are written. When it ends, the shard exists durably.
   runtime::Task<Result<void>> keep(ShardInfo info, std::vector<Run> runs);
   void remove(const Strip& strip);  // that has left the index
@@ -68,15 +72,19 @@ class DeviceKeeper {
   runtime::Task<Result<void>> read_by_page(u32 page, MutableByteSpan into, Pages& lost);
   runtime::Task<Pages> find_wrong_pages(std::vector<Piece> pieces);
   runtime::Task<Result<void>> write_pages(Pages pages);
+  runtime::Task<Result<void>> write_pages_atomically(Pages pages);
   runtime::Task<Result<void>> take_turn();
   runtime::Task<Result<void>> wait_for(u64 turn);
   void release();
+  // Then every write is durable by itself. It can only change to false.
+  bool has_atomic_writes() const { return block_ != nullptr && block_->limits().max_atomic_bytes != 0; }
 
   runtime::Env& env_;
   std::string path_;
   DeviceId device_;
   std::unique_ptr<runtime::File> file_;
   runtime::DirectFile* direct_ = nullptr;  // the same file
+  runtime::BlockDevice* block_ = nullptr;  // likewise
   u32 units_ = 0;
   u64 sequence_ = 0;
   u32 unreadable_ = 0;  // number of pages that could not be read when the device was opened

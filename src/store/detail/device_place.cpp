@@ -1,11 +1,9 @@
-#include <algorithm>
-#include <cstdint>
-
 #include <fmt/format.h>
 
+#include "base/pieces.h"
 #include "runtime/scope.h"
+#include "store/detail/blocks.h"
 #include "store/detail/device_keeper.h"
-#include "store/detail/fixed.h"
 #include "store/detail/shard_place.h"
 
 namespace claudefs::store::detail {
@@ -29,57 +27,12 @@ class Taken {
   std::vector<Run> runs_;
 };
 
-// Turns the pieces into whole blocks in aligned memory. Copies only the last one if the others are aligned
-// already.
-std::vector<Buffer> in_blocks(std::vector<Buffer> pieces) {
-  std::erase_if(pieces, [](const Buffer& piece) { return piece.empty(); });
-  u64 bytes = 0;
-  bool good = true;
-  for (const Buffer& piece : pieces) {
-    good =
-        good && bytes % kShardBlock == 0 && reinterpret_cast<std::uintptr_t>(piece.data()) % kShardBlock == 0;
-    bytes += piece.size();
-  }
-  const u64 kept = good ? bytes / kShardBlock * kShardBlock : 0;
-  const u64 total = round_up(bytes, kShardBlock);
-  std::vector<Buffer> out;
-  Buffer rest = Buffer::allocate(total - kept, kShardBlock);
-  std::byte* to = rest.data();
-  u64 at = 0;
-  for (const Buffer& piece : pieces) {
-    const u64 as_is = kept > at ? std::min<u64>(piece.size(), kept - at) : 0;
-    if (as_is != 0) out.push_back(piece.slice(0, as_is));
-    to = std::copy(piece.data() + as_is, piece.data() + piece.size(), to);
-    at += piece.size();
-  }
-  std::fill(to, rest.data() + rest.size(), std::byte{0});
-  if (!rest.empty()) out.push_back(std::move(rest));
-  return out;
-}
-
-// Takes the first `bytes` off the pieces, or fewer if there are not so many.
-std::vector<Buffer> split_off(std::vector<Buffer>& pieces, u64 bytes) {
-  std::vector<Buffer> out;
-  std::size_t whole = 0;
-  for (; whole < pieces.size() && bytes != 0; ++whole) {
-    Buffer& piece = pieces[whole];
-    if (piece.size() > bytes) {
-      out.push_back(piece.slice(0, bytes));
-      piece = piece.slice(bytes);
-      break;
-    }
-    bytes -= piece.size();
-    out.push_back(std::move(piece));
-  }
-  pieces.erase(pieces.begin(), pieces.begin() + static_cast<std::ptrdiff_t>(whole));
-  return out;
-}
-
-Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> image) {
+Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> image,
+                             runtime::Lifetime lifetime) {
   Taken taken(keeper, co_await keeper->take(units_of_shard(info.length)));
   std::vector<Buffer> left = in_blocks(std::move(image));
   for (const Run& run : taken.runs())
-    co_await keeper->file().write_at(place_of_unit(run.start), split_off(left, u64{run.count} * kUnitBytes));
+    co_await keeper->write_units(run.start, split_off(left, u64{run.count} * kUnitBytes), lifetime);
   co_return co_await keeper->keep(info, taken.hand_on()).result();
 }
 
@@ -101,22 +54,7 @@ class DeviceImage final : public ShardImage {
  private:
   static Task<Result<std::size_t>> read(Keeper keeper, std::vector<Piece> pieces, u64 offset,
                                         MutableByteSpan into) {
-    const u64 end = shard_file_bytes(pieces.front().shard.length);
-    if (offset >= end) co_return std::size_t{0};
-    const std::size_t wanted = std::min<u64>(into.size(), end - offset);
-    into = into.first(round_up(wanted, kShardBlock));
-    for (const Piece& piece : pieces) {
-      const u64 begins = u64{piece.before} * kUnitBytes;
-      const u64 ends = begins + u64{piece.count} * kUnitBytes;
-      if (into.empty() || offset >= ends) continue;
-      const u64 count = std::min<u64>(into.size(), ends - offset);
-      const u64 place = place_of_unit(piece.start) + offset - begins;
-      const std::size_t got = co_await keeper->file().read_at(place, into.first(count));
-      if (got != count) co_return fail(Errc::io_error, "the device ends early");
-      into = into.subspan(count);
-      offset += count;
-    }
-    co_return wanted;
+    co_return co_await read_pieces(keeper->file(), place_of_unit, std::move(pieces), offset, into).result();
   }
 
   Keeper keeper_;
@@ -126,10 +64,11 @@ class DeviceImage final : public ShardImage {
 
 class DevicePlace final : public ShardPlace {
  public:
-  DevicePlace(runtime::Env& env, std::string path, const DeviceId& device, StripIndex& index)
+  DevicePlace(runtime::Env& env, std::string path, std::unique_ptr<runtime::File> file,
+              const DeviceId& device, StripIndex& index)
       : path_(std::move(path)),
         index_(index),
-        keeper_(std::make_shared<DeviceKeeper>(env, path_, device, index)),
+        keeper_(std::make_shared<DeviceKeeper>(env, path_, std::move(file), device, index)),
         background_(env.executor()) {}
 
   const std::string& name() const override { return path_; }
@@ -149,8 +88,8 @@ class DevicePlace final : public ShardPlace {
   u64 bytes_of(u32 length) const override { return u64{units_of_shard(length)} * kUnitBytes; }
   u64 bytes_most() const override { return u64{keeper_->units()} * kUnitBytes; }
 
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image) override {
-    return put_shard(keeper_, info, std::move(image));
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime lifetime) override {
+    return put_shard(keeper_, info, std::move(image), lifetime);
   }
   Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) override {
     const std::optional<Strip> strip = index_.find(info.key);
@@ -181,9 +120,10 @@ class DevicePlace final : public ShardPlace {
 };
 }  // namespace
 
-std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device,
+std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path,
+                                             std::unique_ptr<runtime::File> file, DeviceId device,
                                              StripIndex& index) {
-  return std::make_unique<DevicePlace>(env, std::move(path), device, index);
+  return std::make_unique<DevicePlace>(env, std::move(path), std::move(file), device, index);
 }
 
 }  // namespace claudefs::store::detail

@@ -65,7 +65,7 @@ class DirectoryPlace final : public ShardPlace {
   double checked_share() const override { return static_cast<double>(checked_) / kStripDirectories; }
 
   // Writes and flushes the bytes under a temporary name, then renames the file.
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image) override {
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime) override {
     co_await prepare_directory(info.key.segment);
     const std::string directory = directory_of(info.key.segment);
     const std::string temporary = fmt::format("{}/{}{}", directory, own_temporary_, ++temporaries_);

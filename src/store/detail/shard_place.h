@@ -6,12 +6,13 @@
 #include <string>
 #include <vector>
 
+#include "runtime/block_device.h"
 #include "store/detail/strip_index.h"
 
 namespace claudefs::store::detail {
 
 // A shard that is open for reading; its bytes are as in docs/formats/shard.md. It can still be read after the
-// shard was removed or replaced.
+// shard was removed or replaced; on a zoned device only until its zone is reset (then: not_found).
 class ShardImage {
  public:
   virtual ~ShardImage() = default;
@@ -37,7 +38,8 @@ class ShardPlace {
   virtual u64 bytes_most() const = 0;
   // When this ends, the shard is durable and has replaced an older one with the same key. After a failure the
   // older one may still exist.
-  virtual runtime::Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image) = 0;
+  virtual runtime::Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image,
+                                          runtime::Lifetime lifetime) = 0;
   virtual runtime::Task<Result<std::unique_ptr<ShardImage>>> find(ShardInfo info) = 0;
   // Errors: not_found. The removal is not durable: a shard that comes back after a crash is as good as
   // before, and will be removed again.
@@ -50,7 +52,11 @@ class ShardPlace {
 };
 
 std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index);
-std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path, DeviceId device,
+std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path,
+                                             std::unique_ptr<runtime::File> file, DeviceId device,
                                              StripIndex& index);
+std::unique_ptr<ShardPlace> shards_in_zones(runtime::Env& env, std::string path,
+                                            std::unique_ptr<runtime::File> file, DeviceId device,
+                                            StripIndex& index);
 
 }  // namespace claudefs::store::detail

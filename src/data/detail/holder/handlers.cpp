@@ -163,7 +163,8 @@ Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request r
   const SpaceLedger::InFlight in_flight(space_, request.payload.size());
   std::vector<Buffer> pieces;
   pieces.push_back(std::move(request.payload));
-  Result<void> done = co_await shards_.write(message.key, std::move(pieces)).result();
+  const auto write = request.peer == NodeId{} ? &store::ShardStore::write : &store::ShardStore::rewrite;
+  Result<void> done = co_await (shards_.*write)(message.key, std::move(pieces)).result();
   if (!done) co_return fail(shard_disk_.note_write(std::move(done.error())));
   bad_.erase(message.key);
   co_return reply_of<ShardWrite>();

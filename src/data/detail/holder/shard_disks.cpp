@@ -46,13 +46,19 @@ class ShardDisksImpl final : public ShardDisks {
   }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
+    return write_as(&ShardStore::write, key, std::move(data));
+  }
+  Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) override {
+    return write_as(&ShardStore::rewrite, key, std::move(data));
+  }
+  Task<Result<void>> write_as(decltype(&ShardStore::write) method, ShardKey key, std::vector<Buffer> data) {
     u64 bytes = 0;
     for (const Buffer& piece : data) bytes += piece.size();
     std::optional<Error> full, failed;
     for (One* disk : in_order_for(key)) {
       if (!disk->health.sound()) continue;  // since the order was made
       const UnderWay under_way(disk->under_way, bytes);
-      Result<void> written = co_await disk->shards->write(key, data).result();
+      Result<void> written = co_await (*disk->shards.*method)(key, data).result();
       if (written) co_return written;
       Error error = disk->health.note_write(std::move(written.error()));
       if (!disk->health.sound()) {
