@@ -70,8 +70,12 @@ class Node:
     def ask(self, command: str) -> dict:
         return json.loads(must([PROGRAM, command, "--cluster", self.cluster, "--json"], 180).out)
 
-    def uses(self, *wanted: str) -> dict:
+    def features(self) -> dict | None:
         features = self.ask("status")["features"]
+        return features if "zns" in features else None
+
+    def uses(self, *wanted: str) -> dict:
+        features = wait_for(self.features, 180, "a status with the node", 1)
         check({name for name in FEATURES if features[name]["on"]} == set(wanted), f"not {wanted}: {features}")
         return features
 

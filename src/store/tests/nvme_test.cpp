@@ -200,6 +200,21 @@ TEST(Zones, PowerCutsLoseNothing) {
   }
 }
 
+TEST(Zones, AnAppendMayBeInterruptedAtAnyBlock) {
+  for (u64 seed = 0; seed < 100 && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    Rig rig(zoned(seed));
+    rig.open_and_check();
+    rig.tasks->spawn(rig.churn(100));
+    rig.world.run_until([&] { return rig.device.changes > seed; }, 10s);
+    for (const bool loses_power : {seed % 2 == 0, true}) {
+      rig.crash(loses_power);
+      rig.open_and_check();
+    }
+    rig.run(rig.churn(1));
+  }
+}
+
 TEST(Zones, AFullDeviceKeepsTakingWritesAndThenRests) {
   SimNamespace device = zoned(1);
   device.bytes *= 4;
