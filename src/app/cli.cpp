@@ -32,6 +32,11 @@ void read_environment_only_when_chosen(CLI::App& parent) {
   }
 }
 
+void add_kernel_tls_option(CLI::App* command, bool& kernel_tls) {
+  command->add_flag("--kernel-tls", kernel_tls, "let the kernel encrypt cluster connections, if it can")
+      ->envname("CLAUDEFS_KERNEL_TLS");
+}
+
 void add_reactors_option(CLI::App* command, unsigned& reactors) {
   add_option(command, "reactors", reactors,
              "event loops: one for metadata, and the others for file content (default: one for each core of "

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "access/fuse/passthrough.h"
 #include "base/buffer.h"
 #include "wire/codec.h"
 
@@ -25,7 +26,8 @@ struct KernelState {
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
-  std::vector<Buffer> waiting;  // requests that are not answered: they wait for a lock
+  std::vector<Buffer> waiting;   // requests that are not answered: they wait for a lock
+  PassthroughState passthrough;  // MountHandover sends it at its end
   static auto fields(auto& self) { return std::tie(self.init, self.known, self.directories, self.waiting); }
 };
 

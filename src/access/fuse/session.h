@@ -72,6 +72,7 @@ struct SessionOptions {
   u32 io_bytes_max = 1u << 20;  // of one read or write
   unsigned readers = 4;         // concurrent reads of the device
   Uring uring = Uring::automatic;
+  PassthroughOptions passthrough;  // excludes kernel_writeback
   // If a program is being killed, its request gets EINTR when it is this old.
   runtime::Duration interrupt_after{1'000'000'000};
   runtime::Duration drain_after_unmount{5'000'000'000};
@@ -106,6 +107,7 @@ struct SessionStats {  // totals
   u64 known_inodes = 0;  // inodes that the kernel holds now
   bool over_uring = false;
   bool allows_idmap = false;
+  std::optional<PassthroughStats> passthrough;
 };
 
 class FuseSession {

@@ -8,7 +8,7 @@ std::vector<Feature> server_features(bool io_uring) {
        io_uring ? "network and disk go through one ring a reactor"
                 : "the kernel refuses it; network and disk go through epoll and threads"},
       {"rdma", false, "this build has the TCP transport only"},
-      {"tls", true, "TLS 1.3 with certificates, in this process"},
+      {"tls", true, "TLS 1.3 with certificates"},
       {"nvme_passthrough", false,
        "data go through a file system or the block layer, not an NVMe character device"},
       {"fdp", false, "needs nvme_passthrough"},
@@ -18,7 +18,6 @@ std::vector<Feature> server_features(bool io_uring) {
 
 std::vector<Feature> client_features(bool fuse_io_uring) {
   return {
-      {"fuse_passthrough", false, "the cache on a client's disk is encrypted, so the kernel cannot read it"},
       {"fuse_io_uring", fuse_io_uring,
        fuse_io_uring ? "mounts that are made on this machine now get requests over io_uring"
                      : "/sys/module/fuse/parameters/enable_uring of this machine is not Y"},

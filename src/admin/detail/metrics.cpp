@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "admin/histogram.h"
+#include "runtime/kernel_tls.h"
 
 namespace claudefs::admin {
 namespace {
@@ -65,6 +66,11 @@ void add_process_metrics(MetricSet& set, const std::string& role, u64 resident_b
   set.add(MetricKind::gauge, "process_resident_memory_bytes", "Resident memory.",
           static_cast<double>(resident_bytes));
   set.add(MetricKind::counter, "process_cpu_seconds_total", "User and system CPU time spent.", cpu_seconds);
+  const runtime::KernelTlsStatus tls = runtime::kernel_tls_status();
+  set.add(MetricKind::counter, "claudefs_kernel_tls_connections_total", "Connections handed to kernel TLS.",
+          static_cast<double>(tls.connections));
+  set.add(MetricKind::counter, "claudefs_kernel_tls_fallbacks_total", "Connections that kernel TLS refused.",
+          static_cast<double>(tls.fallbacks));
 }
 
 }  // namespace claudefs::admin

@@ -21,6 +21,7 @@
 #include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "meta/rights.h"
+#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -37,8 +38,12 @@ struct MountFlags {
   std::string dirty = "64MiB";
   std::string cache_directory;
   std::string cache_size;
+  std::string passthrough_directory;
+  std::string passthrough_size;
+  bool close_to_open = false;
   std::string failover;
   std::string failover_after;
+  bool kernel_tls = false;
   unsigned reactors = 0;
   std::string log_file;
   trace::ExportOptions tracing;
@@ -100,6 +105,13 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
                 fmt::format("-o reactors={}: give a number from 1 to {}", *settings.reactors, kMaxReactors));
   if (!settings.cache_directory.empty()) options.cache_directory = settings.cache_directory;
   if (!settings.cache_size.empty()) options.cache_size = settings.cache_size;
+  if (settings.passthrough_directory == "")
+    return fail(Errc::invalid_argument,
+                "-o passthrough-dir: give a directory, as passthrough-dir=/nvme/claudefs");
+  options.passthrough_directory = settings.passthrough_directory.value_or(options.passthrough_directory);
+  options.passthrough_size = settings.passthrough_size.value_or(options.passthrough_size);
+  options.close_to_open |= settings.close_to_open;
+  options.kernel_tls |= settings.kernel_tls;
   if (!settings.log_file.empty()) options.log_file = settings.log_file;
   take_over_metrics(settings.metrics, options.metrics);
   if (!settings.otlp_endpoint.empty()) options.tracing.endpoint = settings.otlp_endpoint;
@@ -243,6 +255,29 @@ Result<CacheDirectory> disk_cache_of(const MountFlags& options) {
   return options.fake ? CacheDirectory{} : prepare_cache_directory(directory, bytes);
 }
 
+Result<PassthroughSettings> passthrough_of(const MountFlags& options, const MountSettings& settings) {
+  if (options.passthrough_directory.empty()) {
+    if (!options.passthrough_size.empty())
+      return fail(Errc::invalid_argument,
+                  "--passthrough-size needs --passthrough-dir: the directory of the cache");
+    if (options.close_to_open)
+      std::fputs("warning: close-to-open changes nothing without --passthrough-dir\n", stderr);
+    return PassthroughSettings{};
+  }
+  if (settings.kernel_writeback || !options.failover.empty())
+    return fail(Errc::invalid_argument,
+                "--passthrough-dir excludes --failover and -o kernel_writeback: remove one of them");
+  PassthroughSettings out{absolute_path(options.passthrough_directory), 0, options.close_to_open};
+  if (lies_in_mount(options, out.directory))
+    return fail(Errc::invalid_argument,
+                "--passthrough-dir lies in the mount itself: give a directory of this machine's disk");
+  if (!options.passthrough_size.empty()) {
+    TRY_ASSIGN(out.max_bytes, parse_capacity("--passthrough-size", options.passthrough_size, 1_MiB));
+  }
+  if (out.max_bytes == 0) out.max_bytes = kDiskCacheUsual;
+  return out;
+}
+
 // mount(8) lists all options that apply from now on; `claudefs mount` lists only the changes.
 Result<void> remount(const MountFlags& options, MountSettings settings, bool for_mount8) {
   const std::string where = absolute_path(options.mount_point);
@@ -264,10 +299,12 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     (void)!::chdir("/");
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
+  if (options.kernel_tls) runtime::enable_kernel_tls();
   // Once the old process serves again, this one must not get the recalls of their session.
   if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
   daemon.reactors = options.reactors;
   daemon.log_file = options.log_file;
+  daemon.kernel_tls = options.kernel_tls;
   daemon.log_level = options.log_level;
   daemon.pid_file = options.pid_file;
   daemon.on_mounted = [&] {
@@ -309,6 +346,8 @@ Result<void> replace(MountFlags options) {
   daemon.tracing = from.tracing;
   if (from.disk_cache_bytes != 0)
     daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
+  daemon.passthrough = from.passthrough;
+  options.kernel_tls |= from.kernel_tls;
   daemon.squash_root = from.squash_root;
   daemon.keep_removed = from.keep_removed;
   daemon.access_times = static_cast<client::AccessTimes>(from.access_times);
@@ -329,6 +368,8 @@ Result<void> replace(MountFlags options) {
 Result<void> run(MountFlags options, bool for_mount8) {
   if (options.replace && !options.failover.empty())
     return fail(Errc::invalid_argument, "--replace cannot add --failover: unmount, and mount again");
+  if (options.replace && (!options.passthrough_directory.empty() || options.close_to_open))
+    std::fputs("warning: --replace keeps the mount's passthrough settings\n", stderr);
   if (options.replace) return replace(std::move(options));
   if (options.mount_point.empty())
     return fail(Errc::invalid_argument,
@@ -338,6 +379,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
   for (const std::string& warning : settings.warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());
   TRY(take_over(settings, options));
   TRY_ASSIGN(MountDaemonOptions daemon, daemon_options(options, settings));
+  TRY_ASSIGN(daemon.passthrough, passthrough_of(options, settings));
   TRY_ASSIGN(daemon.disk_cache, disk_cache_of(options));
   if (lies_in_mount(options, options.pid_file))
     return fail(Errc::invalid_argument,
@@ -396,11 +438,18 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "cache", options->cache, "memory for content that was read or just written")
       ->capture_default_str();
+  add_kernel_tls_option(command, options->kernel_tls);
   add_reactors_option(command, options->reactors);
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");
   add_option(command, "cache-size", options->cache_size, "how much that may take; 100GiB by default");
+  add_option(command, "passthrough-dir", options->passthrough_directory,
+             "keep unencrypted copies of snapshot and immutable files here, which the kernel reads directly");
+  add_option(command, "passthrough-size", options->passthrough_size,
+             "how much those may take; 100GiB by default");
+  command->add_flag("--close-to-open", options->close_to_open,
+                    "use passthrough for all files: a reader may see changes only at its next open");
   add_option(command, "attribute-cache", options->attribute_seconds,
              "seconds the kernel may trust names and attributes without a lease: how old they may be")
       ->check(CLI::Range(0.0, 3600.0))

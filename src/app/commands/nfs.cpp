@@ -8,6 +8,7 @@
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "runtime/kerberos.h"
+#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -25,6 +26,7 @@ struct NfsFlags {
   MetricsOptions metrics{.address = "127.0.0.1:9822"};
   std::string cache = "64MiB";
   std::string dirty = "64MiB";
+  bool kernel_tls = false;
   unsigned reactors = 0;
   std::string log_file;
   std::string log_level = "info";
@@ -33,6 +35,7 @@ struct NfsFlags {
 
 Result<void> serve(const NfsFlags& flags) {
   TRY(prepare_process(flags.log_file, flags.log_level));
+  if (flags.kernel_tls) runtime::enable_kernel_tls();
   NfsOptions options;
   TRY_ASSIGN(options.spec, load_cluster_file(flags.cluster));
   if (options.spec.enrolled)
@@ -86,6 +89,7 @@ void add_nfs(Cli& cli) {
   add_metrics_access(command, flags->metrics);
   add_option(command, "cache", flags->cache, "memory for content that was read or just written")
       ->capture_default_str();
+  add_kernel_tls_option(command, flags->kernel_tls);
   add_reactors_option(command, flags->reactors);
   add_option(command, "dirty", flags->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");

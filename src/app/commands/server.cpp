@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "cluster/address.h"
 #include "meta/nodes.h"
+#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -50,6 +51,7 @@ struct ServerFlags {
   std::string repair_rate = "0";
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
+  bool kernel_tls = false;
   unsigned reactors = 0;
   std::string log_file;
   std::string log_level = "info";
@@ -279,6 +281,7 @@ Result<ServerOptions> read_again(const Cli& first) {
 
 Result<void> run_logged(ServerFlags options, const Cli& cli, std::function<void()> on_ready) {
   TRY(prepare_process(options.log_file, options.log_level));
+  if (options.kernel_tls) runtime::enable_kernel_tls();
   ServerOptions server;
   server.on_ready = std::move(on_ready);
   TRY_ASSIGN(server.directories, find_directories(options));
@@ -369,6 +372,7 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "repair-rate", options->repair_rate,
              "bytes per second for repair and other background work while clients are active (default: this "
              "node's capacity per day, at least 48MiB)");
+  add_kernel_tls_option(command, options->kernel_tls);
   add_reactors_option(command, options->reactors);
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")

@@ -18,6 +18,20 @@ static void add_disk_cache(const data::DiskCacheStats& cache, const auto& counte
           cache.forgotten);
 }
 
+static void add_passthrough_metrics(const access::fuse::PassthroughStats& stats, const auto& counter,
+                                    const auto& gauge) {
+  gauge("claudefs_passthrough_enabled", "1 if the kernel can read cached files directly.", stats.on ? 1 : 0);
+  gauge("claudefs_passthrough_used_bytes", "Space taken by the passthrough cache.", stats.used_bytes);
+  gauge("claudefs_passthrough_files", "Complete copies in the passthrough cache.", stats.files);
+  counter("claudefs_passthrough_opens_total", "Opens with passthrough.", stats.opens);
+  counter("claudefs_passthrough_misses_total", "Eligible opens without passthrough.", stats.misses);
+  counter("claudefs_passthrough_copied_bytes_total", "Bytes written to the passthrough cache.",
+          stats.copied_bytes);
+  counter("claudefs_passthrough_evicted_total", "Copies evicted to free space.", stats.evicted);
+  counter("claudefs_passthrough_skipped_total", "Copies not made or abandoned.", stats.skipped);
+  counter("claudefs_passthrough_damaged_total", "Copies discarded as damaged.", stats.damaged);
+}
+
 void collect_client(client::ClusterMount& client, const access::fuse::SessionStats& fuse,
                     const std::optional<data::DiskCacheStats>& disk_cache, admin::MetricSet& set) {
   using admin::MetricKind;
@@ -53,6 +67,7 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.",
           client.rpc().stats().calls_made);
   if (disk_cache) add_disk_cache(*disk_cache, counter, gauge);
+  if (fuse.passthrough) add_passthrough_metrics(*fuse.passthrough, counter, gauge);
   if (client.chunks() == nullptr) return;
   const data::ChunkIoStats& io = client.chunks()->stats();
   counter("claudefs_chunks_stored_total", "Chunks written.", io.chunks_stored);

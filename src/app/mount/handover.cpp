@@ -25,7 +25,8 @@ bool is_taken(int connection) {
 Result<TakenMount> ask_for_mount(const access::fuse::Mounted& mounted) {
   TakenMount out;
   out.number = mounted.device;
-  TRY_ASSIGN(out.connection, ask_mount(mounted, {.hand_over = true, .supports_idmap = true}));
+  TRY_ASSIGN(out.connection,
+             ask_mount(mounted, {.hand_over = true, .supports_idmap = true, .supports_passthrough = true}));
   TRY_ASSIGN(const Buffer body, receive_message(out.connection, &out.device));
   TRY_ASSIGN(out.handover, wire::decode<MountHandover>(body));
   if (!out.handover.refused.empty()) return fail(Errc::busy, out.handover.refused);

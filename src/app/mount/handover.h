@@ -10,6 +10,13 @@
 
 namespace claudefs::app {
 
+struct PassthroughSettings {
+  std::string directory;  // empty: no passthrough
+  u64 max_bytes = 0;
+  bool close_to_open = false;
+  static auto fields(auto& self) { return std::tie(self.directory, self.max_bytes, self.close_to_open); }
+};
+
 // What the new process needs. Fields are only ever appended: it may be of another release.
 struct MountHandover {
   std::string refused;  // why there is nothing to take over; then the rest is empty
@@ -37,13 +44,16 @@ struct MountHandover {
   bool allows_idmap = false;  // as negotiated with the kernel
   trace::ExportOptions tracing;
   u32 reactors = 0;
+  bool kernel_tls = false;
+  PassthroughSettings passthrough;
   static auto fields(auto& self) {
     return std::tie(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
                     self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
                     self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times, self.names,
                     self.valid_ns, self.kernel_writeback, self.log_file, self.log_level, self.pid_file,
                     self.files, self.kernel, self.metrics, self.files.past_cache, self.files.keep_access_time,
-                    self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors);
+                    self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors, self.kernel_tls,
+                    self.passthrough, self.kernel.passthrough);
   }
 };
 

@@ -13,6 +13,7 @@
 #include "app/mount/mount_socket.h"
 #include "app/mount/mount_table.h"
 #include "app/mount/mount_watchdog.h"
+#include "app/mount/passthrough_directory.h"
 #include "app/mount/path_walker.h"
 #include "app/mount/thread_states.h"
 #include "app/mount/unmount_sync.h"
@@ -42,6 +43,7 @@ struct Mount {
   std::unique_ptr<client::ClusterMount> standby;  // with --failover; a move swaps it with `client`
   std::optional<SiteMonitor> sites;
   admin::ActivityMeter activity;
+  std::optional<PassthroughDirectory> passthrough;
   std::unique_ptr<access::fuse::FuseSession> session;
   access::fuse::FailoverSession* failover = nullptr;  // `session`, with --failover
   MetricsPage metrics;
@@ -296,6 +298,8 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.reactors = options.reactors;
   out.cache_directory = options.disk_cache.path;
   out.disk_cache_bytes = options.disk_cache.bytes;
+  out.passthrough = options.passthrough;
+  out.kernel_tls = options.kernel_tls;
   out.squash_root = options.squash_root;
   out.keep_removed = options.keep_removed;
   out.access_times = static_cast<u8>(options.access_times);
@@ -406,6 +410,10 @@ void open_socket(Mount& mount) {
       refuse_handover(
           asked.connection,
           "this mount allows ID mapping, which the older release cannot serve: unmount, and mount again");
+    else if (at->passthrough && !asked.question.supports_passthrough)
+      refuse_handover(
+          asked.connection,
+          "this mount uses passthrough, which the older release cannot serve: unmount, and mount again");
     else if (std::exchange(at->hands_over, true))
       refuse_handover(asked.connection,
                       "another `claudefs mount --replace` is taking this mount: wait for it");
@@ -497,6 +505,17 @@ void connect_session_options(Mount& mount) {
   session.before_unmount = [&mount] { return sync_for_umount8(mount); };
 }
 
+void add_passthrough(Mount& mount) {
+  MountDaemonOptions& options = mount.options;
+  const PassthroughSettings& settings = options.passthrough;
+  if (settings.directory.empty()) return;
+  mount.passthrough.emplace(
+      mount.reactor.env(), settings.directory, mount.fuse,
+      PassthroughStatus::Mount{options.spec.id, mount.device, options.mount.mount_point});
+  options.session.passthrough = {&*mount.passthrough, options.spec.id, settings.max_bytes,
+                                 settings.close_to_open};
+}
+
 void report_mount_activity(Mount& mount) {
   runtime::Env& env = mount.reactor.env();
   mount.activity_reports.emplace(env.executor());
@@ -542,6 +561,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
                access::fuse::find_mount(mount.options.mount.mount_point, mount.options.mount.mount_namespace))
     mount.device = here->device;
   connect_session_options(mount);
+  add_passthrough(mount);
   report_mount_activity(mount);
   create_fuse_session(mount, device);
   if (taken) mount.session->take_over(taken->handover.kernel);
@@ -626,7 +646,7 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   if (mount.sites) mount.sites->stop();
   co_await mount.metrics.stop();
   co_await close_socket(mount);
-  if (mount.fuse >= 0) ::close(mount.fuse);
+  if (mount.fuse >= 0) ::close(std::exchange(mount.fuse, -1));
   Result<void> flushed;
   if (mount.owns_session) flushed = co_await drain_and_stop(mount).result();
   co_await mount.unmount_requests.join();

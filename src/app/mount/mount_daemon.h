@@ -37,6 +37,8 @@ struct MountDaemonOptions {
   u64 dirty_bytes = 64u << 20;
   unsigned reactors = 0;      // as given, for a handover
   CacheDirectory disk_cache;  // for file content, too
+  PassthroughSettings passthrough;
+  bool kernel_tls = false;  // as given, for a handover
   runtime::Duration connect_within{30'000'000'000};
   bool squash_root = false;
   bool keep_removed = true;  // in the trash

@@ -82,6 +82,8 @@ const Setting kSettings[] = {
     {"allow_other", [](MountSettings& s, const std::string&) { s.allow_others = true; }},
     {"allow_root", [](MountSettings& s, const std::string&) { s.only_owner = true; }},
     {"kernel_writeback", [](MountSettings& s, const std::string&) { s.kernel_writeback = true; }},
+    {"kernel_tls", [](MountSettings& s, const std::string&) { s.kernel_tls = true; }},
+    {"close_to_open", [](MountSettings& s, const std::string&) { s.close_to_open = true; }},
     {"root_squash", [](MountSettings& s, const std::string&) { s.squash_root = true; }},
     {"no_idmap", [](MountSettings& s, const std::string&) { s.idmap = false; }},
     {"no_trash", [](MountSettings& s, const std::string&) { s.keep_removed = false; }},
@@ -102,6 +104,8 @@ const Setting kSettings[] = {
     {"reactors", [](MountSettings& s, const std::string& value) { s.reactors = value; }},
     {"cache_dir", [](MountSettings& s, const std::string& value) { s.cache_directory = value; }},
     {"cache_size", [](MountSettings& s, const std::string& value) { s.cache_size = value; }},
+    {"passthrough_dir", [](MountSettings& s, const std::string& value) { s.passthrough_directory = value; }},
+    {"passthrough_size", [](MountSettings& s, const std::string& value) { s.passthrough_size = value; }},
     {"log_file", [](MountSettings& s, const std::string& value) { s.log_file = value; }},
     {"otlp_endpoint", [](MountSettings& s, const std::string& value) { s.otlp_endpoint = value; }},
     {"trace_sample", [](MountSettings& s, const std::string& value) { s.trace_sample = value; }},
@@ -158,6 +162,9 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
   }
   if (is_for_others(name)) return {};
   std::ranges::replace(name, '-', '_');  // accepts log-file and log_file
+  if ((name == "close_to_open" || name == "kernel_tls") && equals != std::string::npos)
+    return fail(Errc::invalid_argument,
+                fmt::format("-o {}: this option takes no value; omit it to turn it off", text));
   for (const Setting& setting : kSettings)
     if (setting.name == name) {
       setting.apply(settings, value);
@@ -170,6 +177,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
     }
   return fail(Errc::invalid_argument,
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
+                          "close-to-open, kernel-tls, passthrough-dir=, passthrough-size=, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
                           "reactors=, cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));

@@ -17,6 +17,8 @@ struct MountSettings {
   bool only_owner = false;    // allow_root: only the user who mounts, and root, have access
   bool allow_others = false;  // the user asked for it by name
   bool kernel_writeback = false;
+  bool kernel_tls = false;
+  bool close_to_open = false;
   bool idmap = true;
   bool squash_root = false;
   bool keep_removed = true;  // in the trash
@@ -28,6 +30,7 @@ struct MountSettings {
   std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
   std::optional<std::string> reactors;
   std::string attribute_seconds;
+  std::optional<std::string> passthrough_directory, passthrough_size;
   std::optional<std::string> failover, failover_after;
   std::string names;  // names=
   std::string uring;  // uring=

@@ -30,9 +30,10 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   std::optional<u64> empty_trash;  // instead of `trash`: delete the entries older than so many milliseconds
   TraceRequest trace = TraceRequest::none;
   std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
+  bool supports_passthrough = false;           // with `hand_over`
   static auto fields(auto& self) {
     return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
-                    self.empty_trash, self.trace, self.search);
+                    self.empty_trash, self.trace, self.search, self.supports_passthrough);
   }
 };
 struct MountAnswer {  // to a question of a user

@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "app/mount/passthrough_status.h"
 #include "app/process/process.h"
 #include "app/reports/status_alerts.h"
 #include "app/reports/upgrade_report.h"
@@ -218,6 +219,7 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   bool first = true;
   for (const Result<data::ScrubReply>& scrub : co_await runtime::join_all(env.executor(), std::move(scrubs)))
     if (scrub) add_scrub_state(report.scrub, *scrub, std::exchange(first, false));
+  report.features.push_back(PassthroughStatus::read(report.map.id));
   const Result<std::string> uring = read_file("/sys/module/fuse/parameters/enable_uring");
   for (admin::Feature& feature : admin::client_features(uring && uring->starts_with('Y')))
     report.features.push_back(std::move(feature));

@@ -21,6 +21,7 @@
 #include "cluster/address.h"
 #include "node/log_damage.h"
 #include "node/node.h"
+#include "runtime/kernel_tls.h"
 #include "runtime/rounds.h"
 #include "search/service.h"
 #include "store/inspect.h"
@@ -44,6 +45,8 @@ admin::NodeDescription describe_state(node::Node& node) {
     out.devices.push_back({device.name, device.directory, device.used, device.total,
                            device.free.value_or(device.total - std::min(device.total, device.used)),
                            device.fault});
+  const runtime::KernelTlsStatus tls = runtime::kernel_tls_status();
+  out.features.push_back({"kernel_tls", tls.on, tls.why});
   out.incarnation = node.incarnation();
   out.refills = !node.raft().is_whole();
   out.alerts = node.service().alerts();

@@ -138,6 +138,7 @@ Result<std::shared_ptr<TlsSettings>> TlsSettings::create(const Credentials& own)
   SSL_CTX_set_verify(out->client_.get(), SSL_VERIFY_PEER, nullptr);
   TRY_ASSIGN(out->server_, context_with(TLS_server_method(), own));
   SSL_CTX_set_verify(out->server_.get(), SSL_VERIFY_PEER, nullptr);  // a guest may come without
+  if (runtime::is_kernel_tls_enabled()) out->use_kernel();
   const std::string next = second_certificate(own.authority);
   TRY_ASSIGN(CertificatePtr newest, parse_certificate(next.empty() ? own.authority : next));
   out->newest_authority_ = hex_text(fingerprint_of(newest.get()));
@@ -149,6 +150,12 @@ Result<std::shared_ptr<TlsSettings>> TlsSettings::create(const Credentials& own)
     SSL_CTX_set_cert_verify_callback(context, verify_with_either, out.get());
   }
   return out;
+}
+
+void TlsSettings::use_kernel() {
+  uses_kernel_ = true;
+  for (SSL_CTX* context : {client_.get(), server_.get()})
+    SSL_CTX_set_keylog_callback(context, KernelRecords::capture_secret);
 }
 
 bool TlsSettings::is_signed_by_next(X509* certificate) const {
@@ -195,6 +202,7 @@ std::shared_ptr<TlsSettings> TlsSettings::create_guest(const Fingerprint& author
 // Records ------------------------------------------------------------------------------------------------
 
 std::size_t TlsStream::Records::take(MutableByteSpan into) {
+  wanted = into.size();
   const std::size_t size = std::min(into.size(), received_end - received_from);
   if (size != 0) std::memcpy(into.data(), received.data() + received_from, size);
   received_from += size;
@@ -242,6 +250,8 @@ TlsStream::TlsStream(std::unique_ptr<runtime::Stream> under, std::shared_ptr<con
     SSL_set_connect_state(tls_.get());
   else
     SSL_set_accept_state(tls_.get());
+  auto* const socket = dynamic_cast<runtime::KernelTlsSocket*>(under_.get());
+  if (socket != nullptr && settings_->uses_kernel_) kernel_.emplace(*socket, tls_.get());
 }
 
 Task<Result<void>> TlsStream::send_records() {
@@ -252,7 +262,10 @@ Task<Result<void>> TlsStream::send_records() {
 // Call it when OpenSSL has read all that was received. Returns 0 at the end of the stream.
 Task<Result<std::size_t>> TlsStream::receive_records() {
   if (!std::exchange(own_block_, true)) records_.received = Buffer::allocate(kReceiveBytes);
-  const std::size_t got = co_await under_->read(records_.received.mutable_span());
+  MutableByteSpan into = records_.received.mutable_span();
+  // Records that follow the handshake must stay in the socket, for the kernel to decrypt.
+  if (kernel_ && SSL_in_init(tls_.get()) == 1) into = into.first(std::min(into.size(), records_.wanted));
+  const std::size_t got = co_await under_->read(into);
   records_.received_from = 0;
   records_.received_end = got;
   co_return got;
@@ -279,6 +292,8 @@ Task<Result<CertificateFacts>> TlsStream::shake_hands(WallTime now) {
     heard = true;
   }
   co_await send_records();
+  if (kernel_) runtime::count_kernel_tls_connection(kernel_->start(tls_.get(), has_unread()));
+  if (kernel_ && kernel_->receives()) records_ = {};
   co_return facts_of_peer();
 }
 
@@ -333,6 +348,7 @@ Result<CertificateFacts> TlsStream::facts_of_peer() {
 
 Task<Result<std::size_t>> TlsStream::read(MutableByteSpan into) {
   if (into.empty()) co_return std::size_t{0};
+  if (kernel_ && kernel_->receives()) co_return co_await read_from_kernel(into).result();
   for (;;) {
     std::size_t total = 0;
     while (!end_ && total < into.size() && has_unread()) {
@@ -352,16 +368,42 @@ Task<Result<std::size_t>> TlsStream::read(MutableByteSpan into) {
   }
 }
 
+Task<Result<std::size_t>> TlsStream::read_from_kernel(MutableByteSpan into) {
+  if (end_) co_return *end_;
+  const KernelRecords::Received got = co_await kernel_->receive(into);
+  if (kernel_->peer_wants_new_key()) expire_send_key();
+  if (got.bytes != 0) co_return got.bytes;
+  if (got.alert == SSL_AD_CLOSE_NOTIFY)
+    end_ = std::size_t{0};
+  else if (const std::string told = told_refusal(SSL_AD_REASON_OFFSET + got.alert); !told.empty())
+    end_ = fail(Errc::access_denied, fmt::format("{} refuses: {}", peer(), told));
+  else
+    end_ =
+        fail(Errc::corrupt, fmt::format("{}: TLS failed: {}", peer(), SSL_alert_desc_string_long(got.alert)));
+  co_return *end_;
+}
+
+Task<Result<void>> TlsStream::update_send_key() {
+  if (kernel_ && kernel_->sends())
+    co_await kernel_->update_send_key();
+  else if (SSL_key_update(tls_.get(), SSL_KEY_UPDATE_NOT_REQUESTED) != 1)
+    co_return Result<void>();  // the next write tries again
+  under_this_key_ = 0;
+  send_key_expired_ = false;
+  co_return Result<void>();
+}
+
 // Each message would else cost two more calls of OpenSSL that find nothing.
 bool TlsStream::has_unread() const {
   return records_.received_from != records_.received_end || SSL_has_pending(tls_.get()) == 1;
 }
 
 Task<Result<void>> TlsStream::write(std::vector<Buffer> pieces) {
-  if (under_this_key_ > kBytesOfKey && SSL_key_update(tls_.get(), SSL_KEY_UPDATE_NOT_REQUESTED) == 1)
-    under_this_key_ = 0;
+  if (send_key_expired_) co_await update_send_key();
+  for (const Buffer& piece : pieces) under_this_key_ += piece.size();
+  if (under_this_key_ > kBytesOfKey) expire_send_key();
+  if (kernel_ && kernel_->sends()) co_return co_await under_->write(std::move(pieces)).result();
   for (const Buffer& piece : pieces) {
-    under_this_key_ += piece.size();
     for (std::size_t at = 0; at < piece.size();) {
       std::size_t written = 0;
       clear_openssl_errors();

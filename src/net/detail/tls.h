@@ -2,6 +2,7 @@
 #pragma once
 
 #include "net/certificates.h"
+#include "net/detail/kernel_records.h"
 #include "net/detail/openssl.h"
 #include "runtime/env.h"
 
@@ -19,6 +20,7 @@ class TlsSettings {
   // For a server of another protocol than RPC: net/tls_server.h.
   static std::shared_ptr<TlsSettings> create_server(TlsContextPtr context);
 
+  void use_kernel();  // for the records of new streams
   // A client sends this as the server name: the fingerprint of its newest authority.
   const std::string& newest_authority() const { return newest_authority_; }
 
@@ -34,6 +36,7 @@ class TlsSettings {
   TlsContextPtr client_;
   TlsContextPtr server_;
   std::optional<Fingerprint> authority_;  // of a guest
+  bool uses_kernel_ = false;
 };
 
 // Encrypts and decrypts on the caller's thread, which moves the data anyway.
@@ -50,6 +53,7 @@ class TlsStream final : public runtime::Stream {
 
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override;
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override;
+  void expire_send_key() { send_key_expired_ = true; }  // the next write updates it
   void close() override { under_->close(); }
   std::string peer() const override { return under_->peer(); }
   bool move_to(runtime::IoReactor& reactor) override { return under_->move_to(reactor); }
@@ -58,6 +62,7 @@ class TlsStream final : public runtime::Stream {
   struct Records {
     Buffer received;
     std::size_t received_from = 0, received_end = 0;  // what OpenSSL has not read yet
+    std::size_t wanted = 0;  // by OpenSSL's last read, which never goes beyond a record
     std::vector<Buffer> to_send;
     Buffer block;  // continues `to_send`
     std::size_t block_from = 0, block_end = 0;
@@ -71,6 +76,8 @@ class TlsStream final : public runtime::Stream {
  private:
   runtime::Task<Result<void>> send_records();
   runtime::Task<Result<std::size_t>> receive_records();
+  runtime::Task<Result<std::size_t>> read_from_kernel(MutableByteSpan into);
+  runtime::Task<Result<void>> update_send_key();
   bool has_unread() const;
   runtime::Task<void> let_peer_read();
   Error why_failed(WallTime now);
@@ -81,9 +88,11 @@ class TlsStream final : public runtime::Stream {
   Side side_;
   Records records_;
   u64 under_this_key_ = 0;  // bytes that were sent
+  bool send_key_expired_ = false;
   bool own_block_ = false;  // records_.received is this stream's own, and can be filled again
   // The end of the stream, or its error: reads return it after the bytes that came before.
   std::optional<Result<std::size_t>> end_;
+  std::optional<KernelRecords> kernel_;
   TlsPtr tls_;
 };
 

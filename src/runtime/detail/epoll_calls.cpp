@@ -30,6 +30,7 @@ unsigned awaited_by(const io_uring_sqe& entry) {
     case IORING_OP_POLL_ADD:
       return entry.poll32_events;
     case IORING_OP_RECV:
+    case IORING_OP_RECVMSG:
     case IORING_OP_READ:
       return EPOLLIN;
     case IORING_OP_CONNECT:
@@ -67,6 +68,9 @@ int perform(const io_uring_sqe& entry) {
     case IORING_OP_RECV:
       return returned(
           ::recv(fd, one.iov_base, one.iov_len, static_cast<int>(entry.msg_flags | MSG_DONTWAIT)));
+    case IORING_OP_RECVMSG:
+      return returned(
+          ::recvmsg(fd, at_address<msghdr>(entry.addr), static_cast<int>(entry.msg_flags | MSG_DONTWAIT)));
     case IORING_OP_SENDMSG:
       return returned(::sendmsg(fd, at_address<const msghdr>(entry.addr),
                                 static_cast<int>(entry.msg_flags | MSG_DONTWAIT)));

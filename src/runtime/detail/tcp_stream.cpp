@@ -113,10 +113,10 @@ Task<Result<void>> TcpStream::write_to(std::shared_ptr<State> state, std::vector
     msghdr message{};
     message.msg_iov = pending.data();
     message.msg_iovlen = pending.count();
-    // MSG_WAITALL: after a partial send the kernel goes on by itself.
-    const int sent = co_await state->loop->submit([&](io_uring_sqe* sqe) {
-      io_uring_prep_sendmsg(sqe, state->socket.get(), &message, MSG_NOSIGNAL | MSG_WAITALL);
-    });
+    // MSG_WAITALL: after a partial send the kernel goes on by itself. Kernel TLS rejects the flag.
+    const unsigned flags = MSG_NOSIGNAL | (state->kernel_tls ? 0 : MSG_WAITALL);
+    const int sent = co_await state->loop->submit(
+        [&](io_uring_sqe* sqe) { io_uring_prep_sendmsg(sqe, state->socket.get(), &message, flags); });
     if (sent == -EINTR || sent == -EAGAIN) continue;
     if (sent < 0 && state->closed) co_return fail(why_closed(*state));
     if (sent < 0) co_return fail_transport(-sent, "write to " + state->peer);

@@ -5,10 +5,11 @@
 #include "runtime/detail/peer_pulse.h"
 #include "runtime/detail/uring_loop.h"
 #include "runtime/env.h"
+#include "runtime/kernel_tls.h"
 
 namespace claudefs::runtime::detail {
 
-class TcpStream final : public Stream {
+class TcpStream final : public Stream, public KernelTlsSocket {
  public:
   TcpStream(UringLoop& loop, Descriptor socket, std::string peer);
   ~TcpStream() override { close(); }
@@ -18,6 +19,13 @@ class TcpStream final : public Stream {
   std::string peer() const override;
   std::string local() const override;
   bool move_to(IoReactor& reactor) override;
+
+  // kernel_tls.cpp
+  Result<void> set_key(TlsDirection direction, ByteSpan key, ByteSpan iv) override;
+  Task<Result<Received>> receive(MutableByteSpan into) override { return receive_from(state_, into); }
+  Task<Result<void>> send_record(TlsRecordType type, Buffer content) override {
+    return send_record_to(state_, type, std::move(content));
+  }
 
  private:
   // The tasks under way share this. They end after the stream, with connection_lost.
@@ -34,10 +42,13 @@ class TcpStream final : public Stream {
     PeerPulse pulse;
     bool closed = false;
     bool peer_gone = false;
+    bool kernel_tls = false;
   };
   static Error why_closed(const State& state);
   static Task<Result<std::size_t>> read_from(std::shared_ptr<State> state, MutableByteSpan into);
   static Task<Result<void>> write_to(std::shared_ptr<State> state, std::vector<Buffer> pieces);
+  static Task<Result<Received>> receive_from(std::shared_ptr<State> state, MutableByteSpan into);
+  static Task<Result<void>> send_record_to(std::shared_ptr<State> state, TlsRecordType type, Buffer content);
   std::shared_ptr<State> state_;
 };
 

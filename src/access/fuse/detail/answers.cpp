@@ -163,6 +163,7 @@ void forget_lookups(Context& context, InodeId inode, u64 count) {
   context.moved.forget(inode);
   context.held.forget(inode);
   context.growing.forget(inode);
+  if (context.passthrough) context.passthrough->forget(inode);
   context.fs.forget(inode);
 }
 

@@ -11,6 +11,7 @@
 #include "access/fuse/detail/lookup_table.h"
 #include "access/fuse/detail/moved_directories.h"
 #include "access/fuse/detail/name_trust.h"
+#include "access/fuse/detail/passthrough/open_modes.h"
 #include "access/fuse/detail/rename_races.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
@@ -29,8 +30,14 @@ struct Context {
   DirectoryPlaces places;
   HeldDirectories held;
   // The kernel gives the root of every mount the number 1.
-  InodeId inode_of(u64 node) const { return node == FUSE_ROOT_ID ? fs.volume().root : InodeId{node}; }
-  u64 node_of(InodeId inode) const { return inode == fs.volume().root ? FUSE_ROOT_ID : inode.value; }
+  InodeId inode_of(u64 node) const {
+    if (node == FUSE_ROOT_ID) return fs.volume().root;
+    return passthrough ? OpenModes::inode_of(node) : InodeId{node};
+  }
+  u64 node_of(InodeId inode) const {
+    if (inode == fs.volume().root) return FUSE_ROOT_ID;
+    return passthrough ? passthrough->node_of(inode) : inode.value;
+  }
   // Requests that wait for a lock, by their number. An interrupt ends the wait.
   std::map<u64, class LockRequest*> lock_waits;
   NameTrust name_trust{};
@@ -43,6 +50,7 @@ struct Context {
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
   std::multiset<Place> renaming{};  // names to which a rename in progress moves a dentry
   CachedOwners owners{env};
+  std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
   // The kernel holds the directory, and perhaps not in `parent`.
   bool may_be_elsewhere(InodeId directory, InodeId parent) const {
     const std::optional<Place> known = places.of(directory);

@@ -17,6 +17,10 @@ Task<Result<KernelState>> Session::hand_over() {
     co_return fail(Errc::unsupported,
                    "requests come over io_uring, which belongs to this process: unmount, and mount "
                    "again");
+  if (context_.passthrough && !co_await context_.passthrough->cache().pause(env_.now() + kAnsweredWithin)) {
+    context_.passthrough->cache().resume();
+    co_return fail(Errc::busy, "a copy to the passthrough cache has not stopped within 5 s: try again");
+  }
   paused_ = true;
   device->pause();
   KernelState out;
@@ -37,6 +41,7 @@ Task<Result<KernelState>> Session::hand_over() {
     }
   out.waiting = passed_on_;
   out.init = init_;
+  if (context_.passthrough) out.passthrough = context_.passthrough->state();
   context_.lookups.for_each([&](InodeId inode, u64 count) { out.known.push_back({inode, count}); });
   for (const auto& [directory, place] : context_.places.all())
     out.directories.push_back({directory, place.parent, place.name});
@@ -45,6 +50,7 @@ Task<Result<KernelState>> Session::hand_over() {
 
 void Session::take_back() {
   paused_ = false;
+  if (context_.passthrough) context_.passthrough->cache().resume();
   if (auto* device = dynamic_cast<runtime::PausableDevice*>(device_.get())) device->resume();
   for (const Buffer& packet : std::exchange(passed_on_, {})) take(packet);
   if (readers_left_ == 0 && !ended_) start_reading();
@@ -60,6 +66,10 @@ void Session::take_over(const KernelState& from) {
   for (const KernelState::Known& known : from.known) context_.lookups.restore(known.inode, known.count);
   for (const KernelState::Directory& each : from.directories)
     context_.places.note(each.inode, {each.parent, each.name});
+  if (context_.passthrough) {
+    context_.passthrough->take_over(from.passthrough);
+    context_.passthrough->start(init.as<fuse_init_in>());
+  }
   for (const Buffer& packet : from.waiting) take(packet);
 }
 

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <cstring>
+
 #include "access/fuse/detail/newer.h"
 
 namespace claudefs::access::fuse::detail {
@@ -35,9 +37,14 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
                                                  in.major, in.minor, kMinorLeast));
   const u64 offered = in.flags;
   out.flags = static_cast<u32>(offered & wanted(options));
-  const u32 wanted2 = (options.allow_idmap ? kAllowIdmap : 0) | (in.minor >= kMinorOfSyncfs ? kHasSyncfs : 0);
+  const u32 wanted2 = (options.allow_idmap ? kAllowIdmap : 0) |
+                      (in.minor >= kMinorOfSyncfs ? kHasSyncfs : 0) |
+                      (options.passthrough.files != nullptr ? kPassthrough : 0);
   if ((in.flags & kInitExtended) != 0) out.flags2 = in.flags2 & wanted2;
   if (out.flags2 != 0) out.flags |= kInitExtended;
+  // A depth of 1 leaves room for overlayfs above the mount.
+  const u32 stack_depth = (out.flags2 & kPassthrough) != 0 ? 1 : 0;
+  std::memcpy(reinterpret_cast<char*>(&out) + kMaxStackDepthOffset, &stack_depth, sizeof stack_depth);
   out.max_readahead = in.max_readahead;
   out.max_background = 128;
   out.congestion_threshold = 96;

@@ -23,7 +23,15 @@ inline constexpr u32 kMinorOfSyncfs = 47;
 inline constexpr u32 kMinorOfOrderedWrites = 39;
 // In the flags of OPEN: the file will be executed (the kernel's __FMODE_EXEC).
 inline constexpr u32 kRunFlag = 040;
+inline constexpr u32 kPassthrough = 1u << 5;             // FUSE_PASSTHROUGH, 7.40 (Linux 6.9), in flags2
+inline constexpr u32 kOpenPassthrough = 1u << 7;         // FOPEN_PASSTHROUGH
+inline constexpr std::size_t kMaxStackDepthOffset = 36;  // in fuse_init_out
 
+struct BackedOpenOut {  // fuse_open_out
+  u64 fh;
+  u32 open_flags;
+  u32 backing_id;
+};
 struct StatxIn {
   u32 getattr_flags, reserved;
   u64 fh;

@@ -1,6 +1,7 @@
 // Notices that make the kernel forget something.
 #include <algorithm>
 
+#include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/session.h"
 #include "base/mutant.h"
 #include "runtime/patient_device.h"
@@ -62,6 +63,20 @@ Task<void> Session::drop_attributes(InodeId inode) {
     if (!is_unknown || context_.lookups.count_of(inode) == 0 || ended_ || env_.now() >= until) co_return;
     co_await env_.executor().sleep(kTellAgain);
   }
+}
+
+Task<void> Session::drop_node_attributes(u64 node) { return notify(inode_notice(node, -1)); }
+
+// Recalls reach only an inode's current node. So a retired one caches no attributes, and to the current one
+// its changes are like those of another mount.
+Task<void> Session::finish_on_retired_node(const Request& request, Reply& reply) {
+  const u32 opcode = request.opcode();
+  if ((opcode == FUSE_GETATTR || opcode == FUSE_SETATTR || opcode == kStatx) && !reply.pieces.empty())
+    std::memset(reply.pieces.front().data(), 0, offsetof(fuse_attr_out, dummy));  // the timeout
+  // A new modification time also drops the pages (FUSE_AUTO_INVAL_DATA).
+  if (opcode == FUSE_SETATTR || opcode == FUSE_SETXATTR || opcode == FUSE_REMOVEXATTR ||
+      opcode == FUSE_WRITE || opcode == FUSE_FALLOCATE || opcode == FUSE_OPEN || opcode == FUSE_FLUSH)
+    co_await drop_node_attributes(context_.node_of(request.node()));
 }
 
 // This notice needs no lock that a request may hold, so it can be sent at once, beside the answers.

@@ -39,11 +39,16 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       changed_(env.executor()),
       scope_(env.executor()) {
   file_system.set_kernel(this);
+  if (options.passthrough.files != nullptr)
+    context_.passthrough =
+        std::make_unique<OpenModes>(env, file_system, options.passthrough,
+                                    [this](u64 node) { scope_.spawn(drop_node_attributes(node)); });
 }
 
 SessionStats Session::stats() const {
   SessionStats out = stats_;
   out.known_inodes = context_.lookups.size();
+  if (context_.passthrough) out.passthrough = context_.passthrough->cache().stats();
   return out;
 }
 
@@ -61,6 +66,7 @@ Task<Result<void>> Session::run() {
   scope_.spawn(let_killed_programs_go());
   while (readers_left_ != 0 || (paused_ && !ended_)) co_await changed_.wait();
   const runtime::Instant deadline = env_.now() + context_.options.drain_after_unmount;
+  if (context_.passthrough) co_await context_.passthrough->cache().pause(deadline);
   while (!pending_.empty())
     if (!co_await changed_.wait_until(deadline)) break;
   if (!pending_.empty())
@@ -144,8 +150,9 @@ Task<void> Session::initialise(Request request) {
     agreed->flags |= kInitExtended;
     agreed->flags2 |= kOverUring;
   }
-  if (co_await send(request.header.unique, 0, Reply::of(*agreed).pieces))
-    co_await open_queues(std::move(queues));
+  if (!co_await send(request.header.unique, 0, Reply::of(*agreed).pieces)) co_return;
+  if (context_.passthrough) context_.passthrough->start(offered);
+  co_await open_queues(std::move(queues));
 }
 
 Task<void> Session::serve(Request request, Buffer packet) {
@@ -193,6 +200,8 @@ Task<void> Session::serve(Request request, Buffer packet) {
       co_await prepare_second_try(request.header.pid, outcome->directories.front().first, place);
   }
   context_.rename_races.finish(request);
+  if (outcome && context_.passthrough && context_.passthrough->is_retired(request.header.nodeid))
+    co_await finish_on_retired_node(request, *outcome);
   if (span && !outcome) span->error = Error{outcome.error().code, {}}.to_string();
   if (context_.options.on_operation)
     if (auto sample = sample_of(request, outcome, env_.now() - pending.started)) {
@@ -253,6 +262,7 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
 }
 
 Task<void> Session::discard(Reply reply) {
+  if (context_.passthrough) context_.passthrough->release(reply.opened_file);
   if (reply.opened_file.value != 0) (void)co_await context_.fs.release(reply.opened_file);
   if (reply.opened_directory.value != 0) context_.fs.release_directory(reply.opened_directory);
 }

@@ -58,6 +58,8 @@ class Session final : public FuseSession, public client::KernelCaches {
   Task<bool> send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk = false);
   void end(Result<void> why);
   Task<void> drop_attributes(InodeId inode);
+  Task<void> drop_node_attributes(u64 node);
+  Task<void> finish_on_retired_node(const Request& request, Reply& reply);
   Task<void> notify(std::vector<Buffer> packet);
   Task<void> notify_patiently(std::vector<Buffer> packet);
   Task<void> drop_name(Place place, u32 flags);

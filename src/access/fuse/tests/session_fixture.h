@@ -36,6 +36,7 @@ class FuseSessionTest : public ::testing::Test {
     options.is_being_killed = [this](u32 thread) { return killed_ == thread; };
     options.state_of = [this](u32 thread) { return states_[thread]; };
     options.walk_to = walk_to_;
+    options.passthrough = passthrough_;
     options.kernel_checks_permissions = kernel_checks_permissions_;
     session_ = FuseSession::create(node_, std::make_unique<testing::FakeDevice>(wire_), *fs_, options);
     scope_.spawn(serve());
@@ -77,7 +78,7 @@ class FuseSessionTest : public ::testing::Test {
     in.minor = minor;
     in.max_readahead = 131072;
     in.flags = ~u32{0};
-    in.flags2 = ~u32{0};
+    in.flags2 = offered_flags2_;
     const Answer answer = ask(FUSE_INIT, 0, bytes_of(in));
     ASSERT_EQ(answer.error, 0);
     init_ = answer.as<fuse_init_out>();
@@ -133,12 +134,14 @@ class FuseSessionTest : public ::testing::Test {
   u64 next_unique_ = 0;
   u32 thread_ = 4711;  // that sends the requests
   u32 uid_ = 1000;
+  u32 offered_flags2_ = ~u32{0};
   bool kernel_checks_permissions_ = false;
   std::vector<u32> groups_;
   int groups_asked_ = 0;
   u32 killed_ = 0;  // a thread that is being killed
   std::map<u32, ThreadState> states_;
   decltype(SessionOptions::walk_to) walk_to_;
+  PassthroughOptions passthrough_;
   Result<void> outcome_;
   bool ended_ = false;
 };

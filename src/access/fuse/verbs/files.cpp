@@ -56,6 +56,11 @@ Task<Result<client::Opened>> open_existing(Context& context, InodeId inode, clie
   co_return meta::write_protected(opened.inode);
 }
 
+Task<Reply> retry_open(Context& context, client::HandleId unused) {
+  (void)co_await context.fs.release(unused).result();
+  co_return Reply::with_error(ESTALE);
+}
+
 Task<Result<Reply>> created_reply(Context& context, const Request& request, std::string name,
                                   client::Opened file, bool past_cache) {
   const Result<client::Inode> inode =
@@ -64,6 +69,8 @@ Task<Result<Reply>> created_reply(Context& context, const Request& request, std:
     (void)co_await context.fs.release(file.handle).result();
     co_return fail(inode.error());
   }
+  if (context.passthrough && !context.passthrough->created(file))
+    co_return co_await retry_open(context, file.handle);
   Reply reply = entry_reply(context, request.node(), name, *inode);
   reply.add(open_out_of(file, past_cache));
   reply.opened_file = file.handle;
@@ -76,9 +83,17 @@ Task<Result<Reply>> open(Context& context, Request request) {
   const auto in = request.as<fuse_open_in>();
   client::OpenFlags flags = flags_of(context, in.flags, in.open_flags);
   flags.caller = caller_of(context, request);
-  const bool past_cache = flags.past_cache;
-  const client::Opened opened = co_await open_existing(context, request.node(), std::move(flags), in.flags);
-  Reply reply = Reply::of(open_out_of(opened, past_cache));
+  if (context.passthrough && context.passthrough->redirects_writer(request, flags))
+    co_return Reply::with_error(ESTALE);
+  Result<client::Opened> tried = co_await open_existing(context, request.node(), flags, in.flags).result();
+  // After access_denied, the request may run again with other credentials.
+  if (!tried && tried.error().code != Errc::access_denied && context.passthrough)
+    context.passthrough->end_retry(request);
+  const client::Opened opened = co_await std::move(tried);
+  std::optional<fuse_open_out> out = open_out_of(opened, flags.past_cache);
+  if (context.passthrough) out = co_await context.passthrough->open(request, flags, opened, *out);
+  if (!out) co_return co_await retry_open(context, opened.handle);
+  Reply reply = Reply::of(*out);
   reply.opened_file = opened.handle;
   co_return reply;
 }
@@ -116,7 +131,9 @@ Task<Result<Reply>> tmpfile(Context& context, Request request) {
 }
 
 Task<Result<Reply>> release(Context& context, Request request) {
-  co_await context.fs.release(client::HandleId{request.as<fuse_release_in>().fh});
+  const client::HandleId handle{request.as<fuse_release_in>().fh};
+  if (context.passthrough) context.passthrough->release(handle);
+  co_await context.fs.release(handle);
   co_return Reply{};
 }
 
