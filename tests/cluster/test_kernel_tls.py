@@ -14,8 +14,11 @@ GUEST = r"""
 set -e
 cd /tmp; mkdir -p /mnt
 counter() { awk -v name=$1 '$1 == name { print $2 }' /proc/net/tls_stat; }
-attach() { claudefs mount $address /mnt --cluster pg/cluster.toml --pid-file mount.pid --timeout 120 --reactors 2 "$@"; }
-job() { fio --directory=/mnt --size=6m --bs=256k --rw=write --verify=crc32c --end_fsync=1 --fallocate=none --thread --output=fio.log "$@"; }
+attach() { claudefs mount $address /mnt --cluster pg/cluster.toml --timeout 120 --reactors 2 "$@"; }
+job() {
+  fio --directory=/mnt --size=6m --bs=256k --rw=write --verify=crc32c --end_fsync=1 --fallocate=none \
+    --thread --output=fio.log "$@"
+}
 server() { CLAUDEFS_KERNEL_TLS=$1 claudefs playground up --dir pg --nodes 1 --mount none; }
 
 server true
@@ -61,7 +64,8 @@ def here(work: str) -> str:
     Path(where, "file").write_bytes(noise("tls", 2**21))
     check(Path(str(pg.mount), "file").read_bytes() == noise("tls", 2**21), "wrong bytes")
     has_module = os.path.exists("/proc/net/tls_stat")
-    check(log.read_text().count("kernel TLS is on" if has_module else "modprobe tls") == 1, "the log does not say what is in use")
+    check(log.read_text().count("kernel TLS is on" if has_module else "modprobe tls") == 1,
+          "the log does not say what is in use")
     check((mount_metrics(str(log))["claudefs_kernel_tls_connections_total"] > 0) == has_module, "the metric is wrong")
     pg.umount(where)
     pg.destroy()
@@ -72,13 +76,15 @@ def records(_: str) -> None:
     tests = Path(claudefs()).with_name("test_net")
     if not tests.exists():
         raise Skip(f"{tests} is not built")
-    said = in_guest("--bring", str(tests), "--", "sh", "-c", "test_net --gtest_filter='KernelTls.*' && cat /proc/net/tls_stat")
+    said = in_guest("--bring", str(tests), "--", "sh", "-c",
+                    "test_net --gtest_filter='KernelTls.*' && cat /proc/net/tls_stat")
     check(re.search(r"TlsRxSw\s+[1-9]", said), f"the tests did not use the kernel: {said}")
 
 
 def cluster(_: str) -> str:
-    said = in_guest("--mem", "3G", "--module", "fuse", "--bring", claudefs() + ":/lab/bin/claudefs", "--bring", str(shutil.which("fio")),
-                    "--env", "CLAUDEFS_PLAYGROUND_SHARDS=4", "--", "sh", "-c", GUEST)
+    said = in_guest("--mem", "3G", "--module", "fuse", "--bring", claudefs() + ":/lab/bin/claudefs",
+                    "--bring", str(shutil.which("fio")), "--env", "CLAUDEFS_PLAYGROUND_SHARDS=4",
+                    "--", "sh", "-c", GUEST)
     found = dict(re.findall(r"^(both|mount|server|errors|status): (.*)$", said, re.M))
     check(json.loads(found.pop("status"))["features"]["kernel_tls"]["on"], "status does not show kernel TLS")
     check(found.pop("errors") == "0", "the kernel could not decrypt a record")

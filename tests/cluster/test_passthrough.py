@@ -74,8 +74,10 @@ def eligible(pg: Playground) -> None:
                 check(os.pread(file.fileno(), 2 * MIB, 0) == content, f"{each} has wrong bytes")
             finally:
                 os.kill(mount.pid(), signal.SIGCONT)
-        check(call(["sh", "-c", 'echo >> "$0"', each]).code != 0 and mount.passes(each), "a refused writer has an effect")
-    check(all(each.stat().st_mode & 0o077 == 0 for each in (mount.cache, *mount.cache.iterdir())), "others can read the cache")
+        check(call(["sh", "-c", 'echo >> "$0"', each]).code != 0 and mount.passes(each),
+              "a refused writer has an effect")
+    check(all(each.stat().st_mode & 0o077 == 0 for each in (mount.cache, *mount.cache.iterdir())),
+          "others can read the cache")
     check(feature(pg)["on"], "status does not show passthrough")
     with path.open("rb"):
         must(["chattr", "-i", path])
@@ -115,6 +117,22 @@ def writers(pg: Playground) -> None:
             check(second.read() == b"remotely", "an open misses another mount's write")
             remote.write_bytes(b"recalled")
             check(os.pread(second.fileno(), 99, 0) == b"recalled", "a recall misses the new node")
+    mount.unmount()
+
+
+def users(pg: Playground) -> None:
+    mount = Mount(pg, "users")
+    must(["install", "-m755", "/bin/echo", mount.path])
+    must(["sync", mount.path / "echo"])
+    mount.warm(mount.path / "echo")
+    as_user = ["setpriv", "--reuid=1003", "--regid=1003", "--clear-groups", "sh", "-c"]
+    before = mount.metric("opens_total")
+    check(must([*as_user, "./echo hi"], cwd=mount.path).out == "hi\n" and mount.metric("opens_total") > before,
+          "a user cannot run a cached program")
+    check(call([*as_user, "ls"], cwd=mount.cache).code != 0, "a user can list the cache")
+    Path(str(pg.mount), "echo").chmod(0o700)
+    mount.warm(mount.path / "echo")
+    check("denied" in call([*as_user, "LC_ALL=C wc echo"], cwd=mount.path).err, "a copy bypasses permissions")
     mount.unmount()
 
 
@@ -164,7 +182,8 @@ def damage(pg: Playground) -> None:
     mount = Mount(pg, "damage")
     for count, command in enumerate((["true"], ["shred", "-n1"], ["truncate", "-s7"], ["rm"]), 1):
         must([*command, *mount.cache.iterdir()])
-        check(path.read_bytes() == content and mount.metric("damaged_total") == count, f"damage is missed after {command}")
+        check(path.read_bytes() == content and mount.metric("damaged_total") == count,
+              f"damage is missed after {command}")
         mount.warm(path)
     mount.unmount()
 
@@ -205,8 +224,10 @@ def handover(pg: Playground) -> None:
             path.write_bytes(content[::-1])
             check(reader.read() == content and path.read_bytes() == content[::-1], "wrong bytes after a handover")
         content = content[::-1]
+        must(["sync", path])  # a later commit would be a new version, which needs a new copy
     if previous := os.environ.get("CLAUDEFS_PREVIOUS"):
-        check("older release" in call([previous, "mount", "--replace", mount.path]).err, "an older release takes the mount")
+        check("older release" in call([previous, "mount", "--replace", mount.path]).err,
+              "an older release takes the mount")
     mount.unmount()
 
 
@@ -239,14 +260,15 @@ def crash(pg: Playground) -> None:
     kept, cut = mount.path / "kept.0.0", mount.path / "cut.0.0"
     large, _ = mount.make("large")
     os.truncate(large, 2048 * MIB)
-    with subprocess.Popen([*fio, "--name=cut", "--fsync=4", "--rate=1m"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as writer:
+    with subprocess.Popen([*fio, "--name=cut", "--fsync=4", "--rate=1m"], stdout=subprocess.DEVNULL,
+                          stderr=subprocess.DEVNULL) as writer:
         wait_for(lambda: cut.exists() and cut.stat().st_blocks > 1024, 30, "writes", 0.05)
         large.open("rb").close()
         wait_for(lambda: any(mount.cache.glob("*.partial")), 20, "a copy in progress", 0.005)
         os.kill(mount.pid(), signal.SIGKILL)
         check(writer.wait(60) != 0, "the kill missed the writer")
     wait_for(lambda: not living(f"{pg.directory}/crash.pid"), 20, "the end of the mount")
-    check(not feature(pg)["on"], "status shows a dead mount")
+    check(str(mount.path) not in feature(pg)["why"], "status shows a dead mount")
     mount.unmount()
     mount = Mount(pg, "crash")
     check(not any(mount.cache.glob("*.partial")), "a partial copy survives")
@@ -266,7 +288,7 @@ def run(context: Any) -> None:
     if not IS_ROOT:
         raise Skip("passthrough needs root")
     pg = Playground(context.work).up()
-    for step in (eligible, writers, races, damage, space, handover, unavailable, crash):
+    for step in (eligible, writers, users, races, damage, space, handover, unavailable, crash):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=120)
     pg.destroy()

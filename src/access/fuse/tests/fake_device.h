@@ -8,6 +8,7 @@
 #include <string>
 
 #include "runtime/env.h"
+#include "runtime/pausable_device.h"
 #include "runtime/sync.h"
 
 namespace claudefs::access::fuse::testing {
@@ -45,12 +46,13 @@ struct Wire {
   }
 };
 
-class FakeDevice : public runtime::PacketDevice {
+class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice {
  public:
   explicit FakeDevice(Wire& wire) : wire_(wire) {}
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override {
-    while (wire_.requests.empty() && !wire_.closed) co_await wire_.arrived.wait();
+    while (wire_.requests.empty() && !wire_.closed && !paused_) co_await wire_.arrived.wait();
     if (wire_.closed) co_return fail(Errc::connection_lost, "unmounted");
+    if (paused_) co_return fail(Errc::cancelled);
     const std::string packet = std::move(wire_.requests.front());
     wire_.requests.pop_front();
     CFS_CHECK(packet.size() <= into.size());
@@ -78,9 +80,15 @@ class FakeDevice : public runtime::PacketDevice {
     co_return Result<void>();
   }
   void close() override { wire_.unmount(); }
+  void pause() override {
+    paused_ = true;
+    wire_.arrived.notify_all();
+  }
+  void resume() override { paused_ = false; }
 
  private:
   Wire& wire_;
+  bool paused_ = false;
 };
 
 }  // namespace claudefs::access::fuse::testing

@@ -99,6 +99,18 @@ TEST_F(PassthroughTest, AWritersOnlyRetrySucceedsAlthoughAReaderComesFirst) {
   EXPECT_EQ(attributes(retired).attr_valid + attributes(retired).attr_valid_nsec, 0u);
 }
 
+TEST_F(PassthroughTest, AWriterThatStaysOnARetiredNodeIsDirectAndCanBeSynchronous) {
+  const u64 node = warm(make("f"));
+  open(node);
+  ASSERT_EQ(try_open(node, O_WRONLY).error, -ESTALE);
+  const auto writer = open(node, O_WRONLY);
+  EXPECT_EQ(writer.open_flags, detail::kOpenPassthrough | FOPEN_DIRECT_IO);
+  EXPECT_EQ(ask(FUSE_WRITE, node, bytes_of(fuse_write_in{.fh = writer.fh, .size = 1, .flags = O_DSYNC}) + "x")
+                .error,
+            0);
+  EXPECT_EQ(fs_->dirty_bytes(), 0u);
+}
+
 TEST_F(PassthroughTest, CreateOfAnExistingFileGetsAnotherNode) {
   const u64 node = warm(make("f"));
   ASSERT_NE(open(node).backing_id, 0u);

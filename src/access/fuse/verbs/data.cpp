@@ -72,7 +72,8 @@ Task<Result<Reply>> write(Context& context, Request request) {
   }
   co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages);
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
-  if ((in.flags & O_DSYNC) != 0 && context.fs.is_past_cache(client::HandleId{in.fh}))
+  const bool is_direct = context.passthrough && context.passthrough->is_retired(request.header.nodeid);
+  if ((in.flags & O_DSYNC) != 0 && (is_direct || context.fs.is_past_cache(client::HandleId{in.fh})))
     co_await context.fs.fsync(client::HandleId{in.fh});
   if (context.growing.is_read(request.node()) && context.fs.is_past_cache(client::HandleId{in.fh}))
     co_await context.growing.may_grow(request.node());
