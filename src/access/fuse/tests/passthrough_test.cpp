@@ -173,6 +173,7 @@ TEST_F(PassthroughTest, AHandoverPassesNoHandleOfACopy) {
   run(session_->hand_over());
   EXPECT_EQ(fs_->open_files(), 0u);
   session_->take_back();
+  wait();  // for the removal of the abandoned copy
   EXPECT_NE(open(warm(node)).backing_id, 0u);
 }
 
