@@ -7,6 +7,7 @@
 
 #include "admin/device_features.h"
 #include "app/manage/tenant_admin.h"
+#include "app/mount/passthrough_status.h"
 #include "app/process/process.h"
 #include "app/reports/status_alerts.h"
 #include "app/reports/text.h"
@@ -246,6 +247,7 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   bool first = true;
   for (const Result<data::ScrubReply>& scrub : co_await runtime::join_all(env.executor(), std::move(scrubs)))
     if (scrub) add_scrub_state(report.scrub, *scrub, std::exchange(first, false));
+  report.features.push_back(PassthroughStatus::read(report.map.id));
   const Result<std::string> uring = read_file("/sys/module/fuse/parameters/enable_uring");
   for (admin::Feature& feature : admin::client_features(uring && uring->starts_with('Y')))
     report.features.push_back(std::move(feature));

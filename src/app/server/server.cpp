@@ -22,6 +22,7 @@
 #include "cluster/address.h"
 #include "node/log_damage.h"
 #include "node/node.h"
+#include "runtime/kernel_tls.h"
 #include "runtime/rounds.h"
 #include "search/service.h"
 #include "store/inspect.h"
@@ -51,6 +52,8 @@ admin::NodeDescription describe_state(node::Node& node) {
                            device.fault});
   std::ranges::move(admin::device_features(block_devices(node), out.devices),
                     std::back_inserter(out.features));
+  const runtime::KernelTlsStatus tls = runtime::kernel_tls_status();
+  out.features.push_back({"kernel_tls", tls.on, tls.why});
   out.incarnation = node.incarnation();
   out.refills = !node.raft().is_whole();
   out.alerts = node.service().alerts();
