@@ -42,6 +42,7 @@ set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 # For mounts that are made without root, and for an object store.
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "fuse3, libcurl4 | libcurl4t64, ca-certificates")
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "libfabric1, ibverbs-providers")  # for RDMA
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_SOURCE_DIR}/deploy/debian/postinst ${CMAKE_SOURCE_DIR}/deploy/debian/prerm)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 

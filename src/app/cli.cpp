@@ -39,4 +39,17 @@ void add_reactors_option(CLI::App* command, unsigned& reactors) {
       ->check(CLI::Range(1u, kMaxReactors));
 }
 
+void add_transport_options(CLI::App* command, std::map<std::string, std::string>& flags) {
+  add_option(command, "transport", flags["transport"],
+             "for file content. auto (default): RDMA if there is a device; rdma: also warn without it; tcp: "
+             "never RDMA")
+      ->check(CLI::IsMember({"auto", "rdma", "tcp"}));
+  add_option(command, "rdma-provider", flags["rdma-provider"],
+             "of libfabric: verbs (default), or tcp for trials")
+      ->check(CLI::IsMember({"verbs", "tcp"}));
+  add_option(command, "rdma-encryption", flags["rdma-encryption"],
+             "on (default). With off at both ends, unencrypted volumes are readable on the fabric")
+      ->check(CLI::IsMember({"on", "off"}));
+}
+
 }  // namespace claudefs::app

@@ -77,6 +77,7 @@ CLI::App* add_command(Cli& cli, const std::string& name, const std::string& desc
 // are not run. Where these share a variable with the chosen one, the environment would override its flag.
 void read_environment_only_when_chosen(CLI::App& parent);
 void add_reactors_option(CLI::App* command, unsigned& reactors);  // stays 0 unless it is given
+void add_transport_options(CLI::App* command, std::map<std::string, std::string>& flags);
 
 // Adds an option with its environment variable: "data" gives --data and CLAUDEFS_DATA.
 template <class T>

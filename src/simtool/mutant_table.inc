@@ -266,6 +266,8 @@
 {"net_birth_after_hello_ignored", "net: a connection from before the birth stays open"},
 {"net_birth_ignored", "net: two beginnings of a cluster speak with each other"},
 {"net_connection_outlives_certificate", "net: who was let in once stays, whatever becomes of its certificate"},
+{"net_fabric_key_outlives_call", "net: a buffer stays exposed to RDMA after its call"},
+{"net_fabric_trusts_bytes", "net: an RDMA transfer is accepted without authentication"},
 {"net_speaks_to_anybody", "net: another node than the expected one gets its messages"},
 {"new_leader_does_not_wait", "meta: a new leader serves before old leases are known or over"},
 {"nfs_acl_denies_nothing", "nfs: a list allows to all what one is denied"},

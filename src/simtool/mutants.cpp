@@ -79,6 +79,7 @@ constexpr UnitTest kUnitTests[] = {
     {"node_merge_drops_rows", "test_node", "MetadataCopierTest.MergesIncrements*", true},
     {"node_copy_takes_shared_objects", "test_node", "KeptCopies.ACopyThatGoesLeavesWhatOthersName", true},
     {"net_speaks_to_anybody", "test_net", "Rpc.AnotherNodeThanTheExpectedOneIsNotSpokenTo", true},
+    {"net_fabric_trusts_bytes", "test_net", "FabricCalls.EachFault*", true},
     {"net_anybody_calls", "test_net", "Tls.AnEnrolledClientMayCallWhatIsOpenedToIt", true},
     {"meta_token_", "test_meta", "Clients.*", true},
     {"meta_client_leaves_volume", "test_meta", "Guard.*", true},

@@ -73,6 +73,7 @@ void Chaos::begin_round(u32 round) {
   ++round_serial_;
   round_ends_ = cluster_.world().now() + plan_.round_time;
   cluster_.world().faults() = plan_.faults;
+  cluster_.fabric().faults = plan_.cluster.fabric.value_or(sim::FabricFaults());
   if (plan_.victim) cluster_.servers()[*plan_.victim]->machine->set_disk_faults(plan_.damage);
   for (u32 index = 0; index < plan_.faults_most; ++index) {
     sim::RandomStream random(plan_.seed, "scheduled fault", (u64{round} << 32) | index);
@@ -493,6 +494,7 @@ void Chaos::heal() {
     return out;
   }();
   world.faults() = calm;
+  cluster_.fabric().faults = {};
   for (const auto& server : cluster_.servers()) {
     server->machine->set_disk_faults(std::nullopt);
     server->machine->fail_flushes(0);

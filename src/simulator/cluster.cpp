@@ -113,6 +113,14 @@ static void choose_reactors(sim::Node& machine, u32 max) {
   if (max > 1) machine.set_reactors(static_cast<unsigned>(machine.random().between(1, max)));
 }
 
+void Cluster::choose_transport(sim::Node& machine) {
+  if (!options_.fabric) return;
+  sim::attach_fabric(machine, machine.random().between(0, 7) == 0 ? nullptr : fabric_);
+  runtime::Transport& transport = runtime::transport_of(machine);
+  transport.options.encrypt = machine.random().between(0, 2) == 0;
+  transport.min_bytes = 1_KiB;  // simulated files are small
+}
+
 void Cluster::start_server(Server& server) {
   if (!server.machine->is_up() && !server.bad_disks.empty()) {
     for (const std::string& disk : std::exchange(server.bad_disks, {})) server.machine->wipe_disk(disk);
@@ -122,6 +130,7 @@ void Cluster::start_server(Server& server) {
   }
   if (!server.machine->is_up()) server.machine->restart();
   choose_reactors(*server.machine, options_.max_reactors);
+  choose_transport(*server.machine);
   node::Options options;
   options.spec = spec_;
   options.self = id_of(server);
@@ -288,6 +297,7 @@ void Cluster::crash_or_kill_server(Server& server) {
 void Cluster::start_client(Client& client, std::function<void(Client&)> on_ready) {
   if (!client.machine->is_up()) client.machine->restart();
   choose_reactors(*client.machine, options_.max_reactors);
+  choose_transport(*client.machine);
   client::ClusterMount::Settings settings =
       mount_settings(options_.second_volume ? kSecondVolume : meta::kDefaultVolumeName, names_of(client));
   settings.connect_within = 10min;

@@ -12,6 +12,7 @@
 #include "data/disk_cache.h"
 #include "node/node.h"
 #include "runtime/scope.h"
+#include "sim/fabric.h"
 #include "sim/node.h"
 #include "simulator/kernel.h"
 #include "simulator/object_store.h"
@@ -42,8 +43,9 @@ struct ClusterOptions {
   // Clients write a sequential stream back as soon as it has this length; 0: as in production.
   u64 flush_run_bytes = 0;
   bool random_delegation = false;
-  u32 max_reactors = 1;   // each start of a server or client takes a random number up to this
-  u32 fast_names = 0;     // bit set of the clients that mount with NameSync::fast
+  u32 max_reactors = 1;  // each start of a server or client takes a random number up to this
+  std::optional<sim::FabricFaults> fabric;  // most processes have RDMA, with these faults during chaos
+  u32 fast_names = 0;                       // bit set of the clients that mount with NameSync::fast
   bool kills = false;     // half of the times a server ends, its machine keeps running (sim::Node::kill)
   u32 disk_caches = 0;    // bit set of the clients that have one, on a disk with the world's faults
   bool tls = false;       // servers of the first release do not know it
@@ -142,6 +144,7 @@ class Cluster {
   // True if a quota at its limit has chosen this file to leave the trash early.
   bool is_evicted(InodeId file) const { return evicted_.contains(file); }
 
+  sim::FabricSwitch& fabric() { return *fabric_; }
   bool all_serve() const;
   // The replica of a shard at a server; nullptr if the server has none or does not serve.
   meta::ShardMachine* machine(Server& server, ShardId shard);
@@ -149,6 +152,7 @@ class Cluster {
  private:
   runtime::Task<void> boot(Server* server);
   Server& add_machine();
+  void choose_transport(sim::Node& machine);
   void watch_evictions(meta::OperationTable& table);
   static NodeId id_of(const Server& server) { return NodeId{static_cast<u16>(server.number + 1)}; }
   // Adds a raw device if the server needs one and has none.
@@ -163,6 +167,7 @@ class Cluster {
   std::shared_ptr<sim::World> shared_world_;
   sim::World& world_ = *shared_world_;
   std::unique_ptr<SimulatedStore> store_;
+  std::shared_ptr<sim::FabricSwitch> fabric_ = std::make_shared<sim::FabricSwitch>();
   std::function<void()> on_serving_;
   std::set<InodeId> evicted_;
   std::vector<std::unique_ptr<Server>> servers_;

@@ -417,6 +417,11 @@ void check_stored(Cluster& cluster, const Complain& complain) {
     }
 }
 
+void await_revoked_keys(Cluster& cluster, runtime::Duration limit, const Complain& complain) {
+  if (!cluster.world().run_until([&] { return cluster.fabric().valid_keys == 0; }, limit))
+    complain(fmt::format("{} RDMA keys outlive their calls", cluster.fabric().valid_keys));
+}
+
 void await_tidy_store(Cluster& cluster, runtime::Duration limit, const Complain& complain) {
   if (cluster.store() == nullptr) return;
   if (const auto why = poll(cluster, limit, 10s, [&] { return untidy_store(cluster); }))

@@ -33,6 +33,8 @@ void check_sealed(Cluster& cluster, std::optional<u32> damaged, const Complain& 
 void check_stored(Cluster& cluster, const Complain& complain);
 // Runs the world until all live segments are in the object store, and nothing else but copies of metadata.
 void await_tidy_store(Cluster& cluster, runtime::Duration limit, const Complain& complain);
+// Runs the world until no memory is exposed to RDMA, as must be once all calls have ended.
+void await_revoked_keys(Cluster& cluster, runtime::Duration limit, const Complain& complain);
 // Flips a bit in a few needed shards of this server that nobody has read since.
 void damage_at_rest(Cluster& cluster, Server& server, sim::RandomStream& random);
 // Makes every server read all its data; then each shard of each sealed segment must be at its holder and

@@ -114,6 +114,11 @@ Plan draw(u64 seed, bool dense) {
   sim::RandomStream streams(seed, "streams");
   if (streams.coin()) plan.cluster.flush_run_bytes = 64_KiB << streams.between(0, 4);
   if (sim::RandomStream(seed, "reactors").coin()) plan.cluster.max_reactors = 4;
+  if (sim::RandomStream fabric(seed, "fabric"); fabric.chance(250'000)) {
+    sim::FabricFaults& faults = plan.cluster.fabric.emplace();
+    for (u32* rate : {&faults.late, &faults.lost, &faults.corrupted, &faults.registration_error})
+      *rate = fabric.coin() ? 1000U << fabric.between(0, 7) : 0;
+  }
   plan.cluster.random_delegation = sim::RandomStream(seed, "delegation").chance(330'000);
   sim::RandomStream syncs(seed, "names");
   if (syncs.coin())
@@ -217,6 +222,7 @@ std::string Plan::to_string() const {
   for (u32 server = 0; server < cluster.servers; ++server)
     if ((cluster.raw_servers >> server & 1) != 0) out += fmt::format(", raw at server {}", server + 1);
   if (cluster.max_reactors > 1) out += "; several reactors";
+  if (cluster.fabric) out += "; RDMA";
   if (cluster.random_delegation) out += "; random delegation policy";
   if (cluster.flush_run_bytes != 0)
     out += fmt::format("; clients write back at once from {} KiB on", cluster.flush_run_bytes >> 10);

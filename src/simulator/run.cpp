@@ -154,6 +154,7 @@ class Run {
     check_references(cluster_, kReferencesWithin, complain);
     check_replicas(cluster_, kReplicasWithin, complain);
     await_redundancy(cluster_, kRedundantWithin, complain);
+    await_revoked_keys(cluster_, kReplicasWithin, complain);
     check_stored(cluster_, complain);
     if (report_.violations.empty() && plan_.cluster.split_at != 0) audit(&Run::run_fsck);
     if (!report_.violations.empty() || cluster_.servers().size() < 3) return;

@@ -308,6 +308,7 @@ class Playground:
         self.fast_size = fast_size
         self.trash_hours = trash_hours
         self.reduce_minutes = reduce_minutes
+        self.variables = {}  # for the environment of its processes
         self.work = work
         self.first_port = next(Playground.first_ports)
         Playground.made.append(self)
@@ -315,6 +316,7 @@ class Playground:
     def verb(self, *arguments, limit=120):
         # Older releases lack these flags, and ignore the variables.
         variables = {name: value for name, value in os.environ.items() if name in ("CLAUDEFS_PLAYGROUND_SHARDS", "CLAUDEFS_REACTORS")}
+        variables |= self.variables
         variables["CLAUDEFS_FIRST_PORT"] = str(self.first_port)
         return must([claudefs(), "playground", arguments[0], "--dir", self.directory] + list(arguments[1:]), limit,
                     env=clean_environment(self.work) | variables)

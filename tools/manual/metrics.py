@@ -20,6 +20,7 @@ TABLES = {
     "src/app/gateways/nfs_gateway.cpp": "metric of the NFS server",
     "src/access/s3/detail/gateway.cpp": "metric of the S3 gateway",
     "src/admin/detail/activity_metrics.cpp": "metric of file operations",
+    "src/app/process/transport.cpp": "metric of RDMA",
     "src/admin/detail/metrics.cpp": "metric of all",
 }
 

@@ -7,7 +7,6 @@ std::vector<Feature> server_features(bool io_uring) {
       {"io_uring", io_uring,
        io_uring ? "network and disk go through one ring a reactor"
                 : "the kernel refuses it; network and disk go through epoll and threads"},
-      {"rdma", false, "this build has the TCP transport only"},
       {"tls", true, "TLS 1.3 with certificates, in this process"},
       {"nvme_passthrough", false,
        "data go through a file system or the block layer, not an NVMe character device"},

@@ -14,30 +14,63 @@ struct BenchFlags {
   BenchOptions bench;
   std::string big = "1GiB";
   std::string small = "128KiB";
+  std::string baseline;
   bool json = false;
 };
+
+Result<std::vector<BenchRow>> measure_directory(const BenchOptions& options) {
+  const bool terminal = ::isatty(2) != 0;
+  auto rows = run_bench(options, [terminal](const std::string& step) {
+    if (terminal) fmt::print(stderr, "\r\033[K{}...", step);
+  });
+  if (terminal) fmt::print(stderr, "\r\033[K");
+  return rows;
+}
+
+nlohmann::json bench_json(const BenchOptions& options, const std::vector<BenchRow>& rows) {
+  nlohmann::json out = {
+      {"directory", options.directory}, {"threads", options.threads}, {"rows", nlohmann::json::array()}};
+  for (const BenchRow& row : rows)
+    out["rows"].push_back({{"what", row.what},
+                           {"unit", row.unit},
+                           {"one", row.one},
+                           {"many", row.many},
+                           {"one_p50_ms", row.one_p50_ms},
+                           {"one_p99_ms", row.one_p99_ms}});
+  return out;
+}
+
+Result<void> compare_with_baseline(const BenchFlags& options) {
+  BenchOptions other = options.bench;
+  other.directory = absolute_path(options.baseline);
+  TRY_ASSIGN(const std::vector<BenchRow> base, measure_directory(other));
+  TRY_ASSIGN(const std::vector<BenchRow> rows, measure_directory(options.bench));
+  if (options.json) {
+    nlohmann::json out = bench_json(options.bench, rows);
+    out["baseline"] = bench_json(other, base);
+    fmt::print("{}\n", out.dump(2));
+    return {};
+  }
+  const auto ratio = [](double rate, double to) { return to > 0 ? fmt::format("{:.2f}", rate / to) : "-"; };
+  std::vector<std::vector<std::string>> table = {{"", "1 thread", "baseline", "ratio",
+                                                  fmt::format("{} threads", other.threads), "baseline",
+                                                  "ratio", "unit"}};
+  for (const BenchRow& row : rows)
+    if (const auto to = std::ranges::find(base, row.what, &BenchRow::what); to != base.end())
+      table.push_back({row.what, format_rate(row.one), format_rate(to->one), ratio(row.one, to->one),
+                       format_rate(row.many), format_rate(to->many), ratio(row.many, to->many), row.unit});
+  fmt::print("{}", format_table(table));
+  return {};
+}
 
 Result<void> run(BenchFlags options) {
   options.bench.directory = absolute_path(options.bench.directory);
   TRY_ASSIGN(options.bench.big_bytes, parse_size(options.big));
   TRY_ASSIGN(options.bench.small_bytes, parse_size(options.small));
-  const bool terminal = ::isatty(2) != 0;
-  TRY_ASSIGN(const std::vector<BenchRow> rows, run_bench(options.bench, [terminal](const std::string& step) {
-               if (terminal) fmt::print(stderr, "\r\033[K{}...", step);
-             }));
-  if (terminal) fmt::print(stderr, "\r\033[K");
+  if (!options.baseline.empty()) return compare_with_baseline(options);
+  TRY_ASSIGN(const std::vector<BenchRow> rows, measure_directory(options.bench));
   if (options.json) {
-    nlohmann::json out = {{"directory", options.bench.directory},
-                          {"threads", options.bench.threads},
-                          {"rows", nlohmann::json::array()}};
-    for (const BenchRow& row : rows)
-      out["rows"].push_back({{"what", row.what},
-                             {"unit", row.unit},
-                             {"one", row.one},
-                             {"many", row.many},
-                             {"one_p50_ms", row.one_p50_ms},
-                             {"one_p99_ms", row.one_p99_ms}});
-    fmt::print("{}\n", out.dump(2));
+    fmt::print("{}\n", bench_json(options.bench, rows).dump(2));
     return {};
   }
   std::vector<std::vector<std::string>> table = {
@@ -55,6 +88,8 @@ void add_bench(Cli& cli) {
   CLI::App* command = add_command(cli, "bench", "measure big and small files and metadata in a directory",
                                   [options] { return run(*options); });
   command->add_option("directory", options->bench.directory, "where; any file system")->required();
+  add_option(command, "baseline", options->baseline,
+             "a directory to compare with, such as a mount with another transport");
   add_option(command, "threads", options->bench.threads, "of the parallel column")
       ->check(CLI::Range(2, 256))
       ->capture_default_str();

@@ -17,6 +17,7 @@
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "base/log.h"
@@ -40,6 +41,7 @@ struct MountFlags {
   std::string failover;
   std::string failover_after;
   unsigned reactors = 0;
+  TransportFlags transport;
   std::string log_file;
   trace::ExportOptions tracing;
   std::string log_level = "info";
@@ -94,6 +96,8 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   options.failover_after = settings.failover_after.value_or(options.failover_after);
   if (!settings.cache.empty()) options.cache = settings.cache;
   if (!settings.dirty.empty()) options.dirty = settings.dirty;
+  for (const auto& [name, value] : settings.transport) options.transport[name] = value;
+  TRY(parse_transport(options.transport));
   if (settings.reactors && (!CLI::detail::lexical_cast(*settings.reactors, options.reactors) ||
                             options.reactors == 0 || options.reactors > kMaxReactors))
     return fail(Errc::invalid_argument,
@@ -254,6 +258,7 @@ Result<void> remount(const MountFlags& options, MountSettings settings, bool for
 }
 
 Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
+  TRY_ASSIGN(daemon.transport, parse_transport(options.transport, daemon.transport));
   if (!options.log_file.empty()) options.log_file = absolute_path(options.log_file);
   if (!options.pid_file.empty()) options.pid_file = absolute_path(options.pid_file);
   Daemonizer background = Daemonizer::foreground();
@@ -275,10 +280,14 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     return background.ready() || daemon.taken.has_value();
   };
   if (outcome)
-    outcome = run_on_reactor([&](runtime::Reactor& reactor) { return serve_mount(reactor, daemon); },
-                             {.device_queues = daemon.session.uring != access::fuse::Uring::off,
-                              .polls_briefly = true,
-                              .reactors = options.reactors});
+    outcome = run_on_reactor(
+        [&](runtime::Reactor& reactor) {
+          runtime::open_transport(reactor.env(), daemon.transport);
+          return serve_mount(reactor, daemon);
+        },
+        {.device_queues = daemon.session.uring != access::fuse::Uring::off,
+         .polls_briefly = true,
+         .reactors = options.reactors});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
     log::error("mount", outcome.error().text);
@@ -307,6 +316,7 @@ Result<void> replace(MountFlags options) {
   daemon.cache_bytes = from.cache_bytes;
   daemon.dirty_bytes = from.dirty_bytes;
   daemon.tracing = from.tracing;
+  daemon.transport = from.transport;
   if (from.disk_cache_bytes != 0)
     daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
   daemon.squash_root = from.squash_root;
@@ -397,6 +407,7 @@ void add_mount(Cli& cli) {
   add_option(command, "cache", options->cache, "memory for content that was read or just written")
       ->capture_default_str();
   add_reactors_option(command, options->reactors);
+  add_transport_options(command, options->transport);
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");

@@ -5,6 +5,7 @@
 #include "app/gateways/nfs_gateway.h"
 #include "app/manage/cluster_access.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "runtime/kerberos.h"
@@ -26,6 +27,7 @@ struct NfsFlags {
   std::string cache = "64MiB";
   std::string dirty = "64MiB";
   unsigned reactors = 0;
+  TransportFlags transport;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -53,8 +55,13 @@ Result<void> serve(const NfsFlags& flags) {
   TRY_ASSIGN(options.cache_bytes, parse_memory("--cache", flags.cache, kNfsMemoryLeast));
   TRY_ASSIGN(options.dirty_bytes, parse_memory("--dirty", flags.dirty, kNfsMemoryLeast));
   if (!flags.pid_file.empty()) TRY(write_file(flags.pid_file, std::to_string(::getpid())));
-  return run_on_reactor([&](runtime::Reactor& reactor) { return serve_nfs(reactor, options); },
-                        {.polls_briefly = true, .reactors = flags.reactors});
+  TRY_ASSIGN(const auto transport, parse_transport(flags.transport));
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) {
+        runtime::open_transport(reactor.env(), transport);
+        return serve_nfs(reactor, options);
+      },
+      {.polls_briefly = true, .reactors = flags.reactors});
 }
 
 }  // namespace
@@ -87,6 +94,7 @@ void add_nfs(Cli& cli) {
   add_option(command, "cache", flags->cache, "memory for content that was read or just written")
       ->capture_default_str();
   add_reactors_option(command, flags->reactors);
+  add_transport_options(command, flags->transport);
   add_option(command, "dirty", flags->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(command, "log-level", flags->log_level, "debug, info, warn or error")

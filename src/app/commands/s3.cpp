@@ -4,6 +4,7 @@
 #include "app/gateways/s3_gateway.h"
 #include "app/manage/admin_access.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 
@@ -17,6 +18,7 @@ struct S3ServeFlags {
   std::string dirty = "256MiB";
   unsigned upload_days = 7;
   unsigned reactors = 0;
+  TransportFlags transport;
   std::string log_file;
   std::string log_level = "info";
 };
@@ -36,8 +38,13 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   options.state = absolute_path(options.state);
   TRY(prepare_s3_catalog(flags.cluster));
   TRY(prepare_process(flags.log_file, flags.log_level));
-  return run_on_reactor([&](runtime::Reactor& reactor) { return serve_s3(reactor, options); },
-                        {.polls_briefly = true, .reactors = flags.reactors});
+  TRY_ASSIGN(const auto transport, parse_transport(flags.transport));
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) {
+        runtime::open_transport(reactor.env(), transport);
+        return serve_s3(reactor, options);
+      },
+      {.polls_briefly = true, .reactors = flags.reactors});
 }
 
 }  // namespace
@@ -69,6 +76,7 @@ void add_s3(Cli& cli) {
   add_option(serve, "cache", flags->cache, "memory for cached content, for each volume")
       ->capture_default_str();
   add_reactors_option(serve, flags->reactors);
+  add_transport_options(serve, flags->transport);
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
       ->capture_default_str();
   add_option(serve, "upload-days", flags->upload_days,

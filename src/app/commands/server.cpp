@@ -17,6 +17,7 @@
 #include "app/mount/mount_table.h"
 #include "app/process/locks.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/node_owner.h"
 #include "app/server/server_budgets.h"
@@ -51,6 +52,7 @@ struct ServerFlags {
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
   unsigned reactors = 0;
+  TransportFlags transport;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -227,6 +229,7 @@ Result<void> find_number(ServerFlags& options, const ServerOptions& server) {
 }
 
 Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
+  TRY_ASSIGN(const auto transport, parse_transport(options.transport));
   if (!options.join.empty()) TRY(join_cluster(options));
   TRY_ASSIGN(server.spec, find_spec(options));
   server.cluster_file = options.cluster;
@@ -243,8 +246,12 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
   if (options.pair_devices)
     return run_on_reactor([&server](runtime::Reactor& reactor) { return pair(reactor, server); });
   if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
-  return run_on_reactor([&server](runtime::Reactor& reactor) { return serve(reactor, server); },
-                        {.reactors = options.reactors});
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) {
+        runtime::open_transport(reactor.env(), transport);
+        return serve(reactor, server);
+      },
+      {.reactors = options.reactors});
 }
 
 void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options);
@@ -370,6 +377,9 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
              "bytes per second for repair and other background work while clients are active (default: this "
              "node's capacity per day, at least 48MiB)");
   add_reactors_option(command, options->reactors);
+  add_transport_options(command, options->transport);
+  add_option(command, "rdma-address", options->transport["rdma-address"],
+             "IP address of the RDMA interface, if it differs from the node's address");
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")
       ->check(CLI::Range(1, 365))

@@ -10,6 +10,7 @@
 #include "app/manage/cluster_access.h"
 #include "app/manage/enrolment.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
@@ -242,8 +243,11 @@ Task<Result<void>> serve_nfs(runtime::Reactor& reactor, NfsOptions options) {
   // File handles must outlive a replacement of the secret.
   const auto gateway =
       access::nfs::Gateway::create(env, volumes, ClusterSecrets(options.spec.secret).original(), *kerberos);
-  MetricsPage metrics({env, [&](admin::MetricSet& set) { collect(gateway->stats(), set); }, "",
-                       [&] { return issue_for_page(options); }, true});
+  const auto collect_all = [&](admin::MetricSet& set) {
+    collect(gateway->stats(), set);
+    collect_transport(env, set);
+  };
+  MetricsPage metrics({env, collect_all, "", [&] { return issue_for_page(options); }, true});
   Result<void> outcome = co_await metrics.apply(options.metrics).result();
   if (outcome && !options.state.empty()) outcome = co_await gateway->recover_locks(options.state).result();
   if (outcome) {

@@ -9,6 +9,7 @@
 #include "app/manage/cluster_access.h"
 #include "app/manage/enrolment.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "cluster/formats.h"
@@ -154,9 +155,10 @@ runtime::Task<Result<void>> serve_s3_volumes(runtime::Reactor& reactor, const S3
   co_await catalog.start();
   const auto gateway =
       access::s3::Gateway::create(env, catalog, volumes, options.domains, options.upload_expiry);
-  const auto collect = [&gateway](admin::MetricSet& set) {
+  const auto collect = [&gateway, &env](admin::MetricSet& set) {
     admin::add_process_metrics(set, "s3", resident_bytes(), cpu_seconds());
     gateway->collect(set);
+    collect_transport(env, set);
   };
   const auto issue = [&options] {
     const std::string& address = options.metrics.address;

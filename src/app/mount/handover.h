@@ -6,6 +6,7 @@
 #include "access/fuse/mount.h"
 #include "app/process/metrics_page.h"
 #include "client/handover.h"
+#include "runtime/transport.h"
 #include "trace/exporter.h"
 
 namespace claudefs::app {
@@ -37,13 +38,14 @@ struct MountHandover {
   bool allows_idmap = false;  // as negotiated with the kernel
   trace::ExportOptions tracing;
   u32 reactors = 0;
+  runtime::TransportOptions transport;
   static auto fields(auto& self) {
     return std::tie(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
                     self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
                     self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times, self.names,
                     self.valid_ns, self.kernel_writeback, self.log_file, self.log_level, self.pid_file,
                     self.files, self.kernel, self.metrics, self.files.past_cache, self.files.keep_access_time,
-                    self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors);
+                    self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors, self.transport);
   }
 };
 

@@ -19,6 +19,7 @@
 #include "app/process/metrics_page.h"
 #include "app/process/process.h"
 #include "app/process/signals.h"
+#include "app/process/transport.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
@@ -255,6 +256,7 @@ MetricsPage::Parts metrics_parts(Mount& mount) {
     at->activity.collect(at->options.volume, set);
     if (at->failover != nullptr) at->sites->collect(at->failover->failover_stats(), set);
     at->tracer.collect(set);
+    collect_transport(at->reactor.env(), set);
   };
   // Several mounts on one machine are normal.
   return {mount.reactor.env(), collect, "", [at] { return issue_for_page(at->options); }, true};
@@ -294,6 +296,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.cache_bytes = options.cache_bytes;
   out.dirty_bytes = options.dirty_bytes;
   out.reactors = options.reactors;
+  out.transport = options.transport;
   out.cache_directory = options.disk_cache.path;
   out.disk_cache_bytes = options.disk_cache.bytes;
   out.squash_root = options.squash_root;

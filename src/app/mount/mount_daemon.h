@@ -35,7 +35,8 @@ struct MountDaemonOptions {
   MetricsOptions metrics;       // files with absolute paths
   u64 cache_bytes = 64u << 20;  // for file content
   u64 dirty_bytes = 64u << 20;
-  unsigned reactors = 0;      // as given, for a handover
+  unsigned reactors = 0;  // as given, for a handover
+  runtime::TransportOptions transport;
   CacheDirectory disk_cache;  // for file content, too
   runtime::Duration connect_within{30'000'000'000};
   bool squash_root = false;

@@ -100,6 +100,11 @@ const Setting kSettings[] = {
     {"cache", [](MountSettings& s, const std::string& value) { s.cache = value; }},
     {"dirty", [](MountSettings& s, const std::string& value) { s.dirty = value; }},
     {"reactors", [](MountSettings& s, const std::string& value) { s.reactors = value; }},
+    {"transport", [](MountSettings& s, const std::string& value) { s.transport["transport"] = value; }},
+    {"rdma_provider",
+     [](MountSettings& s, const std::string& value) { s.transport["rdma-provider"] = value; }},
+    {"rdma_encryption",
+     [](MountSettings& s, const std::string& value) { s.transport["rdma-encryption"] = value; }},
     {"cache_dir", [](MountSettings& s, const std::string& value) { s.cache_directory = value; }},
     {"cache_size", [](MountSettings& s, const std::string& value) { s.cache_size = value; }},
     {"log_file", [](MountSettings& s, const std::string& value) { s.log_file = value; }},
@@ -171,6 +176,7 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
   return fail(Errc::invalid_argument,
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
+                          "transport=, rdma-provider=, rdma-encryption=, "
                           "reactors=, cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));
 }

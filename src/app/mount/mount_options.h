@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "app/process/metrics_page.h"
+#include "app/process/transport.h"
 #include "base/result.h"
 
 namespace claudefs::app {
@@ -27,6 +28,7 @@ struct MountSettings {
   MetricsOptions metrics;
   std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
   std::optional<std::string> reactors;
+  TransportFlags transport;
   std::string attribute_seconds;
   std::optional<std::string> failover, failover_after;
   std::string names;  // names=

@@ -170,6 +170,7 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     report.map.nodes[i].stats.incarnation = all[i] ? all[i]->incarnation : 0;  // 0: not checked
     if (all[i]) report.longest_up = std::max(report.longest_up, all[i]->up_seconds);
     if (all[i]) report.tls[report.map.nodes[i].id] = tls_of_node(*all[i]);
+    if (all[i]) report.node_features[report.map.nodes[i].id] = all[i]->features;
     if (all[i] && all[i]->refills) report.storage.behind.push_back(report.map.nodes[i].id);
     if (all[i] && report.features.empty()) report.features = all[i]->features;
     if (all[i]) std::ranges::copy(all[i]->alerts, std::back_inserter(report.node_alerts));

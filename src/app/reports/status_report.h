@@ -41,6 +41,7 @@ struct StatusReport {
   u32 shards_without_leader = 0;  // the figures above do not include these shards
   u64 longest_up = 0;  // seconds since the start of the node that has run longest, among those that answer
   std::vector<admin::Feature> features;
+  std::map<NodeId, std::vector<admin::Feature>> node_features;  // of each node that answers
   // Of each node that answers: "required", "offered", "off", or "unknown" if its release does not say.
   std::map<NodeId, std::string> tls;
   std::vector<NodeId> locked;               // they wait for their passphrase

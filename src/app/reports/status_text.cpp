@@ -179,6 +179,13 @@ std::string status_text(const StatusReport& report) {
   return out;
 }
 
+static nlohmann::json features_json(const std::vector<admin::Feature>& features) {
+  nlohmann::json out = nlohmann::json::object();
+  for (const admin::Feature& feature : features)
+    out[feature.name] = {{"on", feature.on}, {"why", feature.why}};
+  return out;
+}
+
 nlohmann::json status_json(const StatusReport& report) {
   using nlohmann::json;
   json nodes = json::array();
@@ -205,6 +212,8 @@ nlohmann::json status_json(const StatusReport& report) {
                      {"raw_used", node.stats.raw_used},
                      {"raw_total", node.stats.raw_total},
                      {"shards_led", node.stats.groups_led}});
+    if (const auto at = report.node_features.find(node.id); at != report.node_features.end())
+      nodes.back()["features"] = features_json(at->second);
   }
   json racks = json::array();
   for (const RackReport& rack : report.racks)
@@ -212,9 +221,6 @@ nlohmann::json status_json(const StatusReport& report) {
                      {"nodes", rack.nodes.size()},
                      {"lost_bytes", rack.lost_bytes},
                      {"lost_shards", rack.lost_shards}});
-  json features = json::object();
-  for (const admin::Feature& feature : report.features)
-    features[feature.name] = {{"on", feature.on}, {"why", feature.why}};
   return {{"cluster",
            {{"name", report.map.name},
             {"state", report.state},
@@ -282,7 +288,7 @@ nlohmann::json status_json(const StatusReport& report) {
             {"chunks", report.storage.chunks},
             {"segments", report.storage.segments},
             {"shards_not_counted", report.shards_without_leader}}},
-          {"features", features},
+          {"features", features_json(report.features)},
           {"alerts", report.alerts}};
 }
 

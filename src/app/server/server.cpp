@@ -13,6 +13,7 @@
 #include "app/manage/enrolment.h"
 #include "app/process/ask.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/server/reload.h"
 #include "app/server/server_budgets.h"
 #include "app/server/server_metrics.h"
@@ -47,6 +48,7 @@ admin::NodeDescription describe_state(node::Node& node) {
   out.incarnation = node.incarnation();
   out.refills = !node.raft().is_whole();
   out.alerts = node.service().alerts();
+  describe_transport(node.env(), node.address_of(node.options().self), out);
   out.requires_tls = node.requires_tls();
   return out;
 }
@@ -114,6 +116,7 @@ MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
   const auto collect = [at, &activity, &io](admin::MetricSet& set) {
     collect_server(*at, set);
     activity.collect(set);
+    collect_transport(at->env(), set);
     io.collect(describe_state(*at).devices, set);
   };
   return {node.env(), collect, default_metrics_address(cluster::listen_address(options.listen, name)),

@@ -1,7 +1,9 @@
 #include <algorithm>
 
+#include "net/detail/fabric_dialer.h"
 #include "net/detail/own_channel.h"
 #include "net/detail/peer.h"
+#include "net/transfer.h"
 
 namespace claudefs::net {
 namespace {
@@ -17,6 +19,7 @@ class ClientImpl final : public Client {
   explicit ClientImpl(std::shared_ptr<detail::Context> context)
       : context_(std::move(context)), handlers_(context_->env.executor()) {
     dials_.emplace(context_->env.executor());
+    if (runtime::transport_of(context_->env).fabric) fabric_.emplace(context_->env);
   }
   ~ClientImpl() override {
     for (const auto& [address, peer] : peers_) peer->stop(true);
@@ -46,6 +49,12 @@ class ClientImpl final : public Client {
     return peer.bulk_connection(max)->call(method, std::move(body), std::move(payload), timeout);
   }
 
+  std::shared_ptr<detail::FabricSession> fabric_session(const std::string& address, u64 bytes) {
+    if (!fabric_) return nullptr;
+    detail::Peer& peer = *peer_of(address);
+    return is_self(peer) || !peer.is_open() ? nullptr : fabric_->session(peer.connection(), bytes);
+  }
+
   Task<Result<void>> send(std::string address, u16 method, Buffer body, runtime::Duration timeout) override {
     const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
     const std::shared_ptr<detail::Peer>& peer = peer_of(address);
@@ -73,6 +82,7 @@ class ClientImpl final : public Client {
     for (const auto& [address, peer] : peers_) peer->stop(false);
     // Destroy these instead of waiting for them: a silent host would hold us up for the whole time limit.
     dials_.reset();
+    fabric_.reset();
     co_await handlers_.join();
   }
 
@@ -92,10 +102,17 @@ class ClientImpl final : public Client {
   std::shared_ptr<detail::OwnChannel> own_;
   std::map<std::string, std::shared_ptr<detail::Peer>> peers_;
   std::optional<runtime::Scope> dials_;  // none after stop()
+  std::optional<detail::FabricDialer> fabric_;
   runtime::Scope handlers_;
 };
 
 }  // namespace
+
+std::shared_ptr<detail::FabricSession> detail::fabric_session(Client& client, const std::string& address,
+                                                              u64 bytes) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  return real == nullptr ? nullptr : real->fabric_session(address, bytes);
+}
 
 std::unique_ptr<Client> Client::create(runtime::Env& env, Identity self, const MethodTable* methods,
                                        Limits limits) {

@@ -190,6 +190,7 @@ void Connection::start_handler(Frame frame) {
     frame.body = std::move(inner->body);
   }
   const MethodTable::Row* row = context_->methods ? context_->methods->find(header.method) : nullptr;
+  if (row == nullptr) row = context_->transport_methods.find(header.method);
   if (row == nullptr)
     return refuse_call(Errc::unsupported,
                        fmt::format("method {:#06x} is not known here; upgrade", header.method));

@@ -36,6 +36,7 @@ struct Context {
   Result<std::shared_ptr<const TlsSettings>> tls;
   ClientRights rights;  // see override_rights()
   LinkAcceptor accept_link;
+  MethodTable transport_methods;  // that a server answers besides `methods`
 };
 
 // Returns never() for a time-out that is so long that it means none.
@@ -86,6 +87,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Task<Result<Reply>> call(u16 method, Buffer body, Buffer payload,
                                     runtime::Duration timeout) override;
   std::string peer_address() const override { return stream_->peer(); }
+  const std::string& local_address() const { return local_address_; }  // on the server's side
   // Sends one way: returns when the message is queued.
   static runtime::Task<Result<void>> send_until(std::shared_ptr<Connection> self, u16 method, Buffer body,
                                                 runtime::Instant deadline);
@@ -138,6 +140,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   std::unique_ptr<runtime::Stream> stream_;
   RemoteStream* remote_ = nullptr;  // `stream_`, if an I/O reactor serves it
   Side side_;
+  std::string local_address_ = side_ == Side::server ? stream_->local() : "";
   State state_ = State::hello;
   Error why_;
   bool uses_tls_ = false;

@@ -1,4 +1,5 @@
 #include "base/log.h"
+#include "net/detail/fabric_service.h"
 #include "net/detail/own_channel.h"
 #include "net/next_authority.h"
 #include "net/server_control.h"
@@ -15,6 +16,7 @@ class ServerImpl final : public Server {
   ServerImpl(std::shared_ptr<detail::Context> context, std::unique_ptr<runtime::Listener> listener)
       : context_(std::move(context)),
         listener_(std::move(listener)),
+        fabric_(*context_, listener_->address()),
         scope_(context_->env.executor()),
         handlers_(context_->env.executor()),
         own_(std::make_shared<detail::OwnChannel>(context_, handlers_)) {
@@ -70,11 +72,13 @@ class ServerImpl final : public Server {
     if (!opened && opened.error().code != Errc::connection_lost)
       log::warn("net", "hello failed", {log::kv("error", opened.error().to_string())});
     co_await connection->ended();
+    fabric_.forget(*connection);
     connections_.erase(id);
   }
 
   std::shared_ptr<detail::Context> context_;
   std::unique_ptr<runtime::Listener> listener_;
+  detail::FabricService fabric_;
   bool stopping_ = false;
   u64 last_connection_ = 0;
   std::map<u64, std::shared_ptr<detail::Connection>> connections_;  // in the order in which they came

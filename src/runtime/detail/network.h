@@ -6,10 +6,11 @@
 #include "runtime/detail/uring_loop.h"
 #include "runtime/env.h"
 #include "runtime/host_sockets.h"
+#include "runtime/transport.h"
 
 namespace claudefs::runtime::detail {
 
-class UringNetwork final : public Network, public HostSockets {
+class UringNetwork final : public Network, public HostSockets, public Transport {
  public:
   UringNetwork(UringLoop& loop, Offload& offload, unsigned io_reactors)
       : loop_(loop), offload_(offload), io_threads_(io_reactors) {}
@@ -19,6 +20,7 @@ class UringNetwork final : public Network, public HostSockets {
   Task<Result<std::unique_ptr<Stream>>> connect_unix(std::string path) override;
   unsigned io_reactors() const override { return static_cast<unsigned>(io_threads_.size()); }
   IoReactor* next_io_reactor() override;
+  std::unique_ptr<Fabric> make_fabric(const std::string& provider);
 
  private:
   Task<Result<std::vector<SocketAddress>>> addresses_of(std::string address);

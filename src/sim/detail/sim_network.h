@@ -3,12 +3,13 @@
 
 #include <map>
 
+#include "runtime/transport.h"
 #include "sim/detail/sim_connection.h"
 #include "sim/detail/sim_io_reactor.h"
 
 namespace claudefs::sim {
 
-class SimNetwork final : public runtime::Network {
+class SimNetwork final : public runtime::Network, public runtime::Transport {
  public:
   explicit SimNetwork(Node& node) : node_(node) {}
   runtime::Task<Result<std::unique_ptr<runtime::Stream>>> connect(std::string address) override;

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cluster/shard_call.h"
-#include "net/rpc.h"
+#include "net/transfer.h"
 #include "runtime/env.h"
 #include "runtime/scope.h"
 
@@ -60,7 +60,7 @@ class Nodes {
     const std::string address = router_.address_of(node);
     if (address.empty()) co_return fail(Errc::unavailable, fmt::format("node {} has no known address", node));
     auto reply =
-        co_await net::call(client_, address, std::move(message), timeout, std::move(payload)).result();
+        co_await net::transfer(client_, address, std::move(message), timeout, std::move(payload)).result();
     if (!reply) note(*avoided, node, reply.error());
     co_return reply;
   }

@@ -1,0 +1,99 @@
+#include "net/detail/fabric_dialer.h"
+
+#include "base/log.h"
+#include "runtime/deadline.h"
+#include "runtime/trace.h"
+
+namespace claudefs::net::detail {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr runtime::Duration kFabricDialTimeout = 10s;
+constexpr runtime::Duration kMinFabricBackoff = 1s;
+constexpr runtime::Duration kMaxFabricBackoff = 60s;
+constexpr runtime::Duration kStableFabricLink = 10s;
+constexpr u64 kFabricProbeBytes = 16_KiB;  // several packets, which shows a wrong MTU
+
+struct FabricDialer::Path {
+  std::shared_ptr<Connection> connection;
+  runtime::Condition demand;
+  std::shared_ptr<FabricSession> session;
+};
+
+std::shared_ptr<FabricSession> FabricDialer::session(const std::shared_ptr<Connection>& connection,
+                                                     u64 bytes) {
+  if (bytes < transport_.min_bytes || bytes > kMaxFabricBytes) return nullptr;
+  const auto at = paths_.find(connection.get());
+  if (at == paths_.end()) {
+    scope_.spawn(follow(connection));
+    return nullptr;
+  }
+  Path& path = *at->second;
+  if (path.session && !path.session->link().is_closed()) return path.session;
+  path.demand.notify_one();
+  return nullptr;
+}
+
+// A fabric does not report that an idle peer has restarted or vanished. The connection does.
+Task<void> FabricDialer::follow(std::shared_ptr<Connection> connection) {
+  const runtime::Span untraced("", nullptr);
+  Path path{connection, runtime::Condition(env_.executor()), nullptr};
+  paths_[connection.get()] = &path;
+  runtime::Scope scope(env_.executor());
+  scope.spawn(maintain(&path));
+  co_await connection->ended();
+  paths_.erase(connection.get());
+}
+
+Task<void> FabricDialer::maintain(Path* path) {
+  const std::string peer = path->connection->peer_address();
+  bool warned = false;
+  for (runtime::Duration backoff = kMinFabricBackoff;; backoff = std::min(2 * backoff, kMaxFabricBackoff)) {
+    auto session = co_await dial(path->connection);
+    CloseFabric report;
+    if (session) {
+      log::info("rdma", "using RDMA", {log::kv("peer", peer)});
+      warned = false;
+      const runtime::Instant opened = env_.now();
+      const runtime::Transport::CountedLink counted(transport_);
+      path->session = std::move(*session);
+      co_await path->session->link().closed();
+      report.cause = std::exchange(path->session, nullptr)->link().reason();
+      if (env_.now() - opened > kStableFabricLink) backoff = kMinFabricBackoff;
+    } else if (session.error().code == Errc::unsupported) {  // until the peer restarts
+      if (transport_.options.mode == "rdma")
+        log::warn("rdma", "the peer offers no RDMA, using TCP: " + session.error().text,
+                  {log::kv("peer", peer)});
+      co_return;
+    } else {
+      report.cause = session.error().text;
+    }
+    (void)co_await path->connection->call(CloseFabric::kMethod, wire::encode(report), Buffer(),
+                                          kFabricDialTimeout);
+    if (!path->connection->is_open()) co_return;  // the peer failed, and not the fabric
+    transport_.note_failure(env_.now(), peer + ": " + report.cause);
+    if (!std::exchange(warned, true))
+      log::warn("rdma", "RDMA failed, using TCP for now: " + report.cause, {log::kv("peer", peer)});
+    co_await env_.executor().sleep(backoff * static_cast<i64>(env_.random().between(75, 100)) / 100);
+    co_await path->demand.wait();
+  }
+}
+
+Task<Result<std::shared_ptr<FabricSession>>> FabricDialer::dial(std::shared_ptr<Connection> connection) {
+  const OpenFabric request{transport_.options.provider, transport_.options.encrypt};
+  const Reply reply =
+      co_await connection->call(OpenFabric::kMethod, wire::encode(request), Buffer(), kFabricDialTimeout);
+  OpenFabric::Reply terms = co_await wire::decode<OpenFabric::Reply>(reply.body);
+  terms.encrypt |= request.encrypt;
+  const auto link = co_await runtime::with_deadline(env_.executor(), env_.now() + kFabricDialTimeout,
+                                                    transport_.fabric->connect(terms.address, terms.token));
+  auto session = std::make_shared<FabricSession>(env_, std::move(connection), link, std::move(terms));
+  // A fabric may connect and yet lose transfers. Real calls must not wait to find that out.
+  co_await session->call(FabricCall::kProbe, Buffer(), Buffer::zeros(kFabricProbeBytes), kFabricProbeBytes,
+                         kFabricDialTimeout);
+  if (link->is_closed()) co_return fail(Errc::unavailable, link->reason());
+  co_return session;
+}
+
+}  // namespace claudefs::net::detail

@@ -1,0 +1,66 @@
+// The control messages of RDMA: docs/formats/rpc.md.
+#pragma once
+
+#include "codec/aead.h"
+#include "net/rpc.h"
+#include "runtime/fabric.h"
+
+namespace claudefs::net::detail {
+
+inline constexpr u64 kMaxFabricBytes = 4_MiB;
+
+struct OpenFabric {
+  static constexpr u16 kMethod = 0x01ca;
+  struct Reply {
+    std::string address;
+    u64 token = 0;
+    bool encrypt = true;
+    static auto fields(auto& self) { return std::tie(self.address, self.token, self.encrypt); }
+  };
+  std::string provider;
+  bool encrypt = true;
+  static auto fields(auto& self) { return std::tie(self.provider, self.encrypt); }
+};
+
+// Protects one transfer. Its sender chooses the key.
+struct TransferSeal {
+  codec::SecretKey key;
+  codec::AeadTag tag{};
+  static auto fields(auto& self) { return std::tie(self.key, self.tag); }
+};
+
+struct FabricCall {
+  static constexpr u16 kMethod = 0x01cb;
+  static constexpr u16 kProbe = 0;  // as `method`: the reply has the request's payload
+  struct Reply {
+    std::string fabric_error;  // not empty: the server has closed the link
+    bool handled = false;
+    Errc code = Errc::ok;  // the handler's
+    std::string error;
+    Buffer body;
+    u32 written = 0;  // to the sink; 0: the payload is in the frame
+    TransferSeal seal;
+    static auto fields(auto& self) {
+      return std::tie(self.fabric_error, self.handled, self.code, self.error, self.body, self.written,
+                      self.seal);
+    }
+  };
+  u64 token = 0;
+  u16 method = 0;
+  Buffer body;
+  runtime::RemoteBuffer source;  // the request's payload
+  TransferSeal seal;
+  runtime::RemoteBuffer sink;  // for the reply's
+  static auto fields(auto& self) {
+    return std::tie(self.token, self.method, self.body, self.source, self.seal, self.sink);
+  }
+};
+
+struct CloseFabric {
+  static constexpr u16 kMethod = 0x01cc;
+  using Reply = Empty;
+  std::string cause;  // for `claudefs status`
+  static auto fields(auto& self) { return std::tie(self.cause); }
+};
+
+}  // namespace claudefs::net::detail

@@ -1,0 +1,166 @@
+#include "net/detail/fabric_service.h"
+
+#include <fmt/format.h>
+
+#include "base/log.h"
+#include "net/detail/fabric_seal.h"
+#include "runtime/deadline.h"
+
+namespace claudefs::net::detail {
+
+using runtime::Task;
+
+constexpr runtime::Duration kMaxTransferTime = std::chrono::seconds(3);
+constexpr std::size_t kMaxCauseLength = 200;
+
+FabricService::FabricService(Context& context, const std::string& address)
+    : env_(context.env), methods_(*context.methods) {
+  MethodTable& table = context.transport_methods;
+  table.on<OpenFabric>(std::bind_front(&FabricService::open, this), Subject::Kind::client);
+  table.on<FabricCall>(std::bind_front(&FabricService::serve, this), Subject::Kind::client);
+  table.on<CloseFabric>(std::bind_front(&FabricService::close, this), Subject::Kind::client);
+  // With a wildcard, only a connection tells which device to use.
+  const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
+  if (transport_.fabric && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
+}
+
+Result<runtime::FabricListener*> FabricService::listener_for(std::string address) {
+  if (const std::string& host = transport_.options.address; !host.empty())
+    address = host.contains(':') ? "[" + host + "]:0" : host + ":0";
+  if (const auto at = listeners_.find(address); at != listeners_.end()) return at->second.get();
+  auto listener = transport_.fabric->listen(address);
+  if (!listener) {
+    if (listeners_.empty() && std::exchange(transport_.why_off, listener.error().text).empty())
+      log::warn("rdma", "RDMA is off, using TCP: " + transport_.why_off);
+    return fail(listener.error());
+  }
+  transport_.why_off.clear();
+  log::info("rdma", "listening", {log::kv("address", (*listener)->address())});
+  return (listeners_[address] = std::move(*listener)).get();
+}
+
+std::shared_ptr<FabricService::Caller> FabricService::caller_of(const Request& request) const {
+  const auto at = callers_.find(request.channel.lock().get());
+  return at == callers_.end() ? nullptr : at->second;
+}
+
+void FabricService::forget(const Channel& connection) {
+  const auto entry = callers_.extract(&connection);
+  if (!entry) return;
+  Caller& caller = *entry.mapped();
+  caller.failure = "the server has closed the link";  // what fails from now on is not the fabric's fault
+  caller.link->close(caller.failure);
+}
+
+std::string FabricService::fail_link(Caller& caller, const Error& error) {
+  if (!caller.failure.empty()) return caller.failure;
+  caller.failure = error.code == Errc::timed_out ? "a transfer timed out" : error.text;
+  transport_.note_failure(env_.now(), caller.name + ": " + caller.failure);
+  caller.counted.reset();
+  caller.link->close(caller.failure);
+  return caller.failure;
+}
+
+FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Request request) {
+  if (!transport_.fabric) co_return fail(Errc::unsupported, transport_.why_off);
+  if (message.provider != transport_.options.provider)
+    co_return fail(Errc::unsupported, "its --rdma-provider is " + transport_.options.provider);
+  const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
+  if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
+  runtime::FabricListener* const listener = co_await listener_for(connection->local_address());
+  forget(*connection);
+  Caller& caller = *(callers_[connection.get()] = std::make_shared<Caller>());
+  caller.name = connection->peer_address();
+  env_.random().fill_secret(std::as_writable_bytes(std::span(&caller.token, 1)));
+  caller.link = listener->expect(caller.token);
+  caller.encrypt = message.encrypt || transport_.options.encrypt;
+  co_return TypedReply<OpenFabric::Reply>{{listener->address(), caller.token, caller.encrypt}, {}};
+}
+
+FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Request request) {
+  if (const auto caller = caller_of(request)) {
+    std::string cause = message.cause.substr(0, kMaxCauseLength);  // it reaches an operator's terminal
+    std::ranges::replace_if(cause, [](char c) { return c < ' ' || c > '~'; }, '?');
+    // Either end may have seen only that the other one closed.
+    if (fail_link(*caller, {Errc::unavailable, cause}) != cause)
+      transport_.last_failure = fmt::format("{}: {} (there: {})", caller->name, caller->failure, cause);
+    forget(*request.channel.lock());
+  }
+  co_return TypedReply<Empty>();
+}
+
+// Leaves half of the call's time for TCP.
+runtime::Instant FabricService::transfer_deadline(runtime::Instant of_call) {
+  return env_.now() + std::min(kMaxTransferTime, (of_call - env_.now()) / 2);
+}
+
+Task<Result<Buffer>> FabricService::pull(Caller* caller, const FabricCall* message,
+                                         runtime::Instant deadline) {
+  if (message->source.length == 0) co_return Buffer();
+  Buffer bytes = co_await runtime::with_deadline(env_.executor(), transfer_deadline(deadline),
+                                                 caller->link->read(message->source));
+  bytes = co_await open_transfer(&env_, bytes, message->seal, caller->encrypt);
+  transport_.received_bytes += bytes.size();
+  if (!caller->counted && caller->failure.empty()) caller->counted.emplace(transport_);
+  co_return bytes;
+}
+
+Task<Result<TransferSeal>> FabricService::push(Caller* caller, Buffer bytes, runtime::RemoteBuffer sink,
+                                               runtime::Instant deadline) {
+  const SealedTransfer sealed = co_await seal_transfer(&env_, std::move(bytes), caller->encrypt);
+  co_await runtime::with_deadline(env_.executor(), transfer_deadline(deadline),
+                                  caller->link->write(sealed.bytes, sink));
+  transport_.sent_bytes += sealed.bytes.size();
+  co_return sealed.seal;
+}
+
+FabricService::Answer<FabricCall> FabricService::serve(FabricCall message, Request request) {
+  const MethodTable::Row* const row = methods_.find(message.method);
+  if (row == nullptr && message.method != FabricCall::kProbe)
+    co_return fail(Errc::unsupported,
+                   fmt::format("method {:#06x} is not known here; upgrade", message.method));
+  if (row != nullptr && request.from->kind < row->least)
+    co_return fail(Errc::access_denied,
+                   fmt::format("{} may not call method {:#06x}", name_of(*request.from), message.method));
+  if (message.source.length > kMaxFabricBytes)
+    co_return fail(Errc::too_big, "the payload is too big for RDMA");
+
+  TypedReply<FabricCall::Reply> out;
+  FabricCall::Reply& reply = out.message;
+  const std::shared_ptr<Caller> caller = caller_of(request);
+  if (!caller || caller->token != message.token) {
+    reply.fabric_error = "the server has closed the link";
+    co_return out;
+  }
+  const runtime::Instant deadline = request.deadline;
+  Result<Buffer> payload = co_await pull(caller.get(), &message, deadline).result();
+  if (!payload) {
+    reply.fabric_error = fail_link(*caller, payload.error());
+    co_return out;
+  }
+
+  request.method = message.method;
+  request.body = message.body;
+  request.payload = *payload;
+  Result<Reply> answer = Reply{{}, *payload};
+  if (row != nullptr) answer = co_await row->handler(std::move(request)).result();
+  reply.handled = true;
+  if (!answer) {
+    reply.code = answer.error().code;
+    reply.error = answer.error().text;
+    co_return out;
+  }
+
+  reply.body = answer->body;
+  out.payload = answer->payload;
+  if (out.payload.empty() || out.payload.size() > message.sink.length) co_return out;
+  if (const auto seal = co_await push(caller.get(), out.payload, message.sink, deadline).result()) {
+    reply.seal = *seal;
+    reply.written = static_cast<u32>(std::exchange(out.payload, {}).size());
+  } else {
+    reply.fabric_error = fail_link(*caller, seal.error());
+  }
+  co_return out;
+}
+
+}  // namespace claudefs::net::detail

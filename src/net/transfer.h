@@ -1,0 +1,38 @@
+// Calls whose payload may move by RDMA: docs/architecture/rdma.md.
+#pragma once
+
+#include "net/rpc.h"
+
+namespace claudefs::net {
+
+namespace detail {
+class FabricSession;
+// Null: use TCP for now.
+std::shared_ptr<FabricSession> fabric_session(Client& client, const std::string& address, u64 bytes);
+runtime::Task<Result<Reply>> call_by_fabric(std::shared_ptr<FabricSession> session, u16 method, Buffer body,
+                                            Buffer payload, u64 reply_bytes, runtime::Duration timeout);
+template <class R>
+runtime::Task<Result<TypedReply<R>>> decode_reply(runtime::Task<Result<Reply>> call) {
+  Reply reply = co_await std::move(call);
+  R message = co_await wire::decode<R>(reply.body);
+  co_return TypedReply<R>{std::move(message), std::move(reply.payload)};
+}
+}  // namespace detail
+
+// Like call(), but by RDMA if M has bulk_bytes() and both ends can. Without a payload, bulk_bytes() is the
+// size of the reply's, and the handler may run twice.
+template <class M>
+runtime::Task<Result<TypedReply<typename M::Reply>>> transfer(Client& client, std::string address, M message,
+                                                              runtime::Duration timeout,
+                                                              Buffer payload = {}) {
+  if constexpr (requires { message.bulk_bytes(payload); }) {
+    const u64 bytes = message.bulk_bytes(payload);
+    if (auto session = detail::fabric_session(client, address, bytes))
+      return detail::decode_reply<typename M::Reply>(
+          detail::call_by_fabric(std::move(session), M::kMethod, wire::encode(message), payload,
+                                 payload.empty() ? bytes : 0, timeout));
+  }
+  return call(client, std::move(address), std::move(message), timeout, std::move(payload));
+}
+
+}  // namespace claudefs::net

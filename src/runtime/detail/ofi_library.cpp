@@ -1,0 +1,93 @@
+#include "runtime/detail/ofi_library.h"
+
+#include <fmt/format.h>
+#include <rdma/fi_errno.h>
+
+#include <cstdlib>
+#include <cstring>
+
+#include "runtime/detail/optional_library.h"
+
+namespace claudefs::runtime::detail {
+namespace {
+
+struct OfiFunctions {
+  decltype(&fi_getinfo) getinfo;
+  decltype(&fi_dupinfo) dupinfo;
+  decltype(&fi_freeinfo) freeinfo;
+  decltype(&fi_fabric) fabric;
+  decltype(&fi_strerror) strerror;
+};
+
+Result<OfiFunctions> open_ofi_library() {
+  // The registration cache keeps keys valid after fi_close(), and its monitor patches the allocator.
+  ::setenv("FI_MR_CACHE_MAX_COUNT", "0", 1);
+  ::setenv("FI_MR_CACHE_MONITOR", "disabled", 1);
+  // Debian's build links libinfinipath, which would install handlers for SIGTERM, SIGINT and faults.
+  ::setenv("IPATH_NO_BACKTRACE", "1", 1);
+  void* const library = open_library("libfabric.so.1");
+  if (library == nullptr)
+    return fail(Errc::not_configured,
+                fmt::format("{}; install the package libfabric1 (Debian, Ubuntu) or libfabric", ::dlerror()));
+  OfiFunctions out{};
+  take_function(library, "fi_getinfo", out.getinfo);
+  take_function(library, "fi_dupinfo", out.dupinfo);
+  take_function(library, "fi_freeinfo", out.freeinfo);
+  take_function(library, "fi_fabric", out.fabric);
+  take_function(library, "fi_strerror", out.strerror);
+  return out;
+}
+
+const Result<OfiFunctions>& ofi() {
+  static const Result<OfiFunctions> functions = open_ofi_library();
+  return functions;
+}
+
+}  // namespace
+
+void OfiDeleter::operator()(fi_info* info) const { ofi()->freeinfo(info); }
+
+Result<void> load_ofi() {
+  if (!ofi()) return fail(ofi().error());
+  return {};
+}
+
+Result<void> check_ofi(i64 status, std::string_view action) {
+  if (status >= 0) return {};
+  return fail(Errc::unavailable, fmt::format("{}: {}", action, ofi()->strerror(static_cast<int>(-status))));
+}
+
+Result<OfiPtr<fi_info>> find_ofi_device(const std::string& provider, const HostPort& at, u64 flags) {
+  const OfiPtr<fi_info> hints(ofi()->dupinfo(nullptr));
+  CFS_CHECK(hints != nullptr);
+  hints->caps = FI_MSG | FI_RMA;
+  hints->mode = FI_RX_CQ_DATA;
+  hints->ep_attr->type = FI_EP_MSG;
+  hints->tx_attr->size = hints->rx_attr->size = kOfiQueueDepth;
+  hints->domain_attr->threading = FI_THREAD_SAFE;  // workers register memory
+  hints->domain_attr->mr_mode = FI_MR_LOCAL | FI_MR_VIRT_ADDR | FI_MR_ALLOCATED | FI_MR_PROV_KEY;
+  hints->fabric_attr->prov_name = ::strdup(provider.c_str());
+  const bool any = at.host.empty();
+  if (!any) hints->addr_format = at.host.contains(':') ? FI_SOCKADDR_IN6 : FI_SOCKADDR_IN;
+  const std::string port = std::to_string(at.port);
+  fi_info* found = nullptr;
+  const int status =
+      ofi()->getinfo(FI_VERSION(1, 9), any ? nullptr : at.host.c_str(), any ? nullptr : port.c_str(),
+                     any ? 0 : flags | FI_NUMERICHOST, hints.get(), &found);
+  if (status == -FI_ENODATA)
+    return fail(Errc::unavailable,
+                any ? fmt::format("libfabric finds no active {0} device; see `fi_info -p {0}`", provider)
+                    : fmt::format("no {} device {} {}; set the server's --rdma-address", provider,
+                                  flags == FI_SOURCE ? "has the address" : "reaches", at.host));
+  TRY(check_ofi(status, "find an RDMA device"));
+  return OfiPtr<fi_info>(found);
+}
+
+Result<std::shared_ptr<fid_fabric>> open_ofi_fabric(const fi_info& info) {
+  TRY_ASSIGN(auto fabric, open_ofi<fid_fabric>("open the fabric", [&](auto** out) {
+               return ofi()->fabric(info.fabric_attr, out, nullptr);
+             }));
+  return std::shared_ptr<fid_fabric>(std::move(fabric));
+}
+
+}  // namespace claudefs::runtime::detail

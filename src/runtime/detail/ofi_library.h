@@ -1,0 +1,38 @@
+// libfabric (OFI), loaded at run time. Its other functions are inline, and call through its objects.
+#pragma once
+
+#include <rdma/fabric.h>
+
+#include <memory>
+
+#include "runtime/detail/address.h"
+
+namespace claudefs::runtime::detail {
+
+struct OfiDeleter {
+  void operator()(fi_info* info) const;
+  void operator()(auto* object) const { (void)fi_close(&object->fid); }
+};
+template <class T>
+using OfiPtr = std::unique_ptr<T, OfiDeleter>;
+
+inline constexpr std::size_t kOfiQueueDepth = 32;  // transfers in flight on a link
+
+Result<void> load_ofi();  // the functions below require its success
+
+// Fails if `status` is negative.
+Result<void> check_ofi(i64 status, std::string_view action);
+// Finds the device with the local address (`flags` FI_SOURCE), or with a route to the remote one. With an
+// empty host, any device. May block.
+Result<OfiPtr<fi_info>> find_ofi_device(const std::string& provider, const HostPort& at, u64 flags);
+Result<std::shared_ptr<fid_fabric>> open_ofi_fabric(const fi_info& info);
+
+// `open` stores a new object through its argument and returns a status.
+template <class T>
+Result<OfiPtr<T>> open_ofi(std::string_view action, auto open) {
+  T* object = nullptr;
+  TRY(check_ofi(open(&object), action));
+  return OfiPtr<T>(object);
+}
+
+}  // namespace claudefs::runtime::detail

@@ -1,0 +1,56 @@
+// A process's choice between RDMA and TCP for strips, and the outcome: docs/rdma.md.
+#pragma once
+
+#include "runtime/fabric.h"
+
+namespace claudefs::runtime {
+
+struct TransportOptions {
+  std::string mode = "auto";       // auto, rdma or tcp
+  std::string provider = "verbs";  // of libfabric
+  bool encrypt = true;             // transfers are unencrypted only if both ends say false
+  std::string address;             // a server's IP address on the fabric; empty: the one that a peer called
+  static auto fields(auto& self) { return std::tie(self.mode, self.provider, self.encrypt, self.address); }
+};
+
+// A base class of every Network.
+struct Transport {
+  TransportOptions options;
+  std::unique_ptr<Fabric> fabric;  // null: TCP only
+  u64 min_bytes = 64_KiB;          // for less, registration costs more than TCP
+  std::string why_off;             // why there is no fabric, or why the server cannot listen on it
+
+  u64 links = 0;
+  u64 sent_bytes = 0;
+  u64 received_bytes = 0;
+  u64 fallbacks = 0;  // calls that began on the fabric and continued over TCP
+  u64 failures = 0;   // of links
+  std::string last_failure;
+  Instant last_failure_at;
+
+  // Counts in `links` while it exists.
+  class CountedLink {
+   public:
+    explicit CountedLink(Transport& transport) : links_(transport.links) { ++links_; }
+    CountedLink(const CountedLink&) = delete;
+    CountedLink& operator=(const CountedLink&) = delete;
+    ~CountedLink() { --links_; }
+
+   private:
+    u64& links_;
+  };
+
+  void note_failure(Instant now, std::string cause) {
+    ++failures;
+    last_failure = std::move(cause);
+    last_failure_at = now;
+  }
+};
+
+inline Transport& transport_of(Env& env) { return dynamic_cast<Transport&>(env.network()); }
+
+// Probes for a fabric, and logs one line if an expected one is unusable. It may change the environment, so
+// call it first thing on a new Reactor.
+void open_transport(Env& env, const TransportOptions& options);
+
+}  // namespace claudefs::runtime

@@ -1,0 +1,98 @@
+#!/bin/bash
+# What the guests of test_rdma_verbs.py run: rdma_guest.sh server|client MEBIBYTES
+set -eu
+role=$1
+mebibytes=$2
+export CLAUDEFS_CLUSTER=/shared/cluster.toml
+trap '[ $? = 0 ] || tail -n 8 /tmp/log >&2; cp /tmp/log "/shared/$role.log"; touch /shared/end' EXIT
+mount --bind /dev/null /proc/kallsyms  # libfabric scans it, which is slow to emulate
+
+die() { echo "$*" >&2; exit 1; }
+
+await() {
+  local end=$((SECONDS + 300))
+  until "$@"; do
+    if [ -e /shared/end ] || ((SECONDS > end)); then die "gave up on: $*"; fi
+    sleep 1
+  done
+}
+
+start_server() {
+  claudefs server --node 1 --data /tmp/data --size 600MiB --log-file /tmp/log "$@" &
+  pid=$!
+}
+
+server() {
+  ip address add fd77::1/64 dev eth0 nodad
+  start_server
+  until [ -e /shared/end ]; do
+    if [ -e /shared/kill ]; then
+      kill -9 "$pid"
+      wait "$pid" || true
+      start_server --rdma-address fd77::1  # from now on, an IPv6 GID at another index
+      rm /shared/kill
+    fi
+    sleep 0.5
+  done
+}
+
+figure() { wget -qO- http://127.0.0.1:9821/metrics | awk -v n="claudefs_rdma_$1" '$1 == n { printf "%d", $2 }'; }
+exceeds() { (($(figure "$1") > $2)); }
+packets() { cat "/sys/class/infiniband/rxe0/ports/1/hw_counters/$1_pkts"; }
+attach() { "$@" claudefs mount 10.77.0.1:7700/default /mnt --timeout 300 --log-file /tmp/log --cache 2MiB; }
+linked() {
+  exceeds links 0 && return
+  dd if=/dev/urandom of=/mnt/warm bs=1M count=3 conv=fsync status=none || die "a write failed"
+  exceeds links 0
+}
+stream() {
+  fio --name="$1" --size="$2"M --directory=/mnt --rw=write --bs=1M --fsync=2 --end_fsync=1 --verify=crc32c --thread \
+    --randseed="${#1}" --verify_state_save=0 --output=/dev/null "${@:3}"
+}
+
+client() {
+  ip address add fd77::2/64 dev eth0 nodad
+  attach env
+  await linked
+  local before job
+  before=$(figure sent_bytes_total)
+  stream killed "$mebibytes" --do_verify=0 --rate=1M &
+  job=$!
+  await exceeds sent_bytes_total $((before + 1000000))
+  touch /shared/kill
+  wait "$job"
+  await test ! -e /shared/kill
+  await linked
+
+  # The device counts packets of 4 KiB.
+  local sent received
+  sent=$(packets sent)
+  received=$(packets rcvd)
+  stream counted "$mebibytes" --do_verify=0
+  stream killed "$mebibytes" --verify_only
+  sent=$((($(packets sent) - sent) / 256))
+  received=$((($(packets rcvd) - received) / 256))
+  echo "of $mebibytes MiB each way, rxe0 sent $sent and received $received"
+  ((sent > mebibytes / 2 && received > mebibytes / 2)) || die "the device did not carry the data"
+
+  # TCP uses IPv4, so this cuts only the fabric.
+  await linked
+  before=$(figure fallbacks_total)
+  ip neighbour replace fd77::1 lladdr 02:00:00:00:00:01 dev eth0
+  stream cut 4
+  exceeds fallbacks_total "$before" || die "no call fell back to TCP"
+  claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
+  ip neighbour delete fd77::1 dev eth0
+  await linked
+  stream counted "$mebibytes" --verify_only
+  claudefs umount /mnt
+
+  ulimit -l 8192
+  attach /lab/bin/setpriv --bounding-set=-ipc_lock
+  stream cut 4 --verify_only
+  [ "$(grep -c "memlock limit is 8192 KiB" /tmp/log)" = 1 ] || die "not exactly one line names the memlock limit"
+  claudefs umount /mnt
+  claudefs fsck 10.77.0.1:7700 >&2
+}
+
+if [ "$role" = server ]; then server; else client; fi
