@@ -3,8 +3,9 @@
 set -eu
 role=$1
 mebibytes=$2
+log=/shared/$role.log
 export CLAUDEFS_CLUSTER=/shared/cluster.toml
-trap '[ $? = 0 ] || tail -n 8 /tmp/log >&2; cp /tmp/log "/shared/$role.log"; touch /shared/end' EXIT
+trap '[ $? = 0 ] || tail -n 8 "$log" >&2; touch /shared/end' EXIT
 mount --bind /dev/null /proc/kallsyms  # libfabric scans it, which is slow to emulate
 
 die() { echo "$*" >&2; exit 1; }
@@ -18,7 +19,7 @@ await() {
 }
 
 start_server() {
-  claudefs server --node 1 --data /tmp/data --size 600MiB --log-file /tmp/log "$@" &
+  claudefs server --node 1 --data /tmp/data --size 600MiB --log-file "$log" "$@" &
   pid=$!
 }
 
@@ -39,7 +40,7 @@ server() {
 figure() { wget -qO- http://127.0.0.1:9821/metrics | awk -v n="claudefs_rdma_$1" '$1 == n { printf "%d", $2 }'; }
 exceeds() { (($(figure "$1") > $2)); }
 packets() { cat "/sys/class/infiniband/rxe0/ports/1/hw_counters/$1_pkts"; }
-attach() { "$@" claudefs mount 10.77.0.1:7700/default /mnt --timeout 300 --log-file /tmp/log --cache 2MiB; }
+attach() { "$@" claudefs mount 10.77.0.1:7700/default /mnt --timeout 300 --log-file "$log" --cache 2MiB; }
 linked() {
   exceeds links 0 && return
   dd if=/dev/urandom of=/mnt/warm bs=1M count=3 conv=fsync status=none || die "a write failed"
@@ -78,11 +79,11 @@ client() {
   # TCP uses IPv4, so this cuts only the fabric.
   await linked
   before=$(figure fallbacks_total)
-  ip neighbour replace fd77::1 lladdr 02:00:00:00:00:01 dev eth0
+  ip route add blackhole fd77::1
   stream cut 4
   exceeds fallbacks_total "$before" || die "no call fell back to TCP"
   claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
-  ip neighbour delete fd77::1 dev eth0
+  ip route delete blackhole fd77::1
   await linked
   stream counted "$mebibytes" --verify_only
   claudefs umount /mnt
@@ -90,7 +91,7 @@ client() {
   ulimit -l 8192
   attach /lab/bin/setpriv --bounding-set=-ipc_lock
   stream cut 4 --verify_only
-  [ "$(grep -c "memlock limit is 8192 KiB" /tmp/log)" = 1 ] || die "not exactly one line names the memlock limit"
+  [ "$(grep -c "memlock limit is 8192 KiB" "$log")" = 1 ] || die "not exactly one line names the memlock limit"
   claudefs umount /mnt
   claudefs fsck 10.77.0.1:7700 >&2
 }
