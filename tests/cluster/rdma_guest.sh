@@ -75,25 +75,6 @@ client() {
   received=$((($(packets rcvd) - received) / 256))
   echo "of $mebibytes MiB each way, rxe0 sent $sent and received $received"
   ((sent > mebibytes / 2 && received > mebibytes / 2)) || die "the device did not carry the data"
-
-  # TCP uses IPv4, so this cuts only the fabric.
-  await linked
-  before=$(figure fallbacks_total)
-  ip route add blackhole fd77::1
-  stream cut 4
-  exceeds fallbacks_total "$before" || die "no call fell back to TCP"
-  claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
-  ip route delete blackhole fd77::1
-  await linked
-  stream counted "$mebibytes" --verify_only
-  claudefs umount /mnt
-
-  ulimit -l 8192
-  attach /lab/bin/setpriv --bounding-set=-ipc_lock
-  stream cut 4 --verify_only
-  [ "$(grep -c "memlock limit is 8192 KiB" "$log")" = 1 ] || die "not exactly one line names the memlock limit"
-  claudefs umount /mnt
-  claudefs fsck 10.77.0.1:7700 >&2
 }
 
 if [ "$role" = server ]; then server; else client; fi

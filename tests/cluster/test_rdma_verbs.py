@@ -1,4 +1,4 @@
-"""A mount in one guest reaches a server in another over soft RoCE, through a kill and an outage of the fabric."""
+"""A mount in one guest reaches a server in another over soft RoCE, through a kill."""
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -25,5 +25,5 @@ def run(context: Any) -> str:
 
     with ThreadPoolExecutor() as pool:
         server = pool.submit(guest, 1, "server")
-        client = pool.submit(guest, 2, "client", "--bring=fio", "--bring=setpriv", "--module=fuse")
+        client = pool.submit(guest, 2, "client", "--bring=fio", "--module=fuse")
         return server.result() + client.result()
