@@ -4,6 +4,7 @@
 #include "app/gateways/s3_gateway.h"
 #include "app/manage/admin_access.h"
 #include "app/process/process.h"
+#include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "runtime/kernel_tls.h"
@@ -19,6 +20,7 @@ struct S3ServeFlags {
   unsigned upload_days = 7;
   bool kernel_tls = false;
   unsigned reactors = 0;
+  TransportFlags transport;
   std::string log_file;
   std::string log_level = "info";
 };
@@ -39,8 +41,13 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   TRY(prepare_s3_catalog(flags.cluster));
   TRY(prepare_process(flags.log_file, flags.log_level));
   if (flags.kernel_tls) runtime::enable_kernel_tls();
-  return run_on_reactor([&](runtime::Reactor& reactor) { return serve_s3(reactor, options); },
-                        {.polls_briefly = true, .reactors = flags.reactors});
+  TRY_ASSIGN(const auto transport, parse_transport(flags.transport));
+  return run_on_reactor(
+      [&](runtime::Reactor& reactor) {
+        runtime::open_transport(reactor.env(), transport);
+        return serve_s3(reactor, options);
+      },
+      {.polls_briefly = true, .reactors = flags.reactors});
 }
 
 }  // namespace
@@ -73,6 +80,7 @@ void add_s3(Cli& cli) {
       ->capture_default_str();
   add_kernel_tls_option(serve, flags->kernel_tls);
   add_reactors_option(serve, flags->reactors);
+  add_transport_options(serve, flags->transport);
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
       ->capture_default_str();
   add_option(serve, "upload-days", flags->upload_days,

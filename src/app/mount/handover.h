@@ -6,6 +6,7 @@
 #include "access/fuse/mount.h"
 #include "app/process/metrics_page.h"
 #include "client/handover.h"
+#include "runtime/transport.h"
 #include "trace/exporter.h"
 
 namespace claudefs::app {
@@ -46,6 +47,7 @@ struct MountHandover {
   u32 reactors = 0;
   bool kernel_tls = false;
   PassthroughSettings passthrough;
+  runtime::TransportOptions transport;
   static auto fields(auto& self) {
     return std::tie(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
                     self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
@@ -53,7 +55,7 @@ struct MountHandover {
                     self.valid_ns, self.kernel_writeback, self.log_file, self.log_level, self.pid_file,
                     self.files, self.kernel, self.metrics, self.files.past_cache, self.files.keep_access_time,
                     self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors, self.kernel_tls,
-                    self.passthrough, self.kernel.passthrough);
+                    self.passthrough, self.kernel.passthrough, self.transport);
   }
 };
 
