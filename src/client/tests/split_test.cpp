@@ -104,6 +104,29 @@ TEST_F(SplitTest, a_stat_after_a_change_asks_only_the_changed_fragment) {
   EXPECT_LT(cluster.requests, 50u);
 }
 
+runtime::Task<void> churn(FileSystem* fs, InodeId directory, std::string name, const bool* stop) {
+  const NewNode node{.parent = directory, .name = name, .type = FileType::fifo};
+  while (!*stop) {
+    EXPECT_TRUE(co_await fs->make_node(node));
+    EXPECT_TRUE(co_await fs->unlink(directory, name, {}));
+  }
+}
+
+TEST_F(WideRangesTest, a_stat_does_not_wait_each_time_for_a_pause_in_the_changes) {
+  fill(a, 0, 200);
+  cluster.world.run_for(10s);
+  bool stop = false;
+  runtime::Scope writers(a.node.executor());
+  for (int i = 0; i < 8; ++i) writers.spawn(churn(a.fs.get(), directory, fmt::format("w{}", i), &stop));
+  ASSERT_TRUE(is_split(attributes(b)));
+  const runtime::Instant began = b.node.now();
+  for (int i = 0; i < 20; ++i) EXPECT_NEAR(attributes(b).size, 204, 4);
+  EXPECT_LT(b.node.now() - began, 500ms);
+  stop = true;
+  cluster.world.run_for(100ms);
+  EXPECT_EQ(attributes(b).size, 200u);
+}
+
 meta::SplitPolicy patient_with_one() {
   meta::SplitPolicy policy = small();
   policy.split_held_at = 1000;

@@ -7,6 +7,7 @@ namespace claudefs::client {
 // Number of rounds after which it answers with what it has: a program that asks all the time must not hold up
 // the writers.
 constexpr int kRounds = 16;
+constexpr runtime::Duration kBusyDirectoryFor = std::chrono::seconds(1);
 
 namespace {
 
@@ -32,11 +33,13 @@ Task<Result<std::optional<Inode>>> ask_fragments(State& state, InodeId directory
   co_await runtime::join_all(state.env.executor(), std::move(questions));
   if (round < kRounds) {
     if (all.fragments.empty()) co_return std::optional<Inode>();
-    std::optional<Inode> merged = state.leases.merged(directory);
-    if (!merged)
-      CFS_PROBE(client_split_directory_asked_again, "a split directory changes while it is asked for");
-    co_return merged;
+    if (std::optional<Inode> merged = state.leases.merged(directory)) co_return merged;
+    CFS_PROBE(client_split_directory_asked_again, "a split directory changes while it is asked for");
+    // Linux asks before each create. In a directory that many clients fill, all rounds would fail each time.
+    const runtime::Instant* busy_until = state.directories.busy_until.find(directory);
+    if (busy_until == nullptr || state.env.now() >= *busy_until) co_return std::optional<Inode>();
   }
+  state.directories.busy_until.put(directory, state.env.now() + kBusyDirectoryFor, 1);
   for (const Result<meta::InodeReply>& reply : replies) {
     if (!reply && reply.error().code == Errc::stale && round < 2 * kRounds) co_return std::optional<Inode>();
     if (!reply) co_return fail(reply.error());

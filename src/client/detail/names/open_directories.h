@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/lru.h"
 #include "client/types.h"
 
 namespace claudefs::client {
@@ -26,6 +27,8 @@ struct DirectoryHandle {
 
 struct OpenDirectories {
   std::map<HandleId, DirectoryHandle> handles;
+  // Until when a split directory counts as changing too fast to get leases on all its fragments.
+  Lru<InodeId, runtime::Instant> busy_until{256};
   // With their last attributes: stat(".") shows these. Kept until the kernel forgets them. Without a kernel
   // nobody does, so their number is limited.
   std::map<InodeId, Inode> removed;
