@@ -16,6 +16,10 @@
 #include "raft/state_machine.h"
 #include "store/kv.h"
 
+namespace claudefs::runtime {
+class ReactorQueue;
+}
+
 namespace claudefs::meta {
 
 // A command with its stamp. The log has one more field: detail/unknown.h.
@@ -42,6 +46,8 @@ class ShardMachine : public raft::StateMachine {
   // `kv` and `table` must outlive it. Errors: corrupt state.
   static Result<std::unique_ptr<ShardMachine>> open(store::Kv& kv, const OperationTable& table, ShardId shard,
                                                     u16 shard_count);
+  // From now on prepare() runs there. `kv` must be a partition, and the machine must outlive `reactor`.
+  virtual void execute_on(runtime::ReactorQueue& /*reactor*/) {}
   // Runs a query on the applied state; the caller has done a read barrier.
   virtual Result<Buffer> query(u16 kind, const Buffer& body) = 0;
   // The recorded outcome of a request that was applied before.

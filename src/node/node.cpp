@@ -29,6 +29,7 @@ constexpr u64 kJournalMax = 2_GiB;
 constexpr u64 kRaftFileMin = 8_MiB;
 constexpr u64 kRaftFileMax = 32_MiB;
 constexpr u64 kCatchUpLogMax = 8_GiB;
+constexpr runtime::Duration kStallAlertAfter = 5s;
 constexpr u64 kRaftFilesKept = 2;
 constexpr u64 kRaftFilesMost = kRaftFilesKept + 3;  // also the one being written, and two spares
 
@@ -273,6 +274,12 @@ runtime::Task<Result<void>> Node::start_services() {
     if (shards().is_checking_index())
       out.push_back({"strip_index_check",
                      fmt::format("node {}: {}", options_.self, shards().index_status().error().text), false});
+    if (raft_->store_stalled_for() >= kStallAlertAfter)
+      out.push_back(
+          {"metadata_store_stalled",
+           fmt::format("node {}'s metadata store is stalled: its disk cannot keep up; check that disk, or "
+                       "add a fast device",
+                       options_.self)});
   });
   qos_->serve(methods_);
   if (options_.object_store && options_.copies.every > 0ns) {

@@ -97,6 +97,7 @@ class Host {
   virtual void disk_failed(const Error&) {}
   // The error after which this node left its groups.
   virtual std::optional<Error> failure() const { return std::nullopt; }
+  virtual runtime::Duration store_stalled_for() const { return {}; }  // see HostOptions::is_store_stalled
   // The log's files, and a full check of one of them. Errors: corrupt (the file is removed within seconds,
   // when the state machines have its content durable), not_found (the file is gone), io_error.
   virtual std::vector<store::LogFileInfo> log_files() const { return {}; }

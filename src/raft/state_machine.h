@@ -42,6 +42,9 @@ class StateMachine {
   // Applies entries in order, in one atomic write that also stores the last index. Returns one reply per
   // entry.
   virtual std::vector<Buffer> apply(const std::vector<Committed>& entries) = 0;
+  // Computes the effect of the next apply() ahead, off the reactor. The state does not change, and apply()
+  // need not follow. Meanwhile the host neither applies nor installs anything.
+  virtual runtime::Task<void> prepare(const std::vector<Committed>& /*entries*/) { co_return; }
   // The first of `entries` that this release does not know. The replica applies what is before it, and then
   // stops: to skip it would make its state differ from that of the others.
   virtual std::optional<UnknownEntry> first_unknown(const std::vector<Committed>& entries) const {

@@ -113,6 +113,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_balance_doubles_up", "test_data", "Balancer.*", true},
     {"data_balance_", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
+    {"store_gap_cut_too_early", "test_store", "KvCachesAtRandom.*", true},
     {"store_gap_of_old_view", "test_store", "KvCachesAtRandom.*", true},
     {"meta_clock_step_purges_open_file", "test_meta", "Service.an_open_orphan*", true},
     {"store_index_", "test_store", "*StripIndex*", true},
@@ -339,6 +340,8 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_read_leaves_silent", "test_raft", "Host.AReadWakesAGroupOfOne", true},
     {"raft_host_left_state_stays", "test_raft", "Host.WhoLeavesAGroupForgetsItsState", true},
     {"raft_host_snapshot_half", "test_raft", "Host.SnapshotsSurviveInterruptionsAndDamage", true},
+    {"raft_host_ignores_stall", "test_raft", "Host.AStalledStore*", true},
+    {"raft_host_installs_while_preparing", "test_raft", "Host.ASnapshotWaitsForABatch*", true},
     {"raft_host_", "", ""},  // found by seeds
     {"client_forgets_trashed_bytes", "test_client", "TrashTest.WhatWasWrittenAndNotYetSentComesBackToo",
      true},

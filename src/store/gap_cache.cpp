@@ -162,11 +162,13 @@ class GapCache final : public KvWrapper {
   }
 
   Result<void> write(const KvBatch& batch) override {
-    for (GapIterator* iterator : gaps_->current) iterator->detach();
-    gaps_->current.clear();
-    for (const KvBatch::Op& op : batch.ops())
-      if (op.kind == KvBatch::Op::Kind::put) gaps_->cut(op.key);
-    return below().write(batch);
+    detach_iterators();
+    if (CFS_MUTANT(store_gap_cut_too_early)) return cut_gaps(batch), below().write(batch);
+    // In a partition, other threads read during this call, and may learn gaps that it fills.
+    Result<void> written = below().write(batch);
+    detach_iterators();
+    cut_gaps(batch);
+    return written;
   }
 
   std::unique_ptr<KvIterator> iterate() const override {
@@ -174,6 +176,15 @@ class GapCache final : public KvWrapper {
   }
 
  private:
+  void detach_iterators() {
+    for (GapIterator* iterator : gaps_->current) iterator->detach();
+    gaps_->current.clear();
+  }
+  void cut_gaps(const KvBatch& batch) {
+    for (const KvBatch::Op& op : batch.ops())
+      if (op.kind == KvBatch::Op::Kind::put) gaps_->cut(op.key);
+  }
+
   // Inode and request numbers ascend, and each is looked up before it is stored. At the second miss among
   // keys that differ only in their last byte, one seek answers for the rest of them.
   void look_ahead(std::string_view key) const {

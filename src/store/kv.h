@@ -85,6 +85,13 @@ class Kv {
   virtual runtime::Task<Result<void>> verify(std::string /*file*/) { co_return Result<void>(); }
   // Fails with no_space if its disk could not take a flush after so many more bytes of rows.
   virtual runtime::Task<Result<void>> check_space(u64 /*bytes*/) { co_return Result<void>(); }
+
+  // A view with its own caches, which other threads may read too; null if the store has none. A key must
+  // always be used through the same view, and not be written while another thread reads it. Batches become
+  // durable in order only within a view. The store's flush() covers all views, and it must outlive them.
+  virtual std::unique_ptr<Kv> add_partition() { return nullptr; }
+  // A partition leaves the costly part of its writes to this call, which any thread may make.
+  virtual Result<void> write_back_if_due() { return {}; }
 };
 
 struct RocksOptions {

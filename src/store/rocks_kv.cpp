@@ -11,6 +11,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <bit>
 
 #include "base/log.h"
 #include "store/detail/rocks_files.h"
@@ -58,10 +59,9 @@ rocksdb::CompressionType lz4_or_none() {
 // Uses little memory above all, because a node shares its RAM with everything else on the machine.
 rocksdb::Options options_for(const RocksOptions& wanted) {
   rocksdb::BlockBasedTableOptions table;
-  // One reactor reads, so few parts are enough. And rows that are larger than a part would be read anew each
-  // time.
-  constexpr int kCachePartBits = 1;
-  table.block_cache = rocksdb::NewLRUCache(wanted.cache_bytes, kCachePartBits);
+  // Each part of the cache has a lock. Rows that are larger than a part would be read anew each time.
+  const int part_bits = std::clamp(static_cast<int>(std::bit_width(wanted.cache_bytes / 64_MiB)), 1, 6);
+  table.block_cache = rocksdb::NewLRUCache(wanted.cache_bytes, part_bits);
   // Split index and filters into parts: as a whole they grow with the table to more than a megabyte.
   table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
   table.partition_filters = true;
@@ -311,8 +311,9 @@ class RocksKv final : public Kv, public Rewritable {
   }
 
   bool is_stalled() const override {
-    may_be_stalled_ = may_be_stalled_ && is_behind();
-    return may_be_stalled_;
+    if (!may_be_stalled_.exchange(false) || !is_behind()) return false;
+    may_be_stalled_ = true;
+    return true;
   }
   u64 disk_bytes() const override { return property(Properties::kTotalSstFilesSize); }
   u64 room_to_flush() const override { return room_for(std::max(unflushed_bytes(), memory_most_)); }
@@ -347,15 +348,16 @@ class RocksKv final : public Kv, public Rewritable {
   CipherPtr cipher_;
   std::string directory_;
   std::shared_ptr<rocksdb::DB> db_;
-  const u64 memory_most_;               // of rows that are not flushed, while the disk has room
-  mutable bool may_be_stalled_ = true;  // only writes cause a stall, and asking RocksDB takes its mutex
+  const u64 memory_most_;  // of rows that are not flushed, while the disk has room
+  // Only writes cause a stall, and asking RocksDB takes its mutex.
+  mutable std::atomic<bool> may_be_stalled_ = true;
 };
 
 // Rewriting files changes no row, so it may bypass the caches.
 class CachedRocksKv final : public KvWrapper, public Rewritable {
  public:
   CachedRocksKv(std::unique_ptr<Kv> rocks, Rewritable& files)
-      : KvWrapper(with_row_cache(with_gap_cache(std::move(rocks)))), files_(files) {}
+      : KvWrapper(with_caches(std::move(rocks))), files_(files) {}
   runtime::Task<Result<std::vector<KvFile>>> stale_files() override { return files_.stale_files(); }
   runtime::Task<Result<void>> rewrite(std::string file) override { return files_.rewrite(std::move(file)); }
 

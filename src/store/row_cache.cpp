@@ -61,10 +61,10 @@ class DirtyRowIterator final : public KvIterator {
   bool on_dirty_ = false;
 };
 
-class RowCache final : public KvWrapper {
+class RowCache final : public WriteBackKv {
  public:
   RowCache(std::unique_ptr<Kv> store, RowCacheOptions options)
-      : KvWrapper(std::move(store)), options_(options) {}
+      : WriteBackKv(std::move(store)), options_(options) {}
 
   Result<CachedRow> get(std::string_view key) const override {
     if (const auto hit = young_.find(key); hit != young_.end()) return hit->second;
@@ -81,15 +81,15 @@ class RowCache final : public KvWrapper {
       young_bytes_ = 0;
       return below().write(batch);
     }
-    if (!disk_full_ && wants_write_back()) {
-      Result<void> written = write_back();
-      if (!written && written.error().code != Errc::no_space) return written;
-      disk_full_ = !written;
-    }
+    if (has_iterators() || is_due(options_.deferred ? kOverdue : 1)) TRY(write_back_unless_full());
     if (has_iterators()) dirty_ = std::make_shared<DirtyRows>(*dirty_);
     for (const KvBatch::Op& op : batch.ops()) apply(op);
     return {};
   }
+
+  Result<void> write_back_if_due() override { return is_due(1) ? write_back_unless_full() : Result<void>(); }
+  u64 dirty_bytes() const override { return dirty_bytes_; }
+  void set_disk_full(bool full) override { disk_full_ = full; }
 
   std::unique_ptr<KvIterator> iterate() const override {
     if (dirty_->empty()) return below().iterate();
@@ -116,6 +116,7 @@ class RowCache final : public KvWrapper {
   using Generation = boost::unordered_flat_map<std::string, CachedRow, Hash, std::equal_to<>>;
   static constexpr std::size_t kMaxReadBytes = 16_KiB;
   static constexpr u64 kMaxSkipsPerRow = 16;  // about the cost of writing the row back
+  static constexpr u64 kOverdue = 16;
 
   Result<CachedRow> load(std::string_view key) const {
     if (const auto hit = old_.find(key); hit != old_.end()) return hit->second;
@@ -156,13 +157,21 @@ class RowCache final : public KvWrapper {
   }
 
   bool has_iterators() const { return dirty_.use_count() > 1; }
-  bool wants_write_back() const {
-    return has_iterators() || dirty_bytes_ >= options_.max_dirty_bytes ||
-           skipped_ > kMaxSkipsPerRow * dirty_->size();
+  bool is_due(u64 factor) const {
+    return dirty_bytes_ >= factor * options_.max_dirty_bytes ||
+           skipped_ > factor * kMaxSkipsPerRow * dirty_->size();
+  }
+
+  Result<void> write_back_unless_full() {
+    if (disk_full_) return {};
+    Result<void> written = write_back();
+    if (!written && written.error().code != Errc::no_space) return written;
+    disk_full_ = !written;
+    return {};
   }
 
   // One batch, so that the store always has a prefix of the batches written here.
-  Result<void> write_back() {
+  Result<void> write_back() override {
     skipped_ = 0;
     if (dirty_->empty()) return {};
     KvBatch batch;
@@ -190,7 +199,7 @@ class RowCache final : public KvWrapper {
 
 }  // namespace
 
-std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
+std::unique_ptr<WriteBackKv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
   return std::make_unique<RowCache>(std::move(below), options);
 }
 

@@ -1,12 +1,10 @@
 // The replicated state machine of one shard. Its answers and its state depend on the log entries alone.
 #pragma once
 
-#include <deque>
 #include <span>
 
 #include "meta/commands.h"
-#include "meta/detail/overlay.h"
-#include "meta/detail/records.h"
+#include "meta/detail/execution.h"
 #include "meta/detail/unknown.h"
 #include "meta/shard_cut.h"
 
@@ -18,13 +16,15 @@ class Machine final : public ShardMachine {
       : kv_(kv), table_(table), stored_(kv, shard, shard_count) {}
   Result<void> load();
 
+  void execute_on(runtime::ReactorQueue& reactor) override { reactor_ = &reactor; }
+  runtime::Task<void> prepare(const std::vector<raft::Committed>& entries) override;
   std::vector<Buffer> apply(const std::vector<raft::Committed>& entries) override;
   std::optional<raft::UnknownEntry> first_unknown(
       const std::vector<raft::Committed>& entries) const override {
     return first_unknown_entry(table_, entries);
   }
-  LogIndex applied() const override { return applied_.index; }
-  Term applied_term() const override { return applied_.term; }
+  LogIndex applied() const override { return head_.applied.index; }
+  Term applied_term() const override { return head_.applied.term; }
   LogIndex durable() const override { return durable_; }
   Result<std::unique_ptr<raft::SnapshotSource>> snapshot() override;
   Result<void> begin_install() override;
@@ -33,9 +33,11 @@ class Machine final : public ShardMachine {
   void on_leadership(bool leader, Term term) override;
 
   Result<Buffer> query(u16 kind, const Buffer& body) override;
-  std::optional<Outcome> recorded(const cluster::RequestId& id) const override;
-  Hlc last_hlc() const override { return hlc_; }
-  bool may_have_feed() const override { return may_have_feed_; }
+  std::optional<Outcome> recorded(const cluster::RequestId& id) const override {
+    return recorded_outcome(stored_, id);
+  }
+  Hlc last_hlc() const override { return head_.hlc; }
+  bool may_have_feed() const override { return head_.may_have_feed; }
   void set_leadership_listener(std::function<void(bool, Term)> listener) override {
     leadership_listener_ = std::move(listener);
   }
@@ -50,42 +52,20 @@ class Machine final : public ShardMachine {
   bool cut_at(const CutOrder& order, Cut take) override;
 
  private:
-  // One apply() call.
-  struct Batch {
-    explicit Batch(const StoredState& stored) : overlay(stored) {}
-    Overlay overlay;
-    std::deque<CommandEntry> to_self;  // messages that commands of this batch send to this same shard
-    std::vector<InodeId> new_directories;
-    Hlc committed{};  // of the running command; for a message, of the command that sent it
-    bool emitted = false;
-    bool emitted_urgent = false;
-  };
-  class Context;
-
   using Entries = std::span<const raft::Committed>;
   std::vector<Buffer> apply_all(Entries entries);
   std::vector<Buffer> apply_around_cut(Entries entries);
   bool is_after_cut(const Buffer& command) const;
-  Outcome apply_entry(Batch& batch, const Buffer& command);
-  Outcome apply_once(Batch& batch, const CommandEntry& entry);
-  // `may_refuse`: the sender can be told that a quota does not allow the command.
-  Outcome execute(Batch& batch, const CommandEntry& entry, bool may_refuse);
-  Outcome deliver(Batch& batch, const CommandEntry& entry);
-  void run_to_self(Batch& batch);
-  std::optional<Outcome> recall(const Batch& batch, const cluster::RequestId& id) const;
-  void remember(Batch& batch, const cluster::RequestId& id, const Outcome& outcome);
-  void write(const store::KvBatch& batch);
   Result<void> drop_state();
 
   store::Kv& kv_;
   const OperationTable& table_;
   StoredState stored_;
-  AppliedRecord applied_;
+  ShardHead head_;
   LogIndex durable_{};
-  Hlc hlc_{};
-  bool restoring_ = false;           // see meta/restore.h
-  bool may_have_snapshots_ = false;  // if not, commands skip the copy-on-write
-  bool may_have_feed_ = false;
+  runtime::ReactorQueue* reactor_ = nullptr;
+  bool preparing_ = false;
+  std::optional<BatchEffect> prepared_;  // of the entries that follow `head_`
   std::optional<std::pair<CutOrder, Cut>> cut_;
   std::function<void(bool, Term)> leadership_listener_;
   std::function<void(bool)> outbox_listener_;
@@ -95,11 +75,5 @@ class Machine final : public ShardMachine {
 // Pieces of a snapshot: docs/formats/metadata.md.
 std::unique_ptr<raft::SnapshotSource> make_snapshot_source(const StoredState& stored, LogIndex index);
 Result<store::KvBatch> decode_snapshot_piece(ShardId shard, const Buffer& piece);
-
-// Errors that say "not now": the same request may be executed later, so its outcome is not recorded.
-inline bool is_transient(Errc code) {
-  return code == Errc::busy || code == Errc::conflict || code == Errc::cross_device ||
-         code == Errc::quota_exceeded;
-}
 
 }  // namespace claudefs::meta

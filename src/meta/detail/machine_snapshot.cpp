@@ -85,41 +85,43 @@ Result<std::unique_ptr<ShardMachine>> ShardMachine::open(store::Kv& kv, const Op
 }
 
 Result<void> Machine::load() {
-  applied_ = {};
-  hlc_ = {};
-  restoring_ = false;
+  head_.applied = {};
+  head_.hlc = {};
+  head_.restoring = false;
   TRY_ASSIGN(const auto applied, kv_.get(stored_.prefix() + applied_key()));
   // Without this record, the rows are left over from an installation that was cut off.
   if (!applied) {
     CFS_PROBE(meta_shard_without_state, "a shard begins empty: fresh, or its installation was cut off");
     return drop_state();
   }
-  TRY_ASSIGN(applied_, wire::decode<AppliedRecord>(as_bytes(*applied)));
+  TRY_ASSIGN(head_.applied, wire::decode<AppliedRecord>(as_bytes(*applied)));
   TRY_ASSIGN(const auto restoring, kv_.get(stored_.prefix() + restoring_key()));
-  restoring_ = restoring.has_value();
-  may_have_snapshots_ = history::is_used(stored_, Table::snapshot);
+  head_.restoring = restoring.has_value();
+  head_.may_have_snapshots = history::is_used(stored_, Table::snapshot);
   // Paired volumes need what feeds need: the user of each change, and stamps in causal order.
-  may_have_feed_ = history::is_used(stored_, Table::feed) || history::is_used(stored_, Table::replica);
+  head_.may_have_feed = history::is_used(stored_, Table::feed) || history::is_used(stored_, Table::replica);
   TRY_ASSIGN(const auto hlc, kv_.get(stored_.prefix() + hlc_key()));
   if (hlc) {
     TRY_ASSIGN(const HlcRecord record, wire::decode<HlcRecord>(as_bytes(*hlc)));
-    hlc_ = record.hlc;
+    head_.hlc = record.hlc;
   }
-  durable_ = applied_.index;
+  durable_ = head_.applied.index;
   return {};
 }
 
 Result<void> Machine::drop_state() {
-  applied_ = {};
+  CFS_CHECK(!preparing_);
+  prepared_.reset();
+  head_.applied = {};
   durable_ = {};
-  hlc_ = {};
+  head_.hlc = {};
   store::KvBatch batch;
   batch.remove_range(stored_.prefix(), shard_prefix(ShardId{static_cast<u16>(stored_.shard().value + 1)}));
   return stored_.write(batch);
 }
 
 Result<std::unique_ptr<raft::SnapshotSource>> Machine::snapshot() {
-  return make_snapshot_source(stored_, applied_.index);
+  return make_snapshot_source(stored_, head_.applied.index);
 }
 
 Result<void> Machine::begin_install() { return drop_state(); }

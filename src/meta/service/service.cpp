@@ -28,8 +28,9 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kBusyPatience = 1s;  // how long a request waits for a transaction to end
 constexpr runtime::Duration kCheckpointEvery = 10s;
 constexpr runtime::Duration kFirstPause = 2ms;
-constexpr u64 kMaxClientLeadMs = 2000;  // so that no client can set the shards' clocks
-constexpr int kQuotaAttempts = 4;       // others may take the quota that was asked for
+constexpr u64 kMaxClientLeadMs = 2000;     // so that no client can set the shards' clocks
+constexpr int kQuotaAttempts = 4;          // others may take the quota that was asked for
+constexpr unsigned kMaxShardReactors = 8;  // each has caches, and the main reactor cannot feed more
 
 cluster::ShardReply reply_of(Result<Buffer> result) {
   if (result) return {Errc::ok, {}, {}, std::move(*result)};
@@ -83,6 +84,7 @@ Service::Service(Parts parts, u16 shard_count)
       shard_count_(shard_count),
       leases_(*this, parts.raft, parts.methods),
       scope_(parts.env.executor()) {
+  start_reactors();
   const auto answer = [](Service* self, net::Request asked) -> runtime::Task<Result<net::Reply>> {
     cluster::ShardRequest message = co_await wire::decode<cluster::ShardRequest>(asked.body);
     Result<void> allowed = self->leases_.check_owner(*asked.from, message.id.session);
@@ -107,8 +109,29 @@ Service::Service(Parts parts, u16 shard_count)
       net::Subject::Kind::client);
 }
 
+void Service::start_reactors() {
+  runtime::Network& network = parts_.env.network();
+  if (!runtime::offloads_copies(network)) return;
+  while (reactors_.size() < std::min(network.io_reactors(), kMaxShardReactors)) {
+    runtime::IoReactor* const reactor = network.next_io_reactor();
+    std::unique_ptr<store::Kv> partition = reactor != nullptr ? parts_.kv.add_partition() : nullptr;
+    if (partition == nullptr) return;
+    partitions_.push_back(std::move(partition));
+    reactors_.push_back(std::make_unique<runtime::ReactorQueue>(*reactor));
+  }
+}
+
+Result<std::unique_ptr<ShardMachine>> Service::open_machine(ShardId shard) {
+  if (reactors_.empty()) return ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_);
+  // In turn: the numbers of a node's shards may all have the same remainder.
+  const std::size_t index = shards_.size() % reactors_.size();
+  TRY_ASSIGN(auto machine, ShardMachine::open(*partitions_[index], parts_.table, shard, shard_count_));
+  machine->execute_on(*reactors_[index]);
+  return machine;
+}
+
 Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
-  TRY_ASSIGN(auto machine, ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_));
+  TRY_ASSIGN(auto machine, open_machine(shard));
   auto hosted = std::make_unique<HostedShard>(shard, std::move(machine), parts_.env.executor());
   HostedShard* at = hosted.get();
   at->machine->set_leadership_listener([this, at](bool leader, Term term) {

@@ -7,6 +7,7 @@
 #include "meta/service/cache_counters.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/shard_service.h"
+#include "runtime/reactor_queue.h"
 #include "runtime/scope.h"
 
 namespace claudefs::meta {
@@ -73,6 +74,8 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
+  void start_reactors();
+  Result<std::unique_ptr<ShardMachine>> open_machine(ShardId shard);
   cluster::ShardReply not_leader(ShardId shard) const;
   Hlc feed_clock(ShardId shard);  // 0 without a change feed
   runtime::Task<void> supervise(HostedShard* shard);
@@ -80,7 +83,9 @@ class Service final : public ShardService, public CacheCounterTable {
 
   Parts parts_;
   u16 shard_count_;
+  std::vector<std::unique_ptr<store::Kv>> partitions_;  // one for each of `reactors_`
   std::map<ShardId, std::unique_ptr<HostedShard>> shards_;
+  std::vector<std::unique_ptr<runtime::ReactorQueue>> reactors_;  // after the shards, which their work uses
   std::map<u16, Procedure> procedures_;
   std::shared_ptr<NamespaceService> namespace_;
   std::vector<LeaderTask> leader_tasks_;

@@ -26,6 +26,10 @@ class ToyMachine final : public StateMachine {
  public:
   explicit ToyMachine(Picture& disk) : disk_(disk), now_(disk) {}
   std::vector<Buffer> apply(const std::vector<Committed>& entries) override;
+  runtime::Task<void> prepare(const std::vector<Committed>&) override {
+    while (blocked_on != nullptr) co_await blocked_on->sleep(std::chrono::milliseconds(50));
+  }
+  runtime::Executor* blocked_on = nullptr;
   std::optional<UnknownEntry> first_unknown(const std::vector<Committed>& entries) const override {
     for (const Committed& entry : entries)
       if (!unknown.empty() && entry.command.text() == unknown) return UnknownEntry{entry.index, unknown};

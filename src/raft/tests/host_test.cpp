@@ -109,6 +109,30 @@ TEST(Host, AFollowerFarBehindGetsASnapshot) {
   EXPECT_EQ(cluster.violation(), "");
 }
 
+TEST(Host, ASnapshotWaitsForABatchThatIsBeingPrepared) {
+  HostCluster cluster(3);
+  cluster.options.log_file_bytes = 64_KiB;
+  cluster.options.log_keep_bytes = 64_KiB;
+  cluster.options.cache_bytes = 4_KiB;
+  for (int i = 0; i < 3; ++i) cluster.boot(i);
+  ASSERT_TRUE(cluster.reach(&HostCluster::all_led, 3s));
+  ASSERT_NE(cluster.leader_of(ShardId{0}), 2);
+  ToyMachine& slow = *cluster.member(2).machines.at(ShardId{0});
+  slow.blocked_on = &cluster.member(2).node->executor();
+  for (int i = 0; i < 2; ++i) cluster.start_workload(i, 500);
+  cluster.world().run_for(1s);
+  cluster.world().isolate("n3");
+  cluster.world().run_for(4s);
+  cluster.stop_workload();
+  cluster.world().heal();
+  cluster.world().run_for(10s);
+  EXPECT_EQ(slow.begun(), 0);
+  slow.blocked_on = nullptr;
+  EXPECT_TRUE(cluster.reach(&HostCluster::converged, 20s));
+  EXPECT_EQ(slow.installs(), 1);
+  EXPECT_EQ(cluster.violation(), "");
+}
+
 // Returns how many snapshots a follower needs while writes go on. More than the kept log arrives during each.
 int snapshots_while_busy(u64 catch_up_log_bytes) {
   HostCluster cluster(3);
@@ -507,6 +531,10 @@ TEST(Host, AStalledStoreGetsNoWritesAndItsGroupsContinueElsewhere) {
 
   cluster.stop_workload();
   EXPECT_TRUE(cluster.reach(&HostCluster::converged, 40s)) << "the pause has a limit";
+  EXPECT_GE(cluster.member(0).host->store_stalled_for(), 30s);
+  *stalled = false;
+  cluster.world().run_for(1s);
+  EXPECT_EQ(cluster.member(0).host->store_stalled_for(), 0s);
   EXPECT_EQ(cluster.violation(), "");
 }
 

@@ -5,8 +5,8 @@
 
 namespace claudefs::simulator {
 
-// An empty store in memory behind both caches, which are small enough to evict. Each answer and each flush is
+// Puts an empty store behind both caches, which are small enough to evict. Each answer and each flush is
 // compared with a store without caches; a difference fails a check. `variant` selects the caches' options.
-std::unique_ptr<store::Kv> make_checked_kv(u64 variant);
+std::unique_ptr<store::Kv> make_checked_kv(std::unique_ptr<store::Kv> memory, u64 variant);
 
 }  // namespace claudefs::simulator

@@ -2,6 +2,8 @@
 
 #include "base/crc32c.h"
 #include "simulator/detail/checked_kv.h"
+#include "store/kv_caches.h"
+#include "store/memory_kv.h"
 #include "wire/codec.h"
 
 namespace claudefs::simulator {
@@ -46,11 +48,23 @@ Result<store::KvBatch> decode(const Buffer& bytes) {
 }  // namespace
 
 ImageKv::ImageKv(runtime::Env& env, std::string directory)
-    : env_(env),
-      directory_(std::move(directory)),
-      memory_(make_checked_kv(crc32c(as_bytes(std::to_string(env.wall_now().ns))))),
-      writing_(env.executor()),
-      scope_(env.executor()) {}
+    : env_(env), directory_(std::move(directory)), writing_(env.executor()), scope_(env.executor()) {
+  auto rows = std::make_unique<store::MemoryKv>();
+  uncached_ = rows.get();
+  memory_ = make_checked_kv(std::move(rows), crc32c(as_bytes(std::to_string(env.wall_now().ns))));
+}
+
+class ImageKv::Partition final : public store::KvWrapper {
+ public:
+  explicit Partition(ImageKv& whole) : KvWrapper(whole.memory_->add_partition()), whole_(whole) {}
+  Result<void> write(const store::KvBatch& batch) override { return whole_.write_to(below(), batch); }
+  runtime::Task<Result<void>> flush() override { return whole_.flush(); }
+
+ private:
+  ImageKv& whole_;
+};
+
+std::unique_ptr<store::Kv> ImageKv::add_partition() { return std::make_unique<Partition>(*this); }
 
 runtime::Task<Result<std::unique_ptr<store::Kv>>> ImageKv::open_with_stalls(runtime::Env& env,
                                                                             std::string directory,
@@ -73,11 +87,12 @@ runtime::Task<Result<void>> ImageKv::load() {
   co_await (*file)->read_at(0, bytes.mutable_span());
   const store::KvBatch batch = co_await decode(bytes);
   image_bytes_ = size;
-  co_return memory_->write(batch);
+  co_await memory_->write(batch);
+  co_return co_await memory_->flush().result();  // so that partitions find their rows
 }
 
-Result<void> ImageKv::write(const store::KvBatch& batch) {
-  TRY(memory_->write(batch));
+Result<void> ImageKv::write_to(store::Kv& view, const store::KvBatch& batch) {
+  TRY(view.write(batch));
   ++written_;
   if (env_.random().next() % kOwnFlushOneIn == 0 && scope_.running() == 0) scope_.spawn(flush_by_itself());
   return {};
@@ -93,8 +108,8 @@ runtime::Task<Result<void>> ImageKv::flush() {
 
 runtime::Task<Result<void>> ImageKv::write_image() {
   const u64 has = written_;
-  const Buffer bytes = encode(*memory_);
-  co_await memory_->flush();  // the image contains the batches, so the store may forget them
+  co_await memory_->flush();
+  const Buffer bytes = encode(*uncached_);
   Result<std::unique_ptr<runtime::File>> old =
       co_await env_.disk().open(path("new"), runtime::OpenMode::create).result();
   if (!old) co_return fail(old.error());

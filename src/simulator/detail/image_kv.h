@@ -28,13 +28,16 @@ class ImageKv final : public store::Kv {
 
   ImageKv(runtime::Env& env, std::string directory);
   Result<std::optional<std::string>> get(std::string_view key) const override { return memory_->get(key); }
-  Result<void> write(const store::KvBatch& batch) override;
+  Result<void> write(const store::KvBatch& batch) override { return write_to(*memory_, batch); }
+  std::unique_ptr<store::Kv> add_partition() override;
   std::unique_ptr<store::KvIterator> iterate() const override { return memory_->iterate(); }
   runtime::Task<Result<void>> flush() override;
   bool is_stalled() const override { return stalled_ != nullptr && *stalled_; }
   u64 disk_bytes() const override { return image_bytes_; }
 
  private:
+  class Partition;
+  Result<void> write_to(store::Kv& view, const store::KvBatch& batch);
   runtime::Task<Result<void>> load();
   runtime::Task<Result<void>> write_image();
   runtime::Task<void> flush_by_itself();
@@ -43,6 +46,7 @@ class ImageKv final : public store::Kv {
   runtime::Env& env_;
   std::string directory_;
   std::unique_ptr<store::Kv> memory_;
+  const store::Kv* uncached_;  // within `memory_`
   const bool* stalled_ = nullptr;
   u64 image_bytes_ = 0;
   u64 written_ = 0, durable_ = 0;  // numbers of batches

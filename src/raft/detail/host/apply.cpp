@@ -20,7 +20,7 @@ constexpr runtime::Duration kMaxStallPause = std::chrono::seconds(30);
 bool HostImpl::must_pause_writes() {
   const bool stalled = options_.is_store_stalled && options_.is_store_stalled();
   pace_.store_checked(stalled, env_.now());
-  return stalled && pace_.stalled_for(env_.now()) < kMaxStallPause;
+  return stalled && !CFS_MUTANT(raft_host_ignores_stall) && pace_.stalled_for(env_.now()) < kMaxStallPause;
 }
 
 void HostImpl::apply_if_needed(Group& group) {
@@ -46,6 +46,9 @@ runtime::Task<void> HostImpl::apply(Group* group) {
       continue;
     }
     const LogIndex from{core.applied_index().value + 1};
+    const auto is_next = [&](LogIndex last) {
+      return core.applied_index().value + 1 == from.value && last <= core.apply_limit();
+    };
     std::vector<Entry> entries = core.log().slice(from, core.apply_limit(), kApplyBytes);
     if (entries.empty()) {
       Result<std::vector<Entry>> read =
@@ -59,19 +62,22 @@ runtime::Task<void> HostImpl::apply(Group* group) {
         mark(*group);
         break;
       }
-      // A snapshot may have been installed meanwhile.
-      const bool current =
-          core.applied_index().value + 1 == from.value && read->back().index <= core.apply_limit();
-      if (!current) continue;
+      if (!is_next(read->back().index)) continue;  // a snapshot was installed meanwhile
       entries = std::move(*read);
     }
-    apply_batch(*group, std::move(entries));
+    const std::vector<Committed> batch = known_entries(*group, std::move(entries));
+    if (batch.empty()) break;
+    group->preparing = true;
+    co_await group->machine.prepare(batch);
+    group->preparing = false;
+    if (is_next(batch.back().index)) apply_batch(*group, batch);
     co_await env_.executor().yield();
   }
   group->applying = false;
 }
 
-void HostImpl::apply_batch(Group& group, std::vector<Entry> entries) {
+// Stops the replica if it must leave some out.
+std::vector<Committed> HostImpl::known_entries(Group& group, std::vector<Entry> entries) {
   std::vector<Committed> batch;
   batch.reserve(entries.size());
   for (Entry& entry : entries) {
@@ -81,8 +87,11 @@ void HostImpl::apply_batch(Group& group, std::vector<Entry> entries) {
   if (const std::optional<UnknownEntry> unknown = group.machine.first_unknown(batch)) {
     std::erase_if(batch, [&](const Committed& entry) { return entry.index >= unknown->index; });
     stop_replica(group, *unknown);
-    if (batch.empty()) return;
   }
+  return batch;
+}
+
+void HostImpl::apply_batch(Group& group, const std::vector<Committed>& batch) {
   if (CFS_MUTANT(raft_host_applies_twice) && batch.front().index.value % 16 == 0)
     (void)group.machine.apply(batch);
   std::vector<Buffer> replies = group.machine.apply(batch);

@@ -44,6 +44,7 @@ class HostImpl final : public Host {
   u64 log_bytes() const override { return log_->disk_bytes(); }
   void disk_failed(const Error& error) override;
   std::optional<Error> failure() const override { return failed_; }
+  runtime::Duration store_stalled_for() const override { return pace_.stalled_for(env_.now()); }
   std::vector<store::LogFileInfo> log_files() const override { return log_->files(); }
   runtime::Task<Result<void>> verify_log(u32 file) override { return log_->verify(file); }
   runtime::Task<Result<void>> replace_log_files() { return log_->replace_files(); }
@@ -88,7 +89,8 @@ class HostImpl final : public Host {
   // apply.cpp
   void apply_if_needed(Group& group);
   runtime::Task<void> apply(Group* group);
-  void apply_batch(Group& group, std::vector<Entry> entries);
+  std::vector<Committed> known_entries(Group& group, std::vector<Entry> entries);
+  void apply_batch(Group& group, const std::vector<Committed>& batch);
   void stop_replica(Group& group, const UnknownEntry& at);
   void leadership_changed(Group& group, const Leadership& now);
   void announce_if_ready(Group& group);

@@ -63,6 +63,7 @@ void HostImpl::tick() {
   }
   if (now >= next_upkeep_) {
     next_upkeep_ = now + options_.election_timeout;
+    (void)must_pause_writes();  // notices the end of a stall while nothing is applied
     compact_groups();
     leave_groups();
     leave_if_slow();

@@ -1,7 +1,7 @@
 // Executes each request exactly once, by the outcomes that are stored by session and sequence.
 #include "base/mutant.h"
+#include "meta/detail/execution.h"
 #include "meta/detail/keys.h"
-#include "meta/detail/machine.h"
 #include "meta/hlc.h"
 
 namespace claudefs::meta {
@@ -30,14 +30,14 @@ SessionRecord decode_session(const std::optional<std::string>& bytes, ShardId sh
 
 }  // namespace
 
-std::optional<Outcome> Machine::recorded(const cluster::RequestId& id) const {
+std::optional<Outcome> recorded_outcome(const StoredState& stored, const cluster::RequestId& id) {
   if (id.session == SessionId{} || CFS_MUTANT(meta_retry_applied_twice)) return std::nullopt;
-  return find([this](std::string_view key) { return stored_.get(key); }, id, stored_.shard());
+  return find([&](std::string_view key) { return stored.get(key); }, id, stored.shard());
 }
 
-std::optional<Outcome> Machine::recall(const Batch& batch, const cluster::RequestId& id) const {
+std::optional<Outcome> Execution::recall(const cluster::RequestId& id) const {
   if (CFS_MUTANT(meta_retry_applied_twice)) return std::nullopt;
-  const auto get = [&](std::string_view key) { return batch.overlay.get(key); };
+  const auto get = [&](std::string_view key) { return overlay_.get(key); };
   if (id.sequence != 0)
     if (std::optional<Outcome> outcome = find(get, id, stored_.shard())) return outcome;
   const SessionRecord session = decode_session(get(session_key(id.session)), stored_.shard());
@@ -48,26 +48,26 @@ std::optional<Outcome> Machine::recall(const Batch& batch, const cluster::Reques
       Errc::invalid_argument, "this request was answered before, and its sender has the answer", {}};
 }
 
-void Machine::remember(Batch& batch, const cluster::RequestId& id, const Outcome& outcome) {
-  batch.overlay.put(outcome_key(id.session, id.sequence), wire::encode_text(outcome));
+void Execution::remember(const cluster::RequestId& id, const Outcome& outcome) {
+  overlay_.put(outcome_key(id.session, id.sequence), wire::encode_text(outcome));
   const std::string key = session_key(id.session);
-  SessionRecord session = decode_session(batch.overlay.get(key), stored_.shard());
+  SessionRecord session = decode_session(overlay_.get(key), stored_.shard());
   const bool drop = id.done_below >= session.dropped_below + kDropEvery;
-  if (!drop && session.last_used != Hlc{} && hlc_after(session.last_used, kUseResolution) > hlc_) return;
-  session.last_used = hlc_;
+  if (!drop && session.last_used != Hlc{} && hlc_after(session.last_used, kUseResolution) > head_.hlc) return;
+  session.last_used = head_.hlc;
   if (drop) {
     std::vector<std::string> done;
     const std::string end = outcome_key(id.session, id.done_below);
-    batch.overlay.scan(outcomes_key(id.session), outcome_key(id.session, session.dropped_below),
-                       [&](std::string_view at, std::string_view) {
-                         if (at >= end) return false;
-                         done.emplace_back(at);
-                         return true;
-                       });
-    for (std::string& at : done) batch.overlay.remove(std::move(at));
+    overlay_.scan(outcomes_key(id.session), outcome_key(id.session, session.dropped_below),
+                  [&](std::string_view at, std::string_view) {
+                    if (at >= end) return false;
+                    done.emplace_back(at);
+                    return true;
+                  });
+    for (std::string& at : done) overlay_.remove(std::move(at));
     session.dropped_below = id.done_below;
   }
-  batch.overlay.put(key, wire::encode_text(session));
+  overlay_.put(key, wire::encode_text(session));
 }
 
 }  // namespace claudefs::meta
