@@ -10,6 +10,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import nfs4_client as v4
+from key_steps import keys
 from lib import Done, Failure, Playground, Skip, call, check, claudefs, clean_environment, must, noise, wait_for
 from site_tools import check_equal, distant_sites, pair_status
 from snapshot_tools import admin, new_volume, refused
@@ -270,6 +272,85 @@ def nfs(pg: Playground) -> None:
     gateway.stop()
 
 
+def nfs4(pg: Playground) -> None:
+    """The file without a period shows that each request is otherwise valid."""
+    top = Path(new_volume(pg, "exported4", "retention=on"))
+    export(pg, "add", "exported4", "--to", "127.0.0.1", "--squash", "none")
+    gateway = Gateway(pg).start()
+    session = v4.Session(gateway.port, "exported4")
+    for name, expected in (("plain", 0), ("retained", errno.EPERM)):
+        file, other = new_file(top / name), f"{name}.other"
+        (top / other).write_text("other")
+        opened, source = session.open(name), session.open(other)
+        if expected:
+            retention(pg, "set", file, "--for", "1d", "--mode", "compliance", "--yes")
+        before = file.stat()
+        zero, four = v4.u64(0), v4.u64(4)
+        on_file: dict[str, v4.Operation] = {
+            "write": (v4.WRITE, opened, zero, 2, "late"),
+            "anonymous write": (v4.WRITE, bytes(16), zero, 2, "late"),
+            "allocate": (v4.ALLOCATE, opened, zero, v4.u64(2 * len(CONTENT))),
+            "deallocate": (v4.DEALLOCATE, opened, zero, four),
+            "clone": (v4.CLONE, source, opened, zero, zero, four),
+            "copy": (v4.COPY, source, opened, zero, zero, four, 1, 1, 0),
+            "set an attribute": (v4.SETXATTR, 0, "new", "1"),
+            "remove an attribute": (v4.REMOVEXATTR, "old"),
+            "truncate": (v4.SETATTR, opened, v4.attribute(v4.SIZE, four)),
+            "set an ACL": (v4.SETATTR, opened, v4.attribute(v4.ACL, 1, 0, 0, 1, "EVERYONE@")),
+            "chmod": (v4.SETATTR, opened, v4.attribute(v4.MODE, 0o600)),
+            "chown": (v4.SETATTR, opened, v4.attribute(v4.OWNER, "1")),
+            "set times": (v4.SETATTR, opened, v4.attribute(v4.TIME_MODIFY_SET, 1, four, 0))}
+        results = {what: session.status(operation, name, saved=other) for what, operation in on_file.items()}
+        results["link"] = session.status((v4.LINK, f"{name}.link"), saved=name)
+        in_directory: dict[str, v4.Operation] = {
+            "open with O_TRUNC": (v4.OPEN, 0, 3, 0, zero, "second", 1, 0, v4.attribute(v4.SIZE, zero), 0, name),
+            "rename": (v4.RENAME, name, f"{name}.new"),
+            "rename over": (v4.RENAME, other, name),
+            "unlink": (v4.REMOVE, name)}
+        results |= {what: session.status(operation) for what, operation in in_directory.items()}
+        check(set(results.values()) == {expected}, f"for the {name} file NFSv4 answers {results}")
+    gateway.stop()
+    check(file.stat() == before and file.read_bytes() == CONTENT, "the file has changed")
+
+
+def key_destruction(pg: Playground) -> None:
+    """A key is destroyed with its last volume. Nothing that drops or replaces keys makes retained data unreadable."""
+    pg = Playground(pg.work, "keys", size="1GiB").up()
+    pg.wait_level()
+    admin(pg, "tenant", "create", "bank")
+    # The first volume creates the tenant's key, and stores the chunks that the others share.
+    volumes = {"first": "tenant=bank", "files": "tenant=bank", "history": "tenant=bank", "alone": "dedupe=volume"}
+    period = ("--for", "7y", "--mode", "compliance", "--yes")
+    for name, policy in volumes.items():
+        file = new_file(Path(new_volume(pg, name, policy, "trash=off", "retention=on"), "file"))
+        if name == "history":
+            admin(pg, "snapshot", "create", "history@kept")
+            admin(pg, "retention", "set", "--snapshot", "history@kept", *period)
+            file.unlink()
+        elif name != "first":
+            retention(pg, "set", file, *period)
+        pg.umount(str(file.parent))
+    retained = {"files": "file", "history": ".snapshots/kept/file", "alone": "file"}
+    admin(pg, "clone", "alone", "twin", "--wait")
+    for name in ("first", "twin"):
+        admin(pg, "volume", "set", name, "retention=off")
+        admin(pg, "volume", "delete", "--purge", name)
+    for name in retained:
+        refused(pg, "still retains", "volume", "set", name, "retention=off")
+        refused(pg, "retention", "volume", "delete", "--purge", name)
+        admin(pg, "volume", "set", name, "dedupe=cluster", code=1)
+    refused(pg, "still has volumes", "tenant", "delete", "bank")
+    wait_for(lambda: "deleting" not in admin(pg, "volume", "list").out, 60, "the purge", 1)
+    keys(pg, "rotate")
+    check(keys(pg, "reencrypt")["data"]["oldest_epoch"] == 1, "re-encryption has not ended")
+    pg.down()  # no process keeps a key in memory
+    pg.up()
+    for name, path in retained.items():
+        with pg.fresh_mount(volume=name) as fresh:
+            check(Path(fresh, path).read_bytes() == CONTENT, f"{name} has other content")
+    pg.destroy()
+
+
 def other_site(pg: Playground) -> None:
     """What the other site does to a retained file waits, and holds up nothing else."""
     with distant_sites(pg.work) as (here, there, _):
@@ -298,7 +379,8 @@ def run(context) -> None:
         raise Skip("chattr and bypassing governance need root")
     pg = Playground(context.work, size="1GiB", trash_hours=1).up()
     pg.wait_level()
-    for step in (every_operation, chattr, snapshots_and_volumes, users, bad_input, defaults, nfs, other_site):
+    for step in (every_operation, chattr, snapshots_and_volumes, users, bad_input, defaults, nfs, nfs4,
+                 key_destruction, other_site):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=240)
     pg.fsck()
