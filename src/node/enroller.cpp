@@ -1,7 +1,11 @@
 #include "node/enroller.h"
 
+#include <nlohmann/json.hpp>
+
 #include "base/cluster_secrets.h"
+#include "base/hex.h"
 #include "base/log.h"
+#include "meta/audit_log.h"
 #include "meta/client_admin.h"
 #include "meta/clients.h"
 #include "meta/nodes.h"
@@ -46,6 +50,30 @@ Task<Result<std::vector<std::string>>> allowed_volume_names(meta::ShardService& 
   for (const meta::Volume& volume : all.volumes)
     if (rights.may_mount(volume.id)) out.push_back(volume.name);
   co_return out;
+}
+
+// The machine has no credentials yet, so it cannot record this itself.
+Task<Result<void>> record_token_use(meta::ShardService& service, Enrol message, meta::UseToken::Reply use) {
+  constexpr std::size_t kMaxNameBytes = 300;
+  const bool is_node = use.enrols == meta::Enrols::node;
+  const nlohmann::json arguments =
+      is_node ? nlohmann::json{{"address", message.address.substr(0, kMaxNameBytes)}}
+              : nlohmann::json{{"client", use.client},
+                               {"name", meta::parse_rights(use.rights).value_or(meta::Rights()).name}};
+  const nlohmann::json record{{"id", hex_text(net::sha256(message.secret)).substr(0, 16)},
+                              {"time", service.env().wall_now().ns / 1'000'000'000},
+                              {"user", "token"},
+                              {"from", message.host.substr(0, kMaxNameBytes)},
+                              {"action", is_node ? "node join" : "enroll"},
+                              {"arguments", arguments},
+                              {"outcome", "done"},
+                              {"error", ""}};
+  const meta::AppendAudit op{meta::kAdminLog,
+                             {record.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)}};
+  const auto appended = co_await service.call_op(ShardId{0}, op).result();
+  // Until an upgrade is finished there is no log.
+  if (!appended && appended.error().code != Errc::unsupported) co_return fail(appended.error());
+  co_return Result<void>();
 }
 }  // namespace
 
@@ -101,6 +129,7 @@ Task<Result<TypedReply<Enrol::Reply>>> Enroller::enrol(Enrol message) {
     for (const cluster::NodeEntry& node : parts_.nodes().nodes)
       reply.nodes.push_back({node.id, node.address, node.rack});
   }
+  co_await record_token_use(parts_.service, message, use);
   reply.cluster = parts_.spec.id;
   reply.name = parts_.spec.name;
   reply.shards = parts_.spec.shards;

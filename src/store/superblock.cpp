@@ -77,7 +77,8 @@ Task<Result<Superblock>> load(runtime::Env& env, std::string path) {
 // True for names that may exist in a directory that was never formatted: the process lock, the cluster file
 // of a single node, what a file system puts into its root, and the rest of an interrupted formatting.
 bool may_precede(const std::string& name) {
-  return name == "lock" || name == "cluster.toml" || name == "lost+found" || name == "superblock.tmp";
+  return name == "lock" || name == "cluster.toml" || name == "cluster.toml.audit" || name == "lost+found" ||
+         name == "superblock.tmp";
 }
 
 Task<Result<FoundDirectory>> look(runtime::Env& env, std::string directory) {

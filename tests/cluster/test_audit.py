@@ -4,21 +4,16 @@ import json
 import os
 import time
 from pathlib import Path
-from typing import Any
 
 from gateway import Gateway
 from lib import Playground, check, must, wait_for
 from s3_gateways import S3Cluster
-from snapshot_tools import admin, new_volume, refused
+from snapshot_tools import admin, new_volume, refused, wait_for_audit
+from snapshot_tools import audit_records as records
 from test_nfs import Gateway as NfsGateway
 from test_nfs import export
 
 SCENARIO = {"area": "admin", "limit": 400, "gate": ["acts", "tampering"]}
-
-
-def records(pg: Playground, *volume: str) -> list[dict[str, Any]]:
-    lines = admin(pg, "audit", "show", *volume, "--json", "--last", "100000").out.splitlines()
-    return [json.loads(line)["record"] for line in lines]
 
 
 def releases(pg: Playground, top: Path) -> None:
@@ -198,10 +193,31 @@ def failures(pg: Playground) -> None:
           "commands during a failure are not recorded")
 
 
+def outage(pg: Playground) -> None:
+    """Acts during an outage reach the log once, without a further command. Foreign and damaged files do not."""
+    backlog = Path(pg.cluster_file + ".audit")
+    for node in (1, 2, 3):
+        pg.kill(node)
+    admin(pg, "web", "--reset-admin", "--state", f"{pg.work}/reset")
+    first, second = sorted(backlog.iterdir())[-2:]
+    foreign, damaged = backlog / f"{'0' * 32}-1-1.json", backlog / f"{first.name[:32]}-0-1.json"
+    foreign.write_bytes(second.read_bytes())
+    damaged.write_text("{")
+    link, pipe = (backlog / f"{first.name[:32]}-0-{number}.json" for number in (2, 3))
+    link.symlink_to(foreign)
+    os.mkfifo(pipe)
+    second.write_text(json.dumps(json.loads(second.read_text()) | {"time": 86400}))
+    for node in (1, 2, 3):
+        pg.start(node)
+    wait_for(lambda: set(backlog.iterdir()) == {foreign, damaged, link, pipe}, 60, "the servers to send the backlog")
+    wait_for_audit(pg, "web", "done")
+    check("(began 1970-01-02T00:00:00Z): done" in admin(pg, "audit", "show").out, "the act's own time is not shown")
+
+
 def run(context) -> None:
     pg = Playground(context.work, size="1GiB").up()
     pg.wait_level()
-    for step in (acts, endings, opens, tampering, failures):
+    for step in (acts, endings, opens, tampering, failures, outage):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=300)
     pg.destroy()

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from bad_cluster import one_line
 from lib import Playground, call, check, claudefs, clean_environment, noise, wait_for
+from snapshot_tools import wait_for_audit
 
 SCENARIO = {"area": "disks", "limit": 240, "gate": True}
 SIZE = 30_000
@@ -105,6 +106,7 @@ def run(context):
     check(not unreadable(pg.mount), "files that were written after the recovery cannot be read")
     check(all(Path(pg.mount, name).stat().st_size == SIZE for name in [*fresh, *lost]), "a file is empty")
     pg.fsck()
+    wait_for_audit(pg, "server", "failed", "done")
     wait_for(lambda: has_alert(pg), 60, "the alert outlives a restart", 0.5)
     shutil.rmtree(data / "data-loss")
     wait_for(lambda: not has_alert(pg), 30, "the alert ends", 0.5)

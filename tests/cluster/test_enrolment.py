@@ -31,7 +31,7 @@ class Client:
     def try_mount(self, volume="default", *more):
         where = os.path.join(self.pg.work, "%s-%s.mnt" % (self.name, volume))
         os.makedirs(where, exist_ok=True)
-        done = call([claudefs(), "mount", "%s/%s" % (self.pg.address(2), volume), where, "--cluster", self.file, "--timeout", "10",
+        done = call([claudefs(), "mount", "%s/%s" % (self.pg.address(min(2, self.pg.nodes)), volume), where, "--cluster", self.file, "--timeout", "10",
                      "--log-file", os.path.join(self.pg.directory, self.name + ".log")] + list(more), 60,
                     env=clean_environment(self.pg.work))
         return where, done

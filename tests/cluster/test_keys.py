@@ -6,6 +6,7 @@ from typing import Any
 from bad_cluster import one_line
 from key_steps import PASSPHRASE, admin, attempt, check_samples, data_directories, keys, leaks, of_nodes, write_sample
 from lib import Playground, check, claudefs, clean_environment, noise, wait_for
+from snapshot_tools import wait_for_audit
 from test_damaged_log import checksums
 
 SCENARIO = {"area": "admin", "limit": 240, "gate": True}
@@ -79,6 +80,7 @@ def passphrase(pg: Playground, server: Server) -> None:
     check(of_nodes(keys(pg, "status"), "state") == {"locked"}, "the node is not shown as locked")
     admin(pg, "unlock", CLAUDEFS_PASSPHRASE=PASSPHRASE)
     server.wait("serving")
+    wait_for_audit(pg, "unlock", "failed", "done")
 
 
 def run(context: Any) -> None:

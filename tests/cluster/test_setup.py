@@ -8,6 +8,7 @@ import signal
 
 from bad_cluster import one_line
 from lib import call, check, claudefs, clean_environment, free_ports, must, note, processes_of, wait_for
+from snapshot_tools import audit_records, wait_for_audit
 
 SCENARIO = {"area": "admin", "limit": 300, "gate": True}
 
@@ -46,6 +47,9 @@ def run(context):
         f.write(b"content" * 100_000)
     wait_for(lambda: ": healthy" in first.status() and "alert:" not in first.status(), 250, "three nodes have everything", 1)
     note("three servers after %.1f s of commands" % seconds)
+    wait_for_audit(first, "setup", "done", "done", "done", "failed")
+    wait_for_audit(first, "node join", "done", "done")
+    check(commands[0][1] not in str(audit_records(first)), "the audit log has a token")
     victim = [pid for pid in processes_of(first.place)]
     check(len(victim) == 1, "%d processes belong to the first machine" % len(victim))
     os.kill(victim[0], signal.SIGKILL)

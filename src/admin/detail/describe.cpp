@@ -1,5 +1,7 @@
 #include "admin/describe.h"
 
+#include "meta/rights.h"
+
 namespace claudefs::admin {
 
 std::vector<Feature> server_features(bool io_uring) {
@@ -28,12 +30,22 @@ static runtime::Task<Result<net::TypedReply<NodeDescription>>> describe(NodeDesc
   co_return net::TypedReply<NodeDescription>{std::move(state), {}};
 }
 
+// Alerts name volumes, paths and hosts, which may be another tenant's.
+static NodeDescription redact_for(const net::Subject& from, NodeDescription state) {
+  if (from.knows_secret()) return state;
+  if (const auto rights = meta::parse_rights(from.rights); rights && rights->volumes.empty()) return state;
+  for (cluster::Alert& alert : state.alerts)
+    alert.text = alert.kind + ": an administrator can see the details with `claudefs status` on a node";
+  return state;
+}
+
 void register_describe(runtime::Env& env, net::MethodTable& methods, bool io_uring,
                        std::function<NodeDescription()> state) {
   methods.on<DescribeNode>(
-      [&env, began = env.now(), io_uring, state = std::move(state)](DescribeNode, net::Request) {
+      [&env, began = env.now(), io_uring, state = std::move(state)](DescribeNode,
+                                                                    const net::Request& request) {
         const auto up = std::chrono::duration_cast<std::chrono::seconds>(env.now() - began);
-        return describe(state(), io_uring, static_cast<u64>(up.count()));
+        return describe(redact_for(*request.from, state()), io_uring, static_cast<u64>(up.count()));
       },
       net::Subject::Kind::client);
 }

@@ -8,7 +8,7 @@
 
 #include <fmt/ranges.h>
 
-#include "app/audit/log.h"
+#include "app/audit/backlog.h"
 #include "app/manage/cluster_access.h"
 #include "app/process/process.h"
 #include "base/log.h"
@@ -19,10 +19,10 @@ namespace {
 
 constexpr runtime::Duration kRecordTimeout = std::chrono::seconds(3);
 
-// A group stands for all its commands but those that only read. So a new command is recorded by default.
-constexpr std::string_view kRecordedGroups[] = {
-    "audit",     "client", "clone", "cluster",  "conflict", "export", "keys",    "node", "quota", "s3",
-    "retention", "site",   "tier",  "snapshot", "trash",    "volume", "changes", "fsck", "qos",   "tenant"};
+// A command that takes a cluster file is recorded unless it is listed here. These only read, work on files,
+// or run a service.
+constexpr std::string_view kUnrecordedCommands[] = {"address", "du",     "find", "mount", "nfs",
+                                                    "query",   "server", "sync", "top",   "why"};
 constexpr std::string_view kUnrecordedVerbs[] = {"advise", "certificate", "diff",   "export", "init",
                                                  "list",   "open",        "report", "serve",  "show",
                                                  "status", "test",        "tokens", "verify"};
@@ -33,15 +33,10 @@ constexpr std::pair<std::string_view, const char*> kRecordedOnlyWith[] = {{"chan
                                                                           {"cluster upgrade", "--finish"},
                                                                           {"fsck", "--repair"},
                                                                           {"tier copies", "--keep"},
+                                                                          {"web", "--reset-admin"},
                                                                           {"retention set", "--snapshot"},
                                                                           {"retention clear", "--snapshot"},
                                                                           {"retention hold", "--snapshot"}};
-
-struct Act {
-  std::string cluster_file, action;
-  nlohmann::json arguments = nlohmann::json::object();
-  std::vector<std::string> secrets;
-};
 
 std::optional<Act> chosen_act(const CLI::App& root) {
   std::vector<std::string> words;
@@ -51,11 +46,13 @@ std::optional<Act> chosen_act(const CLI::App& root) {
     words.push_back(command->get_name());
   }
   const CLI::Option* file = command->get_option_no_throw("--cluster");
-  if (file == nullptr || std::ranges::count(kRecordedGroups, words.front()) == 0 ||
+  if (file == nullptr || std::ranges::count(kUnrecordedCommands, words.front()) != 0 ||
       std::ranges::count(kUnrecordedVerbs, words.back()) != 0)
     return std::nullopt;
   Act act{file->count() != 0 ? file->results().back() : kClusterFile,
           fmt::format("{}", fmt::join(words, " "))};
+  if (act.action == "setup")
+    act.cluster_file = command->get_option("--directory")->as<std::string>() + "/cluster.toml";
   for (const auto& [action, option] : kRecordedOnlyWith)
     if (action == act.action && command->count(option) == 0) return std::nullopt;
   for (const CLI::Option* option : command->get_options()) {
@@ -81,24 +78,29 @@ std::string acting_user() {
   return login == static_cast<uid_t>(-1) || login == ::geteuid() ? user : user_name(login) + " as " + user;
 }
 
-Task<void> send_record(runtime::Env& env, const cluster::ClusterSpec& spec, nlohmann::json record) {
+Task<void> send_record(runtime::Env& env, const cluster::ClusterSpec& spec, const Backlog& backlog,
+                       nlohmann::json record, bool& sent) {
   const ClusterClient cluster = connect_cluster(env, spec, {}, kRecordTimeout);
-  const Log log{*cluster.router, meta::kAdminLog};
-  const Result<meta::AuditHead> appended = co_await log.append(std::move(record)).result();
+  const Result<bool> submitted = co_await backlog.submit(env, *cluster.router, std::move(record)).result();
   co_await cluster.rpc->stop();
-  // Until an upgrade is finished there is no log.
-  if (!appended && appended.error().code != Errc::unsupported) co_return fail(appended.error());
+  sent = co_await submitted;
   co_return Result<void>();
 }
 
-// The file is read each time, because the command may replace the cluster's secret.
-Result<void> record_in_cluster(const std::string& cluster_file, const nlohmann::json& record) {
+// Returns true if the cluster has the record. The file is read each time, because the command may create it,
+// or replace the cluster's secret.
+Result<bool> save_record(const std::string& cluster_file, const nlohmann::json& record, bool try_cluster) {
   const Result<cluster::ClusterSpec> spec = load_cluster_file(cluster_file);
-  if (!spec || spec->enrolled) return {};  // such a user cannot administer the cluster
+  if (!spec || spec->enrolled) return false;  // such a user cannot administer the cluster
+  const Backlog backlog(cluster_file, spec->id);
+  bool sent = false;
   log::set_level(log::Level::error);
-  const Result<void> sent =
-      run_on_reactor([&](runtime::Reactor& reactor) { return send_record(reactor.env(), *spec, record); });
+  const Result<void> saved =
+      !try_cluster ? backlog.add(record) : run_on_reactor([&](runtime::Reactor& reactor) {
+        return send_record(reactor.env(), *spec, backlog, record, sent);
+      });
   log::set_level(log::Level::info);  // as the command expects it
+  TRY(saved);
   return sent;
 }
 
@@ -117,20 +119,23 @@ nlohmann::json new_record(const std::string& action, nlohmann::json arguments) {
           {"error", ""}};
 }
 
+Result<void> run_and_record(const Act& act, const Run& run, const int& exit_code) {
+  nlohmann::json record = new_record(act.action, act.arguments);
+  const Result<bool> announced = save_record(act.cluster_file, record, true);
+  const Result<void> done = run();
+  record["outcome"] = done && exit_code == 0 ? "done" : "failed";
+  const auto is_in_error = [&done](const std::string& secret) { return done.error().text.contains(secret); };
+  if (!done) record["error"] = std::ranges::any_of(act.secrets, is_in_error) ? "(hidden)" : done.error().text;
+  // After two failures, another timeout would only delay the error message.
+  const Result<bool> saved = save_record(act.cluster_file, record, done || announced.value_or(false));
+  if (done && !saved)
+    fmt::print(stderr, "claudefs: this command's outcome is not in the audit log: {}\n", saved.error().text);
+  return done;
+}
+
 Result<void> run_and_record(Cli& cli) {
   const std::optional<Act> act = chosen_act(cli.root);
-  if (!act) return cli.run();
-  nlohmann::json record = new_record(act->action, act->arguments);
-  const Result<void> announced = record_in_cluster(act->cluster_file, record);
-  const Result<void> done = cli.run();
-  if (!announced && !done) return done;
-  record["outcome"] = done && cli.exit_code == 0 ? "done" : "failed";
-  const auto is_in_error = [&done](const std::string& secret) { return done.error().text.contains(secret); };
-  if (!done)
-    record["error"] = std::ranges::any_of(act->secrets, is_in_error) ? "(hidden)" : done.error().text;
-  if (const Result<void> recorded = record_in_cluster(act->cluster_file, record); !recorded && !announced)
-    fmt::print(stderr, "claudefs: this command is not in the audit log: {}\n", recorded.error().text);
-  return done;
+  return act ? run_and_record(*act, cli.run, cli.exit_code) : cli.run();
 }
 
 }  // namespace claudefs::app::audit

@@ -9,8 +9,17 @@ namespace claudefs::app::audit {
 
 // Of the user who runs this process, with the outcome `started`.
 nlohmann::json new_record(const std::string& action, nlohmann::json arguments);
-// Runs cli.run. If that is an administrative act, records its start and its outcome. A cluster that cannot
-// take the record may need this very command, so it runs all the same.
+
+struct Act {
+  std::string cluster_file, action;
+  nlohmann::json arguments = nlohmann::json::object();
+  std::vector<std::string> secrets;  // an error text that has one is not recorded
+};
+
+// Records the start and the outcome of `run`, which may set `exit_code`. A cluster that cannot take a record
+// may need this very act, so it runs regardless, and the record goes to the backlog.
+Result<void> run_and_record(const Act& act, const Run& run, const int& exit_code = 0);
+// Runs cli.run, and records it if it is an administrative act.
 Result<void> run_and_record(Cli& cli);
 
 }  // namespace claudefs::app::audit

@@ -57,6 +57,10 @@ std::string describe_line(const audit::Line& line) {
   const json arguments = record.value("arguments", json::object());
   for (const auto& [name, value] : arguments.items())
     out += fmt::format(" {}={}", name, value.is_string() ? value.get<std::string>() : value.dump());
+  // The record may have waited in a backlog.
+  if (const json began = record.value("time", json());
+      began.is_number_unsigned() && began.get<u64>() < static_cast<u64>(line.time - 60))
+    out += fmt::format(" (began {:%FT%TZ})", fmt::gmtime(began.get<std::time_t>()));
   return printable_path(
       fmt::format("{}: {}{}{}", out, text("outcome"), text("error").empty() ? "" : ": ", text("error")));
 }

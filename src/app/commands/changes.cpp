@@ -1,7 +1,9 @@
 // `claudefs changes`: docs/changes.md.
 #include <cstdio>
 
+#include "app/audit/backlog.h"
 #include "app/audit/changes.h"
+#include "app/audit/commands.h"
 #include "app/cli.h"
 #include "app/manage/admin_access.h"
 #include "app/reports/change_records.h"
@@ -65,6 +67,16 @@ class Delivery {
   }
 
  private:
+  // Most runs only read, so the command as a whole is not recorded.
+  Task<void> record_act(const char* action) {
+    json record = audit::new_record(
+        action, {{"target", flags_.target}, {"consumer", flags_.consumer}, {"since", flags_.since}});
+    record["outcome"] = "done";
+    const audit::Backlog backlog(flags_.file, spec_.id);
+    co_await backlog.submit(source_.env, source_.router, std::move(record));
+    co_return Result<void>();
+  }
+
   Result<void> open_webhook() {
     if (!flags_.webhook.starts_with("https://") && !flags_.webhook.starts_with("http://"))
       return fail(Errc::invalid_argument, "--webhook needs a URL that begins with https:// or http://");
@@ -86,6 +98,7 @@ class Delivery {
     Result<meta::Feed> found = co_await source_.describe().result();
     if (!found && found.error().code == Errc::not_configured && (flags_.follow || !flags_.consumer.empty())) {
       co_await source_.set_retention(meta::kDefaultFeedSeconds);
+      co_await record_act("changes enable");
       fmt::print(stderr, "claudefs: set changes=1d for the volume '{}'; the feed begins now\n",
                  source_.volume.name);
       found = co_await source_.describe();
@@ -105,7 +118,7 @@ class Delivery {
     if (flags_.consumer.empty()) co_return Result<void>();
     const meta::FeedConsumer state{cursor_, std::move(error)};
     co_await source_.update_consumer(flags_.consumer, is_saved_ ? Action::advance : Action::reset, state);
-    is_saved_ = true;
+    if (!std::exchange(is_saved_, true)) co_await record_act("changes set-consumer");
     co_return Result<void>();
   }
 
@@ -141,6 +154,7 @@ class Delivery {
     (void)co_await mount.stop().result();
     if (!started) co_return started;
     if (!bridged) co_return fail(bridged.error());
+    co_await record_act("changes resync");
     co_return co_await deliver(std::move(bridged->records), bridged->next).result();
   }
 

@@ -47,7 +47,8 @@ void add_upgrade_command(Cli& cli, CLI::App* group) {
   command->final_callback([&cli, options] {
     cli.run = [options]() -> Result<void> {
       log::set_level(log::Level::error);
-      TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options->file));
+      TRY_ASSIGN(const cluster::ClusterSpec spec,
+                 options->finish ? load_admin_file(options->file) : load_cluster_file(options->file));
       const Result<void> done =
           run_on_reactor([&](runtime::Reactor& reactor) { return show_upgrade(reactor, spec, *options); });
       if (!done) return fail(explained(done.error(), options->file));

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/manage/admin_access.h"
 #include "app/manage/cluster_access.h"
 #include "app/process/process.h"
 #include "app/server/restore.h"
@@ -35,7 +36,7 @@ Result<void> run_repair(const RestoreFlags& options) {
   TRY_ASSIGN(const StoreAccess access, find_access(options.store));
   const Result<std::string> file = read_file(options.cluster_file);
   if (!file && file.error().code == Errc::not_found) return bring_back_file(options, access);
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(options.cluster_file));
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(options.cluster_file));
   const Result<void> done = restore_into_servers(options, access, spec);
   if (!done) return fail(explained(done.error(), options.cluster_file));
   fmt::print("Now restart all servers, then mount.\n");

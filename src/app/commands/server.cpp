@@ -11,7 +11,9 @@
 
 #include <fmt/format.h>
 
+#include "app/audit/commands.h"
 #include "app/cli.h"
+#include "app/manage/admin_access.h"
 #include "app/manage/cluster_access.h"
 #include "app/manage/enrolment.h"
 #include "app/mount/mount_table.h"
@@ -70,7 +72,7 @@ Result<cluster::ClusterSpec> find_spec(ServerFlags& options) {
   if (std::error_code error;
       options.cluster.empty() && (std::filesystem::exists(kClusterFile, error) || error))
     options.cluster = kClusterFile;
-  if (!options.cluster.empty()) return load_cluster_file(options.cluster);
+  if (!options.cluster.empty()) return load_admin_file(options.cluster);
   const std::string directory = options.raw_data ? options.fast : options.data;
   options.node = 1;
   TRY_ASSIGN(std::optional<cluster::ClusterSpec> known, load_own_cluster(directory));
@@ -254,6 +256,13 @@ Result<void> find_number(ServerFlags& options, const ServerOptions& server) {
   return {};
 }
 
+Result<void> run_offline_repair(const ServerFlags& options, const ServerOptions& server) {
+  TRY(become_node_owner(server.directories));
+  return run_with_devices(options, server, [&](runtime::Reactor& reactor) {
+    return options.accept_data_loss ? accept_data_loss(reactor, server) : pair(reactor, server);
+  });
+}
+
 Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
   TRY_ASSIGN(const auto transport, parse_transport(options.transport));
   if (!options.join.empty()) TRY(join_cluster(options));
@@ -266,13 +275,12 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
         Errc::not_configured,
         "--node is missing: which node this is, of the cluster file's [[node]] tables or as `claudefs "
         "cluster add-node` said");
-  if (options.pair_devices || options.accept_data_loss) TRY(become_node_owner(server.directories));
-  if (options.accept_data_loss)
-    return run_with_devices(
-        options, server, [&server](runtime::Reactor& reactor) { return accept_data_loss(reactor, server); });
-  if (options.pair_devices)
-    return run_with_devices(options, server,
-                            [&server](runtime::Reactor& reactor) { return pair(reactor, server); });
+  if (options.pair_devices || options.accept_data_loss) {
+    const char* flag = options.accept_data_loss ? "accept-data-loss" : "pair-devices";
+    const audit::Act act{
+        cluster_file_of(server), "server", {{flag, "true"}, {"node", std::to_string(options.node)}}};
+    return audit::run_and_record(act, [&] { return run_offline_repair(options, server); });
+  }
   if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
   return run_with_devices(
       options, server,

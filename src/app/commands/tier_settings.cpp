@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/manage/admin_access.h"
 #include "app/manage/cluster_access.h"
 #include "app/manage/object_access.h"
 #include "app/manage/tier_admin.h"
@@ -46,7 +47,7 @@ Task<Result<void>> with_tier(runtime::Reactor& reactor, const cluster::ClusterSp
 }
 Result<void> run_for_tier(const std::string& file, const TierWork& work) {
   log::set_level(log::Level::error);
-  TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(file));
+  TRY_ASSIGN(const cluster::ClusterSpec spec, load_admin_file(file));
   const Result<void> done =
       run_on_reactor([&](runtime::Reactor& reactor) { return with_tier(reactor, spec, work); });
   return done ? done : fail(explained(done.error(), file));

@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "app/manage/admin_access.h"
 #include "app/manage/cluster_access.h"
 #include "app/manage/copy_list.h"
 #include "app/process/ask.h"
@@ -153,7 +154,7 @@ Result<cluster::ClusterSpec> find_backup_cluster(const std::string& cluster_file
   const Result<std::string> file = read_file(cluster_file);
   if (!key_file.empty() || (!file && file.error().code == Errc::not_found))
     return unwrap_from_store(key_file, access);
-  return load_cluster_file(cluster_file);
+  return load_admin_file(cluster_file);
 }
 
 Result<void> restore_into_servers(const RestoreFlags& flags, const StoreAccess& access,

@@ -10,6 +10,7 @@
 #include "admin/device_features.h"
 #include "admin/io_latency.h"
 #include "admin/metrics.h"
+#include "app/audit/backlog.h"
 #include "app/audit/changes.h"
 #include "app/manage/enrolment.h"
 #include "app/process/ask.h"
@@ -211,6 +212,8 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));
   search.start(node.router());
   background.spawn(audit::record_all_changes(&node.service(), &node.router()));
+  background.spawn(
+      audit::flush_periodically({cluster_file_of(options), options.spec.id}, &reactor.env(), &node.router()));
   warn_if_alone(node, options);
   admin::log_device_features(block_devices(node), describe_state(node).devices);
   log::info("server", "serving",
@@ -224,6 +227,14 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
 
 }  // namespace
 
+std::string cluster_file_of(const ServerOptions& options) {
+  if (!options.cluster_file.empty()) return options.cluster_file;
+  const std::string& directory =
+      options.directories.raw_data ? options.directories.fast : options.directories.data;
+  const std::string beside = directory + ".cluster.toml";  // where release 0.1.0 put it
+  std::error_code error;
+  return std::filesystem::exists(beside, error) ? beside : directory + "/cluster.toml";
+}
 runtime::Duration scrub_every(const ServerOptions& options) {
   return std::chrono::hours(24) * options.scrub_days;
 }

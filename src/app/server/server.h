@@ -35,6 +35,8 @@ struct ServerOptions {
   OptionTexts texts;
   std::function<Result<ServerOptions>()> read_again;
 };
+// Also for a node that was started without one, and keeps its own.
+std::string cluster_file_of(const ServerOptions& options);
 runtime::Duration scrub_every(const ServerOptions& options);
 runtime::Duration reduce_after(const ServerOptions& options);
 
