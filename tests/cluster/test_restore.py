@@ -11,7 +11,7 @@ import shutil
 import time
 
 from lib import IS_ROOT, Failure, Playground, call, check, claudefs, clean_environment, wait_for
-from snapshot_tools import admin, snapshot, wait_for_audit
+from snapshot_tools import admin, audit_records, snapshot
 from stores import CheckingStore
 from test_tier import refused, tier_of
 
@@ -268,7 +268,8 @@ def run(context):
         for node in (1, 2, 3):
             pg.start(node)
         pg.up()
-        wait_for_audit(pg, "repair", "done")
+        wait_for(lambda: any((each["action"], each["outcome"]) == ("repair", "done") for each in audit_records(pg)), 60,
+                 "the audit record of the restore", 1)
         wrong = differences(before, describe(top))
         check(not wrong, wrong)
         with pg.fresh_mount(volume="clone") as clone:
