@@ -132,9 +132,14 @@ Result<void> check_rights(const net::Subject& from, const OperationTable& table,
 }
 
 void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply& reply) {
-  if (kind != FindVolume::kKind || reply.code != Errc::not_found || from.knows_secret()) return;
-  if (!parse_rights(from.rights).value_or(Rights()).volumes.empty())
+  if (kind != FindVolume::kKind || from.knows_secret()) return;
+  const Rights rights = parse_rights(from.rights).value_or(Rights());
+  if (reply.code == Errc::not_found && !rights.volumes.empty())
     reply.text = "there is no volume of this name: ask the cluster's administrator";
+  if (reply.code != Errc::ok) return;
+  // The ID stays, so that the refusal of the mount can name the volumes that are allowed.
+  if (const Result<Volume> found = wire::decode<Volume>(reply.body); found && !rights.may_mount(found->id))
+    reply.body = wire::encode(Volume{.id = found->id, .name = found->name});
 }
 
 void open_to_clients(OperationTable& table) {

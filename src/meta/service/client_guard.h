@@ -15,7 +15,7 @@ void open_to_clients(OperationTable& table);
 Result<void> check_rights(const net::Subject& from, const OperationTable& table,
                           cluster::ShardRequest& request);
 
-// The error for an unknown volume lists all others, which a client with rights to only some must not see.
+// A client with rights to only some volumes must see neither the list of the others nor their policies.
 void hide_other_volumes(const net::Subject& from, u16 kind, cluster::ShardReply& reply);
 
 }  // namespace claudefs::meta

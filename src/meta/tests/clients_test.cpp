@@ -11,6 +11,7 @@
 #include "meta/steps.h"
 #include "meta/tests/every_struct.h"
 #include "meta/tests/one_shard.h"
+#include "meta/volumes.h"
 #include "wire/tests/golden.h"
 
 namespace claudefs::meta::testing {
@@ -204,6 +205,18 @@ TEST_F(Guard, a_client_ends_no_session_but_its_own) {
   const Rights rights{.name = "a", .volumes = {}, .read_only = false, .squash_root = true, .uids = {}};
   EXPECT_TRUE(check(rights, in_volume_3, FenceSession{in_volume_3}).has_value());
   EXPECT_EQ(check(rights, in_volume_3, FenceSession{in_volume_4}).error().code, Errc::access_denied);
+}
+
+TEST(Clients, learn_only_the_id_of_a_volume_that_they_may_not_mount) {
+  net::Subject from;
+  from.kind = net::Subject::Kind::client;
+  from.rights = format_rights({.name = "a", .volumes = {VolumeId{3}}});
+  for (const VolumeId id : {VolumeId{3}, VolumeId{4}}) {
+    const Volume whole{.id = id, .name = "v", .root = InodeId{7}, .version = 9}, bare{.id = id, .name = "v"};
+    cluster::ShardReply reply{.body = wire::encode(whole)};
+    hide_other_volumes(from, FindVolume::kKind, reply);
+    EXPECT_EQ(reply.body.text(), wire::encode(id == VolumeId{3} ? whole : bare).text());
+  }
 }
 
 }  // namespace clients_test
