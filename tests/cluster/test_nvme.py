@@ -34,7 +34,7 @@ class Guest:
         argv = guest_command("--timeout", "1400", "--mem", "2G", "-i", *DISKS, *(f"--bring={p}" for p in programs),
                              *(f"--fwd={port}:{port}" for port in (PORT, METRICS_PORT)), "--", "bash", "-c", SHELL)
         self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.run("echo disk:x:6: >> /etc/group; chmod 755 /")
+        self.run("echo disk:x:6: >> /etc/group; chmod 755 /; export CLAUDEFS_REACTORS=3")
 
     def run(self, command: str) -> str:
         print(command, file=self.process.stdin, flush=True)
@@ -141,6 +141,8 @@ class Node:
         note(f"{FILE_MIB} MiB: {grown}")
         check(grown["device_bytes"] >= (FILE_MIB - 1) * MIB, "the device did not get the bytes")
         check(grown["block_layer_bytes"] < MIB, "the block layer carried the strips")
+        check(metrics(METRICS)["claudefs_io_reactor_disk_bytes_total"] >= (FILE_MIB - 1) * MIB,
+              "the I/O reactors did not submit the strips")
         written = metric("written_bytes_total")
         writer = subprocess.Popen(self.fio("second", "--rate=,1m"), stdout=subprocess.DEVNULL)
         wait_for(lambda: metric("written_bytes_total") > written + MIB, 60, "the second file", 0.05)
@@ -238,6 +240,7 @@ def zones(node: Node) -> None:
         wait_for(lambda: metrics(METRICS)["claudefs_shard_bytes"] < 38 * MIB, 120, "reclaimed space", 2)
     note(f"cleaning moved {metric('written_bytes_total', 'rewritten'):.0f} bytes")
     node.kill()
+    node.refuses(node.block + " --device-disable nvme_passthrough", "zoned", "device-disable", "unchanged")
     node.start()
     node.verify("first", "second")
     check(all((node.files / name).read_bytes() == content for name, content in kept.items()), "moved data differs")

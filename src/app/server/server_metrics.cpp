@@ -3,6 +3,7 @@
 #include "app/manage/qos_admin.h"
 #include "app/process/process.h"
 #include "meta/cache_metrics.h"
+#include "runtime/disk_stats.h"
 #include "store/inspect.h"
 
 namespace claudefs::app {
@@ -62,6 +63,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   const auto counter = [&set](const char* name, const char* help, u64 value) {
     set.add(MetricKind::counter, name, help, static_cast<double>(value));
   };
+  counter("claudefs_io_reactor_disk_bytes_total", "Bytes of disk I/O submitted on I/O reactors.",
+          runtime::io_reactor_bytes(node.env().disk()));
   counter("claudefs_metadata_rows_read_total", "Rows read from the metadata store, past the row cache.",
           store::rocks_rows_read());
   const data::DataFigures figures = node.data().figures();

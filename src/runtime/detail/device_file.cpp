@@ -20,6 +20,7 @@ constexpr u32 kMaxErrorsInARow = 16;
 
 // Shared with the tasks under way, so that the descriptors outlive them.
 struct OpenDevice {
+  DiskQueues& queues;
   UringLoop& loop;
   Offload& offload;
   std::string path;
@@ -61,15 +62,16 @@ std::vector<iovec> iovecs_of_pieces(const std::vector<Buffer>& pieces) {
 Task<Result<u64>> send_nvme(DevicePtr device, nvme_uring_cmd command, std::vector<iovec> data = {}) {
   command.addr = reinterpret_cast<u64>(data.data());
   command.data_len = static_cast<u32>(data.size());
-  auto operation = device->loop.submit([&](io_uring_sqe* sqe) {
-    std::memset(sqe, 0, 2 * sizeof *sqe);  // the ring has entries of double size
+  u64 bytes = 0;
+  for (const iovec& part : data) bytes += part.iov_len;
+  const auto completion = co_await device->queues.submit(bytes, [&](io_uring_sqe* sqe) {
     sqe->opcode = IORING_OP_URING_CMD;
     sqe->fd = device->probe.character.get();
     sqe->cmd_op = data.empty() ? NVME_URING_CMD_IO : NVME_URING_CMD_IO_VEC;
     std::memcpy(reinterpret_cast<std::byte*>(sqe) + offsetof(io_uring_sqe, cmd), &command, sizeof command);
   });
-  const int status = co_await operation;
-  if (status == 0) co_return operation.device_result;
+  const int status = completion.result;
+  if (status == 0) co_return completion.device_result;
   if (device->status) ++device->status->passthrough_errors;
   co_return fail(Errc::io_error,
                  fmt::format("NVMe command {:#04x} on {}: {}", command.opcode, device->path,
@@ -253,20 +255,20 @@ class DeviceFile final : public File, public DirectFile, public BlockDevice {
 
 }  // namespace
 
-Task<Result<std::unique_ptr<File>>> open_device_file(UringLoop& loop, Offload& offload, Descriptor file,
+Task<Result<std::unique_ptr<File>>> open_device_file(DiskQueues& queues, Offload& offload, Descriptor file,
                                                      std::string path, DeviceFeatures disabled,
                                                      std::shared_ptr<DeviceStatus>& status) {
-  const DevicePtr device(
-      new OpenDevice{loop, offload, path, UringFile(loop, offload, std::move(file), path)});
+  const DevicePtr device(new OpenDevice{queues, queues.main(), offload, path,
+                                        UringFile(queues, offload, std::move(file), path)});
   co_await offload.run([&] { device->probe = probe_device(device->file.descriptor()); });
   for (const DeviceFeature feature : {kNvmePassthrough, kFdp, kAtomicWrites, kDiscard})
     if (disabled[feature]) device->turn_off(feature, "it is in device-disable");
   co_await try_nvme_commands(device);
-  if (device->uses(kZns) && !device->uses(kNvmePassthrough))
-    co_return fail(Errc::unsupported,
-                   fmt::format("{} is a zoned device and needs nvme_passthrough, which is off: {}", path,
-                               device->probe.status.why_off[kNvmePassthrough]));
   if (!status) status = std::make_shared<DeviceStatus>(device->probe.status);
+  if (device->uses(kZns) && !device->uses(kNvmePassthrough))
+    co_return fail(Errc::unsupported, fmt::format("{} is zoned and cannot be used without nvme_passthrough, "
+                                                  "which is off: {}. Its content is unchanged",
+                                                  path, device->probe.status.why_off[kNvmePassthrough]));
   device->status = status;
   co_return std::unique_ptr<File>(new DeviceFile(device));
 }

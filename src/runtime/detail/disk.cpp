@@ -13,6 +13,7 @@
 #include "runtime/detail/descriptor.h"
 #include "runtime/detail/device_file.h"
 #include "runtime/detail/disk_file.h"
+#include "runtime/disk_stats.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -81,9 +82,9 @@ Task<Result<std::unique_ptr<File>>> UringDisk::open(std::string path, OpenMode m
   if (got < 0) co_return fail_errno(-got, "open " + path);
   if (struct stat about{};
       mode == OpenMode::read_write && ::fstat(got, &about) == 0 && S_ISBLK(about.st_mode))
-    co_return co_await open_device_file(loop_, offload_, Descriptor(got), path, disabled_, devices_[path])
+    co_return co_await open_device_file(queues_, offload_, Descriptor(got), path, disabled_, devices_[path])
         .result();
-  co_return std::unique_ptr<File>(new UringFile(loop_, offload_, Descriptor(got), std::move(path)));
+  co_return std::unique_ptr<File>(new UringFile(queues_, offload_, Descriptor(got), std::move(path)));
 }
 
 const DeviceStatus* UringDisk::status(const std::string& path) const {
@@ -168,3 +169,8 @@ Task<Result<DiskSpace>> UringDisk::space(std::string path) {
 }
 
 }  // namespace claudefs::runtime::detail
+
+claudefs::u64 claudefs::runtime::io_reactor_bytes(const Disk& disk) {
+  const auto* const real = dynamic_cast<const detail::UringDisk*>(&disk);
+  return real == nullptr ? 0 : real->queues().io_reactor_bytes();
+}

@@ -4,7 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "runtime/block_device.h"
-#include "runtime/detail/uring_loop.h"
+#include "runtime/detail/disk_queues.h"
 #include "runtime/env.h"
 
 namespace claudefs::runtime::detail {
@@ -13,7 +13,8 @@ DiskSpace space_of(const struct statvfs& about, bool is_root);
 
 class UringDisk final : public Disk, public BlockDevices {
  public:
-  UringDisk(UringLoop& loop, Offload& offload) : loop_(loop), offload_(offload) {}
+  UringDisk(DiskQueues& queues, Offload& offload)
+      : queues_(queues), loop_(queues.main()), offload_(offload) {}
   Task<Result<std::unique_ptr<File>>> open(std::string path, OpenMode mode) override;
   Task<Result<void>> remove(std::string path) override;
   Task<Result<void>> rename(std::string from, std::string to) override;
@@ -23,8 +24,10 @@ class UringDisk final : public Disk, public BlockDevices {
   Task<Result<DiskSpace>> space(std::string path) override;
   void disable(DeviceFeatures features) override { disabled_ = features; }
   const DeviceStatus* status(const std::string& path) const override;
+  const DiskQueues& queues() const { return queues_; }
 
  private:
+  DiskQueues& queues_;
   UringLoop& loop_;
   Offload& offload_;
   DeviceFeatures disabled_;

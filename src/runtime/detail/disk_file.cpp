@@ -15,6 +15,7 @@
 
 #include <fmt/format.h>
 
+#include "base/pieces.h"
 #include "runtime/detail/iovecs.h"
 
 namespace claudefs::runtime::detail {
@@ -68,9 +69,10 @@ Task<Result<std::size_t>> UringFile::do_read(Shared state, u64 offset, MutableBy
     done = co_await read_past_cache(state, offset, into);
   while (done < into.size()) {
     const unsigned ask = static_cast<unsigned>(std::min(into.size() - done, kMostPerCall));
-    const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+    const auto completion = co_await state->queues.submit(ask, [&](io_uring_sqe* sqe) {
       io_uring_prep_read(sqe, state->file.get(), into.data() + done, ask, offset + done);
     });
+    const int got = completion.result;
     if (got == -EINTR || got == -EAGAIN) continue;
     if (got < 0) co_return fail_errno(-got, "read " + state->path);
     if (got == 0) break;
@@ -88,8 +90,9 @@ Task<Result<std::size_t>> UringFile::read_past_cache(Shared state, u64 offset, M
   if (opened < 0) co_return std::size_t{0};
   const Descriptor direct(opened);  // not kept, because a server has thousands of files open
   const auto ask = static_cast<unsigned>(std::min(into.size(), kMostPerCall) / kAlignment * kAlignment);
-  const int got = co_await state->loop.submit(
-      [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, direct.get(), into.data(), ask, offset); });
+  const auto completion = co_await state->queues.submit(
+      ask, [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, direct.get(), into.data(), ask, offset); });
+  const int got = completion.result;
   if (got == -EINVAL || got == -EINTR || got == -EAGAIN) co_return std::size_t{0};
   if (got < 0) co_return fail_errno(-got, "read " + state->path);
   co_return static_cast<std::size_t>(got);
@@ -108,10 +111,11 @@ Task<Result<std::size_t>> UringFile::write_past_cache(Shared state, u64 offset, 
   if (offset % kAlignment != 0 || part.bytes < kPastCacheLeast) co_return std::size_t{0};
   if (!state->direct_tried) co_await open_direct(state);
   if (!state->direct) co_return std::size_t{0};
-  const int put = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+  const auto completion = co_await state->queues.submit(part.bytes, [&](io_uring_sqe* sqe) {
     io_uring_prep_writev(sqe, state->direct.get(), part.vectors.data(),
                          static_cast<unsigned>(part.vectors.size()), offset);
   });
+  const int put = completion.result;
   // EINVAL: this file system has further requirements. The page cache takes the rest.
   if (put == -EINVAL || put == -EINTR || put == -EAGAIN) co_return std::size_t{0};
   if (put < 0) co_return fail_errno(-put, "write " + state->path);
@@ -122,11 +126,13 @@ Task<Result<void>> UringFile::do_write(Shared state, u64 offset, std::vector<Buf
                                        std::size_t begun) {
   PendingPieces pending(pieces);
   pending.advance(begun);
+  const u64 end = offset + size_of_pieces(pieces);
   offset += begun;
   while (!pending.empty()) {
-    const int put = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+    const auto completion = co_await state->queues.submit(end - offset, [&](io_uring_sqe* sqe) {
       io_uring_prep_writev2(sqe, state->file.get(), pending.data(), pending.count(), offset, flags);
     });
+    const int put = completion.result;
     // If a durable write fails, the error may be that of its flush. After that nothing may be tried again.
     if (flags == 0 && (put == -EINTR || put == -EAGAIN)) continue;
     if (put < 0) co_return fail_errno(-put, "write " + state->path);

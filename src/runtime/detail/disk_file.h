@@ -2,7 +2,7 @@
 #pragma once
 
 #include "runtime/detail/descriptor.h"
-#include "runtime/detail/uring_loop.h"
+#include "runtime/detail/disk_queues.h"
 #include "runtime/direct_file.h"
 #include "runtime/env.h"
 
@@ -10,8 +10,8 @@ namespace claudefs::runtime::detail {
 
 class UringFile final : public File, public DirectFile {
  public:
-  UringFile(UringLoop& loop, Offload& offload, Descriptor file, std::string path)
-      : state_(new State{loop, offload, std::move(file), std::move(path), {}, false}) {}
+  UringFile(DiskQueues& queues, Offload& offload, Descriptor file, std::string path)
+      : state_(new State{queues, queues.main(), offload, std::move(file), std::move(path), {}, false}) {}
   Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
   Task<Result<void>> flush() override;
@@ -27,6 +27,7 @@ class UringFile final : public File, public DirectFile {
  private:
   // Shared with the tasks under way, so that the descriptor outlives them.
   struct State {
+    DiskQueues& queues;
     UringLoop& loop;
     Offload& offload;
     Descriptor file;

@@ -28,7 +28,9 @@ void IoThread::serve(unsigned number) {
   constexpr unsigned kQueueEntries = 256;  // rings count against the memlock limit
   (void)::pthread_setname_np(::pthread_self(), ("reactor-" + std::to_string(number)).c_str());
   const std::future<void> stop_posted = stop_posted_.get_future();
-  const auto loop = UringLoop::create({.queue_entries = kQueueEntries, .io_uring = main_.on_io_uring()});
+  const auto loop = UringLoop::create({.queue_entries = kQueueEntries,
+                                       .device_queues = main_.takes_device_commands(),
+                                       .io_uring = main_.on_io_uring()});
   if (!loop) return started_.set_value(false);
   Scope scope(**loop);
   loop_ = loop->get();

@@ -33,8 +33,10 @@ Result<std::unique_ptr<Listener>> UringNetwork::listen(std::string address) {
 }
 
 IoReactor* UringNetwork::next_io_reactor() {
-  if (io_threads_.empty()) return nullptr;
-  const unsigned index = next_io_thread_++ % io_reactors();
+  return io_threads_.empty() ? nullptr : io_reactor(next_io_thread_++ % io_reactors());
+}
+
+IoThread* UringNetwork::io_reactor(unsigned index) {
   if (!io_threads_[index]) io_threads_[index] = IoThread::start(loop_, index + 1);
   return io_threads_[index].get();
 }

@@ -25,7 +25,9 @@ class UringReactor final : public Reactor, private Env {
         pool_(*loop_, options.offload_threads, options.max_offload_threads),
         system_calls_(*loop_, 1, kMaxSystemCallThreads),
         network_(*loop_, system_calls_, std::max(options.reactors, 1u) - 1),
-        disk_(*loop_, system_calls_) {}
+        disk_queues_(*loop_, offloads_copies(network_) ? network_.io_reactors() : 0,
+                     [this](unsigned index) { return network_.io_reactor(index); }),
+        disk_(disk_queues_, system_calls_) {}
 
   bool on_io_uring() const override { return loop_->on_io_uring(); }
   Env& env() override { return *this; }
@@ -56,6 +58,7 @@ class UringReactor final : public Reactor, private Env {
   detail::OffloadPool pool_;
   detail::OffloadPool system_calls_;  // so that a hung disk or name server delays no computation
   detail::UringNetwork network_;
+  detail::DiskQueues disk_queues_;
   detail::UringDisk disk_;
   std::unique_ptr<detail::SignalWatch> signals_;
 };
