@@ -10,8 +10,6 @@ class MetricSet;
 
 // A feature is on if any device uses it. Its text has the state of each.
 std::vector<Feature> device_features(const runtime::BlockDevices& probed, const std::vector<Device>& devices);
-// Adds another node's features to the cluster's, so that a device feature is on if any node uses it.
-void merge_device_features(const std::vector<Feature>& of_node, NodeId node, std::vector<Feature>& merged);
 void log_device_features(const runtime::BlockDevices& probed, const std::vector<Device>& devices);
 void collect_device_features(const runtime::BlockDevices& probed, const std::vector<Device>& devices,
                              MetricSet& set);

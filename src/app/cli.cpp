@@ -2,6 +2,7 @@
 
 #include "app/manage/cluster_access.h"
 #include "app/process/config_file.h"
+#include "app/process/transport.h"
 
 namespace claudefs::app {
 
@@ -32,27 +33,21 @@ void read_environment_only_when_chosen(CLI::App& parent) {
   }
 }
 
-void add_kernel_tls_option(CLI::App* command, bool& kernel_tls) {
-  command->add_flag("--kernel-tls", kernel_tls, "let the kernel encrypt cluster connections, if it can")
+void add_network_options(CLI::App* command, NetworkFlags& flags) {
+  command->add_flag("--kernel-tls", flags.kernel_tls, "let the kernel encrypt cluster connections, if it can")
       ->envname("CLAUDEFS_KERNEL_TLS");
-}
-
-void add_reactors_option(CLI::App* command, unsigned& reactors) {
-  add_option(command, "reactors", reactors,
+  add_option(command, "reactors", flags.reactors,
              "event loops: one for metadata, and the others for file content (default: one for each core of "
              "the CPU set and cgroup limit)")
       ->check(CLI::Range(1u, kMaxReactors));
-}
-
-void add_transport_options(CLI::App* command, std::map<std::string, std::string>& flags) {
-  add_option(command, "transport", flags["transport"],
+  add_option(command, "transport", flags.transport["transport"],
              "for file content. auto (default): RDMA if there is a device; rdma: also warn without it; tcp: "
              "never RDMA")
       ->check(CLI::IsMember({"auto", "rdma", "tcp"}));
-  add_option(command, "rdma-provider", flags["rdma-provider"],
+  add_option(command, "rdma-provider", flags.transport["rdma-provider"],
              "of libfabric: verbs (default), or tcp for trials")
       ->check(CLI::IsMember({"verbs", "tcp"}));
-  add_option(command, "rdma-encryption", flags["rdma-encryption"],
+  add_option(command, "rdma-encryption", flags.transport["rdma-encryption"],
              "on (default). With off at both ends, unencrypted volumes are readable on the fabric")
       ->check(CLI::IsMember({"on", "off"}));
 }

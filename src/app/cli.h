@@ -76,9 +76,8 @@ CLI::App* add_command(Cli& cli, const std::string& name, const std::string& desc
 // Call this once all commands are there. CLI11 reads the environment for every command, also for those that
 // are not run. Where these share a variable with the chosen one, the environment would override its flag.
 void read_environment_only_when_chosen(CLI::App& parent);
-void add_kernel_tls_option(CLI::App* command, bool& kernel_tls);
-void add_reactors_option(CLI::App* command, unsigned& reactors);  // stays 0 unless it is given
-void add_transport_options(CLI::App* command, std::map<std::string, std::string>& flags);
+struct NetworkFlags;
+void add_network_options(CLI::App* command, NetworkFlags& flags);
 
 // Adds an option with its environment variable: "data" gives --data and CLAUDEFS_DATA.
 template <class T>

@@ -1,6 +1,8 @@
 // A process's choice between RDMA and TCP for strips, and the outcome: docs/rdma.md.
 #pragma once
 
+#include <map>
+
 #include "runtime/fabric.h"
 
 namespace claudefs::runtime {
@@ -11,6 +13,18 @@ struct TransportOptions {
   bool encrypt = true;             // transfers are unencrypted only if both ends say false
   std::string address;             // a server's IP address on the fabric; empty: the one that a peer called
   static auto fields(auto& self) { return std::tie(self.mode, self.provider, self.encrypt, self.address); }
+};
+
+// Why a client does not use the paths that it should. It tells each node, for `claudefs status`.
+struct UnusedPaths {
+  std::string process;  // such as "a mount"; empty: it reports nothing
+  std::string rdma;     // empty: in use, or not expected
+  bool rdma_requested = false;
+  std::string kernel_tls;
+  bool any() const { return !process.empty() && !(rdma.empty() && kernel_tls.empty()); }
+  static auto fields(auto& self) {
+    return std::tie(self.process, self.rdma, self.rdma_requested, self.kernel_tls);
+  }
 };
 
 // A base class of every Network.
@@ -27,6 +41,8 @@ struct Transport {
   u64 failures = 0;   // of links
   std::string last_failure;
   Instant last_failure_at;
+  UnusedPaths unused;
+  std::map<const void*, std::string> client_reports;  // on a server, by open connection
 
   // Counts in `links` while it exists.
   class CountedLink {

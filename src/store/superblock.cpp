@@ -33,6 +33,10 @@ struct SuperblockWithDisks : Superblock {
 Error explained(Error error, const std::string& path) {
   const bool refused =
       error.code == Errc::access_denied || error.code == Errc::not_permitted || error.code == Errc::read_only;
+  if (refused && error.code != Errc::access_denied && path.starts_with("/dev/"))
+    return {Errc::not_permitted,
+            fmt::format("{0} is not writable ({1}); if the device is read-only, run `blockdev --setrw {0}`",
+                        path, error.text)};
   if (refused)
     return {
         Errc::not_permitted,

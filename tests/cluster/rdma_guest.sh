@@ -5,16 +5,18 @@ role=$1
 mebibytes=$2
 log=/shared/$role.log
 export CLAUDEFS_CLUSTER=/shared/cluster.toml
-trap '[ $? = 0 ] || tail -n 8 "$log" >&2; touch /shared/end' EXIT
+trap '[ $? = 0 ] || tail -n 8 "$log" >&2' EXIT
 mount --bind /dev/null /proc/kallsyms  # libfabric scans it, which is slow to emulate
 
 die() { echo "$*" >&2; exit 1; }
+exec 9<> <(:)
+pause() { read -rt "$1" -u 9 || true; }  # an emulated fork would take CPU time from the transfers
 
 await() {
   local end=$((SECONDS + 300))
   until "$@"; do
     if [ -e /shared/end ] || ((SECONDS > end)); then die "gave up on: $*"; fi
-    sleep 1
+    pause 2
   done
 }
 
@@ -33,7 +35,7 @@ server() {
       start_server --rdma-address fd77::1  # from now on, an IPv6 GID at another index
       rm /shared/kill
     fi
-    sleep 0.5
+    pause 0.5
   done
 }
 
@@ -48,7 +50,7 @@ linked() {
 }
 stream() {
   fio --name="$1" --size="$2"M --directory=/mnt --rw=write --bs=1M --fsync=2 --end_fsync=1 --verify=crc32c --thread \
-    --randseed="${#1}" --verify_state_save=0 --output=/dev/null "${@:3}"
+    --randseed="${#1}" --verify_state_save=0 --max-jobs=2 --clocksource=clock_gettime --output=/dev/null "${@:3}"
 }
 
 client() {
@@ -75,6 +77,26 @@ client() {
   received=$((($(packets rcvd) - received) / 256))
   echo "of $mebibytes MiB each way, rxe0 sent $sent and received $received"
   ((sent > mebibytes / 2 && received > mebibytes / 2)) || die "the device did not carry the data"
+
+  # TCP uses IPv4, so this loses only the fabric's packets. Soft RoCE does not recover from a blackhole route.
+  await linked
+  before=$(figure fallbacks_total)
+  ip neighbour replace fd77::1 lladdr 52:54:00:77:00:99 dev eth0 nud permanent
+  stream cut 4
+  exceeds fallbacks_total "$before" || die "no call fell back to TCP"
+  claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
+  ip neighbour delete fd77::1 dev eth0
+  await linked
+  stream counted "$mebibytes" --verify_only
+  claudefs umount /mnt
+
+  ulimit -l 8192
+  attach /lab/bin/setpriv --bounding-set=-ipc_lock
+  stream cut 4 --verify_only
+  [ "$(grep -c "memlock limit is 8192 KiB" "$log")" = 1 ] || die "not exactly one line names the memlock limit"
+  claudefs status | grep "a mount on 10.77.0.2 .* memlock" || die "status does not name the memlock limit"
+  claudefs umount /mnt
+  claudefs fsck 10.77.0.1:7700 >&2
 }
 
 if [ "$role" = server ]; then server; else client; fi

@@ -67,6 +67,13 @@ def here(work: str) -> str:
     check(log.read_text().count("kernel TLS is on" if has_module else "modprobe tls") == 1,
           "the log does not say what is in use")
     check((mount_metrics(str(log))["claudefs_kernel_tls_connections_total"] > 0) == has_module, "the metric is wrong")
+    check(("does not use kernel TLS" in str(pg.status()["alerts"])) != has_module, "status is wrong about the mount")
+    check(Path(pg.directory, "tls.pid").read_text().endswith("\n"), "the pid file is no line")
+    pg.umount(where)
+    said = must([claudefs(), "mount", pg.address(1), where, "--cluster", pg.cluster_file, "--log-file", log,
+                 "--kernel-tls", "--transport=rdma"]).err
+    check(("warning: kernel TLS is off" in said) != has_module, f"mount prints {said}")
+    check("warning: RDMA is off" in said or os.path.exists("/dev/infiniband"), f"mount prints {said}")
     pg.umount(where)
     pg.destroy()
     return "with the module" if has_module else "without the module"

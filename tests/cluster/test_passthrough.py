@@ -3,6 +3,7 @@ import errno
 import mmap
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -252,6 +253,29 @@ def unavailable(pg: Playground) -> None:
         check(call([*command, "--fake", "-o", options]).code == 1, f"-o {options} is accepted")
 
 
+def deleted(pg: Playground) -> None:
+    mount = Mount(pg, "deleted")
+    (path, content), (other, _) = mount.make("deleted"), mount.make("other")
+    mount.warm(path)
+    mount.warm(other)
+    shutil.rmtree(mount.cache.parent)
+    mount.warm(path)
+    check(path.read_bytes() == content, "wrong bytes")
+    check(mount.metric("files") == len(os.listdir(mount.cache)) == 1, "deleted copies still count")
+    second = Path(pg.work, "second.mnt")
+    second.mkdir(exist_ok=True)
+    command = [claudefs(), "mount", pg.address(1), second, "--cluster", pg.cluster_file, "-o", "uring=off",
+               "--log-file", Path(pg.directory, "second.log")]
+    done = must([*command, "--passthrough-dir", mount.cache.parent])
+    check("warning: passthrough is off: another mount" in done.err, f"the new directory is not locked: {done.err}")
+    must([*command, "--replace"])
+    pg.umount(str(second))
+    done = must([*command, "--passthrough-dir", mount.path / "cache"])
+    check("choose a local disk" in done.err, f"plain copies would go into the cluster: {done.err}")
+    pg.umount(str(second))
+    mount.unmount()
+
+
 def crash(pg: Playground) -> None:
     mount = Mount(pg, "crash")
     fio = ["fio", f"--directory={mount.path}", "--size=32m", "--bs=64k", "--rw=randwrite", "--verify=crc32c",
@@ -288,7 +312,7 @@ def run(context: Any) -> None:
     if not IS_ROOT:
         raise Skip("passthrough needs root")
     pg = Playground(context.work).up()
-    for step in (eligible, writers, users, races, damage, space, handover, unavailable, crash):
+    for step in (eligible, writers, users, races, damage, space, handover, unavailable, deleted, crash):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=120)
     pg.destroy()

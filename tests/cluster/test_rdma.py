@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from lib import Playground, check, claudefs, clean_environment, mount_metrics, must, noise, wait_for
+from lib import Playground, call, check, claudefs, clean_environment, metrics, mount_metrics, must, noise, wait_for
+from s3_gateways import S3Gateway
 
 SCENARIO = {"area": "client", "limit": 300, "gate": True}
 
@@ -45,6 +46,41 @@ def kill_during_write(pg: Playground, mount: str, size: int) -> None:
     connect(pg, mount, 3)
 
 
+def through_gateway(pg: Playground, mount: str) -> None:
+    """The gateway reads what a mount wrote, and the mount what the gateway wrote."""
+    def admin(*words: str) -> str:
+        return str(must([claudefs(), "s3", *words, "--cluster", pg.cluster_file], env=clean_environment(pg.work)).out)
+
+    admin("bucket", "add", "data", "default/data")
+    key = json.loads(admin("key", "create", "--json", "--user", "root"))
+    gateway = S3Gateway(pg, "s3", "--http", "--transport=rdma", "--rdma-provider=tcp")
+    curl = ["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", gateway.url + "/data/object",
+            "--user", f"{key['access_key']}:{key['secret_key']}", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+    local, mounted = Path(pg.work, "object"), Path(mount, "data/object")
+    for _ in range(10):  # links open on demand
+        for source, option in ((local, "--upload-file"), (mounted, "--output")):
+            source.write_bytes(os.urandom(4 * MIB))
+            must([*curl, option, local])
+            check(local.read_bytes() == mounted.read_bytes(), f"other bytes after curl {option}")
+        moved = min(metrics(gateway.metrics)[f"claudefs_rdma_{way}_bytes_total"] for way in ("sent", "received"))
+        if moved > 3 * MIB:
+            break
+    gateway.stop()
+    check(moved > 3 * MIB, "the gateway does not use RDMA")
+
+
+def mount_without_rdma(pg: Playground) -> None:
+    """Verbs finds no device, or nodes with another provider."""
+    def is_reported() -> bool:
+        return "a mount on 127.0.0.1 does not use RDMA" in str(pg.status()["alerts"])
+
+    mount = pg.mount_again("verbs", options="transport=rdma")
+    Path(mount, "verbs").write_bytes(noise("verbs", 3 * MIB))
+    wait_for(is_reported, 30, "an alert about the mount", 0.5)
+    pg.umount(mount)
+    wait_for(lambda: not is_reported(), 30, "the end of that alert", 0.5)
+
+
 def without_library(pg: Playground) -> None:
     Path(pg.work, "libfabric.so.1").touch()
     pg.variables["LD_LIBRARY_PATH"] = pg.work + ":" + os.environ.get("LD_LIBRARY_PATH", "")
@@ -52,6 +88,7 @@ def without_library(pg: Playground) -> None:
     pg.start(3)
     status = pg.wait_whole()[1]
     check([node["features"]["rdma"]["on"] for node in status["nodes"]] == [True, True, False], str(status["nodes"]))
+    check("off on node 3: " in status["features"]["rdma"]["why"], str(status["features"]))
     check(any("libfabric1" in alert for alert in status["alerts"]), f"no alert names the package: {status['alerts']}")
     check(Path(pg.node_directory(3), "log").read_text().count("RDMA is off") == 1, "node 3 did not warn exactly once")
 
@@ -61,6 +98,7 @@ def run(context: Any) -> str:
     check("libfabric" not in must(["ldd", claudefs()]).out, "the executable links libfabric")
     pg = Playground(context.work, mount=False, size="2GiB")
     pg.variables = {"CLAUDEFS_TRANSPORT": "rdma", "CLAUDEFS_RDMA_PROVIDER": "tcp", "CLAUDEFS_RDMA_ENCRYPTION": "off"}
+    pg.variables["CLAUDEFS_REACTORS"] = "3"  # so that the gate has disk I/O on I/O reactors
     pg.up()
     writer = pg.mount_again("writer", options=RDMA)
     connect(pg, writer, 3)
@@ -78,12 +116,16 @@ def run(context: Any) -> str:
     if not os.path.exists("/dev/infiniband"):
         maps = Path("/proc", Path(pg.directory, "plain.pid").read_text().strip(), "maps").read_text()
         check("libfabric" not in maps, "a default mount loads libfabric without a device")
+    check("not a directory" in call([claudefs(), "bench", writer, "--baseline", plain + "x"]).err, "a typo is measured")
     bench = json.loads(must([claudefs(), "bench", writer, "--baseline", pg.work, "--json", "--threads=2", "--files=2",
                              "--big-size=4MiB", "--small-files=2"], 200).out) if context.size != "quick" else None
     check(not bench or len(bench["rows"]) == len(bench["baseline"]["rows"]), "bench lacks rows of the baseline")
 
+    through_gateway(pg, plain)
+    mount_without_rdma(pg)
     without_library(pg)
     Path(writer, "mixed").write_bytes(noise("mixed", 5 * MIB))
     check(Path(reader, "mixed").read_bytes() == noise("mixed", 5 * MIB), "a mixed cluster returns other bytes")
+    check(pg.node_metrics(1)["claudefs_io_reactor_disk_bytes_total"] > 0, "all disk I/O was on the main reactor")
     pg.fsck()
     return f"{figure(pg, writer, 'sent_bytes_total') / MIB:.0f} MiB written and {received / MIB:.0f} MiB read by RDMA"

@@ -30,16 +30,6 @@ std::vector<Feature> device_features(const runtime::BlockDevices& probed,
   return features;
 }
 
-void merge_device_features(const std::vector<Feature>& of_node, NodeId node, std::vector<Feature>& merged) {
-  for (const Feature& feature : of_node) {
-    if (std::ranges::count(kDeviceFeatureNames, feature.name) == 0 || feature.why == kNoBlockDevice) continue;
-    auto known = std::ranges::find(merged, feature.name, &Feature::name);
-    if (known == merged.end()) known = merged.insert(known, feature);
-    if (known->why == feature.why || known->why == kNoBlockDevice || (feature.on && !known->on))
-      *known = {feature.name, feature.on, fmt::format("node {}: {}", node, feature.why)};
-  }
-}
-
 void log_device_features(const runtime::BlockDevices& probed, const std::vector<Device>& devices) {
   for (const Feature& feature : device_features(probed, devices))
     if (feature.why != kNoBlockDevice)

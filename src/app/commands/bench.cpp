@@ -1,6 +1,8 @@
 // `claudefs bench DIR`: measures a directory, ours or any other.
 #include <unistd.h>
 
+#include <filesystem>
+
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -43,6 +45,10 @@ nlohmann::json bench_json(const BenchOptions& options, const std::vector<BenchRo
 Result<void> compare_with_baseline(const BenchFlags& options) {
   BenchOptions other = options.bench;
   other.directory = absolute_path(options.baseline);
+  // A mistyped mount point would be created, and the local disk measured.
+  for (const std::string& directory : {options.bench.directory, other.directory})
+    if (std::error_code error; !std::filesystem::is_directory(directory, error))
+      return fail(Errc::not_found, directory + " is not a directory: give two that exist");
   TRY_ASSIGN(const std::vector<BenchRow> base, measure_directory(other));
   TRY_ASSIGN(const std::vector<BenchRow> rows, measure_directory(options.bench));
   if (options.json) {

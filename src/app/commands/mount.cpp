@@ -14,6 +14,7 @@
 #include "app/manage/volume_policy.h"
 #include "app/mount/mount_daemon.h"
 #include "app/mount/mount_options.h"
+#include "app/mount/passthrough_directory.h"
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
 #include "app/process/process.h"
@@ -22,7 +23,6 @@
 #include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "meta/rights.h"
-#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -44,9 +44,7 @@ struct MountFlags {
   bool close_to_open = false;
   std::string failover;
   std::string failover_after;
-  bool kernel_tls = false;
-  unsigned reactors = 0;
-  TransportFlags transport;
+  NetworkFlags network;
   std::string log_file;
   trace::ExportOptions tracing;
   std::string log_level = "info";
@@ -101,10 +99,10 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   options.failover_after = settings.failover_after.value_or(options.failover_after);
   if (!settings.cache.empty()) options.cache = settings.cache;
   if (!settings.dirty.empty()) options.dirty = settings.dirty;
-  for (const auto& [name, value] : settings.transport) options.transport[name] = value;
-  TRY(parse_transport(options.transport));
-  if (settings.reactors && (!CLI::detail::lexical_cast(*settings.reactors, options.reactors) ||
-                            options.reactors == 0 || options.reactors > kMaxReactors))
+  for (const auto& [name, value] : settings.transport) options.network.transport[name] = value;
+  TRY(parse_transport(options.network));
+  if (settings.reactors && (!CLI::detail::lexical_cast(*settings.reactors, options.network.reactors) ||
+                            options.network.reactors == 0 || options.network.reactors > kMaxReactors))
     return fail(Errc::invalid_argument,
                 fmt::format("-o reactors={}: give a number from 1 to {}", *settings.reactors, kMaxReactors));
   if (!settings.cache_directory.empty()) options.cache_directory = settings.cache_directory;
@@ -115,7 +113,7 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
   options.passthrough_directory = settings.passthrough_directory.value_or(options.passthrough_directory);
   options.passthrough_size = settings.passthrough_size.value_or(options.passthrough_size);
   options.close_to_open |= settings.close_to_open;
-  options.kernel_tls |= settings.kernel_tls;
+  options.network.kernel_tls |= settings.kernel_tls;
   if (!settings.log_file.empty()) options.log_file = settings.log_file;
   take_over_metrics(settings.metrics, options.metrics);
   if (!settings.otlp_endpoint.empty()) options.tracing.endpoint = settings.otlp_endpoint;
@@ -292,8 +290,16 @@ Result<void> remount(const MountFlags& options, MountSettings settings, bool for
   return access::fuse::remount(where, settings.flags);
 }
 
+std::string fallback_warnings(const runtime::UnusedPaths& unused) {
+  std::string out;
+  if (unused.rdma_requested && !unused.rdma.empty())
+    out += fmt::format("warning: RDMA is off, using TCP: {}\n", unused.rdma);
+  if (!unused.kernel_tls.empty()) out += fmt::format("warning: kernel TLS is off: {}\n", unused.kernel_tls);
+  return out;
+}
+
 Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
-  TRY_ASSIGN(daemon.transport, parse_transport(options.transport, daemon.transport));
+  TRY_ASSIGN(daemon.transport, parse_transport(options.network));
   if (!options.log_file.empty()) options.log_file = absolute_path(options.log_file);
   if (!options.pid_file.empty()) options.pid_file = absolute_path(options.pid_file);
   Daemonizer background = Daemonizer::foreground();
@@ -304,27 +310,26 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
     (void)!::chdir("/");
   }
   Result<void> outcome = prepare_process(options.log_file, options.log_level);
-  if (options.kernel_tls) runtime::enable_kernel_tls();
   // Once the old process serves again, this one must not get the recalls of their session.
   if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
-  daemon.reactors = options.reactors;
+  daemon.reactors = options.network.reactors;
   daemon.log_file = options.log_file;
-  daemon.kernel_tls = options.kernel_tls;
+  daemon.kernel_tls = options.network.kernel_tls;
   daemon.log_level = options.log_level;
   daemon.pid_file = options.pid_file;
+  std::string warnings;
   daemon.on_mounted = [&] {
-    if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
-    return background.ready() || daemon.taken.has_value();
+    if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()) + "\n");
+    return background.ready(warnings) || daemon.taken.has_value();
   };
   if (outcome)
-    outcome = run_on_reactor(
+    outcome = run_with_network(
+        options.network, "a mount",
         [&](runtime::Reactor& reactor) {
-          runtime::open_transport(reactor.env(), daemon.transport);
+          warnings = fallback_warnings(runtime::transport_of(reactor.env()).unused);
           return serve_mount(reactor, daemon);
         },
-        {.device_queues = daemon.session.uring != access::fuse::Uring::off,
-         .polls_briefly = true,
-         .reactors = options.reactors});
+        {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
     log::error("mount", outcome.error().text);
@@ -335,7 +340,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
 
 // This process goes on with a mount that another one serves, which may be of an older release.
 Result<void> replace(MountFlags options) {
-  const std::string where = absolute_path(options.source);
+  const std::string where = absolute_path(options.mount_point.empty() ? options.source : options.mount_point);
   TRY_ASSIGN(const access::fuse::Mounted now, access::fuse::find_mount(where));
   TRY_ASSIGN(TakenMount taken, ask_for_mount(now));
   MountHandover& from = taken.handover;
@@ -353,11 +358,11 @@ Result<void> replace(MountFlags options) {
   daemon.cache_bytes = from.cache_bytes;
   daemon.dirty_bytes = from.dirty_bytes;
   daemon.tracing = from.tracing;
-  daemon.transport = from.transport;
+  options.network.defaults = from.transport;
   if (from.disk_cache_bytes != 0)
     daemon.disk_cache = prepare_cache_directory(from.cache_directory, from.disk_cache_bytes);
   daemon.passthrough = from.passthrough;
-  options.kernel_tls |= from.kernel_tls;
+  options.network.kernel_tls |= from.kernel_tls;
   daemon.squash_root = from.squash_root;
   daemon.keep_removed = from.keep_removed;
   daemon.access_times = static_cast<client::AccessTimes>(from.access_times);
@@ -367,7 +372,7 @@ Result<void> replace(MountFlags options) {
   daemon.session.uring = access::fuse::Uring::off;
   daemon.session.allow_idmap = from.allows_idmap;
   TRY(keep_to_rights(daemon.spec, daemon));
-  if (options.reactors == 0) options.reactors = from.reactors;
+  if (options.network.reactors == 0) options.network.reactors = from.reactors;
   options.log_file = from.log_file;
   options.log_level = from.log_level;
   options.pid_file = from.pid_file;
@@ -398,6 +403,9 @@ Result<void> run(MountFlags options, bool for_mount8) {
   TRY(access::fuse::check_mount_point(daemon.mount));  // check this before waiting for the cluster
   if (!daemon.disk_cache.warning.empty())
     std::fprintf(stderr, "warning: %s\n", daemon.disk_cache.warning.c_str());
+  if (!daemon.passthrough.directory.empty())
+    if (const Result<void> usable = PassthroughDirectory::check(daemon.passthrough.directory); !usable)
+      fmt::print(stderr, "warning: passthrough is off: {}\n", usable.error().text);
   if (options.verbose) fmt::print("mounting {} at {}\n", options.source, daemon.mount.mount_point);
   return serve(std::move(options), std::move(daemon));
 }
@@ -448,9 +456,7 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "cache", options->cache, "memory for content that was read or just written")
       ->capture_default_str();
-  add_kernel_tls_option(command, options->kernel_tls);
-  add_reactors_option(command, options->reactors);
-  add_transport_options(command, options->transport);
+  add_network_options(command, options->network);
   add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");

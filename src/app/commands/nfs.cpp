@@ -9,7 +9,6 @@
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "runtime/kerberos.h"
-#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -27,9 +26,7 @@ struct NfsFlags {
   MetricsOptions metrics{.address = "127.0.0.1:9822"};
   std::string cache = "64MiB";
   std::string dirty = "64MiB";
-  bool kernel_tls = false;
-  unsigned reactors = 0;
-  TransportFlags transport;
+  NetworkFlags network;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -37,7 +34,6 @@ struct NfsFlags {
 
 Result<void> serve(const NfsFlags& flags) {
   TRY(prepare_process(flags.log_file, flags.log_level));
-  if (flags.kernel_tls) runtime::enable_kernel_tls();
   NfsOptions options;
   TRY_ASSIGN(options.spec, load_cluster_file(flags.cluster));
   if (options.spec.enrolled)
@@ -57,14 +53,10 @@ Result<void> serve(const NfsFlags& flags) {
   options.metrics = flags.metrics;
   TRY_ASSIGN(options.cache_bytes, parse_memory("--cache", flags.cache, kNfsMemoryLeast));
   TRY_ASSIGN(options.dirty_bytes, parse_memory("--dirty", flags.dirty, kNfsMemoryLeast));
-  if (!flags.pid_file.empty()) TRY(write_file(flags.pid_file, std::to_string(::getpid())));
-  TRY_ASSIGN(const auto transport, parse_transport(flags.transport));
-  return run_on_reactor(
-      [&](runtime::Reactor& reactor) {
-        runtime::open_transport(reactor.env(), transport);
-        return serve_nfs(reactor, options);
-      },
-      {.polls_briefly = true, .reactors = flags.reactors});
+  if (!flags.pid_file.empty()) TRY(write_file(flags.pid_file, std::to_string(::getpid()) + "\n"));
+  return run_with_network(flags.network, "an NFS gateway",
+                          [&](runtime::Reactor& reactor) { return serve_nfs(reactor, options); },
+                          {.polls_briefly = true});
 }
 
 }  // namespace
@@ -96,9 +88,7 @@ void add_nfs(Cli& cli) {
   add_metrics_access(command, flags->metrics);
   add_option(command, "cache", flags->cache, "memory for content that was read or just written")
       ->capture_default_str();
-  add_kernel_tls_option(command, flags->kernel_tls);
-  add_reactors_option(command, flags->reactors);
-  add_transport_options(command, flags->transport);
+  add_network_options(command, flags->network);
   add_option(command, "dirty", flags->dirty, "memory for writes not yet committed")->capture_default_str();
   add_option(command, "log-file", flags->log_file, "append the log to this file instead of standard error");
   add_option(command, "log-level", flags->log_level, "debug, info, warn or error")

@@ -7,7 +7,6 @@
 #include "app/process/transport.h"
 #include "app/reports/text.h"
 #include "app/server/server_budgets.h"
-#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -18,9 +17,7 @@ struct S3ServeFlags {
   std::string cache = "256MiB";
   std::string dirty = "256MiB";
   unsigned upload_days = 7;
-  bool kernel_tls = false;
-  unsigned reactors = 0;
-  TransportFlags transport;
+  NetworkFlags network;
   std::string log_file;
   std::string log_level = "info";
 };
@@ -40,14 +37,9 @@ Result<void> run_s3_serve(const S3ServeFlags& flags) {
   options.state = absolute_path(options.state);
   TRY(prepare_s3_catalog(flags.cluster));
   TRY(prepare_process(flags.log_file, flags.log_level));
-  if (flags.kernel_tls) runtime::enable_kernel_tls();
-  TRY_ASSIGN(const auto transport, parse_transport(flags.transport));
-  return run_on_reactor(
-      [&](runtime::Reactor& reactor) {
-        runtime::open_transport(reactor.env(), transport);
-        return serve_s3(reactor, options);
-      },
-      {.polls_briefly = true, .reactors = flags.reactors});
+  return run_with_network(flags.network, "an S3 gateway",
+                          [&](runtime::Reactor& reactor) { return serve_s3(reactor, options); },
+                          {.polls_briefly = true});
 }
 
 }  // namespace
@@ -78,9 +70,7 @@ void add_s3(Cli& cli) {
   add_metrics_access(serve, s3.metrics);
   add_option(serve, "cache", flags->cache, "memory for cached content, for each volume")
       ->capture_default_str();
-  add_kernel_tls_option(serve, flags->kernel_tls);
-  add_reactors_option(serve, flags->reactors);
-  add_transport_options(serve, flags->transport);
+  add_network_options(serve, flags->network);
   add_option(serve, "dirty", flags->dirty, "memory for uncommitted writes, for each volume")
       ->capture_default_str();
   add_option(serve, "upload-days", flags->upload_days,

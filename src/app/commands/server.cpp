@@ -25,7 +25,6 @@
 #include "cluster/address.h"
 #include "meta/nodes.h"
 #include "runtime/block_device.h"
-#include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
 namespace {
@@ -54,9 +53,7 @@ struct ServerFlags {
   std::string repair_rate = "0";
   unsigned scrub_days = ServerOptions().scrub_days;
   unsigned reduce_minutes = ServerOptions().reduce_minutes;
-  bool kernel_tls = false;
-  unsigned reactors = 0;
-  TransportFlags transport;
+  NetworkFlags network;
   std::string log_file;
   std::string log_level = "info";
   std::string pid_file;
@@ -229,17 +226,17 @@ Result<void> join_cluster(ServerFlags& options) {
 // Runs `work` on a reactor that can open the node's devices.
 Result<void> run_with_devices(const ServerFlags& options, const ServerOptions& server,
                               const std::function<runtime::Task<Result<void>>(runtime::Reactor&)>& work,
-                              unsigned reactors = 1) {
+                              const NetworkFlags& network = {.reactors = 1, .defaults = {.mode = "tcp"}}) {
   runtime::DeviceFeatures disabled;
   for (std::size_t i = 0; i < disabled.size(); ++i)
     disabled[i] = std::ranges::count(options.device_disable, runtime::kDeviceFeatureNames[i]) != 0;
   const bool has_raw = std::ranges::any_of(server.directories.data_disks(), &store::DevicePath::raw);
-  return run_on_reactor(
-      [&](runtime::Reactor& reactor) {
-        dynamic_cast<runtime::BlockDevices&>(reactor.env().disk()).disable(disabled);
-        return work(reactor);
-      },
-      {.device_queues = has_raw, .reactors = reactors});
+  return run_with_network(network, "",
+                          [&](runtime::Reactor& reactor) {
+                            dynamic_cast<runtime::BlockDevices&>(reactor.env().disk()).disable(disabled);
+                            return work(reactor);
+                          },
+                          {.device_queues = has_raw});
 }
 
 // Without --node: the data directory knows it, and the cluster knows the node by its address.
@@ -255,7 +252,7 @@ Result<void> find_number(ServerFlags& options, const ServerOptions& server) {
 }
 
 Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
-  TRY_ASSIGN(const auto transport, parse_transport(options.transport));
+  TRY(parse_transport(options.network));
   if (!options.join.empty()) TRY(join_cluster(options));
   TRY_ASSIGN(server.spec, find_spec(options));
   server.cluster_file = options.cluster;
@@ -273,14 +270,9 @@ Result<void> run_locked(ServerFlags& options, ServerOptions& server) {
   if (options.pair_devices)
     return run_with_devices(options, server,
                             [&server](runtime::Reactor& reactor) { return pair(reactor, server); });
-  if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid())));
+  if (!options.pid_file.empty()) TRY(write_file(options.pid_file, std::to_string(::getpid()) + "\n"));
   return run_with_devices(
-      options, server,
-      [&](runtime::Reactor& reactor) {
-        runtime::open_transport(reactor.env(), transport);
-        return serve(reactor, server);
-      },
-      options.reactors);
+      options, server, [&](runtime::Reactor& reactor) { return serve(reactor, server); }, options.network);
 }
 
 void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options);
@@ -315,7 +307,6 @@ Result<ServerOptions> read_again(const Cli& first) {
 
 Result<void> run_logged(ServerFlags options, const Cli& cli, std::function<void()> on_ready) {
   TRY(prepare_process(options.log_file, options.log_level));
-  if (options.kernel_tls) runtime::enable_kernel_tls();
   ServerOptions server;
   server.on_ready = std::move(on_ready);
   TRY_ASSIGN(server.directories, find_directories(options));
@@ -410,10 +401,8 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "repair-rate", options->repair_rate,
              "bytes per second for repair and other background work while clients are active (default: this "
              "node's capacity per day, at least 48MiB)");
-  add_kernel_tls_option(command, options->kernel_tls);
-  add_reactors_option(command, options->reactors);
-  add_transport_options(command, options->transport);
-  add_option(command, "rdma-address", options->transport["rdma-address"],
+  add_network_options(command, options->network);
+  add_option(command, "rdma-address", options->network.transport["rdma-address"],
              "IP address of the RDMA interface, if it differs from the node's address");
   add_option(command, "scrub-days", options->scrub_days,
              "read and check all that this node holds every so many days")

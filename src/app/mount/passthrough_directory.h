@@ -13,6 +13,8 @@ class PassthroughDirectory final : public access::fuse::BackingFiles {
   PassthroughDirectory(runtime::Env& env, std::string path, const int& fuse, PassthroughStatus::Mount mount)
       : env_(env), path_(std::move(path)), fuse_(fuse), status_(std::move(mount)) {}
   ~PassthroughDirectory() override;
+  // What can be known before the mount exists. It blocks.
+  static Result<void> check(const std::string& path);
 
   runtime::Task<Result<std::string>> acquire_directory() override;
   runtime::Task<Result<Backing>> open(std::string name) override;

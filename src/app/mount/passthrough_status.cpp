@@ -43,6 +43,9 @@ void PassthroughStatus::publish(const Result<void>& state) {
   if (std::exchange(text_, text) == text) return;
   if (state)
     log::info("mount", "passthrough is on");
+  else if (state.error().code == Errc::busy)  // as in every handover
+    log::info("mount", "passthrough is off until its directory is free",
+              {log::kv("why", state.error().text)});
   else
     log::warn("mount", "passthrough is off, so reads go through this process",
               {log::kv("why", state.error().text)});

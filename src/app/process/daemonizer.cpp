@@ -14,6 +14,7 @@
 namespace claudefs::app {
 namespace {
 
+constexpr std::string_view kReadyLine = "ready\n";
 int failure_status = 1;
 
 // Runs in the waiting command. `told` is the message that the background process writes before it closes the
@@ -27,7 +28,10 @@ int failure_status = 1;
     if (n <= 0) break;
     told.append(chunk, static_cast<std::size_t>(n));
   }
-  if (told == "ready") _exit(0);
+  if (told.starts_with(kReadyLine)) {
+    std::fputs(told.c_str() + kReadyLine.size(), stderr);
+    _exit(0);
+  }
   if (told.empty()) told = "the background process ended before it was ready; see its log";
   std::fprintf(stderr, "claudefs: %s\n", told.c_str());
   _exit(failure_status);
@@ -77,7 +81,7 @@ bool Daemonizer::tell(const std::string& what) {
   return heard;
 }
 
-bool Daemonizer::ready() { return tell("ready"); }
+bool Daemonizer::ready(const std::string& warnings) { return tell(std::string(kReadyLine) + warnings); }
 void Daemonizer::failed(const std::string& why) {
   if (pipe_ < 0 || !tell(why)) return;
   // The command prints it. If this process still shares the terminal, it would appear twice.

@@ -18,7 +18,7 @@ class Daemonizer {
   // From now on, the end of the waiting command does not end this process.
   void outlive_command() const;
   // Returns false if the waiting command has ended, so that nobody knows of this process.
-  bool ready();
+  bool ready(const std::string& warnings = "");  // the command prints them
   void failed(const std::string& why);
 
  private:

@@ -3,11 +3,16 @@
 #include <arpa/inet.h>
 #include <fmt/format.h>
 
+#include <set>
+
+#include "app/manage/cluster_access.h"
+#include "runtime/kernel_tls.h"
+
 namespace claudefs::app {
 
-Result<runtime::TransportOptions> parse_transport(const TransportFlags& flags,
-                                                  runtime::TransportOptions out) {
-  for (const auto& flag : flags) {
+Result<runtime::TransportOptions> parse_transport(const NetworkFlags& flags) {
+  runtime::TransportOptions out = flags.defaults;
+  for (const auto& flag : flags.transport) {
     const auto& [name, value] = flag;
     const auto wrong = [&flag](const char* wanted) {
       return fail(Errc::invalid_argument, fmt::format("{}={}: give {}", flag.first, flag.second, wanted));
@@ -34,6 +39,39 @@ Result<runtime::TransportOptions> parse_transport(const TransportFlags& flags,
   return out;
 }
 
+Result<void> run_with_network(const NetworkFlags& flags, const std::string& client,
+                              const std::function<runtime::Task<Result<void>>(runtime::Reactor&)>& work,
+                              runtime::ReactorOptions options) {
+  TRY_ASSIGN(const runtime::TransportOptions transport, parse_transport(flags));
+  if (flags.kernel_tls) runtime::enable_kernel_tls();
+  options.reactors = flags.reactors;
+  const auto start = [&](runtime::Reactor& reactor) {
+    runtime::open_transport(reactor.env(), transport);
+    runtime::UnusedPaths& unused = runtime::transport_of(reactor.env()).unused;
+    unused.process = client;
+    if (flags.kernel_tls && !runtime::is_kernel_tls_enabled())
+      unused.kernel_tls = runtime::kernel_tls_status().why;
+    return work(reactor);
+  };
+  return run_on_reactor(start, options);
+}
+
+// Sorted, so that all nodes name the same few clients.
+static void alert_of_clients(const runtime::Transport& transport, admin::NodeDescription& node) {
+  constexpr std::size_t kMaxClients = 5;
+  std::set<std::string_view> reports;
+  for (const auto& [connection, text] : transport.client_reports) reports.insert(text);
+  std::size_t count = 0;
+  for (const std::string_view text : reports)
+    if (count++ < kMaxClients)
+      node.alerts.push_back({"client_path_off", fmt::format("client fallback: {}", text), false});
+  if (count > kMaxClients)
+    node.alerts.push_back(
+        {"client_path_off",
+         fmt::format("client fallback: only {} clients are listed; the others log the cause", kMaxClients),
+         false});
+}
+
 void describe_transport(runtime::Env& env, const std::string& address, admin::NodeDescription& node) {
   constexpr auto kAlertTime = std::chrono::minutes(2);  // twice the longest backoff
   const runtime::Transport& transport = runtime::transport_of(env);
@@ -50,6 +88,7 @@ void describe_transport(runtime::Env& env, const std::string& address, admin::No
           {"rdma_fallback",
            fmt::format("RDMA at {} fell back to TCP with {}", address, transport.last_failure), false});
   }
+  alert_of_clients(transport, node);
   node.features.push_back({"rdma", on, std::move(why)});
 }
 

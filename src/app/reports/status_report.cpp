@@ -5,10 +5,10 @@
 
 #include <fmt/format.h>
 
-#include "admin/device_features.h"
 #include "app/manage/tenant_admin.h"
 #include "app/mount/passthrough_status.h"
 #include "app/process/process.h"
+#include "app/reports/feature_report.h"
 #include "app/reports/status_alerts.h"
 #include "app/reports/text.h"
 #include "app/reports/upgrade_report.h"
@@ -199,10 +199,9 @@ static runtime::Task<void> ask_descriptions(runtime::Env& env, net::Client& rpc,
     if (all[i]) report.tls[report.map.nodes[i].id] = tls_of_node(*all[i]);
     if (all[i]) report.node_features[report.map.nodes[i].id] = all[i]->features;
     if (all[i] && all[i]->refills) report.storage.behind.push_back(report.map.nodes[i].id);
-    if (all[i] && report.features.empty()) report.features = all[i]->features;
-    if (all[i]) admin::merge_device_features(all[i]->features, report.map.nodes[i].id, report.features);
     if (all[i]) std::ranges::copy(all[i]->alerts, std::back_inserter(report.node_alerts));
   }
+  report.features = merge_features(report.node_features);
   std::vector<runtime::Task<void>> silent;
   for (std::size_t i = 0; i < all.size(); ++i)
     if (!all[i]) silent.push_back(note_if_locked(rpc, report.map.nodes[i], report));

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "app/reports/clock_report.h"
+#include "app/reports/feature_report.h"
 #include "app/reports/status_report.h"
 #include "app/reports/text.h"
 #include "app/reports/tier_report.h"
@@ -171,10 +172,7 @@ std::string status_text(const StatusReport& report) {
   if (report.usage.trashed_inodes != 0)
     out += fmt::format("trash: {} files, {} of data; part of the above, and gives way where space is short\n",
                        report.usage.trashed_inodes, format_size(report.usage.trashed_bytes));
-  out += "fast paths:";
-  for (const admin::Feature& feature : report.features)
-    out += fmt::format(" {}={}", feature.name, feature.on ? "on" : "off");
-  out += "\n";
+  out += features_text(report.features, report.node_features);
   for (const std::string& alert : report.alerts) out += "alert: " + alert + "\n";
   return out;
 }

@@ -19,7 +19,8 @@ class ClientImpl final : public Client {
   explicit ClientImpl(std::shared_ptr<detail::Context> context)
       : context_(std::move(context)), handlers_(context_->env.executor()) {
     dials_.emplace(context_->env.executor());
-    if (runtime::transport_of(context_->env).fabric) fabric_.emplace(context_->env);
+    const runtime::Transport& transport = runtime::transport_of(context_->env);
+    if (transport.fabric || transport.unused.any()) fabric_.emplace(context_->env);
   }
   ~ClientImpl() override {
     for (const auto& [address, peer] : peers_) peer->stop(true);
@@ -32,6 +33,7 @@ class ClientImpl final : public Client {
     const std::shared_ptr<detail::Peer>& peer = peer_of(address);
     if (is_self(*peer))
       return detail::OwnChannel::call_until(own_, method, std::move(body), std::move(payload), deadline);
+    if (fabric_ && peer->is_open()) fabric_->report_unused_paths(peer->connection());
     if (peer->is_open())
       return detail::Connection::call_until(peer->connection(), method, std::move(body), std::move(payload),
                                             deadline);

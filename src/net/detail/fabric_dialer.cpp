@@ -23,16 +23,35 @@ struct FabricDialer::Path {
 
 std::shared_ptr<FabricSession> FabricDialer::session(const std::shared_ptr<Connection>& connection,
                                                      u64 bytes) {
-  if (bytes < transport_.min_bytes || bytes > kMaxFabricBytes) return nullptr;
+  if (!transport_.fabric || bytes < transport_.min_bytes || bytes > kMaxFabricBytes) return nullptr;
   const auto at = paths_.find(connection.get());
   if (at == paths_.end()) {
     scope_.spawn(follow(connection));
     return nullptr;
   }
   Path& path = *at->second;
-  if (path.session && !path.session->link().is_closed()) return path.session;
+  if (path.session && path.session->takes_calls()) return path.session;
   path.demand.notify_one();
   return nullptr;
+}
+
+// Older releases refuse it, which changes nothing.
+static Task<void> send_unused_paths(std::shared_ptr<Connection> connection, runtime::UnusedPaths paths) {
+  const ReportUnusedPaths message{std::move(paths)};
+  (void)co_await connection->call(ReportUnusedPaths::kMethod, wire::encode(message), Buffer(),
+                                  kFabricDialTimeout);
+}
+
+void FabricDialer::report_unused_paths(const std::shared_ptr<Connection>& connection) {
+  if (transport_.unused.any() && reported_.insert(connection.get()).second)
+    scope_.spawn(report_once(connection));
+}
+
+Task<void> FabricDialer::report_once(std::shared_ptr<Connection> connection) {
+  const runtime::Span untraced("", nullptr);
+  co_await send_unused_paths(connection, transport_.unused);
+  co_await connection->ended();
+  reported_.erase(connection.get());
 }
 
 // A fabric does not report that an idle peer has restarted or vanished. The connection does.
@@ -48,13 +67,13 @@ Task<void> FabricDialer::follow(std::shared_ptr<Connection> connection) {
 
 Task<void> FabricDialer::maintain(Path* path) {
   const std::string peer = path->connection->peer_address();
-  bool warned = false;
+  std::string warned;  // the last logged cause
   for (runtime::Duration backoff = kMinFabricBackoff;; backoff = std::min(2 * backoff, kMaxFabricBackoff)) {
     auto session = co_await dial(path->connection);
     CloseFabric report;
     if (session) {
       log::info("rdma", "using RDMA", {log::kv("peer", peer)});
-      warned = false;
+      warned.clear();
       const runtime::Instant opened = env_.now();
       const runtime::Transport::CountedLink counted(transport_);
       path->session = std::move(*session);
@@ -65,15 +84,18 @@ Task<void> FabricDialer::maintain(Path* path) {
       if (transport_.options.mode == "rdma")
         log::warn("rdma", "the peer offers no RDMA, using TCP: " + session.error().text,
                   {log::kv("peer", peer)});
+      runtime::UnusedPaths unused = transport_.unused;
+      unused.rdma = "a node offers none: " + session.error().text;
+      if (unused.any()) co_await send_unused_paths(path->connection, std::move(unused));
       co_return;
     } else {
-      report.cause = session.error().text;
+      report.cause = session.error().code == Errc::timed_out ? "connecting timed out" : session.error().text;
     }
     (void)co_await path->connection->call(CloseFabric::kMethod, wire::encode(report), Buffer(),
                                           kFabricDialTimeout);
     if (!path->connection->is_open()) co_return;  // the peer failed, and not the fabric
     transport_.note_failure(env_.now(), peer + ": " + report.cause);
-    if (!std::exchange(warned, true))
+    if (std::exchange(warned, report.cause) != report.cause)
       log::warn("rdma", "RDMA failed, using TCP for now: " + report.cause, {log::kv("peer", peer)});
     co_await env_.executor().sleep(backoff * static_cast<i64>(env_.random().between(75, 100)) / 100);
     co_await path->demand.wait();

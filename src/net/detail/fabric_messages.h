@@ -3,7 +3,7 @@
 
 #include "codec/aead.h"
 #include "net/rpc.h"
-#include "runtime/fabric.h"
+#include "runtime/transport.h"
 
 namespace claudefs::net::detail {
 
@@ -61,6 +61,13 @@ struct CloseFabric {
   using Reply = Empty;
   std::string cause;  // for `claudefs status`
   static auto fields(auto& self) { return std::tie(self.cause); }
+};
+
+struct ReportUnusedPaths {
+  static constexpr u16 kMethod = 0x01cd;
+  using Reply = Empty;
+  runtime::UnusedPaths paths;
+  static auto fields(auto& self) { return std::tie(self.paths); }
 };
 
 }  // namespace claudefs::net::detail

@@ -13,12 +13,25 @@ using runtime::Task;
 constexpr runtime::Duration kMaxTransferTime = std::chrono::seconds(3);
 constexpr std::size_t kMaxCauseLength = 200;
 
+static std::string peer_host(const Connection& connection) {
+  const std::string address = connection.peer_address();
+  return address.substr(0, address.rfind(':'));
+}
+
+// A peer's text reaches an operator's terminal.
+static std::string printable_cause(const std::string& text) {
+  std::string out = text.substr(0, kMaxCauseLength);
+  std::ranges::replace_if(out, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return out;
+}
+
 FabricService::FabricService(Context& context, const std::string& address)
     : env_(context.env), methods_(*context.methods) {
   MethodTable& table = context.transport_methods;
   table.on<OpenFabric>(std::bind_front(&FabricService::open, this), Subject::Kind::client);
   table.on<FabricCall>(std::bind_front(&FabricService::serve, this), Subject::Kind::client);
   table.on<CloseFabric>(std::bind_front(&FabricService::close, this), Subject::Kind::client);
+  table.on<ReportUnusedPaths>(std::bind_front(&FabricService::report, this), Subject::Kind::client);
   // With a wildcard, only a connection tells which device to use.
   const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
   if (transport_.fabric && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
@@ -45,6 +58,11 @@ std::shared_ptr<FabricService::Caller> FabricService::caller_of(const Request& r
 }
 
 void FabricService::forget(const Channel& connection) {
+  transport_.client_reports.erase(&connection);
+  close_link(connection);
+}
+
+void FabricService::close_link(const Channel& connection) {
   const auto entry = callers_.extract(&connection);
   if (!entry) return;
   Caller& caller = *entry.mapped();
@@ -56,6 +74,8 @@ std::string FabricService::fail_link(Caller& caller, const Error& error) {
   if (!caller.failure.empty()) return caller.failure;
   caller.failure = error.code == Errc::timed_out ? "a transfer timed out" : error.text;
   transport_.note_failure(env_.now(), caller.name + ": " + caller.failure);
+  if (caller.counted)  // not for each failed retry
+    log::warn("rdma", "RDMA failed, using TCP for now: " + caller.failure, {log::kv("peer", caller.name)});
   caller.counted.reset();
   caller.link->close(caller.failure);
   return caller.failure;
@@ -68,9 +88,10 @@ FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Reques
   const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
   if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
   runtime::FabricListener* const listener = co_await listener_for(connection->local_address());
-  forget(*connection);
+  close_link(*connection);
   Caller& caller = *(callers_[connection.get()] = std::make_shared<Caller>());
-  caller.name = connection->peer_address();
+  caller.name =
+      request.peer == NodeId{} ? "client " + peer_host(*connection) : fmt::format("node {}", request.peer);
   env_.random().fill_secret(std::as_writable_bytes(std::span(&caller.token, 1)));
   caller.link = listener->expect(caller.token);
   caller.encrypt = message.encrypt || transport_.options.encrypt;
@@ -79,13 +100,28 @@ FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Reques
 
 FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Request request) {
   if (const auto caller = caller_of(request)) {
-    std::string cause = message.cause.substr(0, kMaxCauseLength);  // it reaches an operator's terminal
-    std::ranges::replace_if(cause, [](char c) { return c < ' ' || c > '~'; }, '?');
+    const std::string cause = printable_cause(message.cause);
     // Either end may have seen only that the other one closed.
     if (fail_link(*caller, {Errc::unavailable, cause}) != cause)
       transport_.last_failure = fmt::format("{}: {} (there: {})", caller->name, caller->failure, cause);
-    forget(*request.channel.lock());
+    close_link(*request.channel.lock());
   }
+  co_return TypedReply<Empty>();
+}
+
+FabricService::Answer<ReportUnusedPaths> FabricService::report(ReportUnusedPaths message, Request request) {
+  const runtime::UnusedPaths& paths = message.paths;
+  std::vector<std::string> unused;
+  // Many Ethernet cards have an RDMA device that nobody means to use.
+  if (!paths.rdma.empty() && (paths.rdma_requested || (transport_.fabric && transport_.why_off.empty())))
+    unused.push_back("RDMA: " + printable_cause(paths.rdma));
+  if (!paths.kernel_tls.empty()) unused.push_back("kernel TLS: " + printable_cause(paths.kernel_tls));
+  const std::shared_ptr<Channel> channel = request.channel.lock();
+  const auto* const connection = dynamic_cast<const Connection*>(channel.get());
+  if (unused.empty() || connection == nullptr || !connection->is_open()) co_return TypedReply<Empty>();
+  transport_.client_reports[channel.get()] =
+      fmt::format("{} on {} does not use {}", printable_cause(paths.process), peer_host(*connection),
+                  fmt::join(unused, "; nor "));
   co_return TypedReply<Empty>();
 }
 

@@ -29,6 +29,8 @@ class FabricService {
   Answer<OpenFabric> open(OpenFabric message, Request request);
   Answer<FabricCall> serve(FabricCall message, Request request);
   Answer<CloseFabric> close(CloseFabric message, Request request);
+  Answer<ReportUnusedPaths> report(ReportUnusedPaths message, Request request);
+  void close_link(const Channel& connection);
   runtime::Task<Result<Buffer>> pull(Caller* caller, const FabricCall* message, runtime::Instant deadline);
   runtime::Task<Result<TransferSeal>> push(Caller* caller, Buffer bytes, runtime::RemoteBuffer sink,
                                            runtime::Instant deadline);

@@ -41,7 +41,8 @@ Task<Result<std::optional<Reply>>> FabricSession::attempt(FabricCall request, Bu
       co_await channel_->call(FabricCall::kMethod, wire::encode(request), Buffer(), deadline - env_.now())
           .result();
   if (!frame) {
-    link_->close(frame.error().text);  // the server's transfer may still be under way
+    // The server's transfer may still be under way.
+    link_->close(frame.error().code == Errc::timed_out ? "a request timed out" : frame.error().text);
     co_return fail(frame.error());
   }
   FabricCall::Reply reply = co_await wire::decode<FabricCall::Reply>(frame->body);
@@ -64,11 +65,40 @@ Task<Result<std::optional<Reply>>> FabricSession::attempt(FabricCall request, Bu
   co_return Reply{std::move(reply.body), std::move(*bytes)};
 }
 
+struct FabricSession::Read {
+  explicit Read(runtime::Executor& executor) : done(executor) {}
+  runtime::Event done;
+  Result<std::optional<Reply>> reply;
+  bool overdue = false;
+};
+
+// Readers give up on a slow disk after a fraction of a second. Only closing the link could end the call that
+// early, so it continues without them.
+Task<Result<std::optional<Reply>>> FabricSession::attempt_read(FabricCall request, u64 reply_bytes,
+                                                               runtime::Instant deadline) {
+  constexpr runtime::Duration kMinReadTimeout = std::chrono::seconds(5);
+  const auto read = std::make_shared<Read>(env_.executor());
+  reads_.spawn(finish_read(read, attempt(std::move(request), Buffer(), reply_bytes,
+                                         std::max(deadline, env_.now() + kMinReadTimeout))));
+  if (co_await read->done.wait_until(deadline)) co_return std::move(read->reply);
+  read->overdue = true;
+  ++overdue_reads_;
+  co_return fail(Errc::timed_out, "no answer to a read by RDMA in time");
+}
+
+Task<void> FabricSession::finish_read(std::shared_ptr<Read> read, Task<Result<std::optional<Reply>>> call) {
+  read->reply = co_await std::move(call);
+  if (read->overdue) --overdue_reads_;
+  read->done.set();
+}
+
 Task<Result<Reply>> FabricSession::call(u16 method, Buffer body, Buffer payload, u64 reply_bytes,
                                         runtime::Duration timeout) {
   const runtime::Instant deadline = deadline_after(env_.executor(), timeout);
   const FabricCall request{.token = terms_.token, .method = method, .body = body};
-  std::optional<Reply> reply = co_await attempt(request, payload, reply_bytes, deadline);
+  auto by_fabric = payload.empty() ? attempt_read(request, reply_bytes, deadline)
+                                   : attempt(request, payload, reply_bytes, deadline);
+  std::optional<Reply> reply = co_await std::move(by_fabric);
   if (reply) co_return std::move(*reply);
   if (method == FabricCall::kProbe) co_return fail(Errc::unavailable, link_->reason());
   co_return co_await channel_->call(method, std::move(body), std::move(payload), deadline - env_.now())

@@ -5,6 +5,6 @@
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   using namespace claudefs::net::detail;
   claudefs::wire::require_round_trips<OpenFabric, OpenFabric::Reply, FabricCall, FabricCall::Reply,
-                                      CloseFabric>(std::as_bytes(std::span(data, size)));
+                                      CloseFabric, ReportUnusedPaths>(std::as_bytes(std::span(data, size)));
   return 0;
 }

@@ -39,13 +39,14 @@ struct FabricCalls : ::testing::Test {
   }
   Task<Result<TypedReply<Empty>>> serve(MoveStrip message, Request request) {
     if (message.refuse) co_return fail(Errc::no_space, "full");
+    if (disk_time != 0s) co_await far.executor().sleep(disk_time);
     if (request.payload.empty()) co_return TypedReply<Empty>{{}, strip};
     EXPECT_TRUE(request.payload == strip);
     ++stored;
     co_return TypedReply<Empty>();
   }
-  Result<TypedReply<Empty>> send(MoveStrip message, Buffer payload) {
-    return sim::run(world, near, transfer(*client, "far:1", message, 5s, std::move(payload))).value();
+  Result<TypedReply<Empty>> send(MoveStrip message, Buffer payload, runtime::Duration timeout = 5s) {
+    return sim::run(world, near, transfer(*client, "far:1", message, timeout, std::move(payload))).value();
   }
   // Expects success. True if the bytes took the fabric.
   bool move(bool write) {
@@ -73,6 +74,7 @@ struct FabricCalls : ::testing::Test {
   std::unique_ptr<Server> server;
   std::unique_ptr<Client> client;
   u64 stored = 0;
+  runtime::Duration disk_time{};
 };
 
 TEST_F(FabricCalls, PayloadsBypassTheConnectionAndKeysEndWithTheCall) {
@@ -164,6 +166,51 @@ TEST_F(FabricCalls, ALinkEndsWithItsConnection) {
   EXPECT_EQ(caller.failures, 0u);
 }
 
+TEST_F(FabricCalls, ASlowDiskIsNoFailureOfTheFabric) {
+  connect();
+  disk_time = 1s;
+  const runtime::Instant began = world.now();
+  EXPECT_EQ(send({}, {}, 200ms).error().code, Errc::timed_out);
+  EXPECT_LT(world.now() - began, 300ms);
+  disk_time = 0s;
+  world.run_for(1s);
+  EXPECT_EQ(fabric->valid_keys + caller.failures + callee.failures, 0u);
+  EXPECT_TRUE(move(false));
+}
+
+TEST_F(FabricCalls, AnOverdueReadSendsLaterCallsOverTcp) {
+  connect();
+  fabric->faults.lost = kAlways;
+  EXPECT_EQ(send({}, {}, 200ms).error().code, Errc::timed_out);
+  EXPECT_TRUE(send({}, {}, 200ms));
+  world.run_for(5s);
+  EXPECT_EQ(fabric->valid_keys + caller.links, 0u);
+  EXPECT_EQ(callee.failures, 1u);
+}
+
+TEST_F(FabricCalls, AServerKnowsAClientsUnusedPathsWhileItIsConnected) {
+  caller.fabric.reset();
+  caller.unused = {.process = "a mount", .rdma = "no\033library", .kernel_tls = "no module"};
+  connect();
+  ASSERT_EQ(callee.client_reports.size(), 1u);
+  EXPECT_EQ(callee.client_reports.begin()->second,
+            "a mount on near does not use RDMA: no?library; nor kernel TLS: no module");
+  world.reset_connections("near", "far");
+  world.run_for(1s);
+  EXPECT_TRUE(callee.client_reports.empty());
+  connect();
+  EXPECT_EQ(callee.client_reports.size(), 1u);
+}
+
+TEST_F(FabricCalls, ANodeWithoutRdmaReportsOnlyClientsThatRequestedIt) {
+  for (const bool requested : {false, true}) {
+    caller.unused = {.process = "a mount", .rdma_requested = requested};
+    restart_server(nullptr);
+    connect();
+    EXPECT_EQ(callee.client_reports.size(), requested ? 1u : 0u);
+  }
+}
+
 TEST_F(FabricCalls, TheWrapperGrantsNothing) {
   connect();
   const auto ask = [&](const detail::FabricCall& message) {
@@ -180,6 +227,7 @@ TEST(FabricMessages, KeepTheirEncoding) {
   lines.check_with_reply<detail::OpenFabric>("OpenFabric");
   lines.check_with_reply<detail::FabricCall>("FabricCall");
   lines.check<detail::CloseFabric>("CloseFabric");
+  lines.check<detail::ReportUnusedPaths>("ReportUnusedPaths");
 }
 
 }  // namespace

@@ -134,13 +134,14 @@ std::unique_ptr<Fabric> UringNetwork::make_fabric(const std::string& provider) {
 void open_transport(Env& env, const TransportOptions& options) {
   Transport& transport = transport_of(env);
   transport.options = options;
+  transport.unused.rdma_requested = options.mode == "rdma";
   // Loading libfabric takes tenths of a second, which a machine without a device must not pay.
   const bool expected =
       options.mode == "rdma" || (options.mode == "auto" && ::access("/dev/infiniband", F_OK) == 0);
   if (!expected) {
     transport.why_off = options.mode == "tcp" ? "--transport is tcp" : "no RDMA device in /dev/infiniband";
   } else if (const Result<void> usable = detail::probe_fabric(options.provider); !usable) {
-    transport.why_off = usable.error().text;
+    transport.why_off = transport.unused.rdma = usable.error().text;
     log::warn("rdma", "RDMA is off, using TCP: " + transport.why_off);
   } else {
     transport.fabric = dynamic_cast<detail::UringNetwork&>(env.network()).make_fabric(options.provider);

@@ -55,8 +55,8 @@ Result<Superblock> parse_copy(ByteSpan head, u32 copy) {
 
 Error not_empty(const std::string& path, const std::string& what) {
   return {Errc::invalid_argument,
-          fmt::format("{} carries {}: it is not formatted. If nothing on it is needed any more: {}", path,
-                      what, how_to_empty(path))};
+          fmt::format("{} carries {}, and will not be formatted. If nothing on it is needed any more: {}",
+                      path, what, how_to_empty(path))};
 }
 Error not_readable(const std::string& path, const Error& why) {
   if (why.code == Errc::wrong_version) return {why.code, path + ": " + why.text};

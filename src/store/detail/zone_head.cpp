@@ -50,11 +50,9 @@ Task<Result<std::optional<Superblock>>> look_at_zones(runtime::File& file, std::
   co_await file.read_at(0, head.mutable_span());
   const std::string what =
       head.text().starts_with(kZonedMagic) ? "a damaged superblock" : name_of_content(head);
-  co_return fail(
-      Errc::invalid_argument,
-      fmt::format(
-          "{0} carries {1}: it is not formatted. If nothing on it is needed any more: `blkzone reset {0}`",
-          path, what.empty() ? "data in some zones" : what));
+  co_return fail(Errc::invalid_argument, fmt::format("{0} carries {1}, and will not be formatted. If nothing "
+                                                     "on it is needed any more: `blkzone reset {0}`",
+                                                     path, what.empty() ? "data in some zones" : what));
 }
 
 Task<Result<void>> write_zone_head(runtime::File& file, Superblock superblock) {

@@ -61,6 +61,7 @@ class FileCache {
   // file_copy.cpp
   void queue_copy(Job job);
   Task<void> run_copies();
+  Task<void> start_over();
   Task<Result<void>> copy(Job job);
   Task<Result<bool>> make_space(u64 bytes);
   // Returns false if the source has changed or cannot be read. Errors are those of the local disk.

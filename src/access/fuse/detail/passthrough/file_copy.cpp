@@ -42,6 +42,10 @@ Task<void> FileCache::run_copies() {
     const Result<void> copied = co_await copy(job).result();
     if (!is_usable(job.key)) ++stats_.skipped;
     queued_.erase(job.key);
+    if (!copied && copied.error().code == Errc::not_found) {
+      co_await start_over();
+      continue;
+    }
     if (copied || env_.now() < retry_at_) continue;
     retry_at_ = env_.now() + kPauseAfterDiskError;
     log::warn("fuse", "the passthrough cache adds no files for a minute; check its disk",
@@ -49,6 +53,17 @@ Task<void> FileCache::run_copies() {
   }
   --copiers_;
   changed_.notify_all();
+}
+
+// Somebody has deleted the directory or its content.
+Task<void> FileCache::start_over() {
+  if (!std::exchange(stats_.on, false)) co_return;
+  log::info("fuse", "the passthrough cache was deleted, and starts empty");
+  for (auto& [key, entry] : entries_) entry.obsolete = true;
+  co_await evict_down_to(0);
+  const Result<std::string> directory = co_await options_.files->acquire_directory().result();
+  stats_.on = directory.has_value();
+  options_.files->report(directory ? Result<void>() : fail(directory.error()));
 }
 
 Task<Result<bool>> FileCache::make_space(u64 bytes) {
@@ -63,7 +78,7 @@ Task<Result<bool>> FileCache::make_space(u64 bytes) {
 }
 
 Task<Result<void>> FileCache::copy(Job job) {
-  if (env_.now() < retry_at_) co_return Result<void>();
+  if (!stats_.on || env_.now() < retry_at_) co_return Result<void>();
   const Result<client::Inode> inode = co_await fs_.get_attributes(job.inode).result();
   if (!inode || key_of(*inode) != job.key) co_return Result<void>();
   if (!co_await make_space(space_for(job.key))) co_return Result<void>();
