@@ -78,14 +78,17 @@ client() {
   echo "of $mebibytes MiB each way, rxe0 sent $sent and received $received"
   ((sent > mebibytes / 2 && received > mebibytes / 2)) || die "the device did not carry the data"
 
-  # TCP uses IPv4, so this loses only the fabric's packets. Soft RoCE does not recover from a blackhole route.
+  # Drop incoming RoCE packets. A blackhole route also ends later connects of soft RoCE, and a wrong neighbour entry
+  # closes the link before any transfer.
+  ip -6 rule add pref 10 lookup local
+  ip -6 rule delete pref 0
   await linked
   before=$(figure fallbacks_total)
-  ip neighbour replace fd77::1 lladdr 52:54:00:77:00:99 dev eth0 nud permanent
+  ip -6 rule add pref 5 iif eth0 ipproto udp blackhole
   stream cut 4
   exceeds fallbacks_total "$before" || die "no call fell back to TCP"
   claudefs status | grep "fell back to TCP" || die "status does not name the fallback"
-  ip neighbour delete fd77::1 dev eth0
+  ip -6 rule delete pref 5
   await linked
   stream counted "$mebibytes" --verify_only
   claudefs umount /mnt

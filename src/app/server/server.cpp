@@ -120,11 +120,13 @@ std::string default_metrics_address(const std::string& listen) {
 std::string host_of(const std::string& address) { return address.substr(0, address.rfind(':')); }
 
 MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
-                                 const admin::ActivityTable& activity, const admin::IoMonitor& io) {
+                                 const admin::ActivityTable& activity, const admin::IoMonitor& io,
+                                 const runtime::Disk& disk) {
   node::Node* at = &node;
   const std::string name = node.address_of(options.node);
-  const auto collect = [at, &activity, &io](admin::MetricSet& set) {
+  const auto collect = [at, &activity, &io, &disk](admin::MetricSet& set) {
     collect_server(*at, set);
+    collect_disk_queues(disk, set);
     activity.collect(set);
     collect_transport(at->env(), set);
     const std::vector<admin::Device> devices = describe_state(*at).devices;
@@ -205,7 +207,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   const Result<void> started = co_await node.start().result();
   if (!started)
     co_return started.error().code == Errc::cancelled&& stopping.is_set() ? Result<void>() : started;
-  metrics.emplace(metrics_parts(node, options, activity, io));
+  metrics.emplace(metrics_parts(node, options, activity, io, reactor.env().disk()));
   co_await metrics->apply(options.metrics);
   runtime::Scope background(reactor.env().executor());
   if (options.read_again) background.spawn(reload_on_hangup(reactor, options, node, *metrics));

@@ -29,6 +29,12 @@ static void collect_cache_volume(VolumeId volume, const meta::CacheMetrics& cach
   counter("claudefs_kv_evictions_total", "Files evicted for size or TTL.", cache.counters.evictions);
 }
 
+void collect_disk_queues(const runtime::Disk& disk, admin::MetricSet& set) {
+  set.add(admin::MetricKind::counter, "claudefs_io_reactor_disk_bytes_total",
+          "Bytes of disk I/O submitted on I/O reactors.",
+          static_cast<double>(runtime::io_reactor_bytes(disk)));
+}
+
 void collect_server(node::Node& node, admin::MetricSet& set) {
   using admin::MetricKind;
   const cluster::NodeStats stats = node.stats();
@@ -63,8 +69,6 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   const auto counter = [&set](const char* name, const char* help, u64 value) {
     set.add(MetricKind::counter, name, help, static_cast<double>(value));
   };
-  counter("claudefs_io_reactor_disk_bytes_total", "Bytes of disk I/O submitted on I/O reactors.",
-          runtime::io_reactor_bytes(node.env().disk()));
   counter("claudefs_metadata_rows_read_total", "Rows read from the metadata store, past the row cache.",
           store::rocks_rows_read());
   const data::DataFigures figures = node.data().figures();

@@ -171,6 +171,5 @@ Task<Result<DiskSpace>> UringDisk::space(std::string path) {
 }  // namespace claudefs::runtime::detail
 
 claudefs::u64 claudefs::runtime::io_reactor_bytes(const Disk& disk) {
-  const auto* const real = dynamic_cast<const detail::UringDisk*>(&disk);
-  return real == nullptr ? 0 : real->queues().io_reactor_bytes();
+  return dynamic_cast<const detail::UringDisk&>(disk).queues().io_reactor_bytes();
 }
