@@ -3,6 +3,7 @@
 #include "app/manage/qos_admin.h"
 #include "app/process/process.h"
 #include "meta/cache_metrics.h"
+#include "runtime/disk_stats.h"
 #include "store/inspect.h"
 
 namespace claudefs::app {
@@ -26,6 +27,12 @@ static void collect_cache_volume(VolumeId volume, const meta::CacheMetrics& cach
   counter("claudefs_kv_lookup_misses_total", "Keys that KV lookups did not find.",
           cache.counters.lookup_misses);
   counter("claudefs_kv_evictions_total", "Files evicted for size or TTL.", cache.counters.evictions);
+}
+
+void collect_disk_queues(const runtime::Disk& disk, admin::MetricSet& set) {
+  set.add(admin::MetricKind::counter, "claudefs_io_reactor_disk_bytes_total",
+          "Bytes of disk I/O submitted on I/O reactors.",
+          static_cast<double>(runtime::io_reactor_bytes(disk)));
 }
 
 void collect_server(node::Node& node, admin::MetricSet& set) {
