@@ -48,6 +48,12 @@ linked() {
   dd if=/dev/urandom of=/mnt/warm bs=1M count=3 conv=fsync status=none || die "a write failed"
   exceeds links 0
 }
+checked() {  # an emulated TLS handshake can outlast the command's connect timeout
+  local said
+  said=$(claudefs fsck 10.77.0.1:7700 2>&1) && return
+  [[ $said = *"no node gave the cluster map"* ]] || die "$said"
+  return 1
+}
 stream() {
   fio --name="$1" --size="$2"M --directory=/mnt --rw=write --bs=1M --fsync=2 --end_fsync=1 --verify=crc32c --thread \
     --randseed="${#1}" --verify_state_save=0 --max-jobs=2 --clocksource=clock_gettime --output=/dev/null "${@:3}"
@@ -99,7 +105,7 @@ client() {
   [ "$(grep -c "memlock limit is 8192 KiB" "$log")" = 1 ] || die "not exactly one line names the memlock limit"
   claudefs status | grep "a mount on 10.77.0.2 .* memlock" || die "status does not name the memlock limit"
   claudefs umount /mnt
-  claudefs fsck 10.77.0.1:7700 >&2
+  await checked
 }
 
 if [ "$role" = server ]; then server; else client; fi
