@@ -20,16 +20,17 @@ Task<void> ReactorQueue::run_rounds() {
     co_await reactor_.main().yield();
     if (next_.empty()) break;
     const std::shared_ptr<Event> done = next_done_;
-    (void)co_await reactor_.run(run_round(shared_, std::exchange(next_, {})));
+    (void)co_await reactor_.run(run_round(&reactor_.executor(), shared_, std::exchange(next_, {})));
     done->set();
   }
   busy_ = false;
 }
 
-Task<Result<void>> ReactorQueue::run_round(std::shared_ptr<Shared> shared, Work work) {
-  const std::scoped_lock running(shared->running);
-  if (!shared->cancelled)
-    for (const std::function<void()>& item : work) item();
+Task<Result<void>> ReactorQueue::run_round(Executor* executor, std::shared_ptr<Shared> shared, Work work) {
+  for (const std::function<void()>& item : work) {
+    if (const std::scoped_lock running(shared->running); !shared->cancelled) item();
+    if (&item != &work.back()) co_await executor->yield();  // to the transfers on this reactor
+  }
   co_return Result<void>();
 }
 

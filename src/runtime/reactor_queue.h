@@ -13,7 +13,7 @@ namespace claudefs::runtime {
 class ReactorQueue {
  public:
   explicit ReactorQueue(IoReactor& reactor) : reactor_(reactor), scope_(reactor.main()) {}
-  // Blocks while a round runs, and cancels the others. Work may thus use whatever outlives the queue.
+  // Blocks while a function runs, and cancels the others. Work may thus use whatever outlives the queue.
   ~ReactorQueue();
   ReactorQueue(const ReactorQueue&) = delete;
   ReactorQueue& operator=(const ReactorQueue&) = delete;
@@ -29,7 +29,7 @@ class ReactorQueue {
     bool cancelled = false;
   };
   Task<void> run_rounds();
-  static Task<Result<void>> run_round(std::shared_ptr<Shared> shared, Work work);
+  static Task<Result<void>> run_round(Executor* executor, std::shared_ptr<Shared> shared, Work work);
 
   IoReactor& reactor_;
   std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();

@@ -97,14 +97,14 @@ Task<Result<Devices>> open_one(runtime::Env& env, DeviceDirectories directories,
 // For the case that only one of the two has a superblock.
 Error missing(const DeviceDirectories& directories, DeviceClass lost, NodeId node) {
   const bool fast = lost == DeviceClass::fast;
-  return {
-      Errc::not_found,
-      fmt::format(
-          "{} is empty, but node {} has a {} device with its {}: mount it there; if it is lost, `claudefs "
-          "server --pair-devices` with the same options puts the empty directory in its place, and "
-          "the node {} from the others",
-          directories.of(lost), node, name_of(lost), fast ? "journal, Raft log and metadata" : "shards",
-          fast ? "learns again what it forgot" : "makes its shards anew")};
+  return {Errc::not_found,
+          fmt::format(
+              "{} is empty, but node {} has a {} device with its {}: check the path, or "
+              "mount it there; if it is lost, `claudefs "
+              "server --pair-devices` with the same options puts the empty directory in its place, and "
+              "the node {} from the others",
+              directories.of(lost), node, name_of(lost), fast ? "journal, Raft log and metadata" : "shards",
+              fast ? "learns again what it forgot" : "makes its shards anew")};
 }
 
 Result<void> check_pair(const Found& found, const DeviceDirectories& directories, NodeId node) {

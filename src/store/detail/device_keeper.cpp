@@ -162,11 +162,18 @@ void DeviceKeeper::put_back(const std::vector<Run>& runs) {
   room_.notify_all();
 }
 
+// The units are free, so ENOSPC is a fault of the device. As a mere refusal it would raise no alert.
+static Task<Result<void>> fail_if_pool_is_full(Task<Result<void>> write) {
+  const Result<void> written = co_await std::move(write).result();
+  if (written || written.error().code != Errc::no_space) co_return written;
+  co_return fail(Errc::io_error, written.error().text + "; if it is thinly provisioned, grow its pool");
+}
+
 Task<Result<void>> DeviceKeeper::write_units(u32 first, std::vector<Buffer> blocks,
                                              runtime::Lifetime lifetime) {
   if (block_ == nullptr) return file_->write_at(place_of_unit(first), std::move(blocks));
   const bool durable = has_atomic_writes() && !CFS_MUTANT(store_nvme_trusts_atomicity);
-  return block_->write(place_of_unit(first), std::move(blocks), {lifetime, durable});
+  return fail_if_pool_is_full(block_->write(place_of_unit(first), std::move(blocks), {lifetime, durable}));
 }
 
 Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs) {
