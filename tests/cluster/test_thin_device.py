@@ -7,7 +7,7 @@ from lib import IS_ROOT, Playground, Skip, check, must, noise, wait_for
 from test_devices import pair
 from test_raw_devices import LoopDevice
 
-SCENARIO = {"area": "disks", "limit": 300}
+SCENARIO = {"area": "disks", "limit": 300, "gate": False}
 
 
 def fill_pool(context, pool, device):
