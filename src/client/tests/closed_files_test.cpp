@@ -122,6 +122,32 @@ TEST_F(ClosedFilesTest, content_that_nobody_can_read_any_more_is_not_committed) 
   EXPECT_LT(cluster.log.size() - log, 10u);
 }
 
+TEST_F(ClosedFilesTest, a_file_that_is_removed_and_purged_before_its_commit_is_no_loss) {
+  Options without_trash = fast();
+  without_trash.keep_removed = false;
+  SharedCluster::Client& c = cluster.add_client("c", without_trash);
+  write_file(c, directory, "first", "c");
+  write_file(c, directory, "f", "c");
+  ASSERT_TRUE(fsync_directory(c, directory));
+  const InodeId file = cluster.run(c, c.fs->lookup(directory, "f"))->id;
+  c.chunks->delay = 60s;
+  const HandleId handle = cluster.run(c, c.fs->open(file, writing()))->handle;
+  ASSERT_TRUE(cluster.run(c, c.fs->write(handle, 0, Buffer::copy_of(large))));
+  ASSERT_LT(time_of([&] { ASSERT_TRUE(cluster.run(c, c.fs->release(handle))); }), 1s);
+  ASSERT_TRUE(cluster.run(c, c.fs->unlink(directory, "f", {})));
+  ASSERT_LT(time_of([&] { EXPECT_EQ(names_in(b, directory), std::vector<std::string>{"first"}); }), 20s);
+  cluster.world.run_for(70s);
+  EXPECT_TRUE(cluster.run(c, c.fs->sync_all()));
+}
+
+TEST_F(ClosedFilesTest, a_close_does_not_wait_in_a_directory_that_others_change) {
+  write_file(a, directory, "first", "a");
+  write_file(b, directory, "second", "b");
+  a.chunks->delay = 1s;
+  EXPECT_LT(time_of([&] { write_file(a, directory, "f", large); }), 500ms);
+  EXPECT_EQ(content_of(b, directory, "f"), large);
+}
+
 // The shard gets the content before the change of mode, and this client knows the mode all the same.
 TEST_F(ClosedFilesTest, a_change_after_the_close_stays_when_others_look) {
   write_file(a, directory, "first", "a");

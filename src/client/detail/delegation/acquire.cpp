@@ -108,6 +108,23 @@ Task<void> Delegations::acquire_uncontended(ShardId shard, meta::AcquireFree wan
   trim();
 }
 
+// The reply to a create has the write lease and, unless the file has ACLs, all of its rows.
+void Delegations::adopt_created(u64 started, const Buffer& reply) {
+  const Result<meta::InodeReply> created = wire::decode<meta::InodeReply>(reply);
+  if (!created || created->inode.type != FileType::regular || created->inode.flags != 0) return;
+  const InodeId file = created->inode.id;
+  const u64 since = leases_.write_since(file);
+  if (since == 0 || !leases_.is_unchanged_since(file, started) || !is_enabled(file.shard())) return;
+  // Another thread may have found the name before this reply arrived.
+  if (held_.contains(file) || loading_.contains(file) || in_flight_.contains(file) || steps_.touches(file))
+    return;
+  session_.server_clock().saw(created->inode.changed);
+  rows_.set_shard_count(session_.router().shard_count());
+  rows_.put_inode(created->inode);
+  held_[file] = {.since = since, .current = true, .whole = true, .used = common_.env.now()};
+  trim();
+}
+
 Task<Result<bool>> Delegations::load(InodeId inode, const Loading* loading, Needs needs) {
   // This question would overtake the steps.
   if (steps_.touches(inode)) co_await steps_.flush_before(inode.shard());

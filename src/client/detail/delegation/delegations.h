@@ -132,6 +132,7 @@ class Delegations final : public RequestFilter {
   std::vector<InodeId> files_for(const DelegationMiss& miss, const DelegationBatch& batch);
   Task<bool> acquire_one(InodeId inode, Needs needs);
   Task<void> acquire_uncontended(ShardId shard, meta::AcquireFree wanted, Needs needs);
+  void adopt_created(u64 started, const Buffer& reply);
   Task<Result<bool>> load(InodeId inode, const Loading* loading, Needs needs);
   // For an inode whose lease is new. It may update `*now`. Nothing: it cannot be delegated.
   Task<Result<std::optional<Delegation>>> load_anew(Inode* now, Needs needs);

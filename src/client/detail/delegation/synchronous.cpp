@@ -110,6 +110,7 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
   } else if (op.returns_entries) {
     overtaken = steps_.touched();
   }
+  const u64 started = leases_.now();
   Result<Buffer> reply = co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
   // Perhaps this client itself has the rest of the quota.
   if (!reply && reply.error().code == Errc::quota_exceeded && co_await allowances_.give_back_all())
@@ -127,6 +128,7 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
     if (const auto file = files_.find(claims->named.front()); file != files_.end())
       file->second.data_version += op.attributes_only ? 0 : 1;
   if (changes) follow(op, claims, reply, entries);
+  if (reply && op.is<meta::Create>() && id.session == session_.id()) adopt_created(started, *reply);
   if (reply && !overtaken.empty() && !CFS_MUTANT(client_listing_shows_old_inodes))
     co_return without_attributes(op, *reply, overtaken);
   co_return reply;

@@ -284,6 +284,10 @@ Task<Result<void>> Committer::commit_attributes(FilePtr file) {
   }
   const bool is_kept = session_.refusal() || file->write_back.replayed;
   if (!reply && (is_kept || is_retryable(reply.error().code))) co_return fail(std::move(reply.error()));
+  if (!reply && file->is_purged(reply.error())) {
+    drop_changes(*file, changes.size());
+    co_return Result<void>();
+  }
   if (!reply) {
     refuse_changes(*file, changes.size(), reply.error());
     co_return fail(std::move(reply.error()));

@@ -196,7 +196,7 @@ Task<Result<void>> WriteBack::flush_once(FilePtr file, FlushMode mode) {
   if (!written && written.error().code == Errc::fenced && session_.replays())
     if (const Result<void> renewed = co_await session_.renew(file->write_back.session).result(); !renewed)
       written = renewed;
-  if (written || file->write_back.replayed) {
+  if (written || file->write_back.replayed || file->is_purged(written.error())) {
     file->flushing.clear();
     files_.recount(*file);
     co_return Result<void>();
