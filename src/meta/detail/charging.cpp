@@ -149,6 +149,11 @@ void charge_to(ApplyContext& context, InodeId inode, InodeId directory) {
 void charge_moved(ApplyContext& context, InodeId inode, InodeId payer) {
   const Result<Inode> moved = load_inode(context, inode);
   if (!moved || moved->quota_directory == payer) return;
+  // Another of its names may be in the directory that pays for it.
+  if (moved->type != FileType::directory && moved->nlink > 1 && level_of(context) >= 3) {
+    if (!is_settled(context, *moved, payer)) charge_file(context, *moved, payer);
+    return;
+  }
   // A directory crosses no border of a quota. It must go on the list, or its content would never be counted.
   if (moved->type != FileType::directory || CFS_MUTANT(meta_renamed_directory_not_counted))
     recharge(context, *moved, payer);

@@ -14,6 +14,7 @@
 #include "meta/commands.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
+#include "meta/level.h"
 #include "meta/quota_directory.h"
 #include "meta/steps.h"
 #include "meta/tests/cluster.h"
@@ -276,6 +277,21 @@ TEST(QuotaTrees, count_the_content_of_a_directory_that_a_step_renames_meanwhile)
   ASSERT_TRUE(shard.run(ApplySteps{{{Rename::kKind, wire::encode(Rename{top, "old", top, "new"})}}}));
   while (shard.run(ChargeTrees{10})->waiting != 0) {
   }
+  EXPECT_EQ(shard.ask(GetAttributes{file})->inode.quota_directory, top);
+}
+
+TEST(QuotaTrees, a_file_stays_charged_when_a_step_renames_its_link_outside) {
+  OneShard shard;
+  ASSERT_TRUE(shard.run(SetLevel{3}));
+  const InodeId top = shard.run(MakeDirectory{kRootInode, "top"})->inode.id;
+  const InodeId file = shard.run(Create{top, "f"})->inode.id;
+  ASSERT_TRUE(shard.run(Link{file, kRootInode, "old"}));
+  ASSERT_TRUE(shard.run(RecordQuota{{QuotaKind::directory, VolumeId{1}, top.value}, {}, InodeId{}}));
+  ASSERT_TRUE(shard.run(MakeQuotaDirectory{top}));
+  while (shard.run(ChargeTrees{10})->waiting != 0) {
+  }
+  const Rename rename{kRootInode, "old", kRootInode, "new"};
+  ASSERT_TRUE(shard.run(ApplySteps{{{Rename::kKind, wire::encode(rename)}}}));
   EXPECT_EQ(shard.ask(GetAttributes{file})->inode.quota_directory, top);
 }
 
