@@ -23,7 +23,7 @@ struct ChildResult {
 struct ChildLimits {
   unsigned jobs = 1;
   // Of processor time; a child that takes more is killed, which counts as a failure.
-  double seconds_each = 120;
+  double seconds_each = 600;
   bool quiet = false;            // discards the children's standard error
   bool ends_on_signals = false;  // SIGINT and SIGTERM end it early; results that have come by then count
   // For the progress display in a terminal: what is counted, and the expected total (0: unknown).

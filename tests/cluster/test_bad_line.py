@@ -157,7 +157,7 @@ def fill(context, store, line):
     check(done.code == 0, "tier set: %s%s" % (done.out, done.err))
     about = os.statvfs(pg.mount)
     room = about.f_bavail * about.f_frsize
-    size = context.pick(5 * room // 4, 4 * room, 10 << 30)
+    size = context.pick(3 * room // 2, 4 * room, 10 << 30)
     names = [name for n in range(size // FILE) for name in ("large-%d" % n, "small-%d" % n)]
     count = len(names)
     sample = names[::context.pick(3, 1, 1)]
