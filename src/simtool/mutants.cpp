@@ -113,6 +113,7 @@ constexpr UnitTest kUnitTests[] = {
     {"data_balance_doubles_up", "test_data", "Balancer.*", true},
     {"data_balance_", "test_simulator", "Growth.a_new_server_takes_its_part*", true},
     {"store_partner_not_checked", "test_store", "DevicesTest.*", true},
+    {"store_filter_hides_row", "test_store", "KvCachesAtRandom.*", true},
     {"store_gap_cut_too_early", "test_store", "KvCachesAtRandom.*", true},
     {"store_gap_of_old_view", "test_store", "KvCachesAtRandom.*", true},
     {"meta_clock_step_purges_open_file", "test_meta", "Service.an_open_orphan*", true},

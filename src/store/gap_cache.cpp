@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mutant.h"
 #include "base/ordered_key.h"
+#include "store/detail/key_filter.h"
 #include "store/kv_caches.h"
 
 namespace claudefs::store {
@@ -150,14 +151,17 @@ class GapIterator final : public KvIterator {
 
 class GapCache final : public KvWrapper {
  public:
-  GapCache(std::unique_ptr<Kv> store, GapCacheOptions options) : KvWrapper(std::move(store)) {
+  GapCache(std::unique_ptr<Kv> store, GapCacheOptions options)
+      : KvWrapper(std::move(store)), filter_(options.max_gaps / 4) {
     gaps_->options = options;
   }
 
   Result<std::optional<std::string>> get(std::string_view key) const override {
-    if (gaps_->hit(gaps_->ending_after(key), key)) return std::nullopt;
+    if (filter_.excludes(key) || gaps_->hit(gaps_->ending_after(key), key)) return std::nullopt;
     Result<std::optional<std::string>> row = below().get(key);
-    if (row && !*row && key.size() >= sizeof(u64)) look_ahead(key);
+    if (!row || *row) return row;
+    if (key.size() >= sizeof(u64)) look_ahead(key);
+    if (filter_.count_miss(key)) filter_.learn(key, *iterate());
     return row;
   }
 
@@ -181,18 +185,22 @@ class GapCache final : public KvWrapper {
     gaps_->current.clear();
   }
   void cut_gaps(const KvBatch& batch) {
-    for (const KvBatch::Op& op : batch.ops())
-      if (op.kind == KvBatch::Op::Kind::put) gaps_->cut(op.key);
+    for (const KvBatch::Op& op : batch.ops()) {
+      if (op.kind != KvBatch::Op::Kind::put) continue;
+      gaps_->cut(op.key);
+      filter_.add(op.key);
+    }
   }
 
-  // Inode and request numbers ascend, and each is looked up before it is stored. At the second miss among
-  // keys that differ only in their last byte, one seek answers for the rest of them.
+  // Inode and request numbers ascend, and each is looked up before it is stored. At the third miss among
+  // keys that differ only in their last byte, one seek answers for the rest of them. A name causes two
+  // such misses, when it is created and when it is removed.
   void look_ahead(std::string_view key) const {
     const std::string_view block = key.substr(0, key.size() - 1);
     const std::size_t hash = std::hash<std::string_view>()(block);
     Misses& misses = misses_[hash % misses_.size()];
     if (misses.block != hash) misses = {hash, 0};
-    if (++misses.count != 2) return;
+    if (++misses.count != 3) return;
     std::string end = end_of_prefix(block);
     const std::unique_ptr<KvIterator> next = below().iterate();
     next->seek(key, end);
@@ -206,6 +214,7 @@ class GapCache final : public KvWrapper {
   };
   std::shared_ptr<KnownGaps> gaps_ = std::make_shared<KnownGaps>();
   mutable std::array<Misses, 1024> misses_{};
+  mutable detail::KeyFilter filter_;
 };
 
 }  // namespace

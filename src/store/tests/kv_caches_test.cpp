@@ -126,11 +126,15 @@ class KvCaches : public ::testing::Test {
 
 class KvCachesAtRandom : public KvCaches {
  protected:
-  // Keys that are prefixes and direct successors of each other.
+  void start(u64 seed, bool like_names) {
+    random.seed(seed);
+    key_suffix = like_names ? "1234567" : "";
+  }
+  // Keys that are prefixes and direct successors of each other, or with a suffix, families of the key filter.
   std::string some_key() {
     std::string key = "longkey";
     for (u64 n = random() % 4; n > 0; --n) key.push_back("\0\1a\xff"[random() % 4]);
-    return key;
+    return key + key_suffix;
   }
   void write_some() {
     KvBatch batch;
@@ -196,14 +200,15 @@ class KvCachesAtRandom : public KvCaches {
 
   std::mt19937_64 random;
   u64 put_percent = 0;
+  std::string key_suffix;
   MemoryKv model;
   std::deque<Rows> history;
   std::vector<std::pair<std::unique_ptr<KvIterator>, std::unique_ptr<KvIterator>>> views;
 };
 
 TEST_F(KvCachesAtRandom, AnswerLikeAPlainMap) {
-  for (u64 seed = 1; seed <= 100; ++seed) {
-    random.seed(seed);
+  for (u64 seed = 1; seed <= 150; ++seed) {
+    start(seed, seed > 100);
     views.clear();
     model = {};
     history = {Rows()};
@@ -216,8 +221,8 @@ TEST_F(KvCachesAtRandom, AnswerLikeAPlainMap) {
 
 // The reads stand for those of another thread. They would deadlock if a write-back kept the lock.
 TEST_F(KvCachesAtRandom, APartitionIsReadDuringItsWriteBacks) {
-  for (u64 seed = 1; seed <= 60; ++seed) {
-    random.seed(seed);
+  for (u64 seed = 1; seed <= 90; ++seed) {
+    start(seed, seed > 60);
     model = {};
     history = {Rows()};
     put_percent = 5 + random() % 70;
@@ -290,6 +295,54 @@ TEST_F(KvCaches, AnEmptyTableIsReadOnce) {
     put(n, n + 1);
   }
   EXPECT_EQ(store->iterators + store->gets, 1u);
+}
+
+class KvCachesWithNames : public KvCaches {
+ protected:
+  static std::string name_of(u64 n) { return fmt::format("dir{:08x}", static_cast<u32>(n * 0x9e3779b1)); }
+  void put_names(u64 first, u64 end) const {
+    KvBatch batch;
+    for (u64 n = first; n < end; ++n) batch.put(name_of(n), "");
+    ASSERT_TRUE(kv->write(batch));
+  }
+  void create_names(u64 first, u64 end) const {
+    for (u64 n = first; n < end; ++n) {
+      ASSERT_FALSE(kv->get(name_of(n)).value());
+      put_names(n, n + 1);
+    }
+  }
+  void expect_names(u64 end) const {
+    for (u64 n = 0; n < end; ++n) ASSERT_TRUE(kv->get(name_of(n)).value()) << n;
+  }
+};
+
+TEST_F(KvCachesWithNames, ASmallDirectoryFillsWithoutLookups) {
+  put_names(0, 20);
+  create_names(20, kRows);
+  EXPECT_LT(store->gets + store->iterators, 16u);
+  expect_names(kRows);
+}
+
+TEST_F(KvCachesWithNames, ALargeDirectoryIsProbedOnce) {
+  put_names(0, 200);
+  create_names(200, kRows);
+  EXPECT_EQ(store->iterators, 1u);
+  expect_names(kRows);
+}
+
+TEST_F(KvCachesWithNames, AFullFilterStartsOver) {
+  open(std::nullopt, {.max_gaps = 16});
+  create_names(0, kRows);
+  EXPECT_GT(store->gets, kRows / 2);
+  expect_names(kRows);
+}
+
+TEST_F(KvCachesWithNames, AFailedScanProvesNothing) {
+  put_names(0, 20);
+  store->unreadable = name_of(7);
+  create_names(20, 40);
+  store->unreadable.reset();
+  expect_names(40);
 }
 
 TEST_F(KvCaches, AHotRowIsWrittenOnceAndColdRowsAreEvicted) {
