@@ -44,6 +44,7 @@ class Nodes {
   std::vector<NodeId> writable_by_map() const;  // also those that have just failed
   std::vector<NodeId> up() const;               // as the map says
   std::map<NodeId, u64> sizes() const;          // how many bytes of shards each may hold
+  const cluster::ClusterMap& map() const { return router_.map(); }
   cluster::Racks racks() const { return router_.map().racks_of_nodes(); }
   std::size_t total() const { return router_.map().nodes.size(); }
   // Fetches the map again, unless that was done within the last second.

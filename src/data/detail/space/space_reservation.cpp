@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "data/capacity.h"
 #include "data/detail/index/placement.h"
 #include "data/detail/segments/nodes.h"
 #include "data/messages.h"
@@ -26,6 +27,14 @@ constexpr runtime::Duration kReserveRetryAfter = 10s;
 constexpr runtime::Duration kReserveRenewEvery = 1s;
 constexpr runtime::Duration kReleaseWait = 200ms;
 constexpr runtime::Duration kRefusalGapMax = 5s;
+
+// A burst of writes outruns a reservation that only doubles with each round trip. So it starts larger where
+// hundreds of writers can afford that.
+u64 initial_reserve_ahead(const Nodes& nodes) {
+  constexpr u64 kShareOfNode = 1024, kMax = 8_MiB;
+  const u64 free_per_node = capacity_of(nodes.map()).free_bytes / std::max<std::size_t>(nodes.total(), 1);
+  return std::clamp(free_per_node / kShareOfNode, kReserveAheadMin, kMax);
+}
 
 }  // namespace
 
@@ -64,7 +73,7 @@ Task<SpaceReservation::Outcome> SpaceReservation::extend(u64 more, Buffered buff
   if (covers(more)) co_return Outcome::reserved;
   if (env_.now() < unknown_until_) co_return Outcome::unknown;
   ++round_;
-  ahead_ = std::min(2 * std::max(ahead_, more), kReserveAheadMax);
+  ahead_ = std::clamp(2 * std::max(ahead_, more), initial_reserve_ahead(nodes_), kReserveAheadMax);
   const Demand demand{.more = more, .ahead = ahead_, .is_blocked = is_blocked};
   const runtime::Instant deadline = env_.now() + kReserveWait;
   co_await ask_all(preferred_nodes(), demand, buffered, deadline);
@@ -172,7 +181,7 @@ Task<void> SpaceReservation::renew_while_used(runtime::Event* stopping, Buffered
   };
   for (i64 before = accepted_; !co_await stopping->wait_until(env_.now() + kReserveRenewEvery);) {
     const u64 lately = static_cast<u64>(accepted_ - std::exchange(before, accepted_));
-    ahead_ = std::clamp(lately, kReserveAheadMin, kReserveAheadMax);
+    ahead_ = std::clamp(lately, initial_reserve_ahead(nodes_), kReserveAheadMax);
     if (lately + pending_ + buffered() != 0 || !extending_.try_lock())
       renew(buffered());
     else if (is_released())
