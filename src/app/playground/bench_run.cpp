@@ -13,6 +13,7 @@
 
 #include <fmt/format.h>
 
+#include "app/process/deferred_termination.h"
 #include "app/process/process.h"
 #include "base/buffer.h"
 
@@ -50,12 +51,14 @@ class File {
     if (fd_ >= 0) ::close(fd_);
   }
   Result<void> write(ByteSpan bytes, u64 offset) {
+    TRY(DeferredTermination::check());
     if (::pwrite(fd_, bytes.data(), bytes.size(), static_cast<off_t>(offset)) !=
         static_cast<ssize_t>(bytes.size()))
       return failed("write", path_);
     return {};
   }
   Result<void> read(MutableByteSpan bytes, u64 offset) {
+    TRY(DeferredTermination::check());
     if (::pread(fd_, bytes.data(), bytes.size(), static_cast<off_t>(offset)) !=
         static_cast<ssize_t>(bytes.size()))
       return failed("read", path_);
@@ -118,6 +121,7 @@ Result<Timing> run_threads(const BenchOptions& options, const Step& step, unsign
   in_parallel([&](unsigned t) {
     latencies[t].reserve(count);
     for (u64 i = 0; i < count; ++i) {
+      if (const Result<void> running = DeferredTermination::check(); !running) return (void)keep(running);
       const double before = monotonic_seconds();
       if (!keep(step.each(dir_of(t), seeds[t], i))) return;
       latencies[t].push_back(monotonic_seconds() - before);
@@ -265,6 +269,7 @@ Result<std::vector<BenchRow>> run_steps(const BenchOptions& options, unsigned th
 
 Result<std::vector<BenchRow>> run_bench(const BenchOptions& options,
                                         std::function<void(const std::string&)> progress) {
+  const DeferredTermination termination;
   BenchOptions inner = options;
   inner.directory = fmt::format("{}/claudefs-bench.{}", options.directory, ::getpid());
   Result<std::vector<BenchRow>> rows = run_steps(inner, 1, {}, progress);

@@ -29,8 +29,8 @@ struct BenchRow {
   double one_p99_ms = 0;
 };
 
-// Removes all its files at the end. Calls `progress` before each step. Errors name the call and the file that
-// failed.
+// Removes all its files at the end, also before SIGINT or SIGTERM ends the process. Calls `progress` before
+// each step. Errors name the call and the file that failed.
 Result<std::vector<BenchRow>> run_bench(const BenchOptions& options,
                                         std::function<void(const std::string&)> progress);
 
