@@ -6,6 +6,7 @@
 
 #include "admin/histogram.h"
 #include "runtime/kernel_tls.h"
+#include "runtime/zero_copy.h"
 
 namespace claudefs::admin {
 namespace {
@@ -71,6 +72,11 @@ void add_process_metrics(MetricSet& set, const std::string& role, u64 resident_b
           static_cast<double>(tls.connections));
   set.add(MetricKind::counter, "claudefs_kernel_tls_fallbacks_total", "Connections that kernel TLS refused.",
           static_cast<double>(tls.fallbacks));
+  const runtime::ZeroCopyStats zero_copy = runtime::zero_copy_stats();
+  set.add(MetricKind::counter, "claudefs_zero_copy_bytes_total", "Bytes passed to TCP without a copy.",
+          static_cast<double>(zero_copy.bytes));
+  set.add(MetricKind::counter, "claudefs_zero_copy_fallbacks_total",
+          "Connections that stopped using zero-copy send.", static_cast<double>(zero_copy.fallbacks));
 }
 
 }  // namespace claudefs::admin

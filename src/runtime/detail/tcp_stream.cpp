@@ -27,6 +27,12 @@ void tune(int socket) {
   set(IPPROTO_TCP, TCP_KEEPCNT, 3);
 }
 
+// Nothing was sent then: after a partial send, the result is its length.
+bool is_zero_copy_refusal(int result) {
+  return result == -ENOMEM || result == -ENOBUFS || result == -EOPNOTSUPP || result == -EINVAL ||
+         result == -EMSGSIZE;
+}
+
 }  // namespace
 
 TcpStream::State::State(UringLoop& l, Descriptor s, std::string p)
@@ -115,8 +121,18 @@ Task<Result<void>> TcpStream::write_to(std::shared_ptr<State> state, std::vector
     message.msg_iovlen = pending.count();
     // MSG_WAITALL: after a partial send the kernel goes on by itself. Kernel TLS rejects the flag.
     const unsigned flags = MSG_NOSIGNAL | (state->kernel_tls ? 0 : MSG_WAITALL);
-    const int sent = co_await state->loop->submit(
-        [&](io_uring_sqe* sqe) { io_uring_prep_sendmsg(sqe, state->socket.get(), &message, flags); });
+    int sent = 0;
+    if (!state->kernel_tls && state->loop->has_zero_copy() && state->zero_copy->applies_to(message)) {
+      ZeroCopySends::Send send{pieces, state->zero_copy};
+      sent = co_await state->loop->send_zero_copy(state->socket.get(), message, flags, std::move(send));
+      if (is_zero_copy_refusal(sent)) {
+        state->zero_copy->fall_back();
+        continue;
+      }
+    } else {
+      sent = co_await state->loop->submit(
+          [&](io_uring_sqe* sqe) { io_uring_prep_sendmsg(sqe, state->socket.get(), &message, flags); });
+    }
     if (sent == -EINTR || sent == -EAGAIN) continue;
     if (sent < 0 && state->closed) co_return fail(why_closed(*state));
     if (sent < 0) co_return fail_transport(-sent, "write to " + state->peer);

@@ -40,6 +40,7 @@ class TcpStream final : public Stream, public KernelTlsSocket {
     Descriptor socket;
     std::string peer;
     PeerPulse pulse;
+    std::shared_ptr<ZeroCopyPolicy> zero_copy = std::make_shared<ZeroCopyPolicy>();
     bool closed = false;
     bool peer_gone = false;
     bool kernel_tls = false;

@@ -79,6 +79,7 @@ Result<std::unique_ptr<UringLoop>> UringLoop::create(const ReactorOptions& optio
   if (options.io_uring) {
     const int status = open_ring(options.queue_entries, options.device_queues, loop->ring_);
     loop->ring_open_ = status >= 0;
+    loop->has_zero_copy_ = loop->ring_open_ && ZeroCopySends::probe(loop->ring_);
     loop->polls_briefly_ = options.polls_briefly && (loop->ring_.flags & kTellsOfWork) == kTellsOfWork &&
                            std::thread::hardware_concurrency() > 1;
     if (status < 0)
@@ -108,10 +109,31 @@ UringLoop::~UringLoop() {
       at = in_flight_;
     }
   }
+  drain_zero_copy();
   if (std::exchange(ring_open_, false)) io_uring_queue_exit(&ring_);
   epoll_.reset();
   device_tasks_.reset();
   if (mailbox_signal_ >= 0) ::close(mailbox_signal_);
+}
+
+// A peer that reads nothing must not block the shutdown. The timeout covers a delayed acknowledgement.
+void UringLoop::drain_zero_copy() {
+  for (const Instant end = now() + 250ms; holds_send_buffers() && now() < end; reap())
+    (void)submit_and_sleep(ring_, 10ms);
+}
+
+Task<int> UringLoop::send_zero_copy(int socket, msghdr message, unsigned flags, ZeroCopySends::Send send) {
+  struct Sender : Operation, std::suspend_always {
+    void await_suspend(std::coroutine_handle<> handle) { node.handle = handle; }
+  } sender;
+  reserve_sqes(1);
+  io_uring_sqe* const sqe = next_sqe();
+  ZeroCopySends::prepare(sqe, socket, message, flags);
+  track(sender, sqe);
+  send.sender = &sender;
+  sqe->user_data = sender.tag_ = zero_copy_.add(std::move(send));
+  co_await sender;
+  co_return sender.result;
 }
 
 void UringLoop::arm(TimerNode& node) {
@@ -170,7 +192,7 @@ void UringLoop::reserve_sqes(unsigned count) {
 }
 
 void UringLoop::track(Operation& operation, io_uring_sqe* sqe) {
-  io_uring_sqe_set_data64(sqe, tag_of(operation));
+  sqe->user_data = operation.tag_ = tag_of(operation);
   operation.in_ = this;
   operation.previous_ = nullptr;
   operation.next_ = in_flight_;
@@ -193,7 +215,7 @@ void UringLoop::cancel(Operation& operation) {
   if (epoll_) return epoll_->cancel(operation);
   reserve_sqes(2);
   io_uring_sqe* sqe = next_sqe();
-  io_uring_prep_cancel64(sqe, tag_of(operation), 0);
+  io_uring_prep_cancel64(sqe, operation.tag_, 0);
   io_uring_sqe_set_data64(sqe, 0);
   if (!operation.polls_first_) return;
   sqe = next_sqe();
@@ -316,6 +338,10 @@ void UringLoop::reap() {
     ++count;
     const u64 tag = io_uring_cqe_get_data64(cqe);
     if (tag == 0 || (tag & kCompanion) != 0) continue;
+    if (ZeroCopySends::owns(tag)) {
+      if (Operation* const sender = zero_copy_.complete(*cqe)) finish(*sender, cqe->res);
+      continue;
+    }
     Operation& operation = *reinterpret_cast<Operation*>(tag);
     if (takes_device_commands()) operation.device_result = cqe->big_cqe[0];
     finish(operation, cqe->res);

@@ -21,6 +21,7 @@
 
 #include "base/ids.h"
 #include "runtime/detail/epoll_calls.h"
+#include "runtime/detail/zero_copy_sends.h"
 #include "runtime/reactor.h"
 #include "runtime/scope.h"
 
@@ -48,6 +49,7 @@ class Operation {
  private:
   friend class UringLoop;
   UringLoop* in_ = nullptr;  // while in flight
+  u64 tag_ = 0;              // the user_data of its entry
   Operation* previous_ = nullptr;
   Operation* next_ = nullptr;
 };
@@ -83,6 +85,12 @@ class UringLoop final : public Executor {
   // Asks the kernel to end `operation` early. It then completes with -ECANCELED, or with its normal result.
   void cancel(Operation& operation);
 
+  bool has_zero_copy() const { return has_zero_copy_; }
+  // Like sendmsg(). `message` points into the pieces of `send`, which the loop keeps while the kernel needs
+  // them.
+  Task<int> send_zero_copy(int socket, msghdr message, unsigned flags, ZeroCopySends::Send send);
+  bool holds_send_buffers() const { return !zero_copy_.empty(); }
+
   bool on_io_uring() const { return epoll_ == nullptr; }
   bool takes_device_commands() const;
   // Submits `command`; `prepare` gets an empty entry. The task that owns the command sets the handle of
@@ -111,6 +119,7 @@ class UringLoop final : public Executor {
   void forget(Operation& operation);
   void finish(Operation& operation, int result);
   void abandon(Operation& operation);
+  void drain_zero_copy();
   void fire_due_timers();
   void run_ready();
   void enter();
@@ -122,6 +131,8 @@ class UringLoop final : public Executor {
   io_uring ring_{};
   bool ring_open_ = false;
   std::unique_ptr<EpollCalls> epoll_;  // in place of the ring, where there is none
+  bool has_zero_copy_ = false;
+  ZeroCopySends zero_copy_;
   bool polls_briefly_ = false;
   unsigned sleeps_first_ = 0;       // so many waits will not begin with a poll
   unsigned missed_ = 1;             // grows with each poll in vain
