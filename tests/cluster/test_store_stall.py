@@ -1,0 +1,97 @@
+"""One node's RocksDB hangs in a flush, then in a read: status says so, and the mount keeps its session."""
+import shutil
+import time
+from pathlib import Path
+from typing import Any
+
+from lib import HERE, Playground, Prober, Skip, check, must, noise, wait_for
+
+SCENARIO = {"area": "disks", "limit": 400, "gate": False}
+
+NODE = 3
+INLINE_BYTES = 8000  # such files are stored in the metadata
+SESSION_TIMEOUT = 10
+
+
+def stall_seconds(pg: Playground, node: int = NODE) -> float:
+    return pg.node_metrics(node)["claudefs_metadata_stall_seconds"]
+
+
+def groups_led(pg: Playground) -> float:
+    return pg.node_metrics(NODE)["claudefs_raft_groups_led"]
+
+
+def has_alert(pg: Playground) -> bool:
+    return f"node {NODE}'s metadata store is stalled" in str(pg.status()["alerts"])
+
+
+def restart(pg: Playground, control: Path) -> None:
+    pg.kill(NODE)
+    pg.variables = {"LD_PRELOAD": str(control / "slow_tables.so"), "SLOW_TABLES": str(control)}
+    pg.start(NODE)
+    pg.variables = {}
+    pg.wait_whole()
+    wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
+
+
+def write_until_stalled(pg: Playground) -> list[Path]:
+    files: list[Path] = []
+    while stall_seconds(pg) == 0:
+        check(len(files) < 100_000, "the store does not stall")
+        directory = Path(pg.mount, f"d{len(files)}")
+        directory.mkdir()
+        for _ in range(100):
+            files.append(directory / str(len(files)))
+            files[-1].write_bytes(noise(files[-1].name, INLINE_BYTES))
+        must(["sync", str(directory)])
+    return files
+
+
+def finish(pg: Playground, prober: Prober) -> float:
+    probed = prober.stop()
+    check(not probed["errors"], f"operations failed: {probed['errors']}")
+    check(pg.client_metrics()["claudefs_sessions_lost_total"] == 0, "the mount lost its session")
+    return probed["longest_gap"]
+
+
+def hung_flush(pg: Playground, control: Path) -> tuple[list[Path], float]:
+    check(stall_seconds(pg) == 0 and not has_alert(pg), "a healthy store reports a stall")
+    prober = Prober(f"{pg.mount}/probe")
+    (control / "flush").touch()
+    files = write_until_stalled(pg)
+    wait_for(lambda: has_alert(pg), 20, "the alert", 1)
+    check(stall_seconds(pg) >= 5 and stall_seconds(pg, 1) == 0, "the metric does not match the alert")
+    wait_for(lambda: groups_led(pg) == 0, 15, "the transfer of its leaders")
+    gap = finish(pg, prober)
+    (control / "flush").unlink()
+    wait_for(lambda: stall_seconds(pg) == 0 and not has_alert(pg), 30, "the end of the alert", 1)
+    return files, gap
+
+
+def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
+    pg.remount()
+    prober = Prober(f"{pg.mount}/probe")
+    (control / "read").touch()
+    for path in files[::10]:
+        check(path.read_bytes() == noise(path.name, INLINE_BYTES), f"{path} differs")
+    check((control / "main").exists(), "no query read a table on the main reactor")
+    time.sleep(SESSION_TIMEOUT + 2)
+    (control / "read").unlink()
+    pg.wait_whole()
+    wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
+    return finish(pg, prober)
+
+
+def run(context: Any) -> str:
+    if not shutil.which("cc"):
+        raise Skip("needs a C compiler")
+    control = Path(context.work)
+    must(["cc", "-shared", "-fPIC", "-o", str(control / "slow_tables.so"), f"{HERE}/slow_tables.c"])
+    pg = Playground(context.work).up()
+    restart(pg, control)
+    files, flush_gap = hung_flush(pg, control)
+    restart(pg, control)  # empties its caches
+    read_gap = hung_read(pg, control, files)
+    pg.fsck()
+    pg.destroy()
+    return f"longest pause: {flush_gap:.1f} s with a hung flush, {read_gap:.1f} s with a hung read"
