@@ -192,15 +192,14 @@ class GapCache final : public KvWrapper {
     }
   }
 
-  // Inode and request numbers ascend, and each is looked up before it is stored. At the third miss among
-  // keys that differ only in their last byte, one seek answers for the rest of them. A name causes two
-  // such misses, when it is created and when it is removed.
+  // Inode and request numbers ascend, and each is looked up before it is stored. At the second miss among
+  // keys that differ only in their last byte, one seek answers for the rest of them.
   void look_ahead(std::string_view key) const {
     const std::string_view block = key.substr(0, key.size() - 1);
     const std::size_t hash = std::hash<std::string_view>()(block);
     Misses& misses = misses_[hash % misses_.size()];
     if (misses.block != hash) misses = {hash, 0};
-    if (++misses.count != 3) return;
+    if (++misses.count != 2) return;
     std::string end = end_of_prefix(block);
     const std::unique_ptr<KvIterator> next = below().iterate();
     next->seek(key, end);

@@ -185,7 +185,7 @@ TEST_F(MissingRows, a_tree_that_comes_in_one_batch_costs_no_search_for_each_file
   };
   kv.missed.clear();
   ASSERT_TRUE(tree("d", 20, {"a", "b", "c", "d"}));
-  EXPECT_EQ(searches_in(Table::dentry), 20);
+  EXPECT_EQ(searches_in(Table::dentry), 8);  // then the key filter knows the parent
   EXPECT_LE(searches_in(Table::inode), 22);
   EXPECT_EQ(tree("twice", 1, {"a", "a"}).error().code, Errc::exists);
 }
