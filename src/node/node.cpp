@@ -30,6 +30,7 @@ constexpr u64 kRaftFileMin = 8_MiB;
 constexpr u64 kRaftFileMax = 32_MiB;
 constexpr u64 kCatchUpLogMax = 8_GiB;
 constexpr runtime::Duration kStallAlertAfter = 5s;
+constexpr runtime::Duration kBlockedAlertAfter = 2s;
 constexpr u64 kRaftFilesKept = 2;
 constexpr u64 kRaftFilesMost = kRaftFilesKept + 3;  // also the one being written, and two spares
 
@@ -280,6 +281,13 @@ runtime::Task<Result<void>> Node::start_services() {
            fmt::format("node {}'s metadata store is stalled: its disk cannot keep up; check that disk, or "
                        "add a fast device",
                        options_.self)});
+    for (const auto& [peer, time] : raft_->blocked_peers())
+      if (time >= kBlockedAlertAfter)
+        out.push_back(
+            {"node_blocked",
+             fmt::format("node {} is running but blocked, and answers no requests; check the disk of "
+                         "its metadata store",
+                         peer)});
   });
   qos_->serve(methods_);
   if (options_.object_store && options_.copies.every > 0ns) {

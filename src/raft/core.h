@@ -138,6 +138,9 @@ class Core {
   void wake(Instant now);
   // Quiescent follower: the leader's node was last heard at `heard`. Call this before wake() and step().
   void leader_node_heard(Instant heard);
+  // The node of this member, perhaps our own, is alive but was blocked: restarts the timeout that waits for
+  // it. No lease is extended.
+  void member_blocked(NodeId node, Instant now);
   // Leader: a client has used the group.
   void used(Instant now) { used_at_ = now; }
 

@@ -115,6 +115,9 @@ class Host {
     co_return fail(Errc::unsupported, "the members of this group are fixed");
   }
   virtual runtime::Task<void> stop() = 0;
+  // The nodes whose main reactor is blocked now, and for how long; and this node's total.
+  virtual std::map<NodeId, runtime::Duration> blocked_peers() const { return {}; }
+  virtual runtime::Duration total_blocked() const { return {}; }
 };
 
 }  // namespace claudefs::raft

@@ -73,6 +73,8 @@ class Network {
   virtual unsigned io_reactors() const { return 0; }
   // Returns them in turn. Null: there is none, or the system refuses its thread.
   virtual IoReactor* next_io_reactor() { return nullptr; }
+  // A reactor for tasks that must run while all others are blocked. Null: the system refuses its thread.
+  virtual IoReactor* watchdog_reactor() { return nullptr; }
 };
 
 // With fewer cores, handing a copy or a checksum to another thread costs more than it gains.

@@ -47,7 +47,7 @@ void Node::kill() {
 void Node::restart() {
   CFS_CHECK(!up_);
   up_ = true;
-  paused_until_ = world_.now();
+  paused_until_ = watchdog_paused_until_ = world_.now();
 }
 
 void Node::jump_clock(runtime::Duration by) {

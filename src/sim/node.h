@@ -50,8 +50,13 @@ class Node final : public runtime::Env {
   // The node runs nothing until `time` has passed, as in a long garbage collection or in a stopped virtual
   // machine.
   void pause(runtime::Duration time) {
-    paused_until_ = world_.now() + time;
+    paused_until_ = watchdog_paused_until_ = world_.now() + time;
     world_.count_fault("pause");
+  }
+  // Like pause(), but its watchdog runs, as during a cold read.
+  void block(runtime::Duration time) {
+    paused_until_ = world_.now() + time;
+    world_.count_fault("blocked reactor");
   }
   // From now on every step of its coroutines takes `times` as long.
   void slow_down(u32 times) {
@@ -62,6 +67,7 @@ class Node final : public runtime::Env {
   // Sets its wall clock forwards or backwards.
   void jump_clock(runtime::Duration by);
   runtime::Instant paused_until() const { return paused_until_; }
+  runtime::Instant watchdog_paused_until() const { return watchdog_paused_until_; }
 
   // Gives the node disk faults of its own; nothing: those of the world again.
   void set_disk_faults(std::optional<FaultOptions> faults) { disk_faults_ = std::move(faults); }
@@ -115,7 +121,7 @@ class Node final : public runtime::Env {
   bool up_ = true;
   unsigned reactors_ = 1;
   u32 slowness_ = 1;
-  runtime::Instant paused_until_{};
+  runtime::Instant paused_until_{}, watchdog_paused_until_{};
   std::optional<FaultOptions> disk_faults_;
   RandomStream random_;
   std::unique_ptr<SimExecutor> executor_;

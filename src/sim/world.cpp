@@ -111,9 +111,10 @@ void World::after(Duration delay, std::function<void()> action) {
 void World::step() {
   Due due = pop();
   now_ = due.key.at;
-  if (const Node* owner = events_to_come_[due.slot].owner; owner != nullptr && owner->paused_until() > now_) {
-    due.key.at = owner->paused_until();
-    return push(due);
+  if (const Event& next = events_to_come_[due.slot]; next.owner != nullptr) {
+    due.key.at =
+        next.kind == EventKind::watchdog ? next.owner->watchdog_paused_until() : next.owner->paused_until();
+    if (due.key.at > now_) return push(due);
   }
   const Event event = take_back(due.slot);
   ++events_;

@@ -76,7 +76,7 @@ class World {
   u64 events() const { return events_; }
 
   // For the other classes of this module.
-  enum class EventKind : u8 { outside, turn, timer, remote, network };
+  enum class EventKind : u8 { outside, turn, timer, remote, network, watchdog };
   struct EventKey {
     runtime::Instant at;
     u64 tie = 0;

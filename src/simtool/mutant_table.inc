@@ -347,6 +347,8 @@
 {"raft_host_read_leaves_silent", "raft: a read does not wake a group of one"},
 {"raft_host_snapshot_half", "raft: a piece of a snapshot that got lost counts as delivered, and the rest is installed"},
 {"raft_host_snapshot_pieces_lost", "raft: pieces of a snapshot are thrown away"},
+{"raft_host_waits_for_hung_leader", "raft: a blocked leader's heartbeats defer elections without limit"},
+{"raft_host_watchdog_is_silent", "raft: no heartbeats leave while the main reactor is blocked"},
 {"raft_joint_counts_new_only", "raft: a joint configuration decides without the old voters"},
 {"raft_joint_counts_old_only", "raft: a joint configuration decides without the new voters"},
 {"raft_joint_not_committed", "raft: the new configuration follows before the joint one is committed"},

@@ -343,6 +343,8 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_snapshot_half", "test_raft", "Host.SnapshotsSurviveInterruptionsAndDamage", true},
     {"raft_host_ignores_stall", "test_raft", "Host.AStalledStore*", true},
     {"raft_host_installs_while_preparing", "test_raft", "Host.ASnapshotWaitsForABatch*", true},
+    {"raft_host_watchdog_is_silent", "test_raft", "Watchdog.ABlockedNode*", true},
+    {"raft_host_waits_for_hung_leader", "test_raft", "Watchdog.AHungLeader*", true},
     {"raft_host_", "", ""},  // found by seeds
     {"client_forgets_trashed_bytes", "test_client", "TrashTest.WhatWasWrittenAndNotYetSentComesBackToo",
      true},

@@ -398,6 +398,7 @@ void Chaos::strike(FaultKind kind, sim::RandomStream random) {
         after(random.between_times(0ms, 300ms) + 400ms * i, [this, &server] { bring_down(server, 20ms); });
       return;
     case FaultKind::pause:
+      if (random.coin()) return server.machine->block(std::min(time, round_ends_ - cluster_.world().now()));
       return pause(*server.machine, time);
     case FaultKind::isolate:
       return cut_for({server.machine->name()}, all_but(server.machine->name()), true, time);

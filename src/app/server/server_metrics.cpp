@@ -72,8 +72,11 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   counter("claudefs_metadata_rows_read_total", "Rows read from the metadata store, past the row cache.",
           store::rocks_rows_read());
   set.add(MetricKind::gauge, "claudefs_metadata_stall_seconds",
-          "Duration of the metadata store's current write stall.",
+          "Duration of the metadata store's current stall.",
           std::chrono::duration<double>(node.raft().store_stalled_for()).count());
+  set.add(MetricKind::counter, "claudefs_reactor_blocked_seconds_total",
+          "Time in which the main reactor was blocked, and the watchdog sent its heartbeats.",
+          std::chrono::duration<double>(node.raft().total_blocked()).count());
   const data::DataFigures figures = node.data().figures();
   counter("claudefs_reclaimed_bytes_total", "Bytes of segments that this node, as their leader, gave back.",
           figures.reclaimed_bytes);

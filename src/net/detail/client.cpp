@@ -88,16 +88,17 @@ class ClientImpl final : public Client {
     co_await handlers_.join();
   }
 
- private:
-  bool is_self(const detail::Peer& peer) const {
-    return own_ != nullptr && peer.expected() != NodeId{} && peer.expected() == context_->self.node;
-  }
   const std::shared_ptr<detail::Peer>& peer_of(const std::string& address) {
     std::shared_ptr<detail::Peer>& peer = peers_[address];
     if (!peer) {
       peer = std::make_shared<detail::Peer>(context_, address, dials_ ? &*dials_ : nullptr, handlers_);
     }
     return peer;
+  }
+
+ private:
+  bool is_self(const detail::Peer& peer) const {
+    return own_ != nullptr && peer.expected() != NodeId{} && peer.expected() == context_->self.node;
   }
 
   std::shared_ptr<detail::Context> context_;
@@ -114,6 +115,11 @@ std::shared_ptr<detail::FabricSession> detail::fabric_session(Client& client, co
                                                               u64 bytes) {
   auto* const real = dynamic_cast<ClientImpl*>(&client);
   return real == nullptr ? nullptr : real->fabric_session(address, bytes);
+}
+
+std::shared_ptr<detail::Peer> detail::find_peer(Client& client, const std::string& address) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  return real == nullptr ? nullptr : real->peer_of(address);
 }
 
 std::unique_ptr<Client> Client::create(runtime::Env& env, Identity self, const MethodTable* methods,

@@ -62,6 +62,8 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   // TlsStream::shake_hands, and wrong_version, wrong_cluster, wrong_node, access_denied.
   runtime::Task<Result<void>> open(Dialled dialled);
   runtime::Task<Result<void>> open() { return open({}); }
+  // Exchanges hellos, and gives up the stream. The connection never opens.
+  runtime::Task<Result<std::unique_ptr<runtime::Stream>>> open_stream(Dialled dialled);
   bool is_open() const { return state_ == State::open; }
   // Returns when the connection is closed and none of its tasks runs any more.
   runtime::Task<void> ended();
@@ -101,6 +103,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
     Connection& of;
   };
 
+  runtime::Task<Result<void>> exchange_hellos(Dialled dialled);
   runtime::Task<Result<void>> hello_as_client(Dialled dialled);
   runtime::Task<Result<void>> hello_as_server();
   runtime::Task<Result<bool>> comes_with_tls();

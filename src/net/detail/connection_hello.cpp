@@ -22,7 +22,7 @@ struct DivertedStream final : runtime::Stream {
 };
 }  // namespace
 
-Task<Result<void>> Connection::open(Dialled dialled) {
+Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
   bulk_ = dialled.bulk || side_ == Side::server;  // until the peer's hello
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
@@ -33,8 +33,17 @@ Task<Result<void>> Connection::open(Dialled dialled) {
   if (!done) {
     ++context_->stats.connections_refused;
     close(done.error());
-    co_return done;
   }
+  co_return done;
+}
+
+Task<Result<std::unique_ptr<runtime::Stream>>> Connection::open_stream(Dialled dialled) {
+  co_await exchange_hellos(dialled);
+  co_return std::exchange(stream_, std::make_unique<DivertedStream>());
+}
+
+Task<Result<void>> Connection::open(Dialled dialled) {
+  co_await exchange_hellos(dialled);
   reader_.set_limit(context_->limits.frame_bytes_max);
   state_ = State::open;
   ++context_->stats.connections_made;
@@ -43,7 +52,7 @@ Task<Result<void>> Connection::open(Dialled dialled) {
   if (bulk_) begin_bulk();
   io_.spawn(write_loop());
   io_.spawn(remote_ != nullptr ? receive_loop() : read_loop());
-  co_return done;
+  co_return Result<void>();
 }
 
 void Connection::begin_bulk() {

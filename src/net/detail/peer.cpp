@@ -164,6 +164,15 @@ Task<Result<std::shared_ptr<Connection>>> Peer::dial_with(std::shared_ptr<Peer> 
   co_return connection;
 }
 
+Task<Result<std::unique_ptr<runtime::Stream>>> Peer::dial_stream(std::shared_ptr<Peer> self) {
+  const Connection::Dialled how{.expected = self->connection_->peer(), .tls = self->connection_->info().tls};
+  std::unique_ptr<runtime::Stream> stream =
+      co_await connect_within(self->context_->env, self->address_, kDialLimit);
+  if (self->dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
+  Connection connection(self->context_, std::move(stream), Side::client, *self->handlers_);
+  co_return co_await connection.open_stream(how).result();
+}
+
 void Peer::expect(NodeId node) {
   expected_ = node;
   for (const std::shared_ptr<Peer>& each : bulk_) each->expect(node);

@@ -23,6 +23,8 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   // The least busy of up to `max` bulk connections. Opens another in the background if all are busy, and
   // returns the main connection until one is open. Requires is_open().
   std::shared_ptr<Connection> bulk_connection(std::size_t max);
+  // Another connection like the main one, as a bare stream after its hello. Requires is_open().
+  static runtime::Task<Result<std::unique_ptr<runtime::Stream>>> dial_stream(std::shared_ptr<Peer> self);
   void disconnect(const Error& why);
   // From now on a connection to any other node is closed.
   void expect(NodeId node);
@@ -54,5 +56,8 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   Error last_error_;
   runtime::Condition dialled_;  // notified when an attempt to connect has ended, whether it succeeded or not
 };
+
+// Null unless Client::create() made `client`.
+std::shared_ptr<Peer> find_peer(Client& client, const std::string& address);
 
 }  // namespace claudefs::net::detail

@@ -12,6 +12,7 @@ TEST(Golden, RecordsAndMessages) {
   lines.check_with_reply<RaftMessages>("RaftMessages");
   lines.check_with_reply<AskStand>("AskStand");
   lines.check_with_reply<SnapshotPiece>("SnapshotPiece");
+  lines.check<WatchdogHeartbeat>("WatchdogHeartbeat");
 }
 
 }  // namespace

@@ -6,11 +6,11 @@
 
 namespace claudefs::runtime::detail {
 
-std::unique_ptr<IoThread> IoThread::start(UringLoop& main, unsigned number) {
+std::unique_ptr<IoThread> IoThread::start(UringLoop& main, const std::string& name) {
   std::unique_ptr<IoThread> self(new IoThread(main));
   std::future<bool> started = self->started_.get_future();
   try {
-    self->thread_ = start_worker([at = self.get(), number] { at->serve(number); });
+    self->thread_ = start_worker([at = self.get(), name] { at->serve(name); });
   } catch (const std::system_error&) {
     return nullptr;
   }
@@ -24,9 +24,9 @@ IoThread::~IoThread() {
   if (thread_.joinable()) thread_.join();
 }
 
-void IoThread::serve(unsigned number) {
+void IoThread::serve(const std::string& name) {
   constexpr unsigned kQueueEntries = 256;  // rings count against the memlock limit
-  (void)::pthread_setname_np(::pthread_self(), ("reactor-" + std::to_string(number)).c_str());
+  (void)::pthread_setname_np(::pthread_self(), name.c_str());
   const std::future<void> stop_posted = stop_posted_.get_future();
   const auto loop = UringLoop::create({.queue_entries = kQueueEntries,
                                        .device_queues = main_.takes_device_commands(),

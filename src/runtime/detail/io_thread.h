@@ -12,7 +12,7 @@ namespace claudefs::runtime::detail {
 class IoThread final : public IoReactor {
  public:
   // Null if the system refuses the thread or its descriptors.
-  static std::unique_ptr<IoThread> start(UringLoop& main, unsigned number);
+  static std::unique_ptr<IoThread> start(UringLoop& main, const std::string& name);
   ~IoThread() override;
   void spawn(Task<void> task) override;
   UringLoop& executor() override { return *loop_; }
@@ -20,7 +20,7 @@ class IoThread final : public IoReactor {
 
  private:
   explicit IoThread(UringLoop& main) : main_(main) {}
-  void serve(unsigned number);
+  void serve(const std::string& name);
 
   UringLoop& main_;
   std::promise<bool> started_;

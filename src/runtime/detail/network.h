@@ -20,6 +20,7 @@ class UringNetwork final : public Network, public HostSockets, public Transport 
   Task<Result<std::unique_ptr<Stream>>> connect_unix(std::string path) override;
   unsigned io_reactors() const override { return static_cast<unsigned>(io_threads_.size()); }
   IoReactor* next_io_reactor() override;
+  IoReactor* watchdog_reactor() override;
   IoThread* io_reactor(unsigned index);  // starts it if necessary; null if that fails
   std::unique_ptr<Fabric> make_fabric(const std::string& provider);
 
@@ -30,6 +31,7 @@ class UringNetwork final : public Network, public HostSockets, public Transport 
   Offload& offload_;
   std::vector<std::unique_ptr<IoThread>> io_threads_;  // null: not started
   unsigned next_io_thread_ = 0;
+  std::unique_ptr<IoThread> watchdog_;
 };
 
 }  // namespace claudefs::runtime::detail

@@ -84,7 +84,7 @@ struct SlowDiskRead : ::testing::Test {
 
   std::atomic<bool> may_go_on = false;
   std::unique_ptr<UringLoop> main = UringLoop::create({}).value();
-  std::unique_ptr<IoThread> reactor = IoThread::start(*main, 1);
+  std::unique_ptr<IoThread> reactor = IoThread::start(*main, "reactor-1");
   DiskQueues queues{*main, 1, [this](unsigned) { return reactor.get(); }};
   Descriptor source, sink;
   char byte = 0;

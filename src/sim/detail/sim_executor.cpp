@@ -8,8 +8,12 @@ namespace {
 constexpr std::int64_t kWorldBegins = 1'800'000'000'000'000'000;  // wall clock, in 2027
 }
 
-SimExecutor::SimExecutor(Node& node, u64 seed)
-    : owner_(node), schedule_(seed, "schedule", node.index()), skew_(0), drift_(0) {
+SimExecutor::SimExecutor(Node& node, u64 seed, bool is_watchdog)
+    : owner_(node),
+      is_watchdog_(is_watchdog),
+      schedule_(seed, "schedule", node.index()),
+      skew_(0),
+      drift_(0) {
   const Duration most = node.world().faults().clock_skew_max;
   skew_ = schedule_.between_times(0ns, most * 2) - most;
   const u32 drift_most = node.world().faults().clock_drift_max;
@@ -37,7 +41,7 @@ void SimExecutor::plan_turn() {
   turn_planned_ = true;
   World& world = owner_.world();
   world.schedule(world.now() + schedule_.between_times(20ns, 400ns) * owner_.slowness(), &owner_,
-                 World::EventKind::turn, [this] { take_turn(); });
+                 kind(World::EventKind::turn), [this] { take_turn(); });
 }
 
 void SimExecutor::take_turn() {
@@ -58,7 +62,7 @@ void SimExecutor::arm(TimerNode& node) {
   node.sequence = ++timer_sequence_;
   const u64 sequence = node.sequence;
   const World::Scheduled event = owner_.world().schedule(
-      when_it_shows(node.due), &owner_, World::EventKind::timer, [this, sequence] { fire(sequence); });
+      when_it_shows(node.due), &owner_, kind(World::EventKind::timer), [this, sequence] { fire(sequence); });
   timers_.emplace(sequence, Armed{&node, event});
 }
 
@@ -83,7 +87,7 @@ void SimExecutor::fire(u64 sequence) {
 void SimExecutor::post_remote(std::function<void()> work) {
   if (!owner_.is_up()) return;
   World& world = owner_.world();
-  world.schedule(world.now() + schedule_.between_times(100ns, 10us), &owner_, World::EventKind::remote,
+  world.schedule(world.now() + schedule_.between_times(100ns, 10us), &owner_, kind(World::EventKind::remote),
                  std::move(work));
 }
 

@@ -9,7 +9,7 @@ namespace claudefs::sim {
 
 class SimExecutor final : public runtime::Executor {
  public:
-  SimExecutor(Node& node, u64 seed);
+  SimExecutor(Node& node, u64 seed, bool is_watchdog = false);
   void post(runtime::WaitNode& node) override;
   void arm(runtime::TimerNode& node) override;
   void disarm(runtime::TimerNode& node) override;
@@ -29,6 +29,9 @@ class SimExecutor final : public runtime::Executor {
     return {world.ns + static_cast<i64>(static_cast<__int128>(world.ns) * drift_ / 1'000'000)};
   }
   runtime::Instant when_it_shows(runtime::Instant due) const;
+  World::EventKind kind(World::EventKind usual) const {
+    return is_watchdog_ ? World::EventKind::watchdog : usual;
+  }
   void plan_turn();
   void take_turn();
   void fire(u64 sequence);
@@ -38,6 +41,7 @@ class SimExecutor final : public runtime::Executor {
     World::Scheduled event;
   };
   Node& owner_;
+  bool is_watchdog_;
   RandomStream schedule_;
   runtime::Duration skew_;
   i64 drift_;  // millionths

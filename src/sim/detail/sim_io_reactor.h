@@ -12,13 +12,14 @@ namespace claudefs::sim {
 
 class SimIoReactor final : public runtime::IoReactor {
  public:
-  explicit SimIoReactor(Node& node) : node_(node), delays_(node.world().seed(), "io reactor", node.index()) {}
+  SimIoReactor(Node& node, runtime::Executor& executor)
+      : node_(node), executor_(executor), delays_(node.world().seed(), "io reactor", node.index()) {}
   void spawn(runtime::Task<void> task) override {
     if (!node_.is_up()) return;
     if (!scope_) scope_.emplace(executor());
     scope_->spawn(start_later(std::move(task)));
   }
-  runtime::Executor& executor() override { return node_.executor(); }
+  runtime::Executor& executor() override { return executor_; }
   runtime::Executor& main() override { return node_.executor(); }
   void destroy_tasks() { scope_.reset(); }
 
@@ -29,6 +30,7 @@ class SimIoReactor final : public runtime::IoReactor {
   }
 
   Node& node_;
+  runtime::Executor& executor_;
   RandomStream delays_;
   std::optional<runtime::Scope> scope_;
 };

@@ -5,6 +5,7 @@
 
 #include "runtime/transport.h"
 #include "sim/detail/sim_connection.h"
+#include "sim/detail/sim_executor.h"
 #include "sim/detail/sim_io_reactor.h"
 
 namespace claudefs::sim {
@@ -16,7 +17,13 @@ class SimNetwork final : public runtime::Network, public runtime::Transport {
   Result<std::unique_ptr<runtime::Listener>> listen(std::string address) override;
   unsigned io_reactors() const override { return node_.reactors() - 1; }
   runtime::IoReactor* next_io_reactor() override { return io_reactors() == 0 ? nullptr : &io_reactor_; }
-  void stop_io_reactors() { io_reactor_.destroy_tasks(); }
+  // A node with one reactor stands for a process that gets no further thread.
+  runtime::IoReactor* watchdog_reactor() override { return io_reactors() == 0 ? nullptr : &watchdog_; }
+  void stop_io_reactors() {
+    watchdog_executor_.crash();
+    watchdog_.destroy_tasks();
+    io_reactor_.destroy_tasks();
+  }
 
   bool listens(u16 port) const { return listening_.contains(port); }
   void crash();
@@ -34,7 +41,9 @@ class SimNetwork final : public runtime::Network, public runtime::Transport {
   u16 next_port();
 
   Node& node_;
-  SimIoReactor io_reactor_{node_};
+  SimIoReactor io_reactor_{node_, node_.executor()};
+  SimExecutor watchdog_executor_{node_, node_.world().seed(), true};
+  SimIoReactor watchdog_{node_, watchdog_executor_};
   std::map<u16, std::shared_ptr<AcceptQueue>> listening_;
   std::map<u64, std::weak_ptr<SimConnection>> connections_;  // in the order in which they were made
   u64 connection_count_ = 0;

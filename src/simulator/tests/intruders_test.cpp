@@ -93,6 +93,7 @@ TEST_F(Intruders, no_call_is_answered) {
   const std::vector<u16> methods = {0x0101,
                                     0x0102,
                                     0x0103,
+                                    0x0104,
                                     0x0201,
                                     data::JournalDrop::kMethod,
                                     data::SealFromJournal::kMethod,

@@ -200,6 +200,11 @@ void Core::become_leader(Instant now) {
   wants_heartbeat_ = true;
 }
 
+void Core::member_blocked(NodeId node, Instant now) {
+  if (role_ == Role::leader && configuration_.is_voter(node)) leader_since_ = now;
+  if (role_ == Role::follower && leader_ == node) heard_from_leader(node, now);
+}
+
 // A leader steps down if no quorum answers, so that clients look elsewhere (thesis, section 6.2).
 void Core::check_quorum(Instant now) {
   // Stamps are send times, so they lag by a round trip. On a congested network that alone would depose a

@@ -19,7 +19,7 @@ constexpr runtime::Duration kMaxStallPause = std::chrono::seconds(30);
 
 bool HostImpl::must_pause_writes() {
   const bool stalled = options_.is_store_stalled && options_.is_store_stalled();
-  pace_.store_checked(stalled, env_.now());
+  pace_.store_checked(stalled || prepare_hangs_, env_.now());
   return stalled && !CFS_MUTANT(raft_host_ignores_stall) && pace_.stalled_for(env_.now()) < kMaxStallPause;
 }
 
@@ -67,9 +67,9 @@ runtime::Task<void> HostImpl::apply(Group* group) {
     }
     const std::vector<Committed> batch = known_entries(*group, std::move(entries));
     if (batch.empty()) break;
-    group->preparing = true;
+    group->preparing_since = env_.now();
     co_await group->machine.prepare(batch);
-    group->preparing = false;
+    group->preparing_since.reset();
     if (is_next(batch.back().index)) apply_batch(*group, batch);
     co_await env_.executor().yield();
   }

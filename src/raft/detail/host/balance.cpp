@@ -43,7 +43,7 @@ void HostImpl::balance() {
 }
 
 void HostImpl::leave_if_slow() {
-  const bool paused = must_pause_writes();
+  const bool paused = must_pause_writes() || prepare_hangs_;
   const runtime::Instant now = env_.now();
   const u32 mine = pace_.microseconds(now);
   std::vector<NodeId> quick;

@@ -23,10 +23,10 @@ struct HostedGroup {
   NodeId preferred{};
   std::vector<NodeId> voters;  // `preferred` is one of them
 
-  bool dirty = false;        // is in the host's list for the next turn
-  bool wants_write = false;  // is in the host's list for the next log append
-  bool applying = false;     // an apply task is running
-  bool preparing = false;    // see StateMachine::prepare()
+  bool dirty = false;                               // is in the host's list for the next turn
+  bool wants_write = false;                         // is in the host's list for the next log append
+  bool applying = false;                            // an apply task is running
+  std::optional<runtime::Instant> preparing_since;  // see StateMachine::prepare()
   // The next entry to apply is of a newer release. Until a restart this replica is as if its node were down.
   bool stopped = false;
   // The state machine was told that this replica leads in `announced_term`.

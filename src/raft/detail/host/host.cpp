@@ -79,6 +79,11 @@ void HostImpl::serve(net::MethodTable& methods) {
                                  : (*alive)->on_messages(std::move(batch), std::move(request));
       },
       kNodes);
+  methods.on<WatchdogHeartbeat>(
+      [alive = alive_](WatchdogHeartbeat heartbeat, const net::Request& request) {
+        return *alive == nullptr ? gone<net::Empty>() : (*alive)->on_watchdog(heartbeat, request.peer);
+      },
+      kNodes);
   methods.on<SnapshotPiece>(
       [alive = alive_](SnapshotPiece piece, net::Request request) {
         return *alive == nullptr ? gone<SnapshotReply>()

@@ -6,11 +6,13 @@
 #include <set>
 #include <vector>
 
+#include "raft/detail/host/blocked_peers.h"
 #include "raft/detail/host/group.h"
 #include "raft/detail/host/pace.h"
 #include "raft/detail/host/peer_link.h"
 #include "raft/detail/host/peer_watch.h"
 #include "raft/detail/host/raft_log.h"
+#include "raft/detail/host/watchdog.h"
 #include "raft/detail/host/wire_messages.h"
 #include "raft/host.h"
 #include "runtime/scope.h"
@@ -53,6 +55,8 @@ class HostImpl final : public Host {
                                              std::vector<NodeId> learners,
                                              runtime::Duration patience) override;
   runtime::Task<void> stop() override;
+  std::map<NodeId, runtime::Duration> blocked_peers() const override { return blocked_.current(env_.now()); }
+  runtime::Duration total_blocked() const override { return total_blocked_; }
 
  private:
   using Group = HostedGroup;
@@ -140,6 +144,7 @@ class HostImpl final : public Host {
   u32 pace_of(NodeId node) const;
 
   runtime::Task<Result<net::TypedReply<net::Empty>>> on_messages(RaftMessages batch, net::Request request);
+  runtime::Task<Result<net::TypedReply<net::Empty>>> on_watchdog(WatchdogHeartbeat heartbeat, NodeId peer);
 
   runtime::Env& env_;
   net::Client& client_;
@@ -166,6 +171,10 @@ class HostImpl final : public Host {
   u64 next_read_ = 1;
   u64 boot_ = 0;  // of this process
   PeerWatch watch_;
+  Watchdog watchdog_{env_, client_, boot_, options_.heartbeat};
+  BlockedPeers blocked_{options_.heartbeat};
+  runtime::Duration total_blocked_{};
+  bool prepare_hangs_ = false;   // in some group
   Pace pace_;                    // of this node
   std::map<NodeId, u32> paces_;  // of the other nodes, as they last said; microseconds, 0: not known
   u32 looked_slow_ = 0;          // how many times in succession this node was much slower than others

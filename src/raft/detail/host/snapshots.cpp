@@ -128,7 +128,8 @@ runtime::Task<Result<SnapshotReply>> HostImpl::install_piece(Group* group, Snaps
     if (is_of_it()) reply.next_offset = install->next_offset;
     co_return reply;
   }
-  if (group->preparing && !CFS_MUTANT(raft_host_installs_while_preparing)) co_return reply;  // sent again
+  if (group->preparing_since && !CFS_MUTANT(raft_host_installs_while_preparing))
+    co_return reply;  // sent again
   if (piece.offset == 0 && !is_of_it()) co_await begin_install(*group, piece);
   if (!is_of_it()) co_return reply;
   reply.next_offset = install->next_offset;

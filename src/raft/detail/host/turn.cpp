@@ -40,6 +40,7 @@ runtime::Task<void> HostImpl::run_ticks() {
     co_await env_.executor().sleep_until(due);
     pace_.turn_came(env_.now() - due);
   }
+  watchdog_.stop();
 }
 
 runtime::Instant HostImpl::next_tick(runtime::Instant now) const {
@@ -54,6 +55,10 @@ runtime::Instant HostImpl::next_tick(runtime::Instant now) const {
 
 void HostImpl::tick() {
   const runtime::Instant now = env_.now();
+  if (const std::optional<runtime::Duration> blocked = watchdog_.tick(now)) {
+    total_blocked_ += *blocked;
+    for (auto& [id, group] : groups_) group->core.member_blocked(options_.self, now);
+  }
   if (!takes_part_) return;
   watch_peers(now);
   for (auto& [id, group] : groups_) {
@@ -63,6 +68,9 @@ void HostImpl::tick() {
   }
   if (now >= next_upkeep_) {
     next_upkeep_ = now + options_.election_timeout;
+    prepare_hangs_ = std::ranges::any_of(groups_, [&](const auto& entry) {
+      return now - entry.second->preparing_since.value_or(now) >= options_.election_timeout;
+    });
     (void)must_pause_writes();  // notices the end of a stall while nothing is applied
     compact_groups();
     leave_groups();
@@ -124,6 +132,7 @@ PeerLink& HostImpl::link(NodeId node) {
     limits.timeout = 2 * options_.election_timeout;
     limits.boot = boot_;
     made = std::make_unique<PeerLink>(scope_, client_, address, limits);
+    watchdog_.add_peer([this, node] { return address_of_(node); });
   }
   made->set_address(address);
   return *made;
@@ -148,6 +157,17 @@ runtime::Task<Result<net::TypedReply<net::Empty>>> HostImpl::on_messages(RaftMes
     group->core.leader_node_heard(watch_.heard_at(group->core.leader_hint()));
     group->core.step(std::move(message), now);
     mark(*group);
+  }
+  co_return net::TypedReply<net::Empty>{};
+}
+
+runtime::Task<Result<net::TypedReply<net::Empty>>> HostImpl::on_watchdog(WatchdogHeartbeat heartbeat,
+                                                                         NodeId peer) {
+  const runtime::Instant now = env_.now();
+  const std::chrono::milliseconds blocked_for(std::min<u64>(heartbeat.blocked_ms, UINT32_MAX));
+  if (heartbeat.blocked_ms != 0 && blocked_.heard(peer, blocked_for, now)) {
+    if (const auto lost = watch_.heard(peer, heartbeat.boot, now)) wake_groups(*lost, now);
+    for (auto& [id, group] : groups_) group->core.member_blocked(peer, now);
   }
   co_return net::TypedReply<net::Empty>{};
 }

@@ -17,6 +17,15 @@ struct RaftMessages {
   static auto fields(auto& self) { return std::tie(self.messages, self.boot, self.pace); }
 };
 
+// Sent one way by a node's Watchdog.
+struct WatchdogHeartbeat {
+  static constexpr u16 kMethod = 0x0104;
+  using Reply = net::Empty;
+  u64 boot = 0;
+  u64 blocked_ms = 0;  // since the main reactor's last tick; 0: it is not blocked
+  static auto fields(auto& self) { return std::tie(self.boot, self.blocked_ms); }
+};
+
 // A node that may have lost its memory asks the others where they stand, because it has forgotten what it
 // acknowledged.
 struct GroupStand {
