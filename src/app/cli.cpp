@@ -37,8 +37,7 @@ void add_network_options(CLI::App* command, NetworkFlags& flags) {
   command->add_flag("--kernel-tls", flags.kernel_tls, "let the kernel encrypt cluster connections, if it can")
       ->envname("CLAUDEFS_KERNEL_TLS");
   add_option(command, "reactors", flags.reactors,
-             "event loops: one for metadata, and the others for file content (default: one for each core of "
-             "the CPU set and cgroup limit)")
+             "event loops, each a thread (default: one for each core of the CPU set and cgroup limit)")
       ->check(CLI::Range(1u, kMaxReactors));
   add_option(command, "transport", flags.transport["transport"],
              "for file content. auto (default): RDMA if there is a device; rdma: also warn without it; tcp: "

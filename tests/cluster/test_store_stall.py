@@ -1,6 +1,7 @@
-"""One node's RocksDB hangs in a flush, then in a read: status says so, and the mount keeps its session."""
+"""One node's RocksDB is slow, which costs no election, or hangs: status says so, and the mount continues."""
 import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -68,14 +69,36 @@ def hung_flush(pg: Playground, control: Path) -> tuple[list[Path], float]:
     return files, gap
 
 
+def read_back(files: list[Path]) -> None:
+    for path in files[::10]:
+        check(path.read_bytes() == noise(path.name, INLINE_BYTES), f"{path} differs")
+
+
+def slow_read(pg: Playground, control: Path, files: list[Path]) -> None:
+    pg.remount()
+    time.sleep(12)  # for two rounds of leader balancing
+    led = groups_led(pg)
+    (control / "read").touch()
+    with ThreadPoolExecutor() as pool:
+        reading = pool.submit(read_back, files)
+        wait_for((control / "main").exists, 30, "a cold read on the main reactor", 0.02)
+        time.sleep(1.5)  # longer than any election timeout
+        (control / "read").unlink()
+        time.sleep(0.5)
+        check(groups_led(pg) == led, "a slow read caused an election")
+        reading.result()
+    check(pg.node_metrics(NODE)["claudefs_reactor_blocked_seconds_total"] >= 1.4, "the metric misses the wait")
+    (control / "main").unlink()
+
+
 def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
     pg.remount()
     prober = Prober(f"{pg.mount}/probe")
     (control / "read").touch()
-    for path in files[::10]:
-        check(path.read_bytes() == noise(path.name, INLINE_BYTES), f"{path} differs")
+    read_back(files)
     check((control / "main").exists(), "no query read a table on the main reactor")
     time.sleep(SESSION_TIMEOUT + 2)
+    check(f"node {NODE} is running but blocked" in str(pg.status()["alerts"]), "status does not name the cause")
     (control / "read").unlink()
     pg.wait_whole()
     wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
@@ -91,6 +114,8 @@ def run(context: Any) -> str:
     restart(pg, control)
     files, flush_gap = hung_flush(pg, control)
     restart(pg, control)  # empties its caches
+    slow_read(pg, control, files)
+    restart(pg, control)
     read_gap = hung_read(pg, control, files)
     pg.fsck()
     pg.destroy()
