@@ -134,6 +134,9 @@ FULL = [
     Part("ubsan", "the unit tests with every check of undefined behaviour", [
         f"tools/build ubsan $NINJA_FLAGS unit_tests && {UNIT} ubsan --allow-skip 'needs tail calls'",
     ], needs=["setup"]),
+    Part("tsan", "real clusters with ThreadSanitizer", [
+        'tools/build tsan $NINJA_FLAGS claudefs && tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
+    ], needs=["setup"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["fuzz-compile"]),
     Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
 ]
