@@ -83,7 +83,8 @@ class RowCache final : public WriteBackKv {
     }
     if (has_iterators() || is_due(options_.deferred ? kOverdue : 1)) TRY(write_back_unless_full());
     if (has_iterators()) dirty_ = std::make_shared<DirtyRows>(*dirty_);
-    for (const KvBatch::Op& op : batch.ops()) apply(op);
+    auto previous = dirty_->end();
+    for (const KvBatch::Op& op : batch.ops()) previous = apply(op, previous);
     return {};
   }
 
@@ -139,9 +140,16 @@ class RowCache final : public WriteBackKv {
     at->second = row;
   }
 
-  void apply(const KvBatch::Op& op) {
+  // A shard's batch is sorted, so a key often belongs right after the previous one.
+  DirtyRows::iterator find_dirty(const SearchedKey& key, DirtyRows::iterator previous) {
+    if (previous != dirty_->end() && previous->first < key)
+      if (const auto next = std::next(previous); next == dirty_->end() || !(next->first < key)) return next;
+    return dirty_->lower_bound(key);
+  }
+
+  DirtyRows::iterator apply(const KvBatch::Op& op, DirtyRows::iterator previous) {
     const SearchedKey key(op.key);
-    auto at = dirty_->lower_bound(key);
+    auto at = find_dirty(key, previous);
     if (at == dirty_->end() || key < at->first) {
       at = dirty_->emplace_hint(at, op.key, std::nullopt);
       dirty_bytes_ += op.key.size();
@@ -152,8 +160,8 @@ class RowCache final : public WriteBackKv {
       row = op.value;
     else
       row.reset();
-    if (!row && CFS_MUTANT(store_caches_removed_row)) return;
-    remember(op.key, row);
+    if (row || !CFS_MUTANT(store_caches_removed_row)) remember(op.key, row);
+    return at;
   }
 
   bool has_iterators() const { return dirty_.use_count() > 1; }

@@ -6,12 +6,14 @@ namespace claudefs::meta {
 
 void for_each_destination(const ReadContext& context, const std::function<u64(ShardId)>& from,
                           const std::function<void(ShardId, std::string_view)>& visit) {
+  constexpr int kMaxSkipped = 8;  // stepping over so many rows costs about as much as a seek
   const std::string table = key_of_table(Table::outbox);
   std::string next = table;
-  for (bool found = true; found;) {
-    found = false;
-    context.scan(table, next, [&](std::string_view key, std::string_view message) {
-      found = true;
+  for (int skipped = kMaxSkipped; skipped == kMaxSkipped;) {
+    skipped = 0;
+    context.scan(table, std::string(next), [&](std::string_view key, std::string_view message) {
+      if (key < next) return ++skipped < kMaxSkipped;
+      skipped = 0;
       const ShardId to{static_cast<u16>(number_in(key, 1, 2))};
       const u64 first = from(to);
       if (number_in(key, 3) < first) {
@@ -20,7 +22,7 @@ void for_each_destination(const ReadContext& context, const std::function<u64(Sh
         visit(to, message);
         next = outbox_key(to, ~u64{0});  // behind all messages for it
       }
-      return false;
+      return true;
     });
   }
 }
