@@ -55,8 +55,10 @@ void State::start_replay(SessionId expired) {
     if (handle.flags.write && kernel.may_have_content(handle.file->id()))
       left.mapped.push_back(handle.file->id());
   }
-  for (const auto& [inode, file] : files.all())
+  for (const auto& [inode, file] : files.all()) {
     if (file->name) left.names[inode] = names.last_link_of(inode).value_or(*file->name);
+    if (file->is_closed_and_unlinked()) left.removed.insert(inode);
+  }
   files.pages().forget_all();
   drop_leases();
   replayer.start(std::move(left));

@@ -47,9 +47,10 @@ struct OpenFile {
   // True if bytes that are not written yet may be dropped at the last close, since nobody can read them any
   // more.
   bool is_lost_at_close() const { return unlinked && !in_trash && only_ours; }
+  bool is_closed_and_unlinked() const { return unlinked && handles == 0; }
   // True if a commit was refused only because this client's own removal of the closed file overtook it.
   bool is_purged(const Error& refusal) const {
-    return refusal.code == Errc::stale && unlinked && handles == 0;
+    return refusal.code == Errc::stale && is_closed_and_unlinked();
   }
   u64 buffered_bytes() const { return dirty.bytes() + flushing.bytes(); }
   bool has_dirty_bytes() const { return !dirty.empty() || !flushing.empty(); }

@@ -117,6 +117,8 @@ Task<Result<void>> Replayer::replay_all() {
       max = std::min(2 * max, kReplayBatchMax);
     } else if (count > 1) {
       max = count / 2;  // to find the change that conflicts
+    } else if (count == 1 && code == Errc::stale && co_await is_front_purged()) {
+      log.pop_applied(1);
     } else if (needs_reroute(log.changes().front(), code)) {
       const auto rerouted = co_await reroute(&session_, log.changes().front()).result();
       if (rerouted) log.replace_front(*rerouted);
@@ -208,6 +210,17 @@ Task<Result<void>> Replayer::send_request() {
   }
   co_await session_.send_for_replay(change.shard, change.kind(), change.body());
   co_return Result<void>();
+}
+
+// As OpenFile::is_purged(). Here `stale` can also mean that another client wrote, so this asks for the inode.
+Task<bool> Replayer::is_front_purged() {
+  const PendingChange& change = run_->log.changes().front();
+  const InodeId file = change.inodes.front();
+  const auto has_removed = [file](const Expired& each) { return each.removed.contains(file); };
+  if (change.kind() != meta::CommitWrite::kKind || std::ranges::none_of(run_->expired, has_removed))
+    co_return false;
+  const auto found = co_await replay_request(&session_, file.shard(), meta::GetAttributes(file)).result();
+  co_return !found && found.error().code == Errc::stale;
 }
 
 Task<Result<void>> Replayer::keep_conflict(Error why) {

@@ -27,6 +27,7 @@ class Replayer {
     std::vector<InodeId> unlinked;             // open files without a name
     std::vector<InodeId> mapped;               // files of which the kernel may have dirty pages
     std::map<InodeId, NameInDirectory> names;  // of open files
+    std::set<InodeId> removed;                 // files that this client has closed and unlinked
   };
   // Other requests wait until the replay is over. If one is under way, it goes on under the new session.
   void start(Expired expired);
@@ -50,6 +51,7 @@ class Replayer {
   Task<void> check_pages();
   Task<Result<void>> send_batch(std::size_t count);
   Task<Result<void>> send_request();
+  Task<bool> is_front_purged();
   Task<Result<void>> keep_conflict(Error why);
   Task<void> lose_locks(InodeId file);
 
