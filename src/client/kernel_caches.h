@@ -5,9 +5,12 @@
 #include <string>
 
 #include "base/ids.h"
+#include "runtime/env.h"
 #include "runtime/task.h"
 
 namespace claudefs::client {
+
+inline constexpr runtime::Duration kNameTrusted = std::chrono::seconds(1);  // the max timeout of a name
 
 class KernelCaches {
  public:

@@ -173,6 +173,7 @@
 {"fuse_notice_before_answer", "fuse: a notice about an inode that the kernel does not know yet is lost"},
 {"fuse_notice_voids_size", "fuse: a notice comes before a reader has taken a new size"},
 {"fuse_reader_overtakes_retry", "fuse: a reader gets passthrough before a redirected writer has retried its open"},
+{"fuse_renamed_name_stays_cached", "fuse: a path walk overtakes the invalidation of a stale renamed name"},
 {"fuse_second_try_at_once", "fuse: a program tries again before a moved directory is in place"},
 {"fuse_size_overtakes_page", "fuse: one thread gets a larger size while another reads the old last page"},
 {"fuse_starved_thread_is_done", "fuse: a thread that has not run counts as done with its answer"},

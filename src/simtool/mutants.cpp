@@ -289,6 +289,7 @@ constexpr UnitTest kUnitTests[] = {
     {"fuse_reader_overtakes_retry", "test_access_fuse", "PassthroughTest.*", true},
     {"fuse_trusts_cached_file", "test_access_fuse", "PassthroughTest.*", true},
     {"fuse_both_renames_win", "test_access_fuse", "RemoteChangeTest.ARenameThatLost*", true},
+    {"fuse_renamed_name_stays_cached", "test_access_fuse", "RenamedDentryTest.*", true},
     {"failover_", "test_access_fuse", "*FailoverRun*", true},
     {"fuse_sticky_retry_as_root", "test_access_fuse", "StickyRetryTest.*", true},
     {"fuse_trusts_stale_owner", "test_access_fuse", "RemoteChangeTest.OnlyACheckAgainst*", true},

@@ -53,7 +53,10 @@ def published(producer, consumer):
     (consumer / "shared").mkdir()
     for n in range(30):
         (producer / "private/result").write_text("x")
-        (producer / "private/result").rename(producer / f"shared/{n}")
+        result = producer / "private/result"
+        if n % 2:  # the second rename may overtake the first one's invalidation
+            result = result.rename(producer / "shared/staged")
+        result.rename(producer / f"shared/{n}")
         (consumer / f"shared/{n}").rename(consumer / f"shared/consumed-{n}")
         check(not (producer / f"shared/{n}").exists(), "the producer still sees a consumed file")
 

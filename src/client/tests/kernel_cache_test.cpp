@@ -89,5 +89,23 @@ TEST_F(KernelCacheTest, a_rename_into_a_shared_directory_invalidates_the_name_an
   EXPECT_EQ(invalidated, std::vector<std::string>{"result"});
 }
 
+TEST_F(KernelCacheTest, a_lease_from_during_a_rename_does_not_cover_the_name) {
+  const InodeId shared = cluster.run(b, b.fs->make_directory(node("shared"))).value().id;
+  ASSERT_TRUE(cluster.run(a, a.fs->lookup(meta::kRootInode, "file")));
+  ASSERT_EQ(a.fs->give_name(meta::kRootInode, "file", file), 1s);
+  cluster.answers_after[meta::Rename::kKind] = 500ms;
+  runtime::Scope scope(a.node.executor());
+  scope.spawn([](FileSystem* fs, InodeId to) -> Task<void> {
+    const Result<void> done = co_await fs->rename({meta::kRootInode, "file", to, "result"});
+    EXPECT_TRUE(done);
+  }(a.fs.get(), shared));
+  cluster.world.run_for(100ms);
+  ASSERT_TRUE(cluster.run(b, b.fs->unlink(shared, "result", {})));
+  ASSERT_TRUE(cluster.run(a, a.fs->get_attributes(shared)));
+  ASSERT_EQ(scope.running(), 1u);
+  cluster.world.run_for(500ms);
+  EXPECT_EQ(invalidated, std::vector<std::string>{"result"});
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -69,6 +69,9 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   unknown();
   if (request.mode != meta::RenameMode::exchange)
     state_->leases.now_named(new_place.place, request.new_name, reply.moved);
+  state_->kernel.moved(state_->leases, request.new_parent, request.new_name, old_trusted);
+  if (request.mode == meta::RenameMode::exchange)
+    state_->kernel.moved(state_->leases, request.old_parent, request.old_name, new_trusted);
   state_->leases.touched(reply.moved);
   InodeId other = reply.replaced;
   if (request.mode == meta::RenameMode::exchange)
@@ -76,9 +79,6 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
   if (other != InodeId{}) state_->leases.touched(other);
   co_await state_->promises.take_back(reply.moved);
   co_await state_->promises.take_back(other);
-  state_->kernel.moved(state_->leases, request.new_parent, request.new_name, old_trusted);
-  if (request.mode == meta::RenameMode::exchange)
-    state_->kernel.moved(state_->leases, request.old_parent, request.old_name, new_trusted);
   state_->names.forget(request.old_parent, request.old_name);
   if (request.mode == meta::RenameMode::exchange) {
     state_->names.forget(request.new_parent, request.new_name);

@@ -40,14 +40,16 @@ Validity validity_of(runtime::Duration time) {
 // How long the kernel may keep the name.
 runtime::Duration give_name(const Context& context, InodeId parent, const std::string& name,
                             const client::Inode& inode) {
-  if (inode.type == client::FileType::directory && !context.name_trust.directories)
-    return runtime::Duration(0);
+  const bool is_directory = inode.type == client::FileType::directory;
+  if (is_directory && !context.name_trust.directories) return runtime::Duration(0);
+  if (!context.renamed.may_cache_name(is_directory)) return context.options.entry_valid;
   return std::max(context.options.entry_valid, context.fs.give_name(parent, name, inode.id));
 }
 
 // How long the kernel may keep the attributes.
 runtime::Duration give_attributes(const Context& context, const client::Inode& inode) {
-  if (context.growing.readers_must_ask(inode) || context.moved.must_be_asked_for(inode))
+  if (context.growing.readers_must_ask(inode) || context.moved.must_be_asked_for(inode) ||
+      context.renamed.guards(inode.id))
     return runtime::Duration(0);
   return std::max(context.options.attributes_valid, context.fs.give_attributes(inode.id));
 }

@@ -1,7 +1,7 @@
 // What every handler needs: the file system, the options, and what the kernel holds.
 #pragma once
 
-#include <set>
+#include <map>
 
 #include "access/fuse/detail/caller_cache.h"
 #include "access/fuse/detail/direct_appends.h"
@@ -13,6 +13,7 @@
 #include "access/fuse/detail/name_trust.h"
 #include "access/fuse/detail/passthrough/open_modes.h"
 #include "access/fuse/detail/rename_races.h"
+#include "access/fuse/detail/renamed_dentries.h"
 #include "access/fuse/detail/reply.h"
 #include "access/fuse/detail/request.h"
 #include "access/fuse/session.h"
@@ -48,7 +49,7 @@ struct Context {
   MovedDirectories moved{env, options, places};
   DentryTable dentries{};
   RenameRaces rename_races{env, dentries, options.kernel_checks_permissions};
-  std::multiset<Place> renaming{};  // names to which a rename in progress moves a dentry
+  RenamedDentries renamed{env, fs, dentries, places};
   CachedOwners owners{env};
   std::unique_ptr<OpenModes> passthrough{};  // null unless it was requested
   // The kernel holds the directory, and perhaps not in `parent`.

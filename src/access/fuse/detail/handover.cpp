@@ -39,6 +39,7 @@ Task<Result<KernelState>> Session::hand_over() {
       co_return fail(Errc::busy,
                      "a request has not been answered for 5 s: see `claudefs status`, and try again");
     }
+  co_await context_.renamed.drain();
   out.waiting = passed_on_;
   out.init = init_;
   if (context_.passthrough) out.passthrough = context_.passthrough->state();

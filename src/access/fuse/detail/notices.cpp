@@ -110,24 +110,13 @@ Task<void> Session::drop_name(Place place, u32 flags) {
 // Makes the kernel ask for the name again. Older kernels drop the name.
 Task<void> Session::forget_name(InodeId parent, std::string name) {
   const Place place{parent, std::move(name)};
-  const bool follows_rename = context_.renaming.contains(place);
-  if (follows_rename) expiring_renames_.insert(parent);
+  const RenamedDentries::MovePtr move = context_.renamed.begin_invalidation(place);
   co_await drop_name(place, FUSE_EXPIRE_ONLY);
   if (context_.name_trust.directories)
     context_.dentries.expire(place);
   else
     context_.dentries.remove(place);
-  if (!follows_rename) co_return;
-  expiring_renames_.erase(expiring_renames_.find(parent));
-  changed_.notify_all();
-}
-
-// A rename invalidates the directory's attributes, so a path walk asks for them before it uses the renamed
-// dentry. The wait has a limit, because the caller may hold the lock that the invalidation needs.
-Task<void> Session::wait_for_expiring_renames(InodeId directory) {
-  const runtime::Instant deadline = env_.now() + kUnhookWithin;
-  while (expiring_renames_.contains(directory))
-    if (!co_await changed_.wait_until(deadline)) break;
+  context_.renamed.end_invalidation(move);
 }
 
 // If the kernel finds a directory under a second name, it moves the directory there. That needs a lock; if a

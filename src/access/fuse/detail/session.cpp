@@ -39,6 +39,9 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
       changed_(env.executor()),
       scope_(env.executor()) {
   file_system.set_kernel(this);
+  context_.renamed.set_invalidators(
+      {[this](const Place& place) { scope_.spawn(forget_name(place.parent, place.name)); },
+       [this](InodeId directory) { forget_attributes(directory); }});
   if (options.passthrough.files != nullptr)
     context_.passthrough =
         std::make_unique<OpenModes>(env, file_system, options.passthrough,
@@ -182,8 +185,8 @@ Task<void> Session::serve(Request request, Buffer packet) {
     co_await context_.moved.settle(*moved, context_.fs.volume().root, request.header);
   if (context_.moved.take_question_after_change(request)) co_await context_.moved.give_way();
   if (context_.moved.note_change(request)) forget_attributes(request.node());
-  if (request.opcode() == FUSE_GETATTR && !expiring_renames_.empty())
-    co_await wait_for_expiring_renames(request.node());
+  if (request.opcode() == FUSE_GETATTR && context_.renamed.guards(request.node()))
+    co_await context_.renamed.validate(request.node(), request.header.pid);
   Result<Reply> outcome = co_await dispatch(request).result();
   while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();
   if (!outcome && outcome.error().code == Errc::stale) {

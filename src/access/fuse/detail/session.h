@@ -3,7 +3,6 @@
 
 #include <map>
 #include <memory>
-#include <set>
 
 #include "access/fuse/detail/context.h"
 #include "runtime/scope.h"
@@ -63,7 +62,6 @@ class Session final : public FuseSession, public client::KernelCaches {
   Task<void> notify(std::vector<Buffer> packet);
   Task<void> notify_patiently(std::vector<Buffer> packet);
   Task<void> drop_name(Place place, u32 flags);
-  Task<void> wait_for_expiring_renames(InodeId directory);
   // Call this before you tell the kernel where a directory is. If another client has moved the directory, the
   // kernel may still have it at its old place: makes it drop that. Returns false if there was nothing to do.
   Task<bool> unhook(InodeId directory, Place now);
@@ -81,7 +79,6 @@ class Session final : public FuseSession, public client::KernelCaches {
     std::shared_ptr<runtime::Event> done;
   };
   std::map<InodeId, Unhooking> unhooking_;
-  std::multiset<InodeId> expiring_renames_;  // directories with a renamed dentry that no lease covers
   SessionStats stats_;
   unsigned readers_left_ = 0;
   bool ended_ = false;

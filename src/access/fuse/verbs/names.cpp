@@ -29,13 +29,15 @@ Task<Result<Reply>> do_rename(Context& context, Request request, InodeId new_par
   const detail::Place from{rename.old_parent, rename.old_name};
   const detail::Place to{rename.new_parent, rename.new_name};
   const bool exchange = mode == meta::RenameMode::exchange;
-  std::vector targets(1, context.renaming.insert(to));
-  if (exchange) targets.push_back(context.renaming.insert(from));
+  std::vector moves(1, context.renamed.begin_move({from, to, rename.caller, request.header.pid}));
+  if (exchange) moves.push_back(context.renamed.begin_move({to, from, rename.caller, request.header.pid}));
   const Result<void> renamed = co_await context.fs.rename(std::move(rename)).result();
-  for (const auto target : targets) context.renaming.erase(target);
+  if (renamed) {
+    context.places.moved(from, to, exchange);
+    context.dentries.rename(from, to, exchange, context.env.now());
+  }
+  context.renamed.end_rename(moves, renamed.has_value());
   if (!renamed) co_return fail(renamed.error());
-  context.places.moved(from, to, exchange);
-  context.dentries.rename(from, to, exchange, context.env.now());
   co_return Reply{};
 }
 
@@ -45,6 +47,7 @@ Task<Result<Reply>> unlink(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
   co_await context.fs.unlink(request.node(), request.names[0], caller, precondition_of(context, request));
   context.dentries.remove({request.node(), request.names[0]});
+  context.renamed.remove({request.node(), request.names[0]});
   co_return Reply{};
 }
 
@@ -52,6 +55,7 @@ Task<Result<Reply>> rmdir(Context& context, Request request) {
   const client::Caller caller = caller_of(context, request);
   co_await context.fs.remove_directory(request.node(), request.names[0], caller);
   context.dentries.remove({request.node(), request.names[0]});
+  context.renamed.remove({request.node(), request.names[0]});
   co_return Reply{};
 }
 

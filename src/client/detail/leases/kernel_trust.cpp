@@ -10,9 +10,8 @@ namespace claudefs::client {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr std::size_t kKernelNamesMax = 256;    // of one directory that can be searched; GivenNames has more
-constexpr std::size_t kNoticesTogether = 256;   // each may need a thread
-constexpr runtime::Duration kNameTrusted = 1s;  // how long the kernel may trust a name
+constexpr std::size_t kKernelNamesMax = 256;   // of one directory that can be searched; GivenNames has more
+constexpr std::size_t kNoticesTogether = 256;  // each may need a thread
 constexpr runtime::Duration kTidyNamesEvery = 10ms;
 constexpr runtime::Duration kQuestionsWithin = 1s;
 // The kernel's thread needs that long to wake up and take an answer.
@@ -86,8 +85,10 @@ void KernelTrust::moved(const LeaseCache& leases, InodeId new_parent, std::strin
   if (trusted_until <= now) return;
   const InodeId place = fragments_.place_of(new_parent, new_name);
   const auto contended = contended_.find(place);
+  // A lease that was granted during the rename may be newer than another client's change of the name.
+  const bool is_covered = leases.may_promise_for(place) && !leases.is_crossed(place);
   // Not awaited: the invalidation needs the directory's lock, which the rename holds until it is answered.
-  if (!leases.may_promise_for(place) || (contended != contended_.end() && contended->second > now))
+  if (!is_covered || (contended != contended_.end() && contended->second > now))
     return common_.scope.spawn(forget_name(new_parent, std::move(new_name)));
   Given& given = given_[place];
   if (place != new_parent) given.fragment_of = new_parent;

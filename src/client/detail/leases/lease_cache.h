@@ -78,6 +78,11 @@ class LeaseCache {
   // How long others may trust what is known of the inode. None while the lease is being given back.
   std::optional<runtime::Duration> may_promise_for(InodeId inode) const;
   bool confirms(InodeId parent, const std::string& name, InodeId inode) const;
+  // True if the reply to this client's last change of the inode may be outdated.
+  bool is_crossed(InodeId inode) const {
+    const Entry* entry = find(inode);
+    return entry == nullptr || entry->crossed;
+  }
   // The inode and, of a split directory, its fragments. Empty if those are not known.
   std::vector<InodeId> parts_of(InodeId inode) const;
 
