@@ -213,7 +213,7 @@ Done create(Compound& c) {
   if (directory.inode.type != client::FileType::directory) co_return c.refuse(Status::not_directory);
   std::optional<PosixLists> lists = co_await lists_of_new(c, wanted, node.type, directory.caller);
   node.parent = directory.inode.id;
-  node.mode = wanted.change.mode.value_or(node.type == client::FileType::directory ? 0777 : 0666);
+  node.mode = wanted.change.mode.value_or(node.type == client::FileType::directory ? 0700 : 0600);
   node.umask = wanted.umask;
   node.caller = directory.caller;
   const bool is_directory = node.type == client::FileType::directory;
