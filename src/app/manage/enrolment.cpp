@@ -9,6 +9,7 @@
 #include "app/manage/cluster_access.h"
 #include "app/process/process.h"
 #include "base/log.h"
+#include "bootstrap/cluster_file.h"
 #include "meta/clients.h"
 
 namespace claudefs::app {
@@ -47,6 +48,7 @@ std::string with_default_port(const std::string& address) {
 }
 
 Result<Arrived> arrive(const Arrival& arrival) {
+  TRY(bootstrap::check_ed25519());
   TRY_ASSIGN(const cluster::Token token, cluster::parse_token(arrival.token));
   const std::string key = net::make_key();
   cluster::Enrol message{.secret = token.secret,
