@@ -3,6 +3,7 @@
 Nothing here waits without a limit. A test that fails raises Failure; one that cannot run here raises Skip.
 """
 import contextlib
+import ctypes
 import glob
 import hashlib
 import http.client
@@ -135,6 +136,14 @@ def must(argv, limit=60, **more):
     if done.code != 0:
         raise Failure("%s: exit %d\n%s%s" % (" ".join(done.argv), done.code, tail(done.out), tail(done.err)))
     return done
+
+
+def enter_own_network():
+    """Moves this process into a new network namespace that has only the loopback interface."""
+    clone_newnet = 0x40000000
+    if ctypes.CDLL(None).unshare(clone_newnet) != 0:
+        raise Skip("needs root, for a network namespace")
+    must(["ip", "link", "set", "lo", "up"])
 
 
 def tail(text, count=2000):

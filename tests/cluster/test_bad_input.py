@@ -1,6 +1,7 @@
 """Every mistake gets one clear line that names the thing and the mend, a non-zero exit, and nothing is lost."""
 import bad_commands
 import bad_disks
+import bad_machines
 from bad_cluster import Victim
 
 SCENARIO = {"area": "admin", "limit": 600, "gate": ["flags", "flag_beats_environment", "sizes", "toml", "mount_points",
@@ -19,6 +20,10 @@ TABLE = [
     ("terminated", bad_commands.terminated, 60),
     ("unreachable", bad_commands.unreachable, 120),
     ("port_taken", bad_commands.port_taken, 60),
+    ("fips_mode", bad_machines.fips_mode, 60),
+    ("temporary_data", bad_machines.temporary_data, 60),
+    ("package_removal", bad_machines.package_removal, 30),
+    ("blocked_routes", bad_machines.blocked_routes, 240),
     ("locked", bad_disks.locked, 60),
     ("other_node", bad_disks.other_node, 60),
     ("other_cluster", bad_disks.other_cluster, 60),
@@ -31,6 +36,7 @@ TABLE = [
     ("no_quorum", bad_commands.no_quorum, 400),
     ("damaged_log", bad_disks.damaged_log, 240),
     ("lost_disk", bad_disks.lost_disk, 240),
+    ("revoked_during_fsync", bad_machines.revoked_during_fsync, 90),  # last: its mount keeps reconnecting
 ]
 
 

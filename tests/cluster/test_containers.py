@@ -8,8 +8,7 @@ from pathlib import Path
 
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, must, wait_for
 
-SCENARIO = {"area": "client", "limit": 200,
-            "gate": ["pid_namespace", "rootless", "capability", "former_owner", "squashed_root"]}
+SCENARIO = {"area": "client", "limit": 200, "gate": True}
 USER, PROJECT, SUBORDINATE = 61001, 61500, 300000
 
 

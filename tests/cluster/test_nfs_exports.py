@@ -4,16 +4,15 @@ import os
 import shutil
 from pathlib import Path
 
-from lib import Playground, Skip, call, check, claudefs, free_ports
+from lib import Playground, Skip, call, check, claudefs, enter_own_network, free_ports
 from test_nfs import Gateway, export
 
 SCENARIO = {"area": "nfs", "limit": 120, "gate": True}
 
 UNPRIVILEGED = ["setpriv", "--reuid", "1002", "--regid", "1002", "--clear-groups"]
-# In namespaces of its own, with an empty /run, so that the machine's rpcbind is never involved.
+# In the scenario's own network, with an empty /run, so that the machine's rpcbind is never involved.
 PORT_MAPPER = r"""
 set -e
-ip link set lo up
 mount -t tmpfs none /run
 mkdir /run/rpcbind
 serve() {
@@ -34,14 +33,18 @@ rpcinfo -t 127.0.0.1 100003 3
 rpcinfo -T tcp 127.0.0.1 100021 4
 rpcinfo -u 127.0.0.1 100000 2
 showmount -a 127.0.0.1
+showmount -e 127.0.0.1
 """
 
 
 def port_mapper(pg):
+    export(pg, "add", "default", "--to", "127.0.0.0/24", "--ro-to", "127.0.1.0/24")
     for mode in ("own", "rpcbind"):
-        done = call(["unshare", "--net", "--mount", "--pid", "--kill-child", "sh", "-c", PORT_MAPPER, "sh",
+        done = call(["unshare", "--mount", "--pid", "--kill-child", "sh", "-c", PORT_MAPPER, "sh",
                      claudefs(), pg.cluster_file, mode], 40)
         check(done.code == 0 and "no port mapper" not in done.out, f"port mapper ({mode}): {done.out}{done.err}")
+        listed = done.out.partition("Export list for 127.0.0.1:")[2].split()
+        check(listed == ["/default", "127.0.0.0/24,127.0.1.0/24"], f"showmount -e ({mode}) lists {listed}")
 
 
 def reserved_ports(pg, gateway, tree):
@@ -79,6 +82,7 @@ def missing_directory(pg, tree):
 def run(context):
     if os.geteuid() != 0 or not all(map(shutil.which, ("nfs-cat", "rpcbind", "showmount"))):
         raise Skip("needs root, libnfs-utils, rpcbind and nfs-common")
+    enter_own_network()
     pg = Playground(context.work, nodes=1, size="512MiB").up()
     tree = Path(pg.mount, "tree")
     tree.mkdir()

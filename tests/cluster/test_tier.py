@@ -6,10 +6,11 @@ import select
 import subprocess
 import time
 
+import tier_steps
 from lib import Playground, call, check, claudefs, clean_environment, wait_for
 from stores import CheckingStore, Store
 
-SCENARIO = {"area": "store", "limit": 180, "gate": False}
+SCENARIO = {"area": "store", "limit": 300, "gate": False}
 
 
 def tier_of(pg, verb, *more, code=0):
@@ -109,7 +110,7 @@ def use_one(context, store):
         each.destroy()
 
 
-def run(context):
+def real_stores(context):
     figures = []
     for store in (Store(context.work), CheckingStore(context.work)):
         store.start()
@@ -123,3 +124,10 @@ def run(context):
             store.stop()
         refused(store.tier("test"), "connect")
     return "; ".join(figures)
+
+
+def run(context):
+    for step in tier_steps.STEPS:
+        if not context.only or step.__name__ in context.only:
+            context.steps.run(step.__name__, step, context.work, limit=150)
+    return "" if context.only else real_stores(context)

@@ -14,25 +14,21 @@
 #include "base/log.h"
 
 namespace claudefs::app {
-namespace {
 
-// The least limit of this process's cgroup (version 2) and its ancestors. A quota is divided by its period.
-u64 cgroup_limit(const std::string& file) {
+u64 cgroup_limit(const std::string& file, const std::string& root) {
   u64 least = ~u64{0};
-  const std::string groups = "\n" + read_file("/proc/self/cgroup").value_or("");
+  const std::string groups = "\n" + read_file(root + "/proc/self/cgroup").value_or("");
   const std::size_t line = groups.find("\n0::/");
   if (line == std::string::npos) return least;
   const std::size_t begin = line + 4;
   for (std::filesystem::path group = groups.substr(begin, groups.find('\n', begin) - begin);;
        group = group.parent_path()) {
-    std::istringstream text(read_file("/sys/fs/cgroup" + group.string() + "/" + file).value_or(""));
+    std::istringstream text(read_file(root + "/sys/fs/cgroup" + group.string() + "/" + file).value_or(""));
     if (u64 limit = 0, period = 0; text >> limit)  // not "max"
       least = std::min(least, text >> period && period != 0 ? (limit + period - 1) / period : limit);
     if (!group.has_relative_path()) return least;
   }
 }
-
-}  // namespace
 
 Hardware probe_hardware() {
   Hardware hardware;

@@ -2,6 +2,8 @@
 #include "codec/passphrase.h"
 
 #include <gtest/gtest.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
 
 #include "base/hex.h"
 
@@ -17,6 +19,14 @@ TEST(Passphrase, GivesTheKeysOfTheStandard) {
   EXPECT_EQ(derived("", "", {4, 1, 1}), "77d6576238657b203b19ca42c18a0497f16b4844e3074ae8dfdffa3fede21442");
   EXPECT_EQ(derived("pleaseletmein", "SodiumChloride", {14, 8, 1}),
             "7023bdcb3afd7348461c06cd81fd38ebfda8fbba904f8e3ea9b543f6545da1f2");
+}
+
+TEST(Passphrase, TheErrorNamesFipsMode) {
+  ASSERT_EQ(EVP_default_properties_enable_fips(nullptr, 1), 1);
+  const std::string text = derived("", "", {4, 1, 1});
+  ASSERT_EQ(EVP_default_properties_enable_fips(nullptr, 0), 1);
+  ERR_clear_error();
+  EXPECT_TRUE(text.contains("FIPS mode")) << text;
 }
 
 TEST(Passphrase, CostsThatAreTooHighAreRefusedAtOnce) {
