@@ -59,6 +59,7 @@
 {"client_shows_ended_session", "client: bytes of a session that has ended are shown and committed under the next one"},
 {"client_stamps_by_own_clock", "client: files get the time of the client's own clock"},
 {"client_step_before_upgrade", "client: a closed file becomes a step that its shard cannot take"},
+{"meta_create_overtakes_batch", "meta: a create is applied before the batch that its client sent first"},
 {"client_steps_overtake_content", "client: changes of names overtake content that is still being stored"},
 {"client_steps_overtake_copy", "client: the source of a copy goes before the copy is durable"},
 {"client_steps_overtake_spanning", "client: steps overtake a move into their shard"},

@@ -186,6 +186,7 @@ constexpr UnitTest kUnitTests[] = {
     {"meta_files_of_any_volume", "test_meta", "Volumes.*", true},
     {"client_caches_wrong_chunk", "test_client", "ClosedFilesTest.*cache*", true},
     {"client_joined_part_outlives_pins", "test_client", "LatePartTest.*", true},
+    {"meta_create_overtakes_batch", "test_client", "SharedDirectoryTest.*", true},
     {"client_steps_overtake_content", "test_client", "ClosedFilesTest.*", true},
     {"client_stream_overtakes_itself", "test_client", "FileSystemTest.AStreamIsWrittenBackWhileItGoesOn",
      true},

@@ -52,11 +52,16 @@ Task<Result<void>> JobSeries::read(JobProgram* program, Series series) {
     if (!found && must_be_there)
       complain_(fmt::format("{} is missing, though it or a later file is durable", node.name));
     if (!found) continue;
+    // Only content on the data path may be overtaken.
+    const bool must_be_whole =
+        series.synced || (must_be_there && series.contents[i].size() <= meta::kInlineMax);
     must_be_there |= series.in_order;
     const client::Opened file = co_await files.open(found->id, {});
     const Result<std::string> content = co_await program->read_all(file.handle).result();
     co_await files.release(file.handle);
-    if (content && *content != series.contents[i] && (series.synced || !content->empty()))
+    if (!series.synced && content && content->empty() && files.lease_stats().sessions_lost != sessions_lost)
+      break;
+    if (content && *content != series.contents[i] && (must_be_whole || !content->empty()))
       complain_(fmt::format("{} has other bytes than were written", node.name));
   }
   co_return Result<void>();

@@ -1,3 +1,4 @@
+#include "base/mutant.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
@@ -5,8 +6,10 @@
 #include "meta/detail/records.h"
 #include "meta/detail/volumes.h"
 #include "meta/ops/ops.h"
+#include "meta/ordered_create.h"
 #include "meta/retention/checks.h"
 #include "meta/retention/rows.h"
+#include "meta/shard_machine.h"
 
 namespace claudefs::meta {
 namespace {
@@ -37,7 +40,17 @@ Newborn newborn(ApplyContext& context, const Inode& parent, FileType type, u16 m
   return out;
 }
 
-Result<InodeReply> apply_create(ApplyContext& context, const Create& op) {
+// A step has its order from its batch, and must not fail once a transaction has prepared it.
+Result<void> check_order(const ApplyContext& context, const OrderedCreate& op) {
+  if (op.after == 0 || context.is_answered() || CFS_MUTANT(meta_create_overtakes_batch)) return {};
+  const std::optional<Outcome> batch =
+      context.load<Outcome>(outcome_key(context.request().session, op.after));
+  if (batch && batch->code == Errc::ok) return {};
+  return fail(Errc::conflict, "the client's earlier changes are not applied yet; send the create again");
+}
+
+Result<InodeReply> apply_create(ApplyContext& context, const OrderedCreate& op) {
+  TRY(check_order(context, op));
   TRY(check_request(op));
   TRY(check_free(context, inode_lock(op.parent), false));
   TRY_ASSIGN(const Inode parent, open_directory(context, op.parent, op.caller, false));
@@ -78,8 +91,8 @@ Result<InodeReply> apply_create_unnamed(ApplyContext& context, const CreateUnnam
 }  // namespace
 
 void register_create(OperationTable& table) {
-  table.command<Create>(apply_create, claims_change<&Create::parent>,
-                        {.shows = shows_inode, .makes_inode = true});
+  table.command<OrderedCreate>(apply_create, claims_change<&Create::parent>,
+                               {.shows = shows_inode, .makes_inode = true});
   table.command<CreateUnnamed>(apply_create_unnamed, claims_read<&CreateUnnamed::parent>,
                                {.shows = shows_inode, .makes_inode = true});
 }

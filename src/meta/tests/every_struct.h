@@ -31,6 +31,7 @@
 #include "meta/operations.h"
 #include "meta/ops/recovery_directories.h"
 #include "meta/ops/spanning_steps.h"
+#include "meta/ordered_create.h"
 #include "meta/qos.h"
 #include "meta/quota_directory.h"
 #include "meta/redundancy.h"
@@ -74,7 +75,7 @@
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \
   X(PurgeSnapshots) X(SnapshotPurged) X(IndexLinks) X(StartClone) X(ImportInodes) X(FillStub) X(FinishClone) X(EndClone) \
   X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \
-  X(ShardUsage) X(ListInline) X(Create) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
+  X(ShardUsage) X(ListInline) X(Create) X(OrderedCreate) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
   X(Rename) X(Link) X(SetAttributes) X(SetXattr) X(RemoveXattr) X(NoteAccessed) X(CommitWrite) X(TimedWrite) X(HoldOpen) \
   X(ChunkDeltas) X(OutboxStatus) X(OpenSession) X(Deliver) X(OutboxAck) X(FindDentry) X(Prepare) X(Decide) \
   X(CommitTransaction) X(AbortTransaction) X(Resolve) X(GatherFragments) X(RecordQuota) \

@@ -165,6 +165,10 @@ class Delegations final : public RequestFilter {
 
   // synchronous.cpp
   bool must_flush_before(const Operation& op, bool changes, const std::optional<meta::Claims>& claims) const;
+  Task<Result<void>> flush_before(const Operation& op, const std::optional<meta::Claims>& claims);
+  u64 start_batch_before(const Operation& op);
+  Task<Result<Buffer>> create_after(u64 batch, const Operation& op, cluster::RequestId id,
+                                    const std::optional<meta::Claims>& claims);
   void claim_fragments(const Operation& op, meta::Claims& claims) const;
   Task<Result<Buffer>> send(const Operation& op, cluster::RequestId id, std::optional<meta::Claims> claims);
   void follow(const Operation& op, const std::optional<meta::Claims>& claims, const Result<Buffer>& reply,

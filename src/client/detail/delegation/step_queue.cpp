@@ -203,18 +203,32 @@ Task<void> StepQueue::run() {
       continue;
     }
     const ShardId shard = at(batch.front()).shard;
-    const runtime::Instant now = common_.env.now();
-    for (const u64 number : batch) {
-      at(number).stage = Stage::sent;
-      at(number).sent_to = shard;
-      under_way_[at(number).shard] = now;
-    }
+    mark_sent(shard, batch);
     if (common_.scope.accepting())
       common_.scope.spawn(send(shard, std::move(batch)));
     else  // the mount ends, and waits for this
       co_await send(shard, std::move(batch));
   }
   running_ = false;
+}
+
+void StepQueue::mark_sent(ShardId shard, const Batch& batch) {
+  const runtime::Instant now = common_.env.now();
+  for (const u64 number : batch) {
+    at(number).stage = Stage::sent;
+    at(number).sent_to = shard;
+    under_way_[at(number).shard] = now;
+  }
+}
+
+bool StepQueue::try_send_all(ShardId shard) {
+  if (empty() || !under_way_.empty() || !common_.scope.accepting()) return false;
+  Batch batch = next_steps(true);
+  if (batch.size() != open_ || at(batch.front()).shard != shard || spans(batch)) return false;
+  wanted_ = counts_.made;
+  mark_sent(shard, batch);
+  common_.scope.spawn(send(shard, std::move(batch)));
+  return true;
 }
 
 meta::ApplySteps StepQueue::message_of(const Batch& batch) const {

@@ -65,6 +65,8 @@ class StepQueue {
   Task<Result<void>> flush_before(ShardId shard) { return flush_up_to(counts_.made, shard); }
   // The same for what is before the file's place.
   Task<Result<void>> flush_before_place(InodeId file);
+  // Sends the whole queue now, if it makes one batch that changes only this shard.
+  bool try_send_all(ShardId shard);
   // Waits until no step touches the inode, or until the session has ended.
   Task<void> flush(InodeId inode);
   // The session has ended. Returns the inodes whose changes are lost.
@@ -113,6 +115,7 @@ class StepQueue {
   meta::ApplySteps message_of(const Batch& batch) const;
   bool is_due(const Batch& batch) const;
   Task<void> run();
+  void mark_sent(ShardId shard, const Batch& batch);
   Task<void> send(ShardId shard, Batch batch);
   Task<Result<void>> store_again(Batch batch);
   void fit_batches_to(runtime::Duration last_took);

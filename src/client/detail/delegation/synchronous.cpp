@@ -2,8 +2,10 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "base/probe.h"
 #include "client/detail/delegation/delegations.h"
 #include "meta/names.h"
+#include "meta/ordered_create.h"
 
 namespace claudefs::client {
 namespace {
@@ -70,6 +72,43 @@ bool Delegations::must_flush_before(const Operation& op, bool changes,
          std::ranges::any_of(claims->named, [this](InodeId inode) { return steps_.touches(inode); });
 }
 
+Task<Result<void>> Delegations::flush_before(const Operation& op, const std::optional<meta::Claims>& claims) {
+  auto ahead = has_place(op)              ? steps_.flush_before_place(op.as<meta::TimedWrite>()->inode)
+               : may_overtake(op, claims) ? steps_.flush_before(op.shard)
+                                          : steps_.flush();
+  const Result<void> flushed = co_await std::move(ahead).result();
+  // This request itself was not sent: the caller sends it again with the new session.
+  if (!flushed && flushed.error().code == Errc::io_error)
+    co_return fail(Errc::fenced, "the session has expired");
+  co_return flushed;
+}
+
+// In a shared directory each create follows the previous file's content. Sent together, they share a round
+// trip and a log flush. Returns the batch's sequence number, or 0 if the operation must wait for the queue.
+u64 Delegations::start_batch_before(const Operation& op) {
+  const auto* create = op.as<meta::Create>();
+  if (create == nullptr || session_.level() < meta::kOrderedCreateLevel) return 0;
+  // The leader checks the directory before the batch is applied.
+  if (steps_.touches(create->parent) || !steps_.try_send_all(op.shard)) return 0;
+  return session_.batch_under_way(op.shard);
+}
+
+Task<Result<Buffer>> Delegations::create_after(u64 batch, const Operation& op, cluster::RequestId id,
+                                               const std::optional<meta::Claims>& claims) {
+  CFS_PROBE(client_create_pipelined, "a create is sent right behind a batch");
+  const Buffer ordered = wire::encode(meta::OrderedCreate{*op.as<meta::Create>(), batch});
+  Result<Buffer> reply = co_await session_.send_to_servers(op.shard, op.kind, id, ordered).result();
+  if (reply || reply.error().code != Errc::conflict) co_return reply;
+  CFS_PROBE(client_create_too_early, "a create has overtaken its batch, and is sent again");
+  const Result<void> flushed = co_await flush_before(op, claims).result();
+  if (flushed) co_return co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
+  // A delayed copy may have been applied. Then the next session must not create the file again.
+  if (flushed.error().code == Errc::fenced)
+    reply = co_await session_.send_to_servers(op.shard, op.kind, id, ordered).result();
+  if (reply || reply.error().code != Errc::conflict) co_return reply;
+  co_return fail(flushed.error());
+}
+
 // Each fragment has a copy of its directory's mode, owner and access lists. The servers change these, too,
 // and recall nothing from the client that asks for it.
 void Delegations::claim_fragments(const Operation& op, meta::Claims& claims) const {
@@ -98,20 +137,17 @@ Task<Result<Buffer>> Delegations::send(const Operation& op, cluster::RequestId i
   std::optional<Counted> renaming;
   if (op.is<meta::Rename>()) renaming.emplace(renames_in_flight_);
   std::vector<InodeId> overtaken;  // the answer may show these as they were before the steps
+  u64 batch = 0;
   if (must_flush_before(op, changes, claims)) {
-    auto ahead = has_place(op)              ? steps_.flush_before_place(op.as<meta::TimedWrite>()->inode)
-                 : may_overtake(op, claims) ? steps_.flush_before(op.shard)
-                                            : steps_.flush();
-    const Result<void> flushed = co_await std::move(ahead).result();
-    // This request itself was not sent: the caller sends it again with the new session.
-    if (!flushed && flushed.error().code == Errc::io_error)
-      co_return fail(Errc::fenced, "the session has expired");
-    co_await Result<void>(flushed);
+    batch = start_batch_before(op);
+    if (batch == 0) co_await flush_before(op, claims);
   } else if (op.returns_entries) {
     overtaken = steps_.touched();
   }
   const u64 started = leases_.now();
-  Result<Buffer> reply = co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();
+  auto request = batch != 0 ? create_after(batch, op, id, claims)
+                            : session_.send_to_servers(op.shard, op.kind, id, op.body);
+  Result<Buffer> reply = co_await std::move(request).result();
   // Perhaps this client itself has the rest of the quota.
   if (!reply && reply.error().code == Errc::quota_exceeded && co_await allowances_.give_back_all())
     reply = co_await session_.send_to_servers(op.shard, op.kind, id, op.body).result();

@@ -1,0 +1,22 @@
+// A create that a client sends right behind a batch of steps, without waiting for the batch's reply. It has
+// the kind of Create: docs/architecture/held-directories.md#shared-directories.
+#pragma once
+
+#include "meta/operations.h"
+
+namespace claudefs::meta {
+
+inline constexpr u32 kOrderedCreateLevel = 3;  // older servers would ignore `after`
+
+// Traces show the name of the type, which must remain "Create".
+namespace ordered {
+struct Create : meta::Create {
+  // The session's request with this sequence number must have succeeded in this shard; 0: none. Otherwise the
+  // create fails with `conflict`, and may be sent again under the same ID.
+  u64 after = 0;
+  static auto fields(auto& self) { return std::tuple_cat(meta::Create::fields(self), std::tie(self.after)); }
+};
+}  // namespace ordered
+using OrderedCreate = ordered::Create;
+
+}  // namespace claudefs::meta
