@@ -2,6 +2,7 @@
 // content, and never overtakes it. Method: two clients of a simulated cluster that delays or loses batches.
 #include "client/tests/held_fixture.h"
 #include "meta/ordered_create.h"
+#include "meta/steps.h"
 
 namespace claudefs::client::testing {
 namespace {
@@ -43,7 +44,11 @@ struct SharedDirectoryTest : HeldInodesTest {
 TEST_F(SharedDirectoryTest, a_create_does_not_wait_for_the_reply_to_the_batch) {
   share_at_level(meta::kOrderedCreateLevel);
   cluster.answers_after[meta::ApplySteps::kKind] = 1s;
-  start_create();
+  cluster.loses_requests_of = meta::Create::kKind;  // the fake log would reorder simultaneous proposals
+  scope.spawn(create_next(this));
+  cluster.world.run_for(20ms);
+  cluster.loses_requests_of = 0;
+  cluster.world.run_for(500ms);
   EXPECT_TRUE(next.has_value());
   EXPECT_EQ(queued(), 1u);
   expect_both_files();
@@ -92,6 +97,25 @@ TEST_F(SharedDirectoryTest, a_failed_create_does_not_affect_the_batch) {
   share_at_level(meta::kOrderedCreateLevel);
   EXPECT_EQ(create(a, directory, "b").error().code, Errc::exists);
   EXPECT_EQ(content_of(b, directory, "previous"), "content");
+}
+
+TEST_F(SharedDirectoryTest, concurrent_changes_suspend_read_leases_briefly) {
+  share_at_level(meta::kOrderedCreateLevel);
+  SharedCluster::Client& reader = cluster.add_client("reader");
+  const auto is_cached = [&] {
+    EXPECT_TRUE(cluster.run(reader, reader.fs->get_attributes(directory)).has_value());
+    cluster.world.run_for(20ms);
+    const u64 before = cluster.requests;
+    EXPECT_TRUE(cluster.run(reader, reader.fs->get_attributes(directory)).has_value());
+    return cluster.requests == before;
+  };
+  EXPECT_TRUE(is_cached());
+  scope.spawn(create_next(this));
+  EXPECT_TRUE(create(b, directory, "other").has_value());
+  cluster.world.run_for(20ms);
+  EXPECT_FALSE(is_cached());
+  cluster.world.run_for(200ms);
+  EXPECT_TRUE(is_cached());
 }
 
 }  // namespace

@@ -17,6 +17,7 @@ namespace {
 using namespace std::chrono_literals;
 constexpr runtime::Duration kAdmitWithin = 1500ms;  // less than a router's limit for one attempt
 constexpr runtime::Duration kRecallAgain = 1s;
+constexpr runtime::Duration kDirectoryContendedFor = 100ms;
 
 }  // namespace
 
@@ -105,6 +106,22 @@ bool LeaseKeeper::free_for(const LedShard& led, SessionId session, const Claims&
   return true;
 }
 
+// While clients change a directory concurrently, the next change would have to recall each read lease.
+void LeaseKeeper::note_contention(LedShard& led, InodeId inode) {
+  const runtime::Instant now = env_.now();
+  if (!led.contended.contains(inode)) {
+    const std::optional<Inode> row = service_.machine(led.shard)->reader().load<Inode>(inode_key(inode));
+    if (!row || row->type != FileType::directory) return;
+    std::erase_if(led.contended, [now](const auto& other) { return other.second <= now; });
+  }
+  led.contended[inode] = now + kDirectoryContendedFor;
+}
+
+bool LeaseKeeper::is_contended(const LedShard& led, InodeId inode) const {
+  const auto until = led.contended.find(inode);
+  return until != led.contended.end() && env_.now() < until->second;
+}
+
 runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, SessionId session, Claims claims,
                                                              Buffer commit) {
   const LedPtr led = this->led(shard);
@@ -112,6 +129,9 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
     co_return fail(Errc::not_leader, fmt::format("this node does not lead shard {}", shard));
   const runtime::Instant deadline = env_.now() + kAdmitWithin;
   Guard guard(led, session, claims.changes);
+  for (const InodeId inode : claims.changes)
+    if (led->table.changed_by_others(inode, session) && !led->table.has_writer(inode))
+      note_contention(*led, inode);
   const auto holds_what_it_changes = [&] {
     if (claims.changes.empty()) return false;
     for (const InodeId inode : claims.changes)
@@ -185,6 +205,9 @@ void LeaseKeeper::grant(LedShard& led, SessionId session, const std::vector<Inod
   for (std::size_t i = 0; i < inodes.size(); ++i) {
     if (inodes[i].shard() != led.shard) continue;
     const LeaseMode wanted = i + writable >= inodes.size() ? LeaseMode::write : LeaseMode::read;
+    if (wanted == LeaseMode::read && is_contended(led, inodes[i]) &&
+        led.table.mode_of(inodes[i], session) == LeaseMode::none)
+      continue;
     const LeaseMode got = led.table.grant(inodes[i], session, wanted, out->sequence);
     if (got != LeaseMode::none) out->leases.push_back({inodes[i], got});
   }

@@ -46,6 +46,7 @@ struct LedShard {
   std::map<InodeId, std::set<SessionId>> lock_waiters;
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
   runtime::Condition changed;
+  std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
 };
 using LedPtr = std::shared_ptr<LedShard>;
 
@@ -100,6 +101,8 @@ class LeaseKeeper {
 
  private:
   LedPtr led(ShardId shard) const;
+  void note_contention(LedShard& led, InodeId inode);
+  bool is_contended(const LedShard& led, InodeId inode) const;
   runtime::Task<Result<net::Reply>> keep_alive(net::Request request);
   runtime::Task<Result<net::TypedReply<AskSessions::Reply>>> describe_sessions();
   runtime::Task<Result<Buffer>> acquire(cluster::ShardRequest request, cluster::LeaseGrants* grants);
