@@ -75,7 +75,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
           "Duration of the metadata store's current stall.",
           std::chrono::duration<double>(node.raft().store_stalled_for()).count());
   set.add(MetricKind::counter, "claudefs_reactor_blocked_seconds_total",
-          "Time in which the main reactor was blocked, and the watchdog sent its heartbeats.",
+          "Time that the main reactor was blocked.",
           std::chrono::duration<double>(node.raft().total_blocked()).count());
   const data::DataFigures figures = node.data().figures();
   counter("claudefs_reclaimed_bytes_total", "Bytes of segments that this node, as their leader, gave back.",
