@@ -4,6 +4,7 @@ Needs `ior`, `mdtest` and MPICH's `mpirun` in PATH.
 """
 import re
 import tempfile
+from pathlib import Path
 
 from on_playground import lib
 
@@ -25,7 +26,8 @@ def run_ranks(mounts: list[str], command: str) -> str:
 def rows(mounts: list[str], mebibytes: int, files: int) -> dict[str, float]:
     """`mebibytes` and `files` are the work of each rank."""
     out: dict[str, float] = {}
-    interleaved = f"-t {HARD_RECORD} -b {HARD_RECORD} -s {(mebibytes << 20) // HARD_RECORD}"
+    interleaved = f"-t {HARD_RECORD} -b {HARD_RECORD} -s {(mebibytes << 20) // HARD_RECORD} -E"
+    Path(mounts[0], "job").touch()  # on MooseFS, concurrent opens with O_CREAT can fail with EEXIST
     for kind, pattern in (("easy", f"-F -t 1m -b {mebibytes}m"), ("hard", interleaved)):
         # IOR's other kinds of data can be deduplicated or compressed.
         text = run_ranks(mounts, f"ior -l random -G {len(out) + 1}00 -w -e -r -R -C {pattern} -o")
