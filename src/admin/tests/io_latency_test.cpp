@@ -20,7 +20,7 @@ runtime::Task<void> timed_in(LatencyWindow& window, runtime::Task<Result<void>> 
   (void)co_await window.time(std::move(operation));
 }
 
-struct IoLatencyTest : testing::Test {
+struct IoLatencyTest : ::testing::Test {
   void record(runtime::Duration time) {
     ASSERT_TRUE(sim::run(world, node, window.time(taking(node.executor(), time))).value());
   }

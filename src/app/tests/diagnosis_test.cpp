@@ -9,7 +9,7 @@ namespace claudefs::app {
 namespace {
 using namespace std::chrono_literals;
 
-struct Diagnosis : testing::Test {
+struct Diagnosis : ::testing::Test {
   Diagnosis() {
     status.state = "healthy";
     for (const NodeId id : {NodeId{1}, NodeId{2}, NodeId{3}}) {

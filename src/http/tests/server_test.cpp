@@ -33,7 +33,7 @@ Task<Response> handle(Request request) {
   co_return response;
 }
 
-struct HttpServer : testing::Test {
+struct HttpServer : ::testing::Test {
   struct Peer {
     std::unique_ptr<runtime::Stream> stream;
     std::string received;

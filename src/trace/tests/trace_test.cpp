@@ -10,7 +10,7 @@ namespace {
 using runtime::Span;
 using runtime::Task;
 
-struct Tracing : testing::Test {
+struct Tracing : ::testing::Test {
   std::shared_ptr<runtime::Trace> begin() {
     return std::make_shared<runtime::Trace>(executor, 1,
                                             [this](auto trace) { done.push_back(std::move(trace)); });

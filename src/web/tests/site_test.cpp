@@ -18,7 +18,7 @@ constexpr const char* kPassword = "correct horse battery";
 runtime::Task<Result<Buffer>> piece_of(std::string text) { co_return Buffer::copy_of(text); }
 Reply count_change(int* changes, Call) { co_return Json(++*changes); }
 
-struct WebSite : testing::Test {
+struct WebSite : ::testing::Test {
   void SetUp() override {
     log::set_sink([](log::Level, std::string_view) {});
     ASSERT_TRUE(sim::run(world, node, node.disk().make_directory("/state")).value());
