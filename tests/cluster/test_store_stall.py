@@ -33,6 +33,7 @@ def restart(pg: Playground, control: Path) -> None:
     pg.variables = {}
     pg.wait_whole()
     wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
+    time.sleep(12)  # two more rounds of balancing bring back the rest
 
 
 def write_until_stalled(pg: Playground) -> list[Path]:
@@ -76,7 +77,6 @@ def read_back(files: list[Path]) -> None:
 
 def slow_read(pg: Playground, control: Path, files: list[Path]) -> None:
     pg.remount()
-    time.sleep(12)  # for two rounds of leader balancing
     led = groups_led(pg)
     (control / "read").touch()
     with ThreadPoolExecutor() as pool:
