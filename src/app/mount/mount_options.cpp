@@ -114,6 +114,7 @@ const Setting kSettings[] = {
     {"log_file", [](MountSettings& s, const std::string& value) { s.log_file = value; }},
     {"otlp_endpoint", [](MountSettings& s, const std::string& value) { s.otlp_endpoint = value; }},
     {"trace_sample", [](MountSettings& s, const std::string& value) { s.trace_sample = value; }},
+    {"attribute_cache", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
     {"attr_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
     {"entry_timeout", [](MountSettings& s, const std::string& value) { s.attribute_seconds = value; }},
 };
@@ -184,7 +185,8 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
               fmt::format("-o {}: unknown; known are those of mount(8), nonempty, root_squash, no_trash, "
                           "close-to-open, kernel-tls, passthrough-dir=, passthrough-size=, "
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
-                          "transport=, rdma-provider=, rdma-encryption=, "
+                          "transport=, rdma-provider=, rdma-encryption=, names=, max_read=, "
+                          "attribute-cache=, attr_timeout=, entry_timeout=, "
                           "reactors=, cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));
 }

@@ -43,6 +43,10 @@ TEST(MountOptions, WhatFstabKnowsIsTaken) {
   EXPECT_EQ(settings_of("uid=0,gid=0,umask=022,soft,bg,retry=3,noacl").warnings.size(), 7u);
 }
 
+TEST(MountOptions, TheAttributeCacheHasTheNameOfItsFlag) {
+  EXPECT_EQ(settings_of("attribute-cache=2").attribute_seconds, "2");
+}
+
 TEST(MountOptions, AMisspeltOneIsNamed) {
   MountSettings settings;
   const Result<void> done = apply_mount_option(settings, "nosiud");
