@@ -24,6 +24,10 @@ class KernelCaches {
   virtual runtime::Task<void> forget_end(InodeId inode, u64) { return forget_content(inode); }
   // After this the kernel's next use of the name asks us. May wait for requests under way in the directory.
   virtual runtime::Task<void> forget_name(InodeId parent, std::string name) = 0;
+  // Drops the pages that a write has filled, before its reply. Returns false if this kernel cannot do that.
+  virtual runtime::Task<bool> forget_written(InodeId /*inode*/, u64 /*offset*/, u64 /*length*/) {
+    co_return false;
+  }
 };
 
 }  // namespace claudefs::client

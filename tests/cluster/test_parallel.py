@@ -62,12 +62,26 @@ def shared_file(pg, mounts):
     return buffered
 
 
+def read_after_write(mounts):
+    """The last writer reads at once, and must see the end that other mounts gave the file."""
+    data = noise("read after write", 12 * RECORD)
+    for attempt in range(40):
+        files = [os.open(f"{mount}/short{attempt}", os.O_RDWR | os.O_CREAT) for mount in mounts * 2]
+        for record in (*range(6), 11, 10, 8, 7, 6, 9):
+            os.pwrite(files[record % 6], data[record * RECORD:(record + 1) * RECORD], record * RECORD)
+        got = os.pread(files[0], len(data) + 1, 0)
+        check(got == data, f"a read after a write is wrong, and has {len(got)} of {len(data)} bytes")
+        for file in files:
+            os.close(file)
+
+
 def run(context):
     os.environ["CLAUDEFS_REACTORS"] = "4"
     pg = Playground(context.work, mount=False, size="1GiB").up()
     pg.wait_level()
     mounts = [pg.mount_again(name, options=f"reactors={count}") for name, count in (("a", 4), ("b", 4), ("c", 1))]
     buffered = shared_file(pg, mounts)
+    read_after_write(mounts)
     stream(pg, *mounts[:2])
     pg.fsck()
     return f"{buffered:.0f} writes under range leases"

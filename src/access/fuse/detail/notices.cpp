@@ -29,12 +29,21 @@ std::vector<Buffer> notice(int code, std::vector<Buffer> body) {
   return packet;
 }
 
-std::vector<Buffer> inode_notice(u64 node, i64 offset) {
+std::vector<Buffer> inode_notice(u64 node, i64 offset, i64 length = 0) {
   fuse_notify_inval_inode_out out{};
   out.ino = node;
   out.off = offset;
+  out.len = length;
   std::vector<Buffer> body{bytes_of(out)};
   return notice(FUSE_NOTIFY_INVAL_INODE, std::move(body));
+}
+
+// A read that waits for the cluster may have locked one of them.
+constexpr runtime::Duration kWrittenPagesTimeout = std::chrono::seconds(1);
+
+Task<void> set_after(Task<void> work, std::shared_ptr<runtime::Event> done) {
+  co_await std::move(work);
+  done->set();
 }
 
 }  // namespace
@@ -94,6 +103,18 @@ Task<void> Session::forget_content(InodeId inode) {
 Task<void> Session::forget_end(InodeId inode, u64 from) {
   if (ended_) co_return;
   co_await notify_patiently(inode_notice(context_.node_of(inode), static_cast<i64>(from)));
+}
+
+// A write does not cache a partial page, and may hold its lock, so this leaves those out.
+Task<bool> Session::forget_written(InodeId inode, u64 offset, u64 length) {
+  const i64 page = context_.options.page_bytes;
+  const i64 first = (static_cast<i64>(offset) + page - 1) / page * page;
+  const i64 end = static_cast<i64>(offset + length) / page * page;
+  if (ended_ || first >= end) co_return true;
+  const auto done = std::make_shared<runtime::Event>(env_.executor());
+  scope_.spawn(set_after(notify_patiently(inode_notice(context_.node_of(inode), first, end - first)), done));
+  co_await done->wait_until(env_.now() + kWrittenPagesTimeout);
+  co_return true;
 }
 
 Task<void> Session::drop_name(Place place, u32 flags) {

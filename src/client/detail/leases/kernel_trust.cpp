@@ -164,6 +164,16 @@ void KernelTrust::forget_content_soon(InodeId inode) {
   if (content_.contains(inode)) common_.scope.spawn(forget_content(inode));
 }
 
+// An invalidation after the write's reply would make Linux ignore the size that the next read asks for. That
+// read would end before what other clients have written.
+Task<void> KernelTrust::forget_written(InodeId inode, u64 offset, u64 length) {
+  if (kernel_ != nullptr) {
+    if (!CFS_MUTANT(write_voids_question)) co_await no_open_questions(inode);
+    if (co_await kernel_->forget_written(inode, offset, length)) co_return;
+  }
+  forget_content_soon(inode);
+}
+
 Task<void> KernelTrust::forget_content(InodeId inode) {
   while (questions_.contains(inode) || forgetting_.contains(inode)) co_await clock_.changed.wait();
   if (content_.erase(inode) == 0 || kernel_ == nullptr) co_return;

@@ -51,6 +51,8 @@ class KernelTrust {
   }
   Task<void> forget_content(InodeId inode);
   void forget_content_soon(InodeId inode);
+  // For a write whose pages no read lease covers.
+  Task<void> forget_written(InodeId inode, u64 offset, u64 length);
   Task<void> forget_end(InodeId inode, u64 from);  // the pages from the one with that byte on
   Task<void> forget_content_within(InodeId inode, runtime::Duration limit);
   // The pages of a closed file may outlive its lease, because no program reaches them without an open. That
