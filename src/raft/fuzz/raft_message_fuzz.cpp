@@ -7,7 +7,7 @@
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
   using namespace claudefs;
   using namespace claudefs::raft;
-  wire::require_round_trips<RaftMessages, SnapshotPiece, SnapshotReply, AskStand, StandReply, LogBatch>(
-      std::as_bytes(std::span(data, size)));
+  wire::require_round_trips<RaftMessages, SnapshotPiece, SnapshotReply, AskStand, StandReply, LogBatch,
+                            WatchdogHeartbeat>(std::as_bytes(std::span(data, size)));
   return 0;
 }
