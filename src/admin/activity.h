@@ -27,7 +27,7 @@ struct Load {  // cannot grow
   u64 read_bytes = 0;
   u64 written_bytes = 0;
   static auto fields(auto& self) {
-    return std::tie(self.operations, self.latency_ns, self.read_bytes, self.written_bytes);
+    return field_list(self.operations, self.latency_ns, self.read_bytes, self.written_bytes);
   }
 };
 
@@ -40,8 +40,8 @@ struct MountActivity {  // in one interval; cannot grow
   std::map<u32, Load> users;
   InodeId last_recalled{};  // a sample of what is contended
   static auto fields(auto& self) {
-    return std::tie(self.mount, self.name, self.volume, self.interval_ms, self.lease_recalls, self.users,
-                    self.last_recalled);
+    return field_list(self.mount, self.name, self.volume, self.interval_ms, self.lease_recalls, self.users,
+                      self.last_recalled);
   }
 };
 
@@ -50,16 +50,16 @@ struct ReportActivity {
   using Reply = net::Empty;
   MountActivity activity;
   std::vector<Histogram> latencies;  // indexed by client::OperationClass
-  static auto fields(auto& self) { return std::tie(self.activity, self.latencies); }
+  static auto fields(auto& self) { return field_list(self.activity, self.latencies); }
 };
 
 struct ListActivity {
   static constexpr u16 kMethod = 0x0261;
   struct Reply {
     std::vector<MountActivity> mounts;
-    static auto fields(auto& self) { return std::tie(self.mounts); }
+    static auto fields(auto& self) { return field_list(self.mounts); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct ActivityTotals {

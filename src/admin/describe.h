@@ -17,7 +17,7 @@ struct Feature {
   std::string name;
   bool on = false;
   std::string why;
-  static auto fields(auto& self) { return std::tie(self.name, self.on, self.why); }
+  static auto fields(auto& self) { return field_list(self.name, self.on, self.why); }
 };
 
 // A directory or raw device in which the node keeps data. Sizes are in bytes.
@@ -29,7 +29,7 @@ struct Device {
   u64 free = 0;       // on the whole disk, which others may use too
   std::string fault;  // why the device takes no more data; empty if it is healthy
   static auto fields(auto& self) {
-    return std::tie(self.name, self.directory, self.used, self.total, self.free, self.fault);
+    return field_list(self.name, self.directory, self.used, self.total, self.free, self.fault);
   }
   u64 left() const { return total - std::min(total, used); }  // how much more this node may use
   u64 available() const { return std::min(left(), free); }
@@ -47,14 +47,14 @@ struct NodeDescription {
   std::vector<cluster::Alert> alerts;
   std::optional<bool> requires_tls;  // releases before 0.3.0 do not say
   static auto fields(auto& self) {
-    return std::tie(self.version, self.features, self.devices, self.incarnation, self.up_seconds,
-                    self.refills, self.alerts, self.requires_tls);
+    return field_list(self.version, self.features, self.devices, self.incarnation, self.up_seconds,
+                      self.refills, self.alerts, self.requires_tls);
   }
 };
 struct DescribeNode {
   static constexpr u16 kMethod = 0x0221;
   using Reply = NodeDescription;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // `io_uring`: the server's event loop runs on it.

@@ -3,9 +3,9 @@
 
 #include <array>
 #include <numeric>
-#include <tuple>
 #include <vector>
 
+#include "base/fields.h"
 #include "base/ids.h"
 #include "runtime/executor.h"
 
@@ -19,7 +19,7 @@ struct Histogram {
   static constexpr std::size_t kBuckets = kLatencyBounds.size() + 1;  // the last has no upper bound
   std::vector<u64> buckets = std::vector<u64>(kBuckets);              // not cumulative
   u64 sum_ns = 0;
-  static auto fields(auto& self) { return std::tie(self.buckets, self.sum_ns); }
+  static auto fields(auto& self) { return field_list(self.buckets, self.sum_ns); }
 
   void record(runtime::Duration latency) {
     const auto ns = static_cast<u64>(latency.count());

@@ -21,22 +21,22 @@ class MetricSet;
 struct RecentLatency {
   u64 median_us = 0;   // 0: too few recent operations
   u64 stalled_us = 0;  // for how long operations have been pending without any completing
-  static auto fields(auto& self) { return std::tie(self.median_us, self.stalled_us); }
+  static auto fields(auto& self) { return field_list(self.median_us, self.stalled_us); }
 };
 struct DiskLatency {
   std::string directory;
   RecentLatency read, flush;
-  static auto fields(auto& self) { return std::tie(self.directory, self.read, self.flush); }
+  static auto fields(auto& self) { return field_list(self.directory, self.read, self.flush); }
 };
 struct IoLatency {
   std::vector<DiskLatency> disks;
   RecentLatency store;
-  static auto fields(auto& self) { return std::tie(self.disks, self.store); }
+  static auto fields(auto& self) { return field_list(self.disks, self.store); }
 };
 struct GetIoLatency {
   static constexpr u16 kMethod = 0x0262;
   using Reply = IoLatency;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // One kind of operation on one device.

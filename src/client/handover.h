@@ -15,7 +15,7 @@ struct Handover {
   struct LockOwner {
     u64 owner = 0;
     bool flock = false;
-    static auto fields(auto& self) { return std::tie(self.owner, self.flock); }
+    static auto fields(auto& self) { return field_list(self.owner, self.flock); }
   };
   struct File {
     HandleId handle;
@@ -24,14 +24,14 @@ struct Handover {
     std::vector<LockOwner> locks;  // taken through this handle
     bool locks_lost = false;
     static auto fields(auto& self) {
-      return std::tie(self.handle, self.inode, self.read, self.write, self.execute, self.locks,
-                      self.locks_lost);
+      return field_list(self.handle, self.inode, self.read, self.write, self.execute, self.locks,
+                        self.locks_lost);
     }
   };
   struct Directory {
     HandleId handle;
     InodeId inode{};
-    static auto fields(auto& self) { return std::tie(self.handle, self.inode); }
+    static auto fields(auto& self) { return field_list(self.handle, self.inode); }
   };
   SessionId session{};
   u64 last_request = 0;
@@ -47,8 +47,8 @@ struct Handover {
   std::vector<HandleId> keep_access_time{};         // also of directories
   std::map<InodeId, SnapshotInode> snapshot_ids{};  // sent at the end too
   static auto fields(auto& self) {
-    return std::tie(self.session, self.last_request, self.key, self.last_handle, self.files, self.directories,
-                    self.removed, self.kernel_knows);
+    return field_list(self.session, self.last_request, self.key, self.last_handle, self.files,
+                      self.directories, self.removed, self.kernel_knows);
   }
 };
 

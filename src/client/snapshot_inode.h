@@ -14,7 +14,7 @@ struct SnapshotInode {
   InodeId anchor{};             // the live directory whose `.snapshots` leads to it
   InodeId inode{};
   auto operator<=>(const SnapshotInode&) const = default;
-  static auto fields(auto& self) { return std::tie(self.snapshot, self.anchor, self.inode); }
+  static auto fields(auto& self) { return field_list(self.snapshot, self.anchor, self.inode); }
 };
 
 // On the top directory of a snapshot: its creation, in seconds since 1970.

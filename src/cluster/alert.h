@@ -3,8 +3,8 @@
 
 #include <functional>
 #include <string>
-#include <tuple>
 #include <vector>
+#include "base/fields.h"
 
 namespace claudefs::cluster {
 
@@ -12,7 +12,7 @@ struct Alert {
   std::string kind;      // a stable identifier for programs, such as "backup_stale"
   std::string text;      // cause and fix; equal texts from several nodes are shown once
   bool degrades = true;  // false: a warning, with which the cluster still counts as healthy
-  static auto fields(auto& self) { return std::tie(self.kind, self.text, self.degrades); }
+  static auto fields(auto& self) { return field_list(self.kind, self.text, self.degrades); }
 };
 
 // Appends the alerts that hold right now. It runs on the reactor for each status request, so it must be

@@ -28,7 +28,7 @@ struct Enrol {  // access_denied (the token), unsupported (before an upgrade is 
     NodeId id{};
     std::string address;
     std::string rack;
-    static auto fields(auto& self) { return std::tie(self.id, self.address, self.rack); }
+    static auto fields(auto& self) { return field_list(self.id, self.address, self.rack); }
   };
   // What stands in the machine's cluster file. A client gets a certificate, a node the secret.
   struct Reply {
@@ -45,8 +45,8 @@ struct Enrol {  // access_denied (the token), unsupported (before an upgrade is 
     bool tls_only = false;             // ClusterSpec::tls_only, for a node
     std::vector<std::string> volumes;  // that a client may mount; empty: all
     static auto fields(auto& self) {
-      return std::tie(self.cluster, self.name, self.shards, self.trash_hours, self.nodes, self.certificate,
-                      self.authority, self.secret, self.node, self.others, self.tls_only, self.volumes);
+      return field_list(self.cluster, self.name, self.shards, self.trash_hours, self.nodes, self.certificate,
+                        self.authority, self.secret, self.node, self.others, self.tls_only, self.volumes);
     }
   };
   std::array<std::byte, 16> secret{};  // of the token
@@ -55,7 +55,7 @@ struct Enrol {  // access_denied (the token), unsupported (before an upgrade is 
   std::string address;                 // HOST:PORT of a node that joins; empty for a client
   std::string rack;
   static auto fields(auto& self) {
-    return std::tie(self.secret, self.public_key, self.host, self.address, self.rack);
+    return field_list(self.secret, self.public_key, self.host, self.address, self.rack);
   }
 };
 // From an enrolled client, before its certificate ends. access_denied: it was revoked
@@ -64,10 +64,10 @@ struct RenewCertificate {
   struct Reply {
     std::string certificate;
     std::string authority;  // empty before 0.3.0
-    static auto fields(auto& self) { return std::tie(self.certificate, self.authority); }
+    static auto fields(auto& self) { return field_list(self.certificate, self.authority); }
   };
   std::string public_key;
-  static auto fields(auto& self) { return std::tie(self.public_key); }
+  static auto fields(auto& self) { return field_list(self.public_key); }
 };
 
 }  // namespace claudefs::cluster

@@ -34,9 +34,9 @@ struct NodeStats {
   u64 incarnation = 0;     // a new number at each start, because what the node holds may have changed
   std::string disk_fault;  // why its disk takes no data any more; empty while it is sound
   static auto fields(auto& self) {
-    return std::tie(self.raw_total, self.raw_used, self.journal_bytes, self.shard_bytes, self.shard_bytes_max,
-                    self.metadata_bytes, self.resident_bytes, self.groups_led, self.version, self.incarnation,
-                    self.disk_fault);
+    return field_list(self.raw_total, self.raw_used, self.journal_bytes, self.shard_bytes,
+                      self.shard_bytes_max, self.metadata_bytes, self.resident_bytes, self.groups_led,
+                      self.version, self.incarnation, self.disk_fault);
   }
 };
 struct NodeView {
@@ -44,7 +44,7 @@ struct NodeView {
   std::string address;
   NodeState state = NodeState::unknown;
   NodeStats stats;
-  static auto fields(auto& self) { return std::tie(self.id, self.address, self.state, self.stats); }
+  static auto fields(auto& self) { return field_list(self.id, self.address, self.state, self.stats); }
 };
 // NodeStats::disk_fault of a node that is being drained.
 inline constexpr const char* kDrains = "the node is being drained";
@@ -52,14 +52,14 @@ struct ShardView {
   ShardId shard{};
   std::vector<NodeId> replicas;
   NodeId leader{};  // as known to the node that answers; 0: unknown
-  static auto fields(auto& self) { return std::tie(self.shard, self.replicas, self.leader); }
+  static auto fields(auto& self) { return field_list(self.shard, self.replicas, self.leader); }
 };
 // What a node says of its release and its directories (cluster/formats.h).
 struct NodeFormats {
   u32 reads = 1;   // the newest format of stored data that its release reads
   u32 format = 1;  // of its directories
   u32 level = 1;   // the cluster's level, as all of its shards know it
-  static auto fields(auto& self) { return std::tie(self.reads, self.format, self.level); }
+  static auto fields(auto& self) { return field_list(self.reads, self.format, self.level); }
 };
 // What a client caches.
 struct ClusterMap {
@@ -81,9 +81,9 @@ struct ClusterMap {
   std::vector<NodeId> maintained;  // away on purpose, for now
   std::vector<NodeId> strangers;   // Heartbeat::strangers of all that are up
   static auto fields(auto& self) {
-    return std::tie(self.name, self.id, self.nodes, self.shards, self.nodes_epoch, self.awaited, self.racks,
-                    self.clocks_ahead, self.shard_bytes_allowed, self.formats, self.draining, self.leaving,
-                    self.maintained, self.strangers);
+    return field_list(self.name, self.id, self.nodes, self.shards, self.nodes_epoch, self.awaited, self.racks,
+                      self.clocks_ahead, self.shard_bytes_allowed, self.formats, self.draining, self.leaving,
+                      self.maintained, self.strangers);
   }
   const NodeView* find(NodeId id) const;
   void take_out(std::size_t node);  // an index of `nodes`
@@ -98,7 +98,7 @@ struct HeartbeatReply {
   u64 beat = 0;   // the newest beat of the asking node that the answering one knows of
   // Heartbeats of other nodes, as these sent them: those with figures that the asking node lacks.
   std::vector<Buffer> news;
-  static auto fields(auto& self) { return std::tie(self.clock, self.beat, self.news); }
+  static auto fields(auto& self) { return field_list(self.clock, self.beat, self.news); }
 };
 struct Heartbeat {
   static constexpr u16 kMethod = 0x0201;
@@ -118,9 +118,9 @@ struct Heartbeat {
   std::vector<Term> terms;        // in which it leads each of `leads`
   std::vector<NodeId> strangers;  // nodes of another birth (net/birth.h) that it has met lately
   static auto fields(auto& self) {
-    return std::tie(self.from, self.stats, self.leads, self.nodes_epoch, self.replicas,
-                    self.shard_bytes_allowed, self.formats.reads, self.formats.format, self.formats.level,
-                    self.beat, self.figures, self.terms, self.strangers);
+    return field_list(self.from, self.stats, self.leads, self.nodes_epoch, self.replicas,
+                      self.shard_bytes_allowed, self.formats.reads, self.formats.format, self.formats.level,
+                      self.beat, self.figures, self.terms, self.strangers);
   }
 };
 // The payload of a heartbeat: what its sender knows of the other nodes that are up.
@@ -129,15 +129,15 @@ struct SignsOfLife {
     NodeId node{};
     i64 behind = 0;   // the node's newest beat, counted back from the beat of this heartbeat
     u64 figures = 0;  // the beat of its figures, counted back from its newest beat
-    static auto fields(auto& self) { return std::tie(self.node, self.behind, self.figures); }
+    static auto fields(auto& self) { return field_list(self.node, self.behind, self.figures); }
   };
   std::vector<Sign> signs;  // sorted by node
-  static auto fields(auto& self) { return std::tie(self.signs); }
+  static auto fields(auto& self) { return field_list(self.signs); }
 };
 struct GetMap {
   static constexpr u16 kMethod = 0x0202;
   using Reply = ClusterMap;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct MembershipOptions {

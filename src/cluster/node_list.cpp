@@ -13,7 +13,7 @@ const std::string kBirthKey = "\xff\xffo";
 
 struct BirthRow {
   net::Birth birth = net::Birth::none;
-  static auto fields(auto& self) { return std::tie(self.birth); }
+  static auto fields(auto& self) { return field_list(self.birth); }
 };
 }  // namespace
 

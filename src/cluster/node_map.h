@@ -20,7 +20,7 @@ struct NodeEntry {
   bool joined = false;   // it has been there once, and the cluster counts on it since
   bool operator==(const NodeEntry&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.address, self.rack, self.founder, self.joined);
+    return field_list(self.id, self.address, self.rack, self.founder, self.joined);
   }
 };
 struct NodeMap {
@@ -36,21 +36,21 @@ struct NodeMap {
     NodeId node{};
     u64 until = 0;  // seconds since 1970
     bool operator==(const Maintenance&) const = default;
-    static auto fields(auto& self) { return std::tie(self.node, self.until); }
+    static auto fields(auto& self) { return field_list(self.node, self.until); }
   };
   std::vector<Maintenance> maintenance;
   struct Revoked {  // a client whose certificate is no longer believed
     u64 client = 0;
     u64 until = 0;  // seconds since 1970; then the certificate has ended by itself
     bool operator==(const Revoked&) const = default;
-    static auto fields(auto& self) { return std::tie(self.client, self.until); }
+    static auto fields(auto& self) { return field_list(self.client, self.until); }
   };
   std::vector<Revoked> revoked;
   u8 metadata_replicas = kDefaultReplicas;  // of each shard; another number needs level 3
   bool operator==(const NodeMap&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
-                    self.tls_only, self.revoked, self.maintenance, self.metadata_replicas);
+    return field_list(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
+                      self.tls_only, self.revoked, self.maintenance, self.metadata_replicas);
   }
   const NodeEntry* find(NodeId id) const;
   bool drains(NodeId id) const;
@@ -65,7 +65,7 @@ struct NodeMap {
 struct AskNodes {
   static constexpr u16 kMethod = 0x0203;
   using Reply = NodeMap;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // The map with which a cluster begins.

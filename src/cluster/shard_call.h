@@ -19,7 +19,7 @@ struct RequestId {
   SessionId session{};
   u64 sequence = 0;
   u64 done_below = 0;  // the caller has all answers to lower sequences, so their records may be deleted
-  static auto fields(auto& self) { return std::tie(self.session, self.sequence, self.done_below); }
+  static auto fields(auto& self) { return field_list(self.session, self.sequence, self.done_below); }
 };
 
 // Leases that come with an answer: docs/architecture/leases.md.
@@ -27,14 +27,14 @@ enum class LeaseMode : u8 { none = 0, read = 1, write = 2 };
 struct LeaseGrant {
   InodeId inode{};
   LeaseMode mode = LeaseMode::none;
-  static auto fields(auto& self) { return std::tie(self.inode, self.mode); }
+  static auto fields(auto& self) { return field_list(self.inode, self.mode); }
 };
 struct LeaseGrants {
   Term term{};
   // Counted by the leader: a recall of the same inode with a higher sequence voids the grant.
   u64 sequence = 0;
   std::vector<LeaseGrant> leases;
-  static auto fields(auto& self) { return std::tie(self.term, self.sequence, self.leases); }
+  static auto fields(auto& self) { return field_list(self.term, self.sequence, self.leases); }
 };
 
 struct ShardReply {
@@ -45,7 +45,7 @@ struct ShardReply {
   LeaseGrants grants;
   u64 hlc = 0;  // of a shard that has a change feed
   static auto fields(auto& self) {
-    return std::tie(self.code, self.text, self.leader_hint, self.body, self.grants, self.hlc);
+    return field_list(self.code, self.text, self.leader_hint, self.body, self.grants, self.hlc);
   }
 };
 struct ShardRequest {
@@ -57,7 +57,7 @@ struct ShardRequest {
   Buffer body;  // the encoded operation
   u64 seen_hlc = 0;
   static auto fields(auto& self) {
-    return std::tie(self.shard, self.kind, self.id, self.body, self.seen_hlc);
+    return field_list(self.shard, self.kind, self.id, self.body, self.seen_hlc);
   }
 };
 

@@ -12,9 +12,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "codec/secret_key.h"
 
 namespace claudefs::codec {
@@ -33,7 +33,7 @@ struct ChunkHash {
     for (int i = 0; i < 8; ++i) out = out << 8 | static_cast<std::uint64_t>(bytes[i]);
     return out;
   }
-  static auto fields(auto& self) { return std::tie(self.bytes); }
+  static auto fields(auto& self) { return field_list(self.bytes); }
 };
 
 // Pure and thread-safe.

@@ -4,9 +4,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <tuple>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/result.h"
 
 namespace claudefs::codec {
@@ -22,7 +22,7 @@ struct Compression {
   Compressor by = Compressor::lz4;
   std::uint8_t level = 0;  // for zstd: 1 to kZstdLevelMost
   bool operator==(const Compression&) const = default;
-  static auto fields(auto& self) { return std::tie(self.by, self.level); }
+  static auto fields(auto& self) { return field_list(self.by, self.level); }
 };
 
 // Compresses into `out` and returns the length, or 0 if that saves less than a sixteenth or no byte at all

@@ -6,7 +6,7 @@
 
 #include <array>
 #include <cstddef>
-#include <tuple>
+#include "base/fields.h"
 
 namespace claudefs::codec {
 
@@ -15,7 +15,7 @@ struct SecretKey {
 
   ~SecretKey();
   bool operator==(const SecretKey& other) const;
-  static auto fields(auto& self) { return std::tie(self.bytes); }
+  static auto fields(auto& self) { return field_list(self.bytes); }
 };
 
 // The secret of one dedupe domain; all volumes that may share chunks have the same one. It is random, and

@@ -22,14 +22,14 @@ struct AuditChunksReply {
     std::optional<codec::ChunkHash> base;  // the chunk that its stored form builds on
     bool is_base = false;
     static auto fields(auto& self) {
-      return std::tie(self.hash, self.location, self.references, self.changed, self.listed_rightly, self.base,
-                      self.is_base);
+      return field_list(self.hash, self.location, self.references, self.changed, self.listed_rightly,
+                        self.base, self.is_base);
     }
   };
   std::vector<Row> rows;
   bool end = false;
   codec::ChunkHash last;  // the last chunk that was looked at: the next page begins after it
-  static auto fields(auto& self) { return std::tie(self.rows, self.end, self.last); }
+  static auto fields(auto& self) { return field_list(self.rows, self.end, self.last); }
 };
 struct AuditChunks {  // query: in the order of their hashes
   static constexpr u16 kKind = 0x0230;
@@ -39,20 +39,20 @@ struct AuditChunks {  // query: in the order of their hashes
   u32 rows_max = 4096;
   bool deltas_only = false;  // only chunks that build on others; a page may have none though more follow
   static auto fields(auto& self) {
-    return std::tie(self.after, self.from_start, self.rows_max, self.deltas_only);
+    return field_list(self.after, self.from_start, self.rows_max, self.deltas_only);
   }
 };
 struct AuditSegmentsReply {
   std::vector<SegmentRecord> records;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.records, self.end); }
+  static auto fields(auto& self) { return field_list(self.records, self.end); }
 };
 struct AuditSegments {  // query: in the order of their ids
   static constexpr u16 kKind = 0x0231;
   using Reply = AuditSegmentsReply;
   SegmentId after{};
   u32 rows_max = 1024;
-  static auto fields(auto& self) { return std::tie(self.after, self.rows_max); }
+  static auto fields(auto& self) { return field_list(self.after, self.rows_max); }
 };
 // Refused (conflict) if the record has changed since fsck judged it.
 struct RepairChunk {  // command
@@ -61,7 +61,7 @@ struct RepairChunk {  // command
   codec::ChunkHash hash;
   Hlc if_changed{};
   u64 references = 0;
-  static auto fields(auto& self) { return std::tie(self.hash, self.if_changed, self.references); }
+  static auto fields(auto& self) { return field_list(self.hash, self.if_changed, self.references); }
 };
 struct RepairSegment {  // command
   static constexpr u16 kKind = 0x0233;
@@ -69,7 +69,7 @@ struct RepairSegment {  // command
   SegmentId segment{};
   Hlc if_changed{};
   i64 live_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.segment, self.if_changed, self.live_bytes); }
+  static auto fields(auto& self) { return field_list(self.segment, self.if_changed, self.live_bytes); }
 };
 
 void register_audit(meta::OperationTable& table);

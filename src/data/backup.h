@@ -11,11 +11,11 @@ struct AskBackupContent {
   static constexpr u16 kKind = 0x01e8;
   struct Reply {
     bool stored = false;
-    static auto fields(auto& self) { return std::tie(self.stored); }
+    static auto fields(auto& self) { return field_list(self.stored); }
   };
   meta::Hlc at{};
   bool recheck = false;  // the store may have lost objects
-  static auto fields(auto& self) { return std::tie(self.at, self.recheck); }
+  static auto fields(auto& self) { return field_list(self.at, self.recheck); }
 };
 
 // To shard 0's leader: may this cluster change the store? Errors: exists (another cluster owns it now), and
@@ -23,7 +23,7 @@ struct AskBackupContent {
 struct ConfirmStoreOwner {
   static constexpr u16 kKind = 0x01e9;
   using Reply = meta::Nothing;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::data

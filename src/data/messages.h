@@ -16,7 +16,7 @@ struct JournalAppend {  // payload: the bytes
   SegmentId segment{};
   u32 offset = 0;
   SessionId writer{};  // whose reservation it may use
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.writer); }
+  static auto fields(auto& self) { return field_list(self.segment, self.offset, self.writer); }
 };
 struct JournalRead {  // reply payload: the bytes
   static constexpr u16 kMethod = 0x0302;
@@ -24,13 +24,13 @@ struct JournalRead {  // reply payload: the bytes
   SegmentId segment{};
   u32 offset = 0;
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.segment, self.offset, self.length); }
 };
 // Closes an open segment at one journal, encodes what the journal holds as k+m shards, and writes these to
 // `nodes`. Errors: `unavailable` if this node cannot write its shard, `busy` if another node cannot.
 struct SealFromJournalReply {
   u32 length = 0;  // 0: the journal held nothing
-  static auto fields(auto& self) { return std::tie(self.length); }
+  static auto fields(auto& self) { return field_list(self.length); }
 };
 struct SealFromJournal {
   static constexpr u16 kMethod = 0x0303;
@@ -41,14 +41,14 @@ struct SealFromJournal {
   u8 parity_shards = 0;
   std::vector<NodeId> nodes;
   static auto fields(auto& self) {
-    return std::tie(self.segment, self.generation, self.data_shards, self.parity_shards, self.nodes);
+    return field_list(self.segment, self.generation, self.data_shards, self.parity_shards, self.nodes);
   }
 };
 struct JournalDrop {
   static constexpr u16 kMethod = 0x0304;
   using Reply = net::Empty;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 struct ShardWrite {  // payload: the shard
   static constexpr u16 kMethod = 0x0310;
@@ -56,12 +56,12 @@ struct ShardWrite {  // payload: the shard
   store::ShardKey key;
   SessionId writer{};  // whose reservation it may use
   static u64 bulk_bytes(const Buffer& payload) { return payload.size(); }
-  static auto fields(auto& self) { return std::tie(self.key, self.writer); }
+  static auto fields(auto& self) { return field_list(self.key, self.writer); }
 };
 struct ReserveSpaceReply {
   u64 bytes = 0;         // the whole reservation; less than `min_bytes` is a refusal
   bool is_full = false;  // even without any reservations
-  static auto fields(auto& self) { return std::tie(self.bytes, self.is_full); }
+  static auto fields(auto& self) { return field_list(self.bytes, self.is_full); }
 };
 // Replaces the writer's reservation on this node: docs/data-path.md#free-space. `max_bytes` 0 ends it.
 struct ReserveSpace {
@@ -73,7 +73,7 @@ struct ReserveSpace {
   u64 max_bytes = 0;
   bool is_blocked = false;  // the writer has found no space on the other nodes either
   static auto fields(auto& self) {
-    return std::tie(self.writer, self.min_bytes, self.max_bytes, self.is_blocked);
+    return field_list(self.writer, self.min_bytes, self.max_bytes, self.is_blocked);
   }
 };
 struct ShardRead {  // reply payload: the bytes
@@ -84,25 +84,25 @@ struct ShardRead {  // reply payload: the bytes
   u32 length = 0;
   SessionId payer{};  // for QoS; 0: the session whose keep-alives use this connection
   u64 bulk_bytes(const Buffer&) const { return length; }
-  static auto fields(auto& self) { return std::tie(self.key, self.offset, self.length, self.payer); }
+  static auto fields(auto& self) { return field_list(self.key, self.offset, self.length, self.payer); }
 };
 struct ShardRemove {
   static constexpr u16 kMethod = 0x0312;
   using Reply = net::Empty;
   std::vector<store::ShardKey> keys;
-  static auto fields(auto& self) { return std::tie(self.keys); }
+  static auto fields(auto& self) { return field_list(self.keys); }
 };
 struct ShardHoldsReply {
   std::vector<u8> held;                  // 1 or 0 for each key, in the order of the request
   std::vector<store::ShardKey> missing;  // with `probe`: indexed, but their files are deleted or truncated
-  static auto fields(auto& self) { return std::tie(self.held, self.missing); }
+  static auto fields(auto& self) { return field_list(self.held, self.missing); }
 };
 struct ShardHolds {
   static constexpr u16 kMethod = 0x0313;
   using Reply = ShardHoldsReply;
   std::vector<store::ShardKey> keys;
   bool probe = false;  // ask the disk, not only the index
-  static auto fields(auto& self) { return std::tie(self.keys, self.probe); }
+  static auto fields(auto& self) { return field_list(self.keys, self.probe); }
 };
 // A range of a segment from the object store. Errors: stale (it is not there), corrupt, those of the store.
 struct StoredRead {  // reply payload: the bytes
@@ -118,7 +118,7 @@ struct StoredRead {  // reply payload: the bytes
   SessionId payer{};  // for QoS; 0: the session whose keep-alives use this connection
   u64 bulk_bytes(const Buffer&) const { return length; }
   static auto fields(auto& self) {
-    return std::tie(self.segment, self.offset, self.length, self.reader, self.verify, self.payer);
+    return field_list(self.segment, self.offset, self.length, self.reader, self.verify, self.payer);
   }
 };
 // Segments that somebody will soon ask for. The node gets them from the object store meanwhile.
@@ -127,20 +127,20 @@ struct StoredExpect {
   using Reply = net::Empty;
   SegmentId first{};
   u32 count = 1;
-  static auto fields(auto& self) { return std::tie(self.first, self.count); }
+  static auto fields(auto& self) { return field_list(self.first, self.count); }
 };
 struct StoredPiece {
   SegmentId segment{};
   u32 offset = 0;  // in what the request gives
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.segment, self.offset, self.length); }
 };
 struct StoredLeaveReply {
   objects::SignedGet request;
   u32 length = 0;  // of what it gives
   std::vector<StoredPiece> pieces;
   u32 rest = 0;  // so many of those that were asked for lie in another object
-  static auto fields(auto& self) { return std::tie(self.request, self.length, self.pieces, self.rest); }
+  static auto fields(auto& self) { return field_list(self.request, self.length, self.pieces, self.rest); }
 };
 // Leave to get a segment from the object store oneself, and those that follow it in the same object. Errors:
 // busy (it has other readers: the node should get it once for all), unsupported, those of StoredRead.
@@ -150,7 +150,7 @@ struct StoredLeave {
   SegmentId first{};
   u32 count = 1;  // at most
   SessionId reader{};
-  static auto fields(auto& self) { return std::tie(self.first, self.count, self.reader); }
+  static auto fields(auto& self) { return field_list(self.first, self.count, self.reader); }
 };
 
 }  // namespace claudefs::data

@@ -19,7 +19,7 @@ struct Layout {
   u8 data_shards = 1;
   u8 parity_shards = 0;
   auto operator<=>(const Layout&) const = default;
-  static auto fields(auto& self) { return std::tie(self.data_shards, self.parity_shards); }
+  static auto fields(auto& self) { return field_list(self.data_shards, self.parity_shards); }
 };
 // The layout for a number of nodes: 1+0, 1+1, 2+1 (3 to 5), 4+2 (6 and more).
 Layout policy_layout(std::size_t nodes);
@@ -46,9 +46,9 @@ struct SegmentRecord {
   bool reduced = false;          // the second tier has looked at its chunks and made them as short as it can
   std::vector<u32> generations;  // of each shard, once some were replaced; before that all have `generation`
   static auto fields(auto& self) {
-    return std::tie(self.id, self.state, self.owner, self.journals, self.layout, self.generation, self.nodes,
-                    self.length, self.live_bytes, self.ever_live, self.granted, self.changed,
-                    self.indexed_bytes, self.reduced, self.generations);
+    return field_list(self.id, self.state, self.owner, self.journals, self.layout, self.generation,
+                      self.nodes, self.length, self.live_bytes, self.ever_live, self.granted, self.changed,
+                      self.indexed_bytes, self.reduced, self.generations);
   }
   // True if its content can never change again, wherever it lies.
   bool is_final() const { return state == SegmentState::sealed || state == SegmentState::away; }
@@ -71,30 +71,32 @@ struct ChunkPlace {
   Location location;
   u32 chunk_length = 0;
   std::optional<codec::ChunkHash> base;  // the chunk that its stored form builds on
-  static auto fields(auto& self) { return std::tie(self.found, self.location, self.chunk_length, self.base); }
+  static auto fields(auto& self) {
+    return field_list(self.found, self.location, self.chunk_length, self.base);
+  }
 };
 struct ChunkPlaces {
   std::vector<ChunkPlace> places;  // in the order of the request
   Hlc valid_until{};               // how long the pins last
-  static auto fields(auto& self) { return std::tie(self.places, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.places, self.valid_until); }
 };
 struct FindChunks {  // query: does not promise that the chunks stay
   static constexpr u16 kKind = 0x0210;
   using Reply = ChunkPlaces;
   std::vector<codec::ChunkHash> hashes;
-  static auto fields(auto& self) { return std::tie(self.hashes); }
+  static auto fields(auto& self) { return field_list(self.hashes); }
 };
 struct PinChunks {  // command: chunks that are found stay until `valid_until`; commits that use them carry it
   static constexpr u16 kKind = 0x0202;
   using Reply = ChunkPlaces;
   std::vector<codec::ChunkHash> hashes;
-  static auto fields(auto& self) { return std::tie(self.hashes); }
+  static auto fields(auto& self) { return field_list(self.hashes); }
 };
 
 // --- segment table: to shard_of(segment) ---
 struct SegmentsReply {
   std::vector<SegmentRecord> records;  // as asked or granted; segments that are not known have the state dead
-  static auto fields(auto& self) { return std::tie(self.records); }
+  static auto fields(auto& self) { return field_list(self.records); }
 };
 struct GrantSegments {  // command, to any shard: makes new open segments in that shard's table
   static constexpr u16 kKind = 0x0203;
@@ -103,7 +105,7 @@ struct GrantSegments {  // command, to any shard: makes new open segments in tha
   u32 count = 1;
   // The nodes that will mirror the segments while they are open. Empty if they are to be sealed directly.
   std::vector<NodeId> journals;
-  static auto fields(auto& self) { return std::tie(self.owner, self.count, self.journals); }
+  static auto fields(auto& self) { return field_list(self.owner, self.count, self.journals); }
 };
 // command: the segments' shards are durable. Refused (conflict) if the generation is not newer
 struct SealSegments {
@@ -117,13 +119,13 @@ struct SealSegments {
     u32 length = 0;
     bool reduced = false;  // as in SegmentRecord; once true, it stays true
     static auto fields(auto& self) {
-      return std::tie(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced);
+      return field_list(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced);
     }
   };
   std::vector<Sealed> segments;
   // For each of `segments`, what the proofs of its chunks take. Empty: nothing. It counts from level 2 on.
   std::vector<u32> proof_bytes;
-  static auto fields(auto& self) { return std::tie(self.segments, self.proof_bytes); }
+  static auto fields(auto& self) { return field_list(self.segments, self.proof_bytes); }
 };
 // Command: new shards are durable that replace some shards of a sealed segment. Refused (conflict) if any
 // shard was replaced since `before`, (stale) if the segment is gone.
@@ -134,13 +136,15 @@ struct ReplaceShards {
   u32 before = 0;  // its generation when the new shards were made
   u32 generation = 0;
   std::vector<NodeId> nodes;  // the holder of each new shard by its place; node 0: this shard stays
-  static auto fields(auto& self) { return std::tie(self.segment, self.before, self.generation, self.nodes); }
+  static auto fields(auto& self) {
+    return field_list(self.segment, self.before, self.generation, self.nodes);
+  }
 };
 struct FindSegments {  // query
   static constexpr u16 kKind = 0x0211;
   using Reply = SegmentsReply;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 // A shard's figures, as its leader knows them. Bytes are divided by how many more node failures they survive,
 // given which nodes are up. If a node is up but does not have a shard that it should hold, that shard counts
@@ -185,14 +189,14 @@ struct StorageSummaryReply {
   // flash.
   std::optional<i64> failures_survived;
   static auto fields(auto& self) {
-    return std::tie(self.live_bytes, self.segment_bytes, self.raw_bytes, self.full, self.degraded,
-                    self.at_risk, self.segments, self.chunks, self.missing_shards, self.missing_bytes,
-                    self.unchecked, self.repair_bytes, self.repaired_bytes, self.repair_rate,
-                    self.reclaimable_bytes, self.compaction_debt, self.reclaimed_bytes, self.reclaim_rate,
-                    self.unreadable_segments, self.moved_bytes, self.saved_bytes, self.unreduced_bytes,
-                    self.balance_bytes, self.balanced_bytes, self.balance_rate, self.lost_with_racks,
-                    self.held_bytes, self.stored_bytes, self.away_bytes, self.unstored_bytes, self.blobs,
-                    self.store_looked, self.oldest_unstored, self.behind, self.failures_survived);
+    return field_list(self.live_bytes, self.segment_bytes, self.raw_bytes, self.full, self.degraded,
+                      self.at_risk, self.segments, self.chunks, self.missing_shards, self.missing_bytes,
+                      self.unchecked, self.repair_bytes, self.repaired_bytes, self.repair_rate,
+                      self.reclaimable_bytes, self.compaction_debt, self.reclaimed_bytes, self.reclaim_rate,
+                      self.unreadable_segments, self.moved_bytes, self.saved_bytes, self.unreduced_bytes,
+                      self.balance_bytes, self.balanced_bytes, self.balance_rate, self.lost_with_racks,
+                      self.held_bytes, self.stored_bytes, self.away_bytes, self.unstored_bytes, self.blobs,
+                      self.store_looked, self.oldest_unstored, self.behind, self.failures_survived);
   }
 };
 struct StorageSummary {  // answered from the leader's memory, without a scan
@@ -204,12 +208,12 @@ struct StorageSummary {  // answered from the leader's memory, without a scan
   std::vector<std::vector<NodeId>> racks;  // the nodes of each rack
   std::vector<NodeId> held_by;
   static auto fields(auto& self) {
-    return std::tie(self.up, self.nodes_total, self.incarnations, self.racks, self.held_by);
+    return field_list(self.up, self.nodes_total, self.incarnations, self.racks, self.held_by);
   }
 };
 struct ReportBadCopyReply {
   bool needed = true;  // false: it is left over from a former layout or from a write that was given up
-  static auto fields(auto& self) { return std::tie(self.needed); }
+  static auto fields(auto& self) { return field_list(self.needed); }
 };
 // To a segment's leader: a read found this copy lost or wrong. The leader looks for itself, and lays the
 // segment out anew if that helps.
@@ -221,7 +225,7 @@ struct ReportBadCopy {
   u8 index = 0;
   // The copy's checksums match though its content is wrong, so its holder cannot know.
   bool lies = false;
-  static auto fields(auto& self) { return std::tie(self.segment, self.generation, self.index, self.lies); }
+  static auto fields(auto& self) { return field_list(self.segment, self.generation, self.index, self.lies); }
 };
 
 }  // namespace claudefs::data

@@ -14,10 +14,10 @@ struct ReportReads {  // from clients
   static constexpr std::size_t kSegmentsMax = 4096;
   struct Reply {
     bool wanted = false;  // the cluster has an object store
-    static auto fields(auto& self) { return std::tie(self.wanted); }
+    static auto fields(auto& self) { return field_list(self.wanted); }
   };
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 
 // All reads of one in `one_in` segments, chosen by hash.
@@ -26,20 +26,20 @@ struct ReadTrace {
     SegmentId segment{};
     u32 bytes = 0;  // of the segment
     bool on_flash = false;
-    static auto fields(auto& self) { return std::tie(self.segment, self.bytes, self.on_flash); }
+    static auto fields(auto& self) { return field_list(self.segment, self.bytes, self.on_flash); }
   };
   std::vector<Read> reads;
   u64 one_in = 1;
   u64 seconds = 0;
   u64 flash_bytes = 0, evicted_bytes = 0;  // of all the shard's segments
   static auto fields(auto& self) {
-    return std::tie(self.reads, self.one_in, self.seconds, self.flash_bytes, self.evicted_bytes);
+    return field_list(self.reads, self.one_in, self.seconds, self.flash_bytes, self.evicted_bytes);
   }
 };
 struct GetReadTrace {
   static constexpr u16 kKind = 0x0281;
   using Reply = ReadTrace;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct ReadRates {  // per second

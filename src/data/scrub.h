@@ -31,15 +31,15 @@ struct ScrubReply {
   u64 found = 0;           // damaged copies, since the start
   u64 repaired = 0;        // of these: laid out anew from good copies, or not needed any more
   static auto fields(auto& self) {
-    return std::tie(self.running, self.pass, self.pass_bytes, self.pass_total, self.verified_bytes,
-                    self.last_complete, self.found, self.repaired);
+    return field_list(self.running, self.pass, self.pass_bytes, self.pass_total, self.verified_bytes,
+                      self.last_complete, self.found, self.repaired);
   }
 };
 struct Scrub {  // to each node; the answer shows the state after it
   static constexpr u16 kMethod = 0x0314;
   using Reply = ScrubReply;
   bool begin = false;  // begin a pass over everything, at full speed while clients are idle
-  static auto fields(auto& self) { return std::tie(self.begin); }
+  static auto fields(auto& self) { return field_list(self.begin); }
 };
 
 }  // namespace claudefs::data

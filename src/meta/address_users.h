@@ -17,7 +17,9 @@ struct AddressUsers {  // cannot grow, because it stands inside others
   u64 gateway = 0;                   // of the process, random
   std::vector<std::string> clients;  // connected to it: "10.0.0.7 812"; kAddressClientsMost at most
   std::vector<std::string> lockers;  // machines that have locks by NFS 3
-  static auto fields(auto& self) { return std::tie(self.address, self.gateway, self.clients, self.lockers); }
+  static auto fields(auto& self) {
+    return field_list(self.address, self.gateway, self.clients, self.lockers);
+  }
 };
 // To shard 0. Replaces what is known of this gateway and address; with no users it is forgotten. unsupported:
 // some nodes run an older release
@@ -25,15 +27,15 @@ struct NoteAddressUsers {
   static constexpr u16 kKind = 0x01f2;
   using Reply = Nothing;
   AddressUsers users;
-  static auto fields(auto& self) { return std::tie(self.users); }
+  static auto fields(auto& self) { return field_list(self.users); }
 };
 struct ListAddressUsers {
   static constexpr u16 kKind = 0x01f3;
   struct Reply {
     std::vector<AddressUsers> all;
-    static auto fields(auto& self) { return std::tie(self.all); }
+    static auto fields(auto& self) { return field_list(self.all); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 class ReadContext;

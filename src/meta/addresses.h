@@ -23,14 +23,14 @@ struct WantedAddress {  // cannot grow, because it stands inside others
   std::string address;
   bool able = false;   // could be given it now
   u64 held_since = 0;  // seconds since 1970; 0: does not have it
-  static auto fields(auto& self) { return std::tie(self.address, self.able, self.held_since); }
+  static auto fields(auto& self) { return field_list(self.address, self.able, self.held_since); }
 };
 // Who is connected to an address. If it moves, the next holder tells them: clients that wait for an answer
 // would notice it after a minute.
 struct AddressClients {  // cannot grow
   std::string address;
   std::vector<std::string> clients;  // "10.0.0.7 812"
-  static auto fields(auto& self) { return std::tie(self.address, self.clients); }
+  static auto fields(auto& self) { return field_list(self.address, self.clients); }
 };
 inline constexpr std::size_t kAddressClientsMost = 1000;  // of one address
 
@@ -41,7 +41,7 @@ struct AskForAddresses {
   struct Reply {
     std::vector<WantedAddress> given;     // it has these now, or may go on having them; it has no others
     std::vector<AddressClients> clients;  // of addresses that it wants and others have
-    static auto fields(auto& self) { return std::tie(self.given, self.clients); }
+    static auto fields(auto& self) { return field_list(self.given, self.clients); }
   };
   u64 process = 0;  // random
   u64 number = 0;   // of the question: each has a higher one than those before
@@ -49,7 +49,7 @@ struct AskForAddresses {
   std::vector<WantedAddress> wanted;
   std::vector<AddressClients> clients;  // of those that it has
   static auto fields(auto& self) {
-    return std::tie(self.process, self.number, self.host, self.wanted, self.clients);
+    return field_list(self.process, self.number, self.host, self.wanted, self.clients);
   }
 };
 
@@ -57,16 +57,16 @@ struct AddressHolder {  // cannot grow
   std::string address;
   std::string host;  // empty: nobody has it
   u64 since = 0;     // seconds since 1970
-  static auto fields(auto& self) { return std::tie(self.address, self.host, self.since); }
+  static auto fields(auto& self) { return field_list(self.address, self.host, self.since); }
 };
 struct ListAddresses {
   static constexpr u16 kKind = 0x01f1;
   struct Reply {
     std::vector<AddressHolder> all;
     bool complete = false;  // false: the leader is new, and there may be more
-    static auto fields(auto& self) { return std::tie(self.all, self.complete); }
+    static auto fields(auto& self) { return field_list(self.all, self.complete); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 class FloatingAddresses {

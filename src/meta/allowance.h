@@ -13,7 +13,7 @@ struct Payers {
   u32 gid = 0;
   InodeId directory{};
   auto operator<=>(const Payers&) const = default;
-  static auto fields(auto& self) { return std::tie(self.volume, self.uid, self.gid, self.directory); }
+  static auto fields(auto& self) { return field_list(self.volume, self.uid, self.gid, self.directory); }
 };
 inline Payers payers_of(const Inode& inode) {
   return {inode.volume, inode.uid, inode.gid, inode.quota_directory};
@@ -24,7 +24,7 @@ struct TakeAllowanceReply {
   bool bytes_limited = false;
   bool inodes_limited = false;
   QuotaUse got;
-  static auto fields(auto& self) { return std::tie(self.bytes_limited, self.inodes_limited, self.got); }
+  static auto fields(auto& self) { return field_list(self.bytes_limited, self.inodes_limited, self.got); }
 };
 // Sets aside quota for what the session will make (ApplySteps) or write (TimedWrite::set_aside) at the cost
 // of `payers`. quota_exceeded: there is less than `least`. unsupported: the cluster has nodes that do not
@@ -36,7 +36,7 @@ struct TakeAllowance {  // command
   QuotaUse back;  // of what it has; this goes first
   QuotaUse least;
   QuotaUse most;  // if there is plenty
-  static auto fields(auto& self) { return std::tie(self.payers, self.back, self.least, self.most); }
+  static auto fields(auto& self) { return field_list(self.payers, self.back, self.least, self.most); }
 };
 
 }  // namespace claudefs::meta

@@ -15,18 +15,18 @@ struct AuditInodesReply {
   struct Row {
     Inode inode;
     bool orphan = false;  // no name leads to it: it waits for the purge, or is in the trash
-    static auto fields(auto& self) { return std::tie(self.inode, self.orphan); }
+    static auto fields(auto& self) { return field_list(self.inode, self.orphan); }
   };
   std::vector<Row> rows;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.rows, self.end); }
+  static auto fields(auto& self) { return field_list(self.rows, self.end); }
 };
 struct AuditInodes {  // query: in the order of their ids
   static constexpr u16 kKind = 0x0140;
   using Reply = AuditInodesReply;
   InodeId after{};
   u32 rows_max = 1024;
-  static auto fields(auto& self) { return std::tie(self.after, self.rows_max); }
+  static auto fields(auto& self) { return field_list(self.after, self.rows_max); }
 };
 
 struct AuditDentriesReply {
@@ -34,11 +34,11 @@ struct AuditDentriesReply {
     InodeId directory{};
     u64 cookie = 0;
     Dentry dentry;
-    static auto fields(auto& self) { return std::tie(self.directory, self.cookie, self.dentry); }
+    static auto fields(auto& self) { return field_list(self.directory, self.cookie, self.dentry); }
   };
   std::vector<Row> rows;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.rows, self.end); }
+  static auto fields(auto& self) { return field_list(self.rows, self.end); }
 };
 struct AuditDentries {  // query: without entries that have no name and only keep a slot
   static constexpr u16 kKind = 0x0141;
@@ -46,7 +46,9 @@ struct AuditDentries {  // query: without entries that have no name and only kee
   InodeId after_directory{};
   u64 after_cookie = 0;
   u32 rows_max = 1024;
-  static auto fields(auto& self) { return std::tie(self.after_directory, self.after_cookie, self.rows_max); }
+  static auto fields(auto& self) {
+    return field_list(self.after_directory, self.after_cookie, self.rows_max);
+  }
 };
 
 // Extents that refer to chunks. All extents of an inode are in one page, unless `split` says otherwise.
@@ -54,7 +56,7 @@ struct AuditExtentsReply {
   struct Row {
     InodeId inode{};
     codec::ChunkHash hash;
-    static auto fields(auto& self) { return std::tie(self.inode, self.hash); }
+    static auto fields(auto& self) { return field_list(self.inode, self.hash); }
   };
   std::vector<Row> rows;
   bool end = false;
@@ -64,8 +66,8 @@ struct AuditExtentsReply {
   u64 seen = 0;             // records looked at
   VolumeId snapshots_of{};  // if not 0, only snapshots of this volume have the extents of this page
   static auto fields(auto& self) {
-    return std::tie(self.rows, self.end, self.split, self.data_version, self.next, self.seen,
-                    self.snapshots_of);
+    return field_list(self.rows, self.end, self.split, self.data_version, self.next, self.seen,
+                      self.snapshots_of);
   }
 };
 struct AuditExtents {  // query
@@ -73,7 +75,7 @@ struct AuditExtents {  // query
   using Reply = AuditExtentsReply;
   std::string from;  // `next` of the page before; empty: the beginning
   u32 rows_max = 4096;
-  static auto fields(auto& self) { return std::tie(self.from, self.rows_max); }
+  static auto fields(auto& self) { return field_list(self.from, self.rows_max); }
 };
 
 // Work that waits for something. All of it should be young.
@@ -88,14 +90,14 @@ struct AuditPendingReply {
   u64 purges = 0;
   u64 orphans = 0;
   static auto fields(auto& self) {
-    return std::tie(self.outbox, self.oldest_message, self.prepared, self.oldest_prepared, self.decisions,
-                    self.oldest_decision, self.locks, self.purges, self.orphans);
+    return field_list(self.outbox, self.oldest_message, self.prepared, self.oldest_prepared, self.decisions,
+                      self.oldest_decision, self.locks, self.purges, self.orphans);
   }
 };
 struct AuditPending {  // query
   static constexpr u16 kKind = 0x0143;
   using Reply = AuditPendingReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // Repairs an inode or a directory entry. conflict: the inode has changed since fsck looked at it.
@@ -108,7 +110,7 @@ struct RepairInode {  // command
   std::optional<u64> size;  // of a directory: number of entries
   std::optional<InodeId> parent;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.if_changed, self.nlink, self.size, self.parent);
+    return field_list(self.inode, self.if_changed, self.nlink, self.size, self.parent);
   }
 };
 // command: removes an entry that leads nowhere, or adds one for an inode without a name
@@ -121,7 +123,7 @@ struct RepairDentry {
   FileType type = FileType::none;
   bool add = false;
   static auto fields(auto& self) {
-    return std::tie(self.directory, self.name, self.leads_to, self.type, self.add);
+    return field_list(self.directory, self.name, self.leads_to, self.type, self.add);
   }
 };
 

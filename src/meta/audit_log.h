@@ -23,7 +23,7 @@ struct AuditHead {
   VolumeId volume{};                        // whose changes were recorded last, and how far
   FeedCursor cursor;
   static auto fields(auto& self) {
-    return std::tie(self.first, self.next, self.hash, self.volume, self.cursor);
+    return field_list(self.first, self.next, self.hash, self.volume, self.cursor);
   }
 };
 
@@ -36,19 +36,21 @@ struct AppendAudit {  // conflict: changes after `from` are in the log already
   std::vector<std::string> records;  // JSON objects, each on one line
   VolumeId volume{};                 // if not 0, the records are its changes between these cursors
   FeedCursor from, to;
-  static auto fields(auto& self) { return std::tie(self.log, self.records, self.volume, self.from, self.to); }
+  static auto fields(auto& self) {
+    return field_list(self.log, self.records, self.volume, self.from, self.to);
+  }
 };
 struct ReadAudit {  // query
   static constexpr u16 kKind = 0x00e9;
   struct Reply {
     AuditHead head;
     std::vector<std::string> lines;  // fewer than asked if they are long
-    static auto fields(auto& self) { return std::tie(self.head, self.lines); }
+    static auto fields(auto& self) { return field_list(self.head, self.lines); }
   };
   std::string log;
   u64 from = 0;
   u32 max = 0;
-  static auto fields(auto& self) { return std::tie(self.log, self.from, self.max); }
+  static auto fields(auto& self) { return field_list(self.log, self.from, self.max); }
 };
 // Removes some of the lines up to `through`; repeat it until they are gone. conflict: that line has another
 // hash
@@ -58,7 +60,7 @@ struct TrimAudit {
   std::string log;
   u64 through = 0;
   std::string hash;
-  static auto fields(auto& self) { return std::tie(self.log, self.through, self.hash); }
+  static auto fields(auto& self) { return field_list(self.log, self.through, self.hash); }
 };
 
 }  // namespace claudefs::meta

@@ -14,7 +14,7 @@ inline constexpr u64 kCachedFileBytesMin = 4_KiB;  // what a smaller file counts
 struct CachePolicy {
   u64 bytes = 0;
   u64 ttl_seconds = 0;  // since a file's last use; 0: none
-  static auto fields(auto& self) { return std::tie(self.bytes, self.ttl_seconds); }
+  static auto fields(auto& self) { return field_list(self.bytes, self.ttl_seconds); }
 };
 
 // To shard 0. Changes the fields that are set. not_found, invalid_argument, not_permitted (an ordinary
@@ -24,20 +24,20 @@ struct SetCachePolicy {
   using Reply = Nothing;
   std::string volume;
   std::optional<u64> bytes, ttl_seconds;
-  static auto fields(auto& self) { return std::tie(self.volume, self.bytes, self.ttl_seconds); }
+  static auto fields(auto& self) { return field_list(self.volume, self.bytes, self.ttl_seconds); }
 };
 struct ReadCachePolicies {  // query
   static constexpr u16 kKind = 0x0071;
   struct Row {
     VolumeId volume{};
     CachePolicy policy;
-    static auto fields(auto& self) { return std::tie(self.volume, self.policy); }
+    static auto fields(auto& self) { return field_list(self.volume, self.policy); }
   };
   struct Reply {
     std::vector<Row> rows;
-    static auto fields(auto& self) { return std::tie(self.rows); }
+    static auto fields(auto& self) { return field_list(self.rows); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- Whole files in batches. `parent` is the directory or fragment that has all the names; else: moved. ---
@@ -51,12 +51,12 @@ struct PutFiles {
   struct File {
     std::string name;
     std::vector<Extent> extents;
-    static auto fields(auto& self) { return std::tie(self.name, self.extents); }
+    static auto fields(auto& self) { return field_list(self.name, self.extents); }
   };
   struct Reply {
     std::vector<Errc> results;  // cross_device: the existing file is in another shard; unlink it first
     std::vector<InodeId> replaced;
-    static auto fields(auto& self) { return std::tie(self.results, self.replaced); }
+    static auto fields(auto& self) { return field_list(self.results, self.replaced); }
   };
   InodeId parent{};
   Caller caller;
@@ -64,7 +64,7 @@ struct PutFiles {
   u16 umask = 0;
   Hlc valid_until{};  // as in CommitWrite
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.caller, self.files, self.umask, self.valid_until);
+    return field_list(self.parent, self.caller, self.files, self.umask, self.valid_until);
   }
 };
 struct FindFiles {  // query
@@ -76,18 +76,20 @@ struct FindFiles {  // query
     Time accessed = {};
     std::vector<Extent> extents = {};
     static auto fields(auto& self) {
-      return std::tie(self.result, self.inode, self.size, self.accessed, self.extents);
+      return field_list(self.result, self.inode, self.size, self.accessed, self.extents);
     }
   };
   struct Reply {
     std::vector<File> files;
-    static auto fields(auto& self) { return std::tie(self.files); }
+    static auto fields(auto& self) { return field_list(self.files); }
   };
   InodeId parent{};
   Caller caller;
   std::vector<std::string> names;
   bool with_extents = false;
-  static auto fields(auto& self) { return std::tie(self.parent, self.caller, self.names, self.with_extents); }
+  static auto fields(auto& self) {
+    return field_list(self.parent, self.caller, self.names, self.with_extents);
+  }
 };
 
 // The directory itself, or its fragment that has the name.
@@ -100,7 +102,7 @@ struct TellCachePolicy {  // from shard 0
   using Reply = Nothing;
   VolumeId volume{};
   CachePolicy policy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.policy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.policy); }
 };
 
 struct CachedName {
@@ -108,7 +110,7 @@ struct CachedName {
   InodeId directory{};
   InodeId parent{};  // the directory, or its fragment
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.inode, self.directory, self.parent, self.name); }
+  static auto fields(auto& self) { return field_list(self.inode, self.directory, self.parent, self.name); }
 };
 // To a file's shard. Messages from different shards arrive in any order, so names are counted.
 struct CountCachedName {
@@ -117,49 +119,49 @@ struct CountCachedName {
   VolumeId volume{};
   CachedName name;
   i64 count = 0;
-  static auto fields(auto& self) { return std::tie(self.volume, self.name, self.count); }
+  static auto fields(auto& self) { return field_list(self.volume, self.name, self.count); }
 };
 
 struct LruPosition {
   Hlc used{};
   InodeId inode{};
   auto operator<=>(const LruPosition&) const = default;
-  static auto fields(auto& self) { return std::tie(self.used, self.inode); }
+  static auto fields(auto& self) { return field_list(self.used, self.inode); }
 };
 struct CachedFile {
   LruPosition position;
   u64 bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.position, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.position, self.bytes); }
 };
 struct CacheUsage {
   u64 files = 0, bytes = 0;
   bool operator==(const CacheUsage&) const = default;
-  static auto fields(auto& self) { return std::tie(self.files, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.files, self.bytes); }
 };
 struct ReadCacheUsage {  // query
   static constexpr u16 kKind = 0x0076;
   struct Reply {
     CacheUsage usage;
     std::vector<CachedFile> oldest;
-    static auto fields(auto& self) { return std::tie(self.usage, self.oldest); }
+    static auto fields(auto& self) { return field_list(self.usage, self.oldest); }
   };
   VolumeId volume{};
   u64 oldest_max = 0;
-  static auto fields(auto& self) { return std::tie(self.volume, self.oldest_max); }
+  static auto fields(auto& self) { return field_list(self.volume, self.oldest_max); }
 };
 struct CacheUsageChanged {  // to the volume's coordinator; not replicated
   static constexpr u16 kKind = 0x0077;
   using Reply = Nothing;
   VolumeId volume{};
   ShardId shard{};
-  static auto fields(auto& self) { return std::tie(self.volume, self.shard); }
+  static auto fields(auto& self) { return field_list(self.volume, self.shard); }
 };
 struct TrimCache {  // from the coordinator; not replicated
   static constexpr u16 kKind = 0x0078;
   using Reply = Nothing;
   VolumeId volume{};
   LruPosition through;
-  static auto fields(auto& self) { return std::tie(self.volume, self.through); }
+  static auto fields(auto& self) { return field_list(self.volume, self.through); }
 };
 // Unlinks files whose entry and inode are in this shard. Skips those that were used or renamed meanwhile.
 struct EvictFiles {
@@ -167,13 +169,13 @@ struct EvictFiles {
   using Reply = Nothing;
   LruPosition through;
   std::vector<CachedName> names;
-  static auto fields(auto& self) { return std::tie(self.through, self.names); }
+  static auto fields(auto& self) { return field_list(self.through, self.names); }
 };
 struct EvictName {  // to the entry's shard; may span shards. not_found, not_permitted (an ordinary volume)
   static constexpr u16 kKind = 0x007a;
   using Reply = UnlinkReply;
   CachedName name;
-  static auto fields(auto& self) { return std::tie(self.name); }
+  static auto fields(auto& self) { return field_list(self.name); }
 };
 
 class ReadContext;

@@ -15,21 +15,21 @@ struct ListJoinTokens {  // query: the unused tokens, including expired ones
     Enrols enrols = Enrols::client;
     std::string rights;
     u64 until = 0;  // seconds since 1970
-    static auto fields(auto& self) { return std::tie(self.hash, self.enrols, self.rights, self.until); }
+    static auto fields(auto& self) { return field_list(self.hash, self.enrols, self.rights, self.until); }
   };
   struct Reply {
     std::vector<Row> tokens;
-    static auto fields(auto& self) { return std::tie(self.tokens); }
+    static auto fields(auto& self) { return field_list(self.tokens); }
   };
   std::optional<TokenHash> only;
-  static auto fields(auto& self) { return std::tie(self.only); }
+  static auto fields(auto& self) { return field_list(self.only); }
 };
 // Level 3. It may be repeated. invalid_argument: the token has been used
 struct CancelJoinToken {
   static constexpr u16 kKind = 0x01c6;
   using Reply = Nothing;
   TokenHash hash{};
-  static auto fields(auto& self) { return std::tie(self.hash); }
+  static auto fields(auto& self) { return field_list(self.hash); }
 };
 // Level 3. These rights replace those in the client's certificate. not_found, invalid_argument
 struct SetClientRights {
@@ -37,7 +37,7 @@ struct SetClientRights {
   using Reply = Nothing;
   u64 client = 0;
   std::string rights;  // meta/rights.h
-  static auto fields(auto& self) { return std::tie(self.client, self.rights); }
+  static auto fields(auto& self) { return field_list(self.client, self.rights); }
 };
 
 }  // namespace claudefs::meta

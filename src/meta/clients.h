@@ -22,7 +22,7 @@ struct MakeToken {
   Enrols enrols = Enrols::client;
   std::string rights;  // of a client: meta/rights.h
   u64 until = 0;       // seconds since 1970
-  static auto fields(auto& self) { return std::tie(self.hash, self.enrols, self.rights, self.until); }
+  static auto fields(auto& self) { return field_list(self.hash, self.enrols, self.rights, self.until); }
 };
 // From a node, for a machine that shows the token. access_denied: nobody has made this token, it has ended,
 // or another machine has used it. The same machine (the same `key`) may ask again, if it did not get the
@@ -33,12 +33,12 @@ struct UseToken {
     Enrols enrols = Enrols::client;
     u64 client = 0;  // the client's number; 0 for a node
     std::string rights;
-    static auto fields(auto& self) { return std::tie(self.enrols, self.client, self.rights); }
+    static auto fields(auto& self) { return field_list(self.enrols, self.client, self.rights); }
   };
   TokenHash hash{};
   TokenHash key{};   // SHA-256 of the machine's public key
   std::string host;  // what the machine calls itself, for people
-  static auto fields(auto& self) { return std::tie(self.hash, self.key, self.host); }
+  static auto fields(auto& self) { return field_list(self.hash, self.key, self.host); }
 };
 
 struct EnrolledClient {
@@ -48,7 +48,7 @@ struct EnrolledClient {
   u64 since = 0;  // seconds since 1970
   bool revoked = false;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.rights, self.host, self.since, self.revoked);
+    return field_list(self.id, self.rights, self.host, self.since, self.revoked);
   }
 };
 struct ListClients {  // query: the clients with numbers above `after`, ascending
@@ -56,24 +56,24 @@ struct ListClients {  // query: the clients with numbers above `after`, ascendin
   struct Reply {
     std::vector<EnrolledClient> clients;
     bool end = false;
-    static auto fields(auto& self) { return std::tie(self.clients, self.end); }
+    static auto fields(auto& self) { return field_list(self.clients, self.end); }
   };
   u64 after = 0;
-  static auto fields(auto& self) { return std::tie(self.after); }
+  static auto fields(auto& self) { return field_list(self.after); }
 };
 // To the leader of shard 0, which tells all nodes: they believe the client's certificate no longer. not_found
 struct RevokeClient {
   static constexpr u16 kKind = 0x01c3;
   using Reply = Nothing;
   u64 client = 0;
-  static auto fields(auto& self) { return std::tie(self.client); }
+  static auto fields(auto& self) { return field_list(self.client); }
 };
 // To the leader of shard 0: from now on (or no longer) nobody in the cluster is spoken to without TLS.
 struct RequireTls {
   static constexpr u16 kKind = 0x01c4;
   using Reply = Nothing;
   bool required = true;
-  static auto fields(auto& self) { return std::tie(self.required); }
+  static auto fields(auto& self) { return field_list(self.required); }
 };
 
 }  // namespace claudefs::meta

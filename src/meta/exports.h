@@ -25,7 +25,7 @@ struct Export {  // cannot grow, because it stands inside others
   Squash squash = Squash::root;
   bool operator==(const Export&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.volume, self.directory, self.networks, self.read_only, self.squash);
+    return field_list(self.volume, self.directory, self.networks, self.read_only, self.squash);
   }
 };
 using Securities = std::vector<Security>;  // that clients may choose from, the best first; none: sys
@@ -39,7 +39,7 @@ struct ExportOptions {  // level 3; cannot grow, because it stands inside others
   std::vector<std::string> read_only_networks = {};  // further clients, which may only read
   bool operator==(const ExportOptions&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.ports, self.anonymous_uid, self.anonymous_gid, self.read_only_networks);
+    return field_list(self.ports, self.anonymous_uid, self.anonymous_gid, self.read_only_networks);
   }
 };
 struct Exports {
@@ -49,7 +49,7 @@ struct Exports {
   ClientPorts default_ports = ClientPorts::unset;  // of new exports
   ExportOptions options_of(std::size_t i) const { return i < options.size() ? options[i] : ExportOptions(); }
   static auto fields(auto& self) {
-    return std::tie(self.all, self.security, self.options, self.default_ports);
+    return field_list(self.all, self.security, self.options, self.default_ports);
   }
 };
 
@@ -61,19 +61,19 @@ struct SetExport {
   Export to;
   Securities security;
   ExportOptions options = {};  // with `ports` unset, an export keeps its setting or gets the default
-  static auto fields(auto& self) { return std::tie(self.to, self.security, self.options); }
+  static auto fields(auto& self) { return field_list(self.to, self.security, self.options); }
 };
 struct RemoveExport {  // not_found
   static constexpr u16 kKind = 0x01e5;
   using Reply = Nothing;
   std::string volume;
   std::string directory;
-  static auto fields(auto& self) { return std::tie(self.volume, self.directory); }
+  static auto fields(auto& self) { return field_list(self.volume, self.directory); }
 };
 struct ListExports {  // query
   static constexpr u16 kKind = 0x01e6;
   using Reply = Exports;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 class ApplyContext;

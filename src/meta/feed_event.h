@@ -28,7 +28,7 @@ struct EntryName {
   InodeId directory{};  // never a fragment
   std::string name;
   auto operator<=>(const EntryName&) const = default;
-  static auto fields(auto& self) { return std::tie(self.directory, self.name); }
+  static auto fields(auto& self) { return field_list(self.directory, self.name); }
 };
 
 struct FeedEvent {
@@ -42,8 +42,8 @@ struct FeedEvent {
   InodeId whiteout{};      // gets the name `from`
   u64 size = 0;            // after a write
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.volume, self.inode, self.type, self.uid, self.from, self.to,
-                    self.replaced, self.whiteout, self.size);
+    return field_list(self.kind, self.volume, self.inode, self.type, self.uid, self.from, self.to,
+                      self.replaced, self.whiteout, self.size);
   }
 };
 

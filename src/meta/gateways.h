@@ -14,12 +14,12 @@ struct Gateway {        // cannot grow, because it stands inside others
   u64 id = 0;           // of the process, random
   std::string address;  // HOST:PORT for its clients
   bool operator==(const Gateway&) const = default;
-  static auto fields(auto& self) { return std::tie(self.id, self.address); }
+  static auto fields(auto& self) { return field_list(self.id, self.address); }
 };
 struct Gateways {
   std::vector<Gateway> all;  // in the order of their addresses
   bool complete = false;     // false: the leader is new, and there may be more
-  static auto fields(auto& self) { return std::tie(self.all, self.complete); }
+  static auto fields(auto& self) { return field_list(self.all, self.complete); }
 };
 
 // To shard 0, from a gateway that serves clients: says so, and returns all that do.
@@ -28,7 +28,7 @@ struct MeetGateways {
   using Reply = Gateways;
   Gateway self;
   bool ends = false;  // forget it
-  static auto fields(auto& self) { return std::tie(self.self, self.ends); }
+  static auto fields(auto& self) { return field_list(self.self, self.ends); }
 };
 inline constexpr runtime::Duration kMeetEvery{1'000'000'000};
 inline constexpr runtime::Duration kGatewaySilent{3'000'000'000};  // it is gone

@@ -17,13 +17,13 @@ struct AccessLists {
   std::string access_acl;
   std::string default_acl;
   bool operator==(const AccessLists&) const = default;
-  static auto fields(auto& self) { return std::tie(self.access_acl, self.default_acl); }
+  static auto fields(auto& self) { return field_list(self.access_acl, self.default_acl); }
 };
 
 struct KnownXattrs {
   AccessLists lists;
   bool are_all = false;  // the inode has no other extended attributes
-  static auto fields(auto& self) { return std::tie(self.lists, self.are_all); }
+  static auto fields(auto& self) { return field_list(self.lists, self.are_all); }
 };
 
 struct GetFilesReply {
@@ -31,12 +31,12 @@ struct GetFilesReply {
     Inode inode;
     bool has_xattrs = false;
     std::optional<std::vector<Extent>> extents;  // all of them, or none
-    static auto fields(auto& self) { return std::tie(self.inode, self.has_xattrs, self.extents); }
+    static auto fields(auto& self) { return field_list(self.inode, self.has_xattrs, self.extents); }
   };
   std::vector<File> files;
   // In the order of `files`. Nothing where a list is longer than kShortListBytes. An older leader sends none.
   std::vector<std::optional<KnownXattrs>> xattrs;
-  static auto fields(auto& self) { return std::tie(self.files, self.xattrs); }
+  static auto fields(auto& self) { return field_list(self.files, self.xattrs); }
 
   std::optional<KnownXattrs> xattrs_of(std::size_t file) const {
     if (!files[file].has_xattrs) return KnownXattrs{{}, true};
@@ -51,7 +51,7 @@ struct GetFiles {
   using Reply = GetFilesReply;
   std::vector<InodeId> inodes;
   u64 extents_up_to = 0;  // regular files of at most this size come with their extents, while these are few
-  static auto fields(auto& self) { return std::tie(self.inodes, self.extents_up_to); }
+  static auto fields(auto& self) { return field_list(self.inodes, self.extents_up_to); }
 };
 
 }  // namespace claudefs::meta

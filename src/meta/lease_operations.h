@@ -33,7 +33,7 @@ struct AttachSession {
   using Reply = Nothing;
   SessionId session{};
   bool leaves_locks = false;  // its locks stay for a while when it ends: others reclaim them
-  static auto fields(auto& self) { return std::tie(self.session, self.leaves_locks); }
+  static auto fields(auto& self) { return field_list(self.session, self.leaves_locks); }
 };
 // From here on the shard refuses every mutation of the session, and releases its locks unless it leaves them.
 // A leader proposes it for a silent session, a client sends it for its own session when it ends.
@@ -41,14 +41,14 @@ struct FenceSession {
   static constexpr u16 kKind = 0x0161;
   using Reply = Nothing;
   SessionId session{};
-  static auto fields(auto& self) { return std::tie(self.session); }
+  static auto fields(auto& self) { return field_list(self.session); }
 };
 // Proposed by the leader when nobody has reclaimed them for kLocksLeft.
 struct FreeLeftLocks {
   static constexpr u16 kKind = 0x0168;
   using Reply = Nothing;
   SessionId session{};
-  static auto fields(auto& self) { return std::tie(self.session); }
+  static auto fields(auto& self) { return field_list(self.session); }
 };
 // Returns the attributes and grants a lease. stale
 struct AcquireLease {
@@ -60,12 +60,12 @@ struct AcquireLease {
   Access access = 0;          // the rights that an open needs. access_denied: not all are allowed
   Caller caller;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.write, self.only_if_free, self.access, self.caller);
+    return field_list(self.inode, self.write, self.only_if_free, self.access, self.caller);
   }
 };
 struct AcquireFreeReply {
   std::vector<Inode> inodes;
-  static auto fields(auto& self) { return std::tie(self.inodes); }
+  static auto fields(auto& self) { return field_list(self.inodes); }
 };
 // Grants write leases on those files that nobody else holds, and returns their attributes. Leaves the others
 // out of the answer; with `recall` it asks for them back, and does not wait. too_big: more than kAcquireMost
@@ -74,7 +74,7 @@ struct AcquireFree {
   using Reply = AcquireFreeReply;
   std::vector<InodeId> files;
   bool recall = false;
-  static auto fields(auto& self) { return std::tie(self.files, self.recall); }
+  static auto fields(auto& self) { return field_list(self.files, self.recall); }
 };
 inline constexpr std::size_t kAcquireMost = 1024;
 // Tells a new leader what the session holds by grants of the former one. not_leader: not in that term. fenced
@@ -87,7 +87,7 @@ struct ReclaimLeases {
   bool last = false;  // there are no more
   std::vector<RangeLease> ranges = {};
   static auto fields(auto& self) {
-    return std::tie(self.session, self.term, self.leases, self.last, self.ranges);
+    return field_list(self.session, self.term, self.leases, self.last, self.ranges);
   }
 };
 
@@ -103,12 +103,12 @@ struct FileLock {
   u32 pid = 0;          // for F_GETLK
   bool operator==(const FileLock&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.session, self.owner, self.flock, self.exclusive, self.start, self.end, self.pid);
+    return field_list(self.session, self.owner, self.flock, self.exclusive, self.start, self.end, self.pid);
   }
 };
 struct SetLockReply {
   std::vector<FileLock> in_the_way;  // empty: the lock is set
-  static auto fields(auto& self) { return std::tie(self.in_the_way); }
+  static auto fields(auto& self) { return field_list(self.in_the_way); }
 };
 struct SetLock {  // to the inode's shard. stale, too_big (more than kLocksMax on a file)
   static constexpr u16 kKind = 0x0164;
@@ -123,7 +123,7 @@ struct SetLock {  // to the inode's shard. stale, too_big (more than kLocksMax o
   // lock was kept for this owner.
   u64 identity = 0;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.lock, self.unlock, self.waits, self.reclaim, self.identity);
+    return field_list(self.inode, self.lock, self.unlock, self.waits, self.reclaim, self.identity);
   }
 };
 struct TestLock {  // returns the locks that conflict with `lock`
@@ -131,17 +131,17 @@ struct TestLock {  // returns the locks that conflict with `lock`
   using Reply = SetLockReply;
   InodeId inode{};
   FileLock lock;
-  static auto fields(auto& self) { return std::tie(self.inode, self.lock); }
+  static auto fields(auto& self) { return field_list(self.inode, self.lock); }
 };
 struct LockOwner {
   SessionId session{};
   u64 owner = 0;
   auto operator<=>(const LockOwner&) const = default;
-  static auto fields(auto& self) { return std::tie(self.session, self.owner); }
+  static auto fields(auto& self) { return field_list(self.session, self.owner); }
 };
 struct WaitForLockReply {
   bool circle = false;
-  static auto fields(auto& self) { return std::tie(self.circle); }
+  static auto fields(auto& self) { return field_list(self.circle); }
 };
 // To shard 0: `waiter` waits for all of `holders`; if there are none, it no longer waits. Valid for 3 s.
 struct WaitForLock {
@@ -149,7 +149,7 @@ struct WaitForLock {
   using Reply = WaitForLockReply;
   LockOwner waiter;
   std::vector<LockOwner> holders;
-  static auto fields(auto& self) { return std::tie(self.waiter, self.holders); }
+  static auto fields(auto& self) { return field_list(self.waiter, self.holders); }
 };
 inline constexpr std::size_t kLocksMax = 10'000;  // on one file
 
@@ -161,7 +161,7 @@ struct KeepAliveReply {
     Term term{};
     bool reclaim = false;  // the leader waits for this session to reclaim its leases
     Hlc limited{};         // when the shard last heard who has a quota; 0: nobody has one
-    static auto fields(auto& self) { return std::tie(self.shard, self.term, self.reclaim, self.limited); }
+    static auto fields(auto& self) { return field_list(self.shard, self.term, self.reclaim, self.limited); }
   };
   std::vector<Shard> shards;    // shards that the node leads and the session is attached to
   bool fenced = false;          // in one of these shards
@@ -171,8 +171,8 @@ struct KeepAliveReply {
   u64 clock = 0;                // the node's time, in nanoseconds since 1970
   u32 level = 0;                // the cluster's (meta/level.h); 0 if the node does not know it
   static auto fields(auto& self) {
-    return std::tie(self.shards, self.fenced, self.volume_deleted, self.volume_version, self.nodes_epoch,
-                    self.clock, self.level);
+    return field_list(self.shards, self.fenced, self.volume_deleted, self.volume_version, self.nodes_epoch,
+                      self.clock, self.level);
   }
 };
 struct KeepAlive {
@@ -182,19 +182,21 @@ struct KeepAlive {
     InodeId inode{};
     Term term{};  // of the grant
     u64 sequence = 0;
-    static auto fields(auto& self) { return std::tie(self.inode, self.term, self.sequence); }
+    static auto fields(auto& self) { return field_list(self.inode, self.term, self.sequence); }
   };
   struct About {       // for people: `claudefs client list`
     std::string name;  // host and process, as in OpenSession
     u64 open_files = 0;
     u64 dirty_bytes = 0;  // not written back yet
-    static auto fields(auto& self) { return std::tie(self.name, self.open_files, self.dirty_bytes); }
+    static auto fields(auto& self) { return field_list(self.name, self.open_files, self.dirty_bytes); }
   };
   SessionId session{};
   std::vector<Release> released;  // leases that the client has given up
   About about;
   u32 silent_ms = 0;  // after which the session is silent, if that is less than kSessionSilent; 0: it is not
-  static auto fields(auto& self) { return std::tie(self.session, self.released, self.about, self.silent_ms); }
+  static auto fields(auto& self) {
+    return field_list(self.session, self.released, self.about, self.silent_ms);
+  }
 };
 // To every node: the sessions that it hears, and what they hold in the shards that it leads.
 struct AskSessions {
@@ -209,15 +211,15 @@ struct AskSessions {
     u64 write_leases = 0;
     u64 silent_ms = 0;
     static auto fields(auto& self) {
-      return std::tie(self.id, self.client, self.rights, self.address, self.about, self.read_leases,
-                      self.write_leases, self.silent_ms);
+      return field_list(self.id, self.client, self.rights, self.address, self.about, self.read_leases,
+                        self.write_leases, self.silent_ms);
     }
   };
   struct Reply {
     std::vector<Session> sessions;
-    static auto fields(auto& self) { return std::tie(self.sessions); }
+    static auto fields(auto& self) { return field_list(self.sessions); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // From the leader to a client: give the lease back or, with keep_read, reduce it to read. The client answers
 // when that is done.
@@ -231,7 +233,7 @@ struct Recall {
   bool keep_read = false;
   bool by_servers = false;  // no other client wants the inode; for example, a directory is split
   static auto fields(auto& self) {
-    return std::tie(self.session, self.inode, self.sequence, self.term, self.keep_read, self.by_servers);
+    return field_list(self.session, self.inode, self.sequence, self.term, self.keep_read, self.by_servers);
   }
 };
 // From the leader to a client, best effort: a lock that was in the way may be gone.
@@ -239,13 +241,13 @@ struct LockReleased {
   static constexpr u16 kMethod = 0x0232;
   using Reply = net::Empty;
   InodeId inode{};
-  static auto fields(auto& self) { return std::tie(self.inode); }
+  static auto fields(auto& self) { return field_list(self.inode); }
 };
 // From a new leader to a client, best effort: send a KeepAlive now, because there are leases to reclaim.
 struct LeaderChanged {
   static constexpr u16 kMethod = 0x0233;
   using Reply = net::Empty;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::meta

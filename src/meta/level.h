@@ -18,13 +18,13 @@ struct SetLevel {
   using Reply = Nothing;
   u32 level = 1;
   bool new_cluster = false;  // its volume `default` gets what new volumes have
-  static auto fields(auto& self) { return std::tie(self.level, self.new_cluster); }
+  static auto fields(auto& self) { return field_list(self.level, self.new_cluster); }
 };
 struct TellLevel {  // from shard 0 to every other shard
   static constexpr u16 kKind = 0x0155;
   using Reply = Nothing;
   u32 level = 1;
-  static auto fields(auto& self) { return std::tie(self.level); }
+  static auto fields(auto& self) { return field_list(self.level); }
 };
 
 // To the leader of shard 0: begins the switch to the newest level now, unless nodes are in the way.
@@ -34,9 +34,9 @@ struct FinishUpgrade {
     u32 level = 1;              // to which the cluster switches
     std::vector<NodeId> older;  // nodes whose release is too old
     std::vector<NodeId> away;   // nodes that do not answer
-    static auto fields(auto& self) { return std::tie(self.level, self.older, self.away); }
+    static auto fields(auto& self) { return field_list(self.level, self.older, self.away); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // The answer to a command that needs a higher level.

@@ -10,7 +10,7 @@ struct MountedVolume : Volume {
   bool audits_opens = false;
   bool has_feed = false;  // so the users in requests are recorded
   static auto fields(auto& self) {
-    return std::tuple_cat(Volume::fields(self), std::tie(self.tenant, self.audits_opens, self.has_feed));
+    return join_fields(Volume::fields(self), field_list(self.tenant, self.audits_opens, self.has_feed));
   }
 };
 struct FindMountedVolume : FindVolume {

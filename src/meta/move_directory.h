@@ -14,7 +14,7 @@ namespace claudefs::meta {
 struct MoveDirectory : Rename {
   static constexpr u16 kKind = 0x01f8;
   std::vector<InodeId> path;  // from path_of_move()
-  static auto fields(auto& self) { return std::tuple_cat(std::tie(self.path), Rename::fields(self)); }
+  static auto fields(auto& self) { return join_fields(field_list(self.path), Rename::fields(self)); }
 };
 inline constexpr std::size_t kMovePathMost = 16;
 
@@ -23,10 +23,10 @@ struct FindParent {
   static constexpr u16 kKind = 0x01f9;
   struct Reply {
     InodeId parent{};
-    static auto fields(auto& self) { return std::tie(self.parent); }
+    static auto fields(auto& self) { return field_list(self.parent); }
   };
   InodeId directory{};
-  static auto fields(auto& self) { return std::tie(self.directory); }
+  static auto fields(auto& self) { return field_list(self.directory); }
 };
 
 // Returns the directories that the move leaves or enters: both parents and their ancestors, without those

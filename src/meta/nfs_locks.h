@@ -19,7 +19,7 @@ struct ShareReply {
   Inode inode;
   bool granted = false;
   bool retry = false;  // of a reclaim: the previous gateway still holds the reservation
-  static auto fields(auto& self) { return std::tie(self.inode, self.granted, self.retry); }
+  static auto fields(auto& self) { return field_list(self.inode, self.granted, self.retry); }
 };
 // Replaces the reservation of an owner in the request's session. Without `deny` it keeps none. stale, too_big
 struct ReserveShare {
@@ -30,7 +30,7 @@ struct ReserveShare {
   u8 access = 0, deny = 0;
   bool reclaim = false;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.owner, self.identity, self.access, self.deny, self.reclaim);
+    return field_list(self.inode, self.owner, self.identity, self.access, self.deny, self.reclaim);
   }
 };
 // Asks whether reservations allow this access. It is a command because it revokes expired ones. stale
@@ -39,7 +39,7 @@ struct CheckShare {
   using Reply = ShareReply;
   InodeId inode{};
   u8 access = 0;
-  static auto fields(auto& self) { return std::tie(self.inode, self.access); }
+  static auto fields(auto& self) { return field_list(self.inode, self.access); }
 };
 // The request's session no longer serves this owner. Its locks and reservation stay for a reclaim.
 struct DetachLocks {
@@ -48,7 +48,7 @@ struct DetachLocks {
   InodeId inode{};
   u64 owner = 0;
   bool expired = false;  // a conflicting request revokes them
-  static auto fields(auto& self) { return std::tie(self.inode, self.owner, self.expired); }
+  static auto fields(auto& self) { return field_list(self.inode, self.owner, self.expired); }
 };
 
 }  // namespace claudefs::meta

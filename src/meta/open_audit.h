@@ -10,13 +10,13 @@ struct SetOpenAudit {  // to shard 0. not_found
   using Reply = Nothing;
   VolumeId volume{};
   bool on = false;
-  static auto fields(auto& self) { return std::tie(self.volume, self.on); }
+  static auto fields(auto& self) { return field_list(self.volume, self.on); }
 };
 struct GetOpenAudit {  // query, to shard 0
   static constexpr u16 kKind = 0x00bf;
   using Reply = SetOpenAudit;
   VolumeId volume{};
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 };
 
 // To the inode's shard, for the session's volume. The inode may be gone, as for a file in a snapshot.
@@ -26,7 +26,7 @@ struct RecordOpen {
   InodeId inode{};
   Caller caller;
   bool write = false;
-  static auto fields(auto& self) { return std::tie(self.inode, self.caller, self.write); }
+  static auto fields(auto& self) { return field_list(self.inode, self.caller, self.write); }
 };
 
 class ReadContext;

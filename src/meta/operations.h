@@ -17,7 +17,7 @@ struct Caller {  // uid 0 may do everything
   u32 gid = 0;
   std::vector<u32> groups;  // supplementary groups, any number
   bool operator==(const Caller&) const = default;
-  static auto fields(auto& self) { return std::tie(self.uid, self.gid, self.groups); }
+  static auto fields(auto& self) { return field_list(self.uid, self.gid, self.groups); }
 };
 // The rights that a caller needs on an inode, as bits of a mode.
 using Access = u8;
@@ -26,10 +26,10 @@ inline constexpr Access kMayWrite = 2;
 inline constexpr Access kMayExecute = 1;  // of a directory: search
 struct InodeReply {
   Inode inode;
-  static auto fields(auto& self) { return std::tie(self.inode); }
+  static auto fields(auto& self) { return field_list(self.inode); }
 };
 struct Nothing {
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- queries: to the shard of the directory or inode ---
@@ -42,7 +42,7 @@ struct Lookup {
   InodeId parent{};
   std::string name;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.parent, self.name, self.caller); }
+  static auto fields(auto& self) { return field_list(self.parent, self.name, self.caller); }
 };
 struct GetAttributes {  // stale. With `access`, as an open does: access_denied if not all of it is allowed
   static constexpr u16 kKind = 0x0102;
@@ -50,21 +50,21 @@ struct GetAttributes {  // stale. With `access`, as an open does: access_denied 
   InodeId inode{};
   Access access = 0;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.inode, self.access, self.caller); }
+  static auto fields(auto& self) { return field_list(self.inode, self.access, self.caller); }
 };
 struct ReadDirectoryReply {
   struct Entry {
     Dentry dentry;
     u64 cookie = 0;              // continue after this entry; stable, below 2^63
     std::optional<Inode> inode;  // if it was asked for and is in the same shard
-    static auto fields(auto& self) { return std::tie(self.dentry, self.cookie, self.inode); }
+    static auto fields(auto& self) { return field_list(self.dentry, self.cookie, self.inode); }
   };
   std::vector<Entry> entries;
   bool end = false;
   InodeId parent{};  // of the directory, for ".."; 0 for a fragment
   // With `end`: the cookie at which entries go on, in another fragment; 0: there are no more.
   u64 range_end = 0;
-  static auto fields(auto& self) { return std::tie(self.entries, self.end, self.parent, self.range_end); }
+  static auto fields(auto& self) { return field_list(self.entries, self.end, self.parent, self.range_end); }
 };
 // not_directory, stale; moved if the entries after `after_cookie` are in another fragment
 struct ReadDirectory {
@@ -77,7 +77,7 @@ struct ReadDirectory {
   // Sent with the first read of a handle, to check that it may read the directory.
   std::optional<Caller> opener;
   static auto fields(auto& self) {
-    return std::tie(self.directory, self.after_cookie, self.entries_max, self.with_inodes, self.opener);
+    return field_list(self.directory, self.after_cookie, self.entries_max, self.with_inodes, self.opener);
   }
 };
 struct ReadFragments {  // a directory as its shard has it, and a list of its fragments. not_directory, stale
@@ -88,16 +88,16 @@ struct ReadFragments {  // a directory as its shard has it, and a list of its fr
     // The cookies that the inode has itself, as in FragmentRecord. The first release leaves both 0.
     u64 first = 0;
     u64 end = 0;
-    static auto fields(auto& self) { return std::tie(self.inode, self.fragments, self.first, self.end); }
+    static auto fields(auto& self) { return field_list(self.inode, self.fragments, self.first, self.end); }
   };
   InodeId directory{};
-  static auto fields(auto& self) { return std::tie(self.directory); }
+  static auto fields(auto& self) { return field_list(self.directory); }
 };
 struct GetExtentsReply {
   Inode inode;                  // as of the same moment
   std::vector<Extent> extents;  // ascending; those that touch [offset, offset + length)
   bool truncated = false;       // more exist in the range: ask again from the end of the last
-  static auto fields(auto& self) { return std::tie(self.inode, self.extents, self.truncated); }
+  static auto fields(auto& self) { return field_list(self.inode, self.extents, self.truncated); }
 };
 struct GetExtents {  // stale
   static constexpr u16 kKind = 0x0104;
@@ -106,11 +106,13 @@ struct GetExtents {  // stale
   u64 offset = 0;
   u64 length = 0;
   u32 extents_max = 1024;
-  static auto fields(auto& self) { return std::tie(self.inode, self.offset, self.length, self.extents_max); }
+  static auto fields(auto& self) {
+    return field_list(self.inode, self.offset, self.length, self.extents_max);
+  }
 };
 struct XattrReply {
   Buffer value;
-  static auto fields(auto& self) { return std::tie(self.value); }
+  static auto fields(auto& self) { return field_list(self.value); }
 };
 struct GetXattr {  // no_data, stale
   static constexpr u16 kKind = 0x0105;
@@ -118,18 +120,18 @@ struct GetXattr {  // no_data, stale
   InodeId inode{};
   std::string name;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.inode, self.name, self.caller); }
+  static auto fields(auto& self) { return field_list(self.inode, self.name, self.caller); }
 };
 struct ListXattrsReply {
   std::vector<std::string> names;
-  static auto fields(auto& self) { return std::tie(self.names); }
+  static auto fields(auto& self) { return field_list(self.names); }
 };
 struct ListXattrs {
   static constexpr u16 kKind = 0x0106;
   using Reply = ListXattrsReply;
   InodeId inode{};
   Caller caller;  // only root sees trusted.*
-  static auto fields(auto& self) { return std::tie(self.inode, self.caller); }
+  static auto fields(auto& self) { return field_list(self.inode, self.caller); }
 };
 struct ShardUsageReply {  // sums over this shard
   u64 inodes = 0;
@@ -138,28 +140,28 @@ struct ShardUsageReply {  // sums over this shard
   u64 trashed_inodes = 0;  // files in the trash (meta/trash.h); `inodes` includes them
   u64 trashed_bytes = 0;   // size of their data when they were removed
   static auto fields(auto& self) {
-    return std::tie(self.inodes, self.logical_bytes, self.inline_bytes, self.trashed_inodes,
-                    self.trashed_bytes);
+    return field_list(self.inodes, self.logical_bytes, self.inline_bytes, self.trashed_inodes,
+                      self.trashed_bytes);
   }
 };
 struct ShardUsage {
   static constexpr u16 kKind = 0x0107;
   using Reply = ShardUsageReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // Finds inodes whose content is (partly) inline and has not changed since `idle_before`. Consolidation moves
 // that content to chunks.
 struct ListInlineReply {
   std::vector<InodeId> inodes;
-  static auto fields(auto& self) { return std::tie(self.inodes); }
+  static auto fields(auto& self) { return field_list(self.inodes); }
 };
 struct ListInline {
   static constexpr u16 kKind = 0x0108;
   using Reply = ListInlineReply;
   Hlc idle_before{};
   u32 inodes_max = 64;
-  static auto fields(auto& self) { return std::tie(self.idle_before, self.inodes_max); }
+  static auto fields(auto& self) { return field_list(self.idle_before, self.inodes_max); }
 };
 
 // --- commands ---
@@ -177,8 +179,8 @@ struct Create {
   Caller caller;
   u16 umask = 0;  // applied if the directory has no default ACL
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.type, self.mode, self.rdev, self.target, self.caller,
-                    self.umask);
+    return field_list(self.parent, self.name, self.type, self.mode, self.rdev, self.target, self.caller,
+                      self.umask);
   }
 };
 // Makes a regular file without a name (O_TMPFILE). Send it to the shard of the directory whose rules the file
@@ -192,7 +194,7 @@ struct CreateUnnamed {
   bool linkable = true;
   Caller caller;
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.mode, self.umask, self.linkable, self.caller);
+    return field_list(self.parent, self.mode, self.umask, self.linkable, self.caller);
   }
 };
 struct MakeDirectory {  // to the parent's shard; spans shards
@@ -207,7 +209,7 @@ struct MakeDirectory {  // to the parent's shard; spans shards
   // starts with a later attempt.
   u32 first_attempt = 0;
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.mode, self.caller, self.umask, self.first_attempt);
+    return field_list(self.parent, self.name, self.mode, self.caller, self.umask, self.first_attempt);
   }
 };
 struct UnlinkReply {
@@ -215,7 +217,7 @@ struct UnlinkReply {
   u32 nlink = 0;
   Inode last;  // of a directory: its last attributes
   bool in_trash = false;
-  static auto fields(auto& self) { return std::tie(self.inode, self.nlink, self.last, self.in_trash); }
+  static auto fields(auto& self) { return field_list(self.inode, self.nlink, self.last, self.in_trash); }
 };
 // To the parent's shard; spans shards if the inode is in another one. is_directory, not_found.
 struct Unlink {
@@ -234,8 +236,8 @@ struct Unlink {
   InodeId if_inode{};
   std::optional<u64> if_data_version = {};  // of that inode, after other clients have written back
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.caller.uid, self.caller.gid, self.held_open_by,
-                    self.caller.groups, self.to_trash, self.if_inode, self.if_data_version);
+    return field_list(self.parent, self.name, self.caller.uid, self.caller.gid, self.held_open_by,
+                      self.caller.groups, self.to_trash, self.if_inode, self.if_data_version);
   }
 };
 struct RemoveDirectory {  // to the parent's shard; spans shards. not_empty, not_directory, not_found
@@ -247,7 +249,7 @@ struct RemoveDirectory {  // to the parent's shard; spans shards. not_empty, not
   bool to_trash = false;                        // as in Unlink
   std::optional<Time> if_unchanged_since = {};  // a precondition, as in Unlink
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.caller, self.to_trash, self.if_unchanged_since);
+    return field_list(self.parent, self.name, self.caller, self.to_trash, self.if_unchanged_since);
   }
 };
 enum class RenameMode : u8 { replace = 0, no_replace = 1, exchange = 2 };
@@ -255,7 +257,7 @@ struct RenameReply {
   InodeId moved{};
   InodeId replaced{};  // 0: none
   u32 replaced_nlink = 0;
-  static auto fields(auto& self) { return std::tie(self.moved, self.replaced, self.replaced_nlink); }
+  static auto fields(auto& self) { return field_list(self.moved, self.replaced, self.replaced_nlink); }
 };
 // To the old parent's shard; may span shards. not_empty, would_loop, exists, is_directory, not_directory.
 struct Rename {
@@ -272,9 +274,9 @@ struct Rename {
   InodeId if_target{};    // preconditions on the new name, as in Unlink
   std::optional<u64> if_data_version = {};
   static auto fields(auto& self) {
-    return std::tie(self.old_parent, self.old_name, self.new_parent, self.new_name, self.mode,
-                    self.caller.uid, self.caller.gid, self.replaced_held_open_by, self.caller.groups,
-                    self.whiteout, self.if_target, self.if_data_version);
+    return field_list(self.old_parent, self.old_name, self.new_parent, self.new_name, self.mode,
+                      self.caller.uid, self.caller.gid, self.replaced_held_open_by, self.caller.groups,
+                      self.whiteout, self.if_target, self.if_data_version);
   }
 };
 // To the new parent's shard; may span shards. too_many_links, exists, not_permitted (directory).
@@ -285,7 +287,9 @@ struct Link {
   InodeId new_parent{};
   std::string new_name;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.inode, self.new_parent, self.new_name, self.caller); }
+  static auto fields(auto& self) {
+    return field_list(self.inode, self.new_parent, self.new_name, self.caller);
+  }
 };
 struct SetAttributes {  // to the inode's shard; changes only the fields that are set, and always `changed`
   static constexpr u16 kKind = 0x0126;
@@ -306,8 +310,9 @@ struct SetAttributes {  // to the inode's shard; changes only the fields that ar
   bool modified_now = false;
   bool size_granted = false;  // by a handle that is open for writing
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.mode, self.uid, self.gid, self.size, self.accessed, self.modified,
-                    self.clear_set_id, self.caller, self.accessed_now, self.modified_now, self.size_granted);
+    return field_list(self.inode, self.mode, self.uid, self.gid, self.size, self.accessed, self.modified,
+                      self.clear_set_id, self.caller, self.accessed_now, self.modified_now,
+                      self.size_granted);
   }
 };
 enum class XattrMode : u8 { set = 0, create = 1, replace = 2 };
@@ -321,7 +326,7 @@ struct SetXattr {
   Caller caller;
   std::optional<Buffer> if_value = {};  // a precondition, as in Unlink; an absent attribute counts as empty
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.name, self.value, self.mode, self.caller, self.if_value);
+    return field_list(self.inode, self.name, self.value, self.mode, self.caller, self.if_value);
   }
 };
 struct RemoveXattr {
@@ -330,7 +335,7 @@ struct RemoveXattr {
   InodeId inode{};
   std::string name;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.inode, self.name, self.caller); }
+  static auto fields(auto& self) { return field_list(self.inode, self.name, self.caller); }
 };
 // Clients serve many reads from caches, and tell the servers now and then which access times have changed.
 struct NoteAccessed {  // to the inodes' shard; skips unknown inodes, and never sets a time back
@@ -339,10 +344,10 @@ struct NoteAccessed {  // to the inodes' shard; skips unknown inodes, and never 
   struct Read {
     InodeId inode{};
     Time at;
-    static auto fields(auto& self) { return std::tie(self.inode, self.at); }
+    static auto fields(auto& self) { return field_list(self.inode, self.at); }
   };
   std::vector<Read> reads;
-  static auto fields(auto& self) { return std::tie(self.reads); }
+  static auto fields(auto& self) { return field_list(self.reads); }
 };
 // Makes durable data visible: first makes `punch` a hole, then replaces the content of each extent's range.
 // Each new extent that refers to a chunk counts +1 on that chunk, and each one that goes counts -1, by outbox
@@ -353,7 +358,7 @@ struct CommitWrite {  // to the inode's shard. stale; conflict when if_data_vers
   struct Range {
     u64 offset = 0;
     u64 length = 0;
-    static auto fields(auto& self) { return std::tie(self.offset, self.length); }
+    static auto fields(auto& self) { return field_list(self.offset, self.length); }
   };
   InodeId inode{};
   std::vector<Extent> extents;
@@ -370,9 +375,9 @@ struct CommitWrite {  // to the inode's shard. stale; conflict when if_data_vers
   // the write and all of them are applied, or nothing.
   std::vector<SetAttributes> then;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.extents, self.punch, self.size_at_least, self.modified,
-                    self.if_data_version, self.keep_data_version, self.valid_until, self.appended_from,
-                    self.then);
+    return field_list(self.inode, self.extents, self.punch, self.size_at_least, self.modified,
+                      self.if_data_version, self.keep_data_version, self.valid_until, self.appended_from,
+                      self.then);
   }
 };
 // Tells which inodes of this shard a session has open. The leader keeps that in memory; it is not replicated.
@@ -383,7 +388,7 @@ struct HoldOpen {
   using Reply = Nothing;
   SessionId session{};
   std::vector<InodeId> inodes;
-  static auto fields(auto& self) { return std::tie(self.session, self.inodes); }
+  static auto fields(auto& self) { return field_list(self.session, self.inodes); }
 };
 // CommitWrite, truncation and purging send this to the chunks' shards (shard_of_chunk). data/ registers it.
 struct ChunkDeltas {
@@ -395,12 +400,12 @@ struct ChunkDeltas {
     Location location;     // where the writer put the chunk; becomes canonical if the index has no location
     u32 chunk_length = 0;  // of the plain content
     static auto fields(auto& self) {
-      return std::tie(self.hash, self.references, self.location, self.chunk_length);
+      return field_list(self.hash, self.references, self.location, self.chunk_length);
     }
   };
   std::vector<Delta> deltas;
   VolumeId volume{};  // the volume whose content refers to the chunks; 0: not known
-  static auto fields(auto& self) { return std::tie(self.deltas, self.volume); }
+  static auto fields(auto& self) { return field_list(self.deltas, self.volume); }
 };
 // This is a command, so that it also moves the shard's clock on to the leader's. After its answer, no later
 // command of this shard has a stamp at or below `clock`, and all messages that this shard sent with stamps at
@@ -408,18 +413,18 @@ struct ChunkDeltas {
 struct OutboxStatusReply {
   Hlc clock{};
   Hlc delivered{};
-  static auto fields(auto& self) { return std::tie(self.clock, self.delivered); }
+  static auto fields(auto& self) { return field_list(self.clock, self.delivered); }
 };
 struct OutboxStatus {
   static constexpr u16 kKind = 0x012c;
   using Reply = OutboxStatusReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // To shard 0: opens a client session, and returns what the client needs to read and write data.
 struct OpenSessionReply {
   SessionId session{};
   codec::DomainKey domain_key;
-  static auto fields(auto& self) { return std::tie(self.session, self.domain_key); }
+  static auto fields(auto& self) { return field_list(self.session, self.domain_key); }
 };
 struct OpenSession {
   static constexpr u16 kKind = 0x012b;
@@ -427,7 +432,7 @@ struct OpenSession {
   std::string client_name;   // host and process, for people
   bool squash_root = false;  // meta/squash.h
   VolumeId volume{};         // meta/session_volume.h. stale: there is no such volume
-  static auto fields(auto& self) { return std::tie(self.client_name, self.squash_root, self.volume); }
+  static auto fields(auto& self) { return field_list(self.client_name, self.squash_root, self.volume); }
 };
 
 inline ShardId shard_of_chunk(const codec::ChunkHash& hash, u16 shard_count) {

@@ -14,7 +14,7 @@ struct Create : meta::Create {
   // The session's request with this sequence number must have succeeded in this shard; 0: none. Otherwise the
   // create fails with `conflict`, and may be sent again under the same ID.
   u64 after = 0;
-  static auto fields(auto& self) { return std::tuple_cat(meta::Create::fields(self), std::tie(self.after)); }
+  static auto fields(auto& self) { return join_fields(meta::Create::fields(self), field_list(self.after)); }
 };
 }  // namespace ordered
 using OrderedCreate = ordered::Create;

@@ -27,7 +27,7 @@ struct QosRule {
   std::string name;
   u32 id = 0;  // of a tenant or volume, so that a later one of that name does not inherit the rule
   QosSettings settings;
-  static auto fields(auto& self) { return std::tie(self.scope, self.name, self.id, self.settings); }
+  static auto fields(auto& self) { return field_list(self.scope, self.name, self.id, self.settings); }
 
   // These return 0 for what is not set.
   u64 get(QosSetting setting) const { return settings.contains(setting) ? settings.at(setting) : 0; }
@@ -40,7 +40,7 @@ struct QosRule {
 struct QosRules {
   u64 version = 0;
   std::vector<QosRule> all;  // by scope and name
-  static auto fields(auto& self) { return std::tie(self.version, self.all); }
+  static auto fields(auto& self) { return field_list(self.version, self.all); }
 };
 
 // To shard 0; level 3. Errors: not_found, too_big, invalid_argument (the rules could not all be kept).
@@ -50,7 +50,7 @@ struct SetQos {
   QosScope scope = QosScope::total;
   std::string name;
   QosSettings changes;  // 0 removes a setting, and a rule ends with its last one
-  static auto fields(auto& self) { return std::tie(self.scope, self.name, self.changes); }
+  static auto fields(auto& self) { return field_list(self.scope, self.name, self.changes); }
 };
 
 class ReadContext;

@@ -17,7 +17,7 @@ struct QuotaSubject {
   VolumeId volume{};
   u64 id = 0;  // uid, gid, inode or tenant; 0 for a volume
   auto operator<=>(const QuotaSubject&) const = default;
-  static auto fields(auto& self) { return std::tie(self.kind, self.volume, self.id); }
+  static auto fields(auto& self) { return field_list(self.kind, self.volume, self.id); }
 };
 std::string to_string(const QuotaSubject& subject);  // "user 1001 in volume 1"
 
@@ -33,25 +33,25 @@ struct QuotaUse {
   friend QuotaUse operator+(QuotaUse a, const QuotaUse& b) { return a += b; }
   QuotaUse operator-() const { return {-bytes, -inodes}; }
   bool is_nothing() const { return *this == QuotaUse{}; }
-  static auto fields(auto& self) { return std::tie(self.bytes, self.inodes); }
+  static auto fields(auto& self) { return field_list(self.bytes, self.inodes); }
 };
 
 struct ListQuotaReply {
   struct Row {
     QuotaSubject subject;
     QuotaUse use;
-    static auto fields(auto& self) { return std::tie(self.subject, self.use); }
+    static auto fields(auto& self) { return field_list(self.subject, self.use); }
   };
   std::vector<Row> rows;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.rows, self.end); }
+  static auto fields(auto& self) { return field_list(self.rows, self.end); }
 };
 struct ListQuota {  // query, to every shard: what its inodes cost, ordered by subject
   static constexpr u16 kKind = 0x0180;
   using Reply = ListQuotaReply;
   QuotaSubject after{QuotaKind{}, {}, 0};
   u32 rows_max = 1024;
-  static auto fields(auto& self) { return std::tie(self.after, self.rows_max); }
+  static auto fields(auto& self) { return field_list(self.after, self.rows_max); }
 };
 
 struct RecountQuotaReply {
@@ -59,13 +59,13 @@ struct RecountQuotaReply {
     QuotaSubject subject;
     QuotaUse recorded;
     QuotaUse counted;
-    static auto fields(auto& self) { return std::tie(self.subject, self.recorded, self.counted); }
+    static auto fields(auto& self) { return field_list(self.subject, self.recorded, self.counted); }
   };
   u64 run = 0;
   u64 inodes = 0;  // counted so far
   bool end = false;
   std::vector<Difference> differences;  // at the end: the records as they were, even if they were repaired
-  static auto fields(auto& self) { return std::tie(self.run, self.inodes, self.end, self.differences); }
+  static auto fields(auto& self) { return field_list(self.run, self.inodes, self.end, self.differences); }
 };
 // One step of a recount, which runs while the shard is in use. conflict: another recount has begun since.
 struct RecountQuota {  // command
@@ -74,7 +74,7 @@ struct RecountQuota {  // command
   u64 run = 0;  // 0: begin; else `run` of the first answer
   u32 inodes_max = 1024;
   bool repair = false;  // at the end, record what was counted
-  static auto fields(auto& self) { return std::tie(self.run, self.inodes_max, self.repair); }
+  static auto fields(auto& self) { return field_list(self.run, self.inodes_max, self.repair); }
 };
 
 // How much a subject may use. 0: no limit.
@@ -86,7 +86,7 @@ struct QuotaLimits {
   bool limits_bytes() const { return hard.bytes != 0 || soft.bytes != 0; }
   bool limits_inodes() const { return hard.inodes != 0 || soft.inodes != 0; }
   bool operator==(const QuotaLimits&) const = default;
-  static auto fields(auto& self) { return std::tie(self.hard, self.soft, self.grace_seconds); }
+  static auto fields(auto& self) { return field_list(self.hard, self.soft, self.grace_seconds); }
 };
 // The shard that keeps a subject's limits and grants parts of them to all shards.
 ShardId home_of(const QuotaSubject& subject, u16 shard_count);
@@ -95,7 +95,7 @@ ShardId home_of(const QuotaSubject& subject, u16 shard_count);
 
 struct SetQuotaReply {
   std::vector<ShardId> unheard;  // shards that will hear of the limits when they have a leader again
-  static auto fields(auto& self) { return std::tie(self.unheard); }
+  static auto fields(auto& self) { return field_list(self.unheard); }
 };
 // Sets new limits (all 0: none). When this answers they are in force, except in the shards of `unheard`. A
 // directory that gets its first quota is counted first (quota_directory.h). busy: it is still being counted.
@@ -105,7 +105,7 @@ struct SetQuota {
   using Reply = SetQuotaReply;
   QuotaSubject subject;
   QuotaLimits limits;
-  static auto fields(auto& self) { return std::tie(self.subject, self.limits); }
+  static auto fields(auto& self) { return field_list(self.subject, self.limits); }
 };
 struct QuotaStateReply {
   QuotaLimits limits;
@@ -114,7 +114,7 @@ struct QuotaStateReply {
   Hlc bytes_over_since{};  // as in ListLimitsReply
   Hlc inodes_over_since{};
   static auto fields(auto& self) {
-    return std::tie(self.limits, self.use, self.within, self.bytes_over_since, self.inodes_over_since);
+    return field_list(self.limits, self.use, self.within, self.bytes_over_since, self.inodes_over_since);
   }
 };
 struct QuotaState {  // query
@@ -122,7 +122,7 @@ struct QuotaState {  // query
   using Reply = QuotaStateReply;
   QuotaSubject subject;
   bool with_use = false;
-  static auto fields(auto& self) { return std::tie(self.subject, self.with_use); }
+  static auto fields(auto& self) { return field_list(self.subject, self.with_use); }
 };
 struct ListLimitsReply {
   struct Row {
@@ -132,16 +132,17 @@ struct ListLimitsReply {
     Hlc bytes_over_since{};  // since when use is above the soft limit; 0: it is not
     Hlc inodes_over_since{};
     static auto fields(auto& self) {
-      return std::tie(self.subject, self.limits, self.granted, self.bytes_over_since, self.inodes_over_since);
+      return field_list(self.subject, self.limits, self.granted, self.bytes_over_since,
+                        self.inodes_over_since);
     }
   };
   std::vector<Row> rows;
-  static auto fields(auto& self) { return std::tie(self.rows); }
+  static auto fields(auto& self) { return field_list(self.rows); }
 };
 struct ListLimits {  // query: the limits of the subjects whose home is this shard
   static constexpr u16 kKind = 0x0183;
   using Reply = ListLimitsReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- to the shard of an inode ---
@@ -149,7 +150,7 @@ struct ListLimits {  // query: the limits of the subjects whose home is this sha
 struct ReserveQuotaReply {
   bool limited = false;  // false: no subject that pays for the inode has a limit on bytes
   u64 bytes = 0;         // in addition to what was reserved before
-  static auto fields(auto& self) { return std::tie(self.limited, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.limited, self.bytes); }
 };
 // Reserves quota for bytes that a client buffers and will commit later. The reserve belongs to this session
 // and inode, and the session's commits use it up. quota_exceeded, stale
@@ -160,7 +161,7 @@ struct ReserveQuota {  // command
   u64 least = 0;
   u64 most = 0;          // if there is plenty
   bool release = false;  // gives back all that is left
-  static auto fields(auto& self) { return std::tie(self.inode, self.least, self.most, self.release); }
+  static auto fields(auto& self) { return field_list(self.inode, self.least, self.most, self.release); }
 };
 
 }  // namespace claudefs::meta

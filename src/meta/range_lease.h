@@ -21,18 +21,18 @@ struct AcquireRanges {  // stale, too_big
     Term term{};                    // 0: refused, so the client writes through
     std::vector<ByteRange> ranges;  // granted now
     bool shared = false;            // other sessions had leases on the file
-    static auto fields(auto& self) { return std::tie(self.inode, self.term, self.ranges, self.shared); }
+    static auto fields(auto& self) { return field_list(self.inode, self.term, self.ranges, self.shared); }
   };
   InodeId inode{};
   ByteRange needed;                  // recalled from other sessions
   std::vector<ByteRange> predicted;  // granted up to the first one that another session has
-  static auto fields(auto& self) { return std::tie(self.inode, self.needed, self.predicted); }
+  static auto fields(auto& self) { return field_list(self.inode, self.needed, self.predicted); }
 };
 
 struct RangeLease {
   InodeId inode{};
   std::vector<ByteRange> ranges;
-  static auto fields(auto& self) { return std::tie(self.inode, self.ranges); }
+  static auto fields(auto& self) { return field_list(self.inode, self.ranges); }
 };
 
 inline bool is_within_a_file(ByteRange range) {

@@ -19,7 +19,7 @@ struct Redundancy {
   u8 parity_shards = 0;
   bool is_set() const { return data_shards != 0; }
   auto operator<=>(const Redundancy&) const = default;
-  static auto fields(auto& self) { return std::tie(self.data_shards, self.parity_shards); }
+  static auto fields(auto& self) { return field_list(self.data_shards, self.parity_shards); }
 };
 std::string to_string(Redundancy redundancy);  // "4+2", "auto"
 
@@ -30,22 +30,22 @@ struct SetRedundancy {  // not_found (the volume), invalid_argument
   using Reply = Nothing;
   std::string volume;
   Redundancy redundancy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.redundancy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.redundancy); }
 };
 struct ReadRedundancyReply {
   struct Row {
     VolumeId volume{};
     Redundancy redundancy;
     bool told = false;  // every shard knows
-    static auto fields(auto& self) { return std::tie(self.volume, self.redundancy, self.told); }
+    static auto fields(auto& self) { return field_list(self.volume, self.redundancy, self.told); }
   };
   std::vector<Row> rows;
-  static auto fields(auto& self) { return std::tie(self.rows); }
+  static auto fields(auto& self) { return field_list(self.rows); }
 };
 struct ReadRedundancy {  // query: the volumes for which it was ever set
   static constexpr u16 kKind = 0x01b9;
   using Reply = ReadRedundancyReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- to every shard ---
@@ -55,7 +55,7 @@ struct TellRedundancy {  // from shard 0
   using Reply = Nothing;
   VolumeId volume{};
   Redundancy redundancy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.redundancy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.redundancy); }
 };
 
 // --- to the chunks' shards (shard_of_chunk); registered by data/ ---
@@ -66,7 +66,7 @@ struct WantChunks {
   using Reply = Nothing;
   Redundancy redundancy;
   std::vector<codec::ChunkHash> hashes;
-  static auto fields(auto& self) { return std::tie(self.redundancy, self.hashes); }
+  static auto fields(auto& self) { return field_list(self.redundancy, self.hashes); }
 };
 
 // The redundancy that the volume asks for, as far as this shard knows.

@@ -11,7 +11,7 @@ struct RemoveNode {
   static constexpr u16 kKind = 0x01b2;
   using Reply = Nothing;
   NodeId id{};
-  static auto fields(auto& self) { return std::tie(self.id); }
+  static auto fields(auto& self) { return field_list(self.id); }
 };
 
 // To the leader of shard 0: has all that the node holds moved to others. It takes nothing new meanwhile.
@@ -23,7 +23,7 @@ struct DrainNode {
   NodeId id{};
   bool drain = true;   // false: it may be used again
   bool leave = false;  // it goes off the list once it is empty
-  static auto fields(auto& self) { return std::tie(self.id, self.drain, self.leave); }
+  static auto fields(auto& self) { return field_list(self.id, self.drain, self.leave); }
 };
 
 // To the leader of shard 0: the node will be away for some time, and what it holds is not made anew
@@ -34,7 +34,7 @@ struct MaintainNode {
   using Reply = Nothing;
   NodeId id{};
   u64 seconds = 0;
-  static auto fields(auto& self) { return std::tie(self.id, self.seconds); }
+  static auto fields(auto& self) { return field_list(self.id, self.seconds); }
 };
 
 }  // namespace claudefs::meta

@@ -17,14 +17,14 @@ struct LocalId {
   InodeId inode{};
   Time born;
   auto operator<=>(const LocalId&) const = default;
-  static auto fields(auto& self) { return std::tie(self.inode, self.born); }
+  static auto fields(auto& self) { return field_list(self.inode, self.born); }
 };
 
 // The same for a file or directory at every site. The root's is zero.
 struct ObjectId {
   u64 high = 0, low = 0;
   auto operator<=>(const ObjectId&) const = default;
-  static auto fields(auto& self) { return std::tie(self.high, self.low); }
+  static auto fields(auto& self) { return field_list(self.high, self.low); }
 };
 
 // Stored: never renumber.
@@ -33,7 +33,7 @@ enum class Aspect : u8 { content, name, mode, owner, group, mtime, xattrs };
 struct LastChange {
   Hlc at{};
   std::optional<u32> uid;
-  static auto fields(auto& self) { return std::tie(self.at, self.uid); }
+  static auto fields(auto& self) { return field_list(self.at, self.uid); }
 };
 
 struct Tracking {
@@ -42,7 +42,7 @@ struct Tracking {
   std::map<Aspect, LastChange> changes;
   u64 intent = 0, intent_version = 0;  // of the last InodeWrite, and the data version after it
   static auto fields(auto& self) {
-    return std::tie(self.sequence, self.id, self.changes, self.intent, self.intent_version);
+    return field_list(self.sequence, self.id, self.changes, self.intent, self.intent_version);
   }
 };
 
@@ -56,13 +56,13 @@ struct SetSiteCatalog {  // conflict, unless `version` follows the stored one
   using Reply = Nothing;
   u64 version = 0;
   std::string value;
-  static auto fields(auto& self) { return std::tie(self.version, self.value); }
+  static auto fields(auto& self) { return field_list(self.version, self.value); }
 };
 
 struct GetSiteCatalog {
   static constexpr u16 kKind = 0x00c1;
   using Reply = SetSiteCatalog;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 SetSiteCatalog site_catalog(const ReadContext& state);
@@ -71,7 +71,7 @@ SetSiteCatalog site_catalog(const ReadContext& state);
 
 struct ReplicaProgress {
   bool done = false;
-  static auto fields(auto& self) { return std::tie(self.done); }
+  static auto fields(auto& self) { return field_list(self.done); }
 };
 
 // Fences the previous agent, starts tracking, and queues some of the existing inodes.
@@ -79,13 +79,13 @@ struct StartReplica {
   static constexpr u16 kKind = 0x00c2;
   using Reply = ReplicaProgress;
   bool read_only = false;
-  static auto fields(auto& self) { return std::tie(self.read_only); }
+  static auto fields(auto& self) { return field_list(self.read_only); }
 };
 
 struct DropReplica {  // fences the previous agent, ends tracking, and removes some rows
   static constexpr u16 kKind = 0x00c3;
   using Reply = ReplicaProgress;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct StoreRecords {
@@ -95,19 +95,19 @@ struct StoreRecords {
     LocalId local;
     std::optional<ObjectId> id;  // nothing: unchanged
     bool requeue = false;
-    static auto fields(auto& self) { return std::tie(self.local, self.id, self.requeue); }
+    static auto fields(auto& self) { return field_list(self.local, self.id, self.requeue); }
   };
   std::map<ObjectId, std::string> records;  // an empty one is removed
   std::vector<Binding> bindings;
   std::vector<LocalId> forget;  // if still deleted
-  static auto fields(auto& self) { return std::tie(self.records, self.bindings, self.forget); }
+  static auto fields(auto& self) { return field_list(self.records, self.bindings, self.forget); }
 };
 
 struct ContentDelta {
   std::vector<CommitWrite::Range> holes;
   std::vector<Extent> extents;
   Hlc valid_until{~u64{0}};
-  static auto fields(auto& self) { return std::tie(self.holes, self.extents, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.holes, self.extents, self.valid_until); }
 };
 
 // Builds content in a generation of extents that no reader sees. conflict: the source has changed
@@ -116,7 +116,7 @@ struct StageContent {
   struct Reply {
     u64 generation = 0;
     std::optional<u64> next;  // where the copy goes on
-    static auto fields(auto& self) { return std::tie(self.generation, self.next); }
+    static auto fields(auto& self) { return field_list(self.generation, self.next); }
   };
   InodeId inode{};
   u64 generation = 0;  // 0: begins a new one
@@ -125,8 +125,8 @@ struct StageContent {
   ContentDelta delta;
   bool abandon = false;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.generation, self.source, self.source_version, self.offset, self.delta,
-                    self.abandon);
+    return field_list(self.inode, self.generation, self.source, self.source_version, self.offset, self.delta,
+                      self.abandon);
   }
 };
 
@@ -141,8 +141,8 @@ struct InodeWrite {
   SetAttributes attributes;
   std::map<std::string, std::optional<std::string>> xattrs;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.id, self.intent, self.observed, self.content, self.staged_generation,
-                    self.attributes, self.xattrs);
+    return field_list(self.inode, self.id, self.intent, self.observed, self.content, self.staged_generation,
+                      self.attributes, self.xattrs);
   }
 };
 
@@ -150,10 +150,10 @@ struct WriteInodes {  // all or none. conflict; cross_device for a split directo
   static constexpr u16 kKind = 0x00c6;
   struct Reply {
     std::vector<Inode> inodes;
-    static auto fields(auto& self) { return std::tie(self.inodes); }
+    static auto fields(auto& self) { return field_list(self.inodes); }
   };
   std::vector<InodeWrite> items;
-  static auto fields(auto& self) { return std::tie(self.items); }
+  static auto fields(auto& self) { return field_list(self.items); }
 };
 
 struct LocalName {
@@ -161,7 +161,7 @@ struct LocalName {
   LocalId directory;  // a fragment does not know the birth time, and leaves it zero
   std::string name;
   auto operator<=>(const LocalName&) const = default;
-  static auto fields(auto& self) { return std::tie(self.holder, self.directory, self.name); }
+  static auto fields(auto& self) { return field_list(self.holder, self.directory, self.name); }
 };
 
 // Link, mkdir, rename, unlink or rmdir. An inode that loses a name must still have its data version.
@@ -171,7 +171,7 @@ struct NameChange {
   std::optional<Inode> replaced;
   bool to_trash = false;  // set by the leader
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.from, self.to, self.replaced, self.to_trash);
+    return field_list(self.inode, self.from, self.to, self.replaced, self.to_trash);
   }
 };
 
@@ -180,7 +180,7 @@ struct ChangeNames {
   static constexpr u16 kKind = 0x00c7;
   using Reply = Nothing;
   std::vector<NameChange> items;
-  static auto fields(auto& self) { return std::tie(self.items); }
+  static auto fields(auto& self) { return field_list(self.items); }
 };
 
 // --- queries. They read what is committed and recall no lease ---
@@ -189,7 +189,7 @@ struct QueueEntry {
   u64 sequence = 0;
   LocalId local;
   Hlc at{};
-  static auto fields(auto& self) { return std::tie(self.sequence, self.local, self.at); }
+  static auto fields(auto& self) { return field_list(self.sequence, self.local, self.at); }
 };
 
 struct ReadQueue {
@@ -199,12 +199,12 @@ struct ReadQueue {
   struct Reply {
     std::vector<QueueEntry> entries;
     u64 through = 0, end = 0;
-    static auto fields(auto& self) { return std::tie(self.entries, self.through, self.end); }
+    static auto fields(auto& self) { return field_list(self.entries, self.through, self.end); }
   };
   VolumeId volume{};
   u64 after = 0;
   u32 max = 0;
-  static auto fields(auto& self) { return std::tie(self.volume, self.after, self.max); }
+  static auto fields(auto& self) { return field_list(self.volume, self.after, self.max); }
 };
 
 struct InodeState {
@@ -217,8 +217,8 @@ struct InodeState {
   std::optional<Buffer> data;    // of a file that is one inline extent
   Hlc at{};
   static auto fields(auto& self) {
-    return std::tie(self.local, self.unstable, self.inode, self.tracking, self.xattrs, self.names, self.data,
-                    self.at);
+    return field_list(self.local, self.unstable, self.inode, self.tracking, self.xattrs, self.names,
+                      self.data, self.at);
   }
 };
 
@@ -230,12 +230,12 @@ struct ReplicaQuery {
   using Value = V;
   struct Reply {
     std::vector<V> values;
-    static auto fields(auto& self) { return std::tie(self.values); }
+    static auto fields(auto& self) { return field_list(self.values); }
   };
   VolumeId volume{};
   std::vector<K> keys;
   bool with_data = false;
-  static auto fields(auto& self) { return std::tie(self.volume, self.keys, self.with_data); }
+  static auto fields(auto& self) { return field_list(self.volume, self.keys, self.with_data); }
 };
 using ReadRecords = ReplicaQuery<0x00c9, ObjectId, std::string>;
 using ReadInodeStates = ReplicaQuery<0x00ca, LocalId, InodeState>;  // birth time zero: whichever has the id

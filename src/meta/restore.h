@@ -16,14 +16,14 @@ namespace claudefs::meta {
 struct Tick {
   static constexpr u16 kKind = 0x01d8;
   using Reply = Nothing;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // What a copy names was there at its moment, and lies in objects that were begun until then or soon after.
 struct CopySpan {
   Hlc at{};
   Hlc complete{~u64{0}};  // from then on all that it names was in the store; the highest: not yet
-  static auto fields(auto& self) { return std::tie(self.at, self.complete); }
+  static auto fields(auto& self) { return field_list(self.at, self.complete); }
 };
 // Shard 0 remembers which copies there are; node/ knows how.
 struct NoteCopies {
@@ -31,33 +31,33 @@ struct NoteCopies {
   using Reply = Nothing;
   std::vector<CopySpan> copies;  // also one that is being made
   Buffer record;
-  static auto fields(auto& self) { return std::tie(self.copies, self.record); }
+  static auto fields(auto& self) { return field_list(self.copies, self.record); }
 };
 std::optional<NoteCopies> noted_copies(const ReadContext& context);
 struct FindCopiesReply {
   std::vector<CopySpan> copies;
   // Whether some copy may name what lay in an object. `emptied`: when the last of it went.
   bool may_name(Hlc begun, Hlc emptied) const;
-  static auto fields(auto& self) { return std::tie(self.copies); }
+  static auto fields(auto& self) { return field_list(self.copies); }
 };
 struct FindCopies {  // query, to shard 0
   static constexpr u16 kKind = 0x01df;
   using Reply = FindCopiesReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // How long copies are kept, in shard 0.
 struct KeepCopies {
   static constexpr u16 kKind = 0x01e0;
   using Reply = Nothing;
   u64 seconds = 0;
-  static auto fields(auto& self) { return std::tie(self.seconds); }
+  static auto fields(auto& self) { return field_list(self.seconds); }
 };
 std::optional<u64> seconds_to_keep_copies(const ReadContext& context);  // nothing: nobody has said
 
 struct Row {
   std::string key;
   std::string value;
-  static auto fields(auto& self) { return std::tie(self.key, self.value); }
+  static auto fields(auto& self) { return field_list(self.key, self.value); }
 };
 // What the counter of this name stands at, if that is its row; and in a shard.
 std::optional<u64> counter_in(const Row& row, std::string_view name);
@@ -70,7 +70,7 @@ Result<std::vector<Row>> rows_in_piece(const Buffer& piece);
 struct BeginRestoreReply {
   bool more = false;   // rows of an earlier try are left: call it again
   bool begun = false;  // the shard was being restored already
-  static auto fields(auto& self) { return std::tie(self.more, self.begun); }
+  static auto fields(auto& self) { return field_list(self.more, self.begun); }
 };
 // Removes what a new shard has. Refused (not_empty) if it has files. Ask all shards before the first one
 // begins.
@@ -78,19 +78,19 @@ struct BeginRestore {
   static constexpr u16 kKind = 0x01d9;
   using Reply = BeginRestoreReply;
   bool only_asks = false;
-  static auto fields(auto& self) { return std::tie(self.only_asks); }
+  static auto fields(auto& self) { return field_list(self.only_asks); }
 };
 struct PutRows {  // leaves out what belongs to the replica or to the new cluster's nodes
   static constexpr u16 kKind = 0x01da;
   using Reply = Nothing;
   std::vector<Row> rows;
   std::vector<std::string> removed;  // keys of rows that came before, and were gone later
-  static auto fields(auto& self) { return std::tie(self.rows, self.removed); }
+  static auto fields(auto& self) { return field_list(self.rows, self.removed); }
 };
 struct EndRestore {
   static constexpr u16 kKind = 0x01db;
   using Reply = Nothing;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // Data commands that may run then, too, are in this range.
 inline constexpr u16 kFirstRestoreKind = 0x0250, kLastRestoreKind = 0x025f;
@@ -104,10 +104,10 @@ class ShardLinks {
     u64 sent = 0;       // number of the last message to that shard
     u64 kept_from = 0;  // of the first that may not have arrived; 0: all have
     u64 received = 0;   // of the last message from that shard
-    static auto fields(auto& self) { return std::tie(self.sent, self.kept_from, self.received); }
+    static auto fields(auto& self) { return field_list(self.sent, self.kept_from, self.received); }
   };
   std::map<ShardId, Link> links;
-  static auto fields(auto& self) { return std::tie(self.links); }
+  static auto fields(auto& self) { return field_list(self.links); }
 };
 bool are_of_one_moment(const std::vector<ShardLinks>& shards);  // by number
 

@@ -43,7 +43,7 @@ struct Retention {
   bool legal_hold = false;
   bool operator==(const Retention&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.mode, self.until, self.deadline_ms, self.legal_hold);
+    return field_list(self.mode, self.until, self.deadline_ms, self.legal_hold);
   }
 };
 
@@ -55,8 +55,8 @@ struct RetentionPolicy {  // of a volume
   u64 max_seconds = kMaxRetentionSeconds;
   bool operator==(const RetentionPolicy&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.enabled, self.default_mode, self.default_seconds, self.idle_seconds,
-                    self.max_seconds);
+    return field_list(self.enabled, self.default_mode, self.default_seconds, self.idle_seconds,
+                      self.max_seconds);
   }
 };
 // Errors: not_permitted (the policy is off), invalid_argument (too long).
@@ -80,9 +80,9 @@ struct RetentionChange {  // changes what is set
   bool may_weaken() const { return bypass_governance || legal_hold == false; }
   bool sets_period() const { return until != 0 || seconds != 0; }
   static auto fields(auto& self) {
-    return std::tie(self.mode, self.until, self.seconds, self.clear, self.bypass_governance, self.legal_hold,
-                    self.immutable, self.append_only, self.movable, self.if_data_version, self.path,
-                    self.volume_name);
+    return field_list(self.mode, self.until, self.seconds, self.clear, self.bypass_governance,
+                      self.legal_hold, self.immutable, self.append_only, self.movable, self.if_data_version,
+                      self.path, self.volume_name);
   }
 };
 
@@ -90,7 +90,7 @@ struct RetentionStatus {
   u32 flags = 0;  // of the inode
   Retention retention;
   RetentionPolicy policy;  // of its volume
-  static auto fields(auto& self) { return std::tie(self.flags, self.retention, self.policy); }
+  static auto fields(auto& self) { return field_list(self.flags, self.retention, self.policy); }
 };
 
 // To the inode's shard, or for a snapshot to shard 0. not_permitted, invalid_argument
@@ -103,7 +103,7 @@ struct SetRetention {
   u64 clock_ms = 0;  // the leader fills it in
   RetentionChange change;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.snapshot, self.caller, self.clock_ms, self.change);
+    return field_list(self.inode, self.snapshot, self.caller, self.clock_ms, self.change);
   }
 };
 // To shard 0; spans all shards. not_permitted: it is to be turned off while something is retained
@@ -112,23 +112,23 @@ struct SetRetentionPolicy {
   using Reply = Nothing;
   VolumeId volume{};
   RetentionPolicy policy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.policy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.policy); }
 };
 
 struct VolumeRetention {  // one shard's row for a volume whose policy is on
   RetentionPolicy policy;
   u64 files = 0, snapshots = 0;  // that are retained
-  static auto fields(auto& self) { return std::tie(self.policy, self.files, self.snapshots); }
+  static auto fields(auto& self) { return field_list(self.policy, self.files, self.snapshots); }
 };
 struct ListRetention {  // query, to any shard
   static constexpr u16 kKind = 0x00e2;
   struct Reply {
     std::map<VolumeId, VolumeRetention> volumes;
     std::map<SnapshotId, Retention> snapshots;  // of `volume`, from shard 0
-    static auto fields(auto& self) { return std::tie(self.volumes, self.snapshots); }
+    static auto fields(auto& self) { return field_list(self.volumes, self.snapshots); }
   };
   VolumeId volume{};  // if not 0, the reply waits for a change of its policy that is under way
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 };
 
 }  // namespace claudefs::meta

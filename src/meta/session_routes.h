@@ -12,7 +12,7 @@ struct RoutedKeepAliveReply : KeepAliveReply {
   std::vector<ShardId> led;       // by this node, sorted
   bool monitors_session = false;  // in one of these
   static auto fields(auto& self) {
-    return std::tuple_cat(KeepAliveReply::fields(self), std::tie(self.led, self.monitors_session));
+    return join_fields(KeepAliveReply::fields(self), field_list(self.led, self.monitors_session));
   }
 };
 struct RoutedKeepAlive : KeepAlive {
@@ -24,7 +24,7 @@ struct RoutedKeepAlive : KeepAlive {
 struct DetachSession {
   static constexpr u16 kKind = 0x0061;
   using Reply = Nothing;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::meta

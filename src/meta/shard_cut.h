@@ -28,7 +28,7 @@ struct LogChanges {
   using Reply = Nothing;
   u64 backup = 0;
   u64 base = 0;  // the last finished backup; 0: none
-  static auto fields(auto& self) { return std::tie(self.backup, self.base); }
+  static auto fields(auto& self) { return field_list(self.backup, self.base); }
 };
 
 // Keys of rows in the order in which they were written, each behind its length. Some come more than once.
@@ -40,7 +40,7 @@ std::vector<std::string_view> keys_in(const KeyTexts& texts);
 struct ChangedRows {  // stored: docs/formats/metadata-copy.md
   std::vector<Row> rows;
   std::vector<std::string> removed;  // keys
-  static auto fields(auto& self) { return std::tie(self.rows, self.removed); }
+  static auto fields(auto& self) { return field_list(self.rows, self.removed); }
 };
 
 class ShardCut {

@@ -28,14 +28,14 @@ struct CommandEntry {
   Hlc hlc{};
   cluster::RequestId id;
   Buffer body;
-  static auto fields(auto& self) { return std::tie(self.kind, self.hlc, self.id, self.body); }
+  static auto fields(auto& self) { return field_list(self.kind, self.hlc, self.id, self.body); }
 };
 // The outcome of an operation, which apply() returns.
 struct Outcome {
   Errc code = Errc::ok;
   std::string text;
   Buffer body;
-  static auto fields(auto& self) { return std::tie(self.code, self.text, self.body); }
+  static auto fields(auto& self) { return field_list(self.code, self.text, self.body); }
 };
 
 class ShardCut;  // meta/shard_cut.h

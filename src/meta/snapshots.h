@@ -19,7 +19,7 @@ struct SnapshotRef {
   VolumeId volume{};
   SnapshotId id{};
   auto operator<=>(const SnapshotRef&) const = default;
-  static auto fields(auto& self) { return std::tie(self.volume, self.id); }
+  static auto fields(auto& self) { return field_list(self.volume, self.id); }
 };
 
 // Stored: never renumber.
@@ -40,9 +40,9 @@ struct Snapshot {
   u64 token = 0;             // random; tells a repeated request from another with the same name
   Hlc feed_position{};       // it has just the changes up to this stamp, if its volume had a feed
   static auto fields(auto& self) {
-    return std::tie(self.ref, self.name, self.directory, self.path, self.created, self.state, self.held,
-                    self.temporary, self.interval_seconds, self.clones, self.shards_left, self.token,
-                    self.feed_position);
+    return field_list(self.ref, self.name, self.directory, self.path, self.created, self.state, self.held,
+                      self.temporary, self.interval_seconds, self.clones, self.shards_left, self.token,
+                      self.feed_position);
   }
 };
 
@@ -52,7 +52,7 @@ struct ScheduleRule {
   u32 interval_seconds = 0;
   u32 keep = 0;
   bool operator==(const ScheduleRule&) const = default;
-  static auto fields(auto& self) { return std::tie(self.interval_seconds, self.keep); }
+  static auto fields(auto& self) { return field_list(self.interval_seconds, self.keep); }
 };
 using Schedule = std::vector<ScheduleRule>;
 Result<Schedule> parse_schedule(std::string_view text);  // "15m:4,1h:24,1d:30" or "off"
@@ -74,8 +74,8 @@ struct CreateSnapshot {
   u32 interval_seconds = 0;
   u64 token = 0;
   static auto fields(auto& self) {
-    return std::tie(self.volume, self.name, self.directory, self.path, self.temporary, self.interval_seconds,
-                    self.token);
+    return field_list(self.volume, self.name, self.directory, self.path, self.temporary,
+                      self.interval_seconds, self.token);
   }
 };
 // Query, by name if there is one and else by id. not_found, with the reason if its creation has failed
@@ -84,7 +84,7 @@ struct FindSnapshot {
   using Reply = Snapshot;
   SnapshotRef ref;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.ref, self.name); }
+  static auto fields(auto& self) { return field_list(self.ref, self.name); }
 };
 struct ListSnapshots {  // query: oldest first
   static constexpr u16 kKind = 0x0022;
@@ -93,32 +93,34 @@ struct ListSnapshots {  // query: oldest first
     bool end = true;
     Time changed;  // of the list; zero if the volume never had a snapshot
     Schedule schedule;
-    static auto fields(auto& self) { return std::tie(self.snapshots, self.end, self.changed, self.schedule); }
+    static auto fields(auto& self) {
+      return field_list(self.snapshots, self.end, self.changed, self.schedule);
+    }
   };
   SnapshotRef ref;  // the list begins after it
   u32 max = kMaxSnapshotBatch;
-  static auto fields(auto& self) { return std::tie(self.ref, self.max); }
+  static auto fields(auto& self) { return field_list(self.ref, self.max); }
 };
 struct DeleteSnapshots {  // all or none; skips those that are gone. not_permitted (held or in use)
   static constexpr u16 kKind = 0x0023;
   using Reply = Nothing;
   VolumeId volume{};
   std::vector<SnapshotId> ids;
-  static auto fields(auto& self) { return std::tie(self.volume, self.ids); }
+  static auto fields(auto& self) { return field_list(self.volume, self.ids); }
 };
 struct HoldSnapshot {
   static constexpr u16 kKind = 0x0024;
   using Reply = Snapshot;
   SnapshotRef ref;
   bool held = true;
-  static auto fields(auto& self) { return std::tie(self.ref, self.held); }
+  static auto fields(auto& self) { return field_list(self.ref, self.held); }
 };
 struct SetSchedule {
   static constexpr u16 kKind = 0x0025;
   using Reply = Nothing;
   VolumeId volume{};
   Schedule schedule;
-  static auto fields(auto& self) { return std::tie(self.volume, self.schedule); }
+  static auto fields(auto& self) { return field_list(self.volume, self.schedule); }
 };
 struct CreateClone {  // exists, invalid_argument, not_found
   static constexpr u16 kKind = 0x0026;
@@ -126,15 +128,15 @@ struct CreateClone {  // exists, invalid_argument, not_found
   SnapshotRef source;
   std::string name;
   u64 token = 0;  // as in Snapshot
-  static auto fields(auto& self) { return std::tie(self.source, self.name, self.token); }
+  static auto fields(auto& self) { return field_list(self.source, self.name, self.token); }
 };
 struct ListClones {  // query: those that are still being flattened
   static constexpr u16 kKind = 0x0027;
   struct Reply {
     std::vector<VolumeId> volumes;
-    static auto fields(auto& self) { return std::tie(self.volumes); }
+    static auto fields(auto& self) { return field_list(self.volumes); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct SummarizeSnapshots {  // query: volumes that use snapshots or are clones, also deleted ones
@@ -146,14 +148,14 @@ struct SummarizeSnapshots {  // query: volumes that use snapshots or are clones,
     Schedule schedule;
     VolumeId key_origin{};  // volumes that agree in this, other than 0, have the same domain key
     static auto fields(auto& self) {
-      return std::tie(self.volume, self.count, self.last_taken, self.schedule, self.key_origin);
+      return field_list(self.volume, self.count, self.last_taken, self.schedule, self.key_origin);
     }
   };
   struct Reply {
     std::vector<Row> rows;
-    static auto fields(auto& self) { return std::tie(self.rows); }
+    static auto fields(auto& self) { return field_list(self.rows); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- to any shard. stale: the snapshot was deleted ---
@@ -166,7 +168,7 @@ struct ReadSnapshot {  // the reply is that of `query`
   SnapshotRef ref;
   Caller caller;  // replaces the one in `query`
   Query query;
-  static auto fields(auto& self) { return std::tie(self.ref, self.caller, self.query); }
+  static auto fields(auto& self) { return field_list(self.ref, self.caller, self.query); }
 };
 // Query: the inodes that may differ between two snapshots. They may repeat, and may be of other shards.
 struct ListChangedInodes {
@@ -174,12 +176,12 @@ struct ListChangedInodes {
   struct Reply {
     std::vector<InodeId> inodes;
     std::string next;  // empty: the end
-    static auto fields(auto& self) { return std::tie(self.inodes, self.next); }
+    static auto fields(auto& self) { return field_list(self.inodes, self.next); }
   };
   SnapshotRef older;
   SnapshotId newer{};
   std::string from;
-  static auto fields(auto& self) { return std::tie(self.older, self.newer, self.from); }
+  static auto fields(auto& self) { return field_list(self.older, self.newer, self.from); }
 };
 struct DescribeInodes {  // query: what this shard had of them in a snapshot
   static constexpr u16 kKind = 0x002a;
@@ -187,38 +189,38 @@ struct DescribeInodes {  // query: what this shard had of them in a snapshot
     InodeId inode{};
     InodeId directory{};
     std::string name;
-    static auto fields(auto& self) { return std::tie(self.inode, self.directory, self.name); }
+    static auto fields(auto& self) { return field_list(self.inode, self.directory, self.name); }
   };
   struct Found {
     Inode inode;
     u64 xattr_hash = 0;
-    static auto fields(auto& self) { return std::tie(self.inode, self.xattr_hash); }
+    static auto fields(auto& self) { return field_list(self.inode, self.xattr_hash); }
   };
   struct Reply {
     u32 done = 0;  // of `inodes`; none while the shard still indexes the volume's names
     std::vector<Found> inodes;
     std::vector<Link> links;
-    static auto fields(auto& self) { return std::tie(self.done, self.inodes, self.links); }
+    static auto fields(auto& self) { return field_list(self.done, self.inodes, self.links); }
   };
   SnapshotRef ref;
   std::vector<InodeId> inodes;
-  static auto fields(auto& self) { return std::tie(self.ref, self.inodes); }
+  static auto fields(auto& self) { return field_list(self.ref, self.inodes); }
 };
 struct SnapshotRange {  // the snapshots after `after`, up to and including `last`
   SnapshotId after{}, last{};
   auto operator<=>(const SnapshotRange&) const = default;
-  static auto fields(auto& self) { return std::tie(self.after, self.last); }
+  static auto fields(auto& self) { return field_list(self.after, self.last); }
 };
 struct MeasureSnapshots {  // query: file content that only snapshots have, by the snapshots that have it
   static constexpr u16 kKind = 0x002b;
   struct Reply {
     std::map<SnapshotRange, u64> bytes;
     std::string next;  // empty: the end
-    static auto fields(auto& self) { return std::tie(self.bytes, self.next); }
+    static auto fields(auto& self) { return field_list(self.bytes, self.next); }
   };
   VolumeId volume{};
   std::string from;
-  static auto fields(auto& self) { return std::tie(self.volume, self.from); }
+  static auto fields(auto& self) { return field_list(self.volume, self.from); }
 };
 struct CloneProgress {  // query
   static constexpr u16 kKind = 0x002c;
@@ -227,10 +229,10 @@ struct CloneProgress {  // query
     u64 imported = 0;  // inodes
     u64 stubs = 0;     // those of them whose entries or extents are still to be copied
     bool operator==(const Reply&) const = default;
-    static auto fields(auto& self) { return std::tie(self.started, self.imported, self.stubs); }
+    static auto fields(auto& self) { return field_list(self.started, self.imported, self.stubs); }
   };
   VolumeId volume{};
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 };
 
 // --- from a leader to a client ---
@@ -243,11 +245,11 @@ struct WriteThrough {
   using Reply = Nothing;
   SnapshotRef ref;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.ref, self.end); }
+  static auto fields(auto& self) { return field_list(self.ref, self.end); }
 };
 struct AttachReply {  // extends the reply to AttachSession
   std::vector<SnapshotRef> write_through;
-  static auto fields(auto& self) { return std::tie(self.write_through); }
+  static auto fields(auto& self) { return field_list(self.write_through); }
 };
 
 }  // namespace claudefs::meta

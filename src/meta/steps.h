@@ -19,7 +19,7 @@ struct Step {
   Buffer body;
   Time at;         // the client's callers have seen this time already
   InodeId made{};  // what it makes, out of those that GrantInodes gave; 0: nothing
-  static auto fields(auto& self) { return std::tie(self.kind, self.body, self.at, self.made); }
+  static auto fields(auto& self) { return field_list(self.kind, self.body, self.at, self.made); }
 };
 inline constexpr u16 kSpanningStep = 0x01f6;  // the kind of a step that changes inodes of several shards
 // To the shard of the first step. Applied in order, whole or not at all.
@@ -29,13 +29,13 @@ struct ApplySteps {
   std::vector<Step> steps;
   // Where each step would have been sent alone. Empty if the steps change only this shard.
   std::vector<ShardId> shards = {};
-  static auto fields(auto& self) { return std::tie(self.steps, self.shards); }
+  static auto fields(auto& self) { return field_list(self.steps, self.shards); }
 };
 // A directory has come under a quota since the client answered a move into it.
 struct NewPayer {
   InodeId directory{};
   InodeId payer{};  // its Inode::quota_directory
-  static auto fields(auto& self) { return std::tie(self.directory, self.payer); }
+  static auto fields(auto& self) { return field_list(self.directory, self.payer); }
 };
 // The coordinator of a batch for several shards asks each of them to promise its steps.
 struct PrepareSteps {
@@ -43,7 +43,7 @@ struct PrepareSteps {
   struct Reply {
     std::vector<NewPayer> payers;  // if there are any, nothing is promised: all shards must hear of them
     StepEvents events = {};
-    static auto fields(auto& self) { return std::tie(self.payers, self.events); }
+    static auto fields(auto& self) { return field_list(self.payers, self.events); }
   };
   TxnId txn{};
   ShardId coordinator{};
@@ -51,7 +51,7 @@ struct PrepareSteps {
   std::vector<Step> steps;
   std::vector<NewPayer> payers = {};  // of two for one directory, the later one counts
   static auto fields(auto& self) {
-    return std::tie(self.txn, self.coordinator, self.session, self.steps, self.payers);
+    return field_list(self.txn, self.coordinator, self.session, self.steps, self.payers);
   }
 };
 // A shard sends this to itself when that transaction is committed.
@@ -60,7 +60,7 @@ struct CommitSteps {
   using Reply = Nothing;
   SessionId session{};
   std::vector<Step> steps;
-  static auto fields(auto& self) { return std::tie(self.session, self.steps); }
+  static auto fields(auto& self) { return field_list(self.session, self.steps); }
 };
 // Gives ids for new inodes of a shard: `first` and those that follow. unsupported: the cluster has nodes that
 // do not know steps yet.
@@ -68,10 +68,10 @@ struct GrantInodes {
   static constexpr u16 kKind = 0x0153;
   struct Reply {
     InodeId first{};
-    static auto fields(auto& self) { return std::tie(self.first); }
+    static auto fields(auto& self) { return field_list(self.first); }
   };
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.count); }
+  static auto fields(auto& self) { return field_list(self.count); }
 };
 inline constexpr u32 kInodesGranted = 4096;      // at most, for one request
 inline constexpr std::size_t kStepsMost = 1024;  // in a batch

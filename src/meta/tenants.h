@@ -14,7 +14,7 @@ struct Tenant {
   u32 id = 0;  // never reused
   std::string name;
   QuotaSubject quota_subject() const { return {QuotaKind::tenant, {}, id}; }
-  static auto fields(auto& self) { return std::tie(self.id, self.name); }
+  static auto fields(auto& self) { return field_list(self.id, self.name); }
 };
 
 // From shard 0 to every shard, which stores it. A volume never changes its tenant.
@@ -24,7 +24,7 @@ struct TenantVolume {
   VolumeId volume{};
   u32 tenant = 0;
   bool shares_key = false;  // it is in the tenant's deduplication domain, and not in its own
-  static auto fields(auto& self) { return std::tie(self.volume, self.tenant, self.shares_key); }
+  static auto fields(auto& self) { return field_list(self.volume, self.tenant, self.shares_key); }
 };
 
 // From shard 0 to the home of the tenant's quota, for its errors. An empty name removes it.
@@ -39,22 +39,22 @@ struct CreateTenant {  // exists, invalid_argument, too_big
   static constexpr u16 kKind = 0x00b4;
   using Reply = Tenant;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.name); }
+  static auto fields(auto& self) { return field_list(self.name); }
 };
 struct DeleteTenant {  // not_found, not_empty
   static constexpr u16 kKind = 0x00b5;
   using Reply = Tenant;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.name); }
+  static auto fields(auto& self) { return field_list(self.name); }
 };
 struct ListTenants {  // query
   static constexpr u16 kKind = 0x00b6;
   struct Reply {
     std::vector<Tenant> tenants;        // by name
     std::vector<TenantVolume> volumes;  // active ones
-    static auto fields(auto& self) { return std::tie(self.tenants, self.volumes); }
+    static auto fields(auto& self) { return field_list(self.tenants, self.volumes); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // Creates the volume and gives it its tenant in one transaction. Also: not_found, not_permitted
 struct CreateTenantVolume : CreateVolume {
@@ -63,7 +63,7 @@ struct CreateTenantVolume : CreateVolume {
   bool shares_key = false;
   codec::DomainKey proposed = {};  // by the leader, in case the tenant has no key yet
   static auto fields(auto& self) {
-    return std::tuple_cat(std::tie(self.tenant, self.shares_key, self.proposed), CreateVolume::fields(self));
+    return join_fields(field_list(self.tenant, self.shares_key, self.proposed), CreateVolume::fields(self));
   }
 };
 

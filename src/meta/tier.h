@@ -23,7 +23,7 @@ struct TierPlace {  // cannot grow, because it stands inside others
   std::string authorities;  // PEM text of the certificates to trust; empty: those of each machine
   bool operator==(const TierPlace&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.endpoint, self.bucket, self.prefix, self.region, self.bucket_in, self.authorities);
+    return field_list(self.endpoint, self.bucket, self.prefix, self.region, self.bucket_in, self.authorities);
   }
 };
 // What its operator asks for, in billionths of the currency; 0: nothing. A GB has 10^9 bytes.
@@ -35,7 +35,7 @@ struct TierPrices {  // cannot grow, because it stands inside others
   u64 stored = 0;  // a GB that lies there for a month
   bool operator==(const TierPrices&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.currency, self.puts, self.gets, self.read, self.stored);
+    return field_list(self.currency, self.puts, self.gets, self.read, self.stored);
   }
 };
 struct Tier {
@@ -47,8 +47,8 @@ struct Tier {
   TierPrices prices;
   u32 least_days = 0;  // for which each object is paid, also if it is deleted sooner
   static auto fields(auto& self) {
-    return std::tie(self.state, self.version, self.since, self.place, self.credentials, self.prices,
-                    self.least_days);
+    return field_list(self.state, self.version, self.since, self.place, self.credentials, self.prices,
+                      self.least_days);
   }
 };
 
@@ -58,30 +58,30 @@ struct SetTier {
   using Reply = Nothing;
   TierPlace place;
   Buffer credentials;
-  static auto fields(auto& self) { return std::tie(self.place, self.credentials); }
+  static auto fields(auto& self) { return field_list(self.place, self.credentials); }
 };
 struct SwitchTier {  // not_found: there is none, or its credentials are forgotten
   static constexpr u16 kKind = 0x01d1;
   using Reply = Nothing;
   TierState state = TierState::off;
-  static auto fields(auto& self) { return std::tie(self.state); }
+  static auto fields(auto& self) { return field_list(self.state); }
 };
 struct SetTierPrices {  // they stay when the place changes. not_found: there is no tier
   static constexpr u16 kKind = 0x01d4;
   using Reply = Nothing;
   TierPrices prices;
   u32 least_days = 0;
-  static auto fields(auto& self) { return std::tie(self.prices, self.least_days); }
+  static auto fields(auto& self) { return field_list(self.prices, self.least_days); }
 };
 struct FindTier {  // query: for people, so without the credentials
   static constexpr u16 kKind = 0x01d2;
   using Reply = Tier;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 struct OpenTier {  // query: with the credentials, so for nodes only
   static constexpr u16 kKind = 0x01d3;
   using Reply = Tier;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::meta

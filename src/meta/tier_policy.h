@@ -21,7 +21,7 @@ struct TierPolicy {
   TierUse use = TierUse::cache;
   u64 after_seconds = 0;  // of `tiered`
   bool operator==(const TierPolicy&) const = default;
-  static auto fields(auto& self) { return std::tie(self.use, self.after_seconds); }
+  static auto fields(auto& self) { return field_list(self.use, self.after_seconds); }
 };
 inline constexpr u64 kTierAfterUsual = 30 * 86400;
 inline constexpr u64 kTierAfterMost = u64{3650} * 86400;
@@ -35,22 +35,22 @@ struct SetTierPolicy {
   using Reply = Nothing;
   std::string volume;
   TierPolicy policy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.policy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.policy); }
 };
 struct ReadTierPoliciesReply {
   struct Row {
     VolumeId volume{};
     TierPolicy policy;
     bool told = false;  // every shard knows
-    static auto fields(auto& self) { return std::tie(self.volume, self.policy, self.told); }
+    static auto fields(auto& self) { return field_list(self.volume, self.policy, self.told); }
   };
   std::vector<Row> rows;
-  static auto fields(auto& self) { return std::tie(self.rows); }
+  static auto fields(auto& self) { return field_list(self.rows); }
 };
 struct ReadTierPolicies {  // query: the volumes for which it was ever set
   static constexpr u16 kKind = 0x01bd;
   using Reply = ReadTierPoliciesReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // --- to every shard ---
@@ -60,7 +60,7 @@ struct TellTierPolicy {  // from shard 0
   using Reply = Nothing;
   VolumeId volume{};
   TierPolicy policy;
-  static auto fields(auto& self) { return std::tie(self.volume, self.policy); }
+  static auto fields(auto& self) { return field_list(self.volume, self.policy); }
 };
 
 // As far as this shard knows. What a deleted volume said stays known, since content of it may still be there.

@@ -14,8 +14,8 @@ struct TimedWrite : CommitWrite {
   std::optional<u32> writer = {};  // the last user who wrote, for the change feed
   bool shared = false;  // buffered under a range lease, so later writes of others may have been committed
   static auto fields(auto& self) {
-    return std::tuple_cat(CommitWrite::fields(self),
-                          std::tie(self.changed, self.set_aside, self.writer, self.shared));
+    return join_fields(CommitWrite::fields(self),
+                       field_list(self.changed, self.set_aside, self.writer, self.shared));
   }
 };
 

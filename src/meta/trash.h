@@ -25,14 +25,14 @@ struct TrashPolicy {
 struct Xattr {
   std::string name;
   Buffer value;
-  static auto fields(auto& self) { return std::tie(self.name, self.value); }
+  static auto fields(auto& self) { return field_list(self.name, self.value); }
 };
 
 // Where a listing or emptying goes on: behind this entry.
 struct TrashPlace {
   Hlc removed{};
   InodeId inode{};
-  static auto fields(auto& self) { return std::tie(self.removed, self.inode); }
+  static auto fields(auto& self) { return field_list(self.removed, self.inode); }
 };
 
 struct ListTrashReply {
@@ -43,13 +43,13 @@ struct ListTrashReply {
     Inode inode;                // of a file: as it is now; of a directory: as it was
     std::vector<Xattr> xattrs;  // of a directory
     static auto fields(auto& self) {
-      return std::tie(self.removed, self.parent, self.name, self.inode, self.xattrs);
+      return field_list(self.removed, self.parent, self.name, self.inode, self.xattrs);
     }
   };
   std::vector<Row> rows;
   TrashPlace next;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.rows, self.next, self.end); }
+  static auto fields(auto& self) { return field_list(self.rows, self.next, self.end); }
 };
 // Query, to every shard: the caller's entries, for root all of them, in the order in which they were removed.
 struct ListTrash {
@@ -59,7 +59,7 @@ struct ListTrash {
   u32 rows_max = 1024;  // how many rows to look at
   Caller caller;
   VolumeId volume{};  // 0: all volumes
-  static auto fields(auto& self) { return std::tie(self.after, self.rows_max, self.caller, self.volume); }
+  static auto fields(auto& self) { return field_list(self.after, self.rows_max, self.caller, self.volume); }
 };
 
 struct EmptyTrashReply {
@@ -67,7 +67,7 @@ struct EmptyTrashReply {
   u64 bytes = 0;
   TrashPlace next;
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.files, self.bytes, self.next, self.end); }
+  static auto fields(auto& self) { return field_list(self.files, self.bytes, self.next, self.end); }
 };
 struct EmptyTrash {  // to every shard: deletes the caller's entries, for root all of them, the oldest first
   static constexpr u16 kKind = 0x0171;
@@ -79,7 +79,7 @@ struct EmptyTrash {  // to every shard: deletes the caller's entries, for root a
   Caller caller;
   VolumeId volume{};  // 0: all volumes
   static auto fields(auto& self) {
-    return std::tie(self.after, self.before, self.rows_max, self.bytes_max, self.caller, self.volume);
+    return field_list(self.after, self.before, self.rows_max, self.bytes_max, self.caller, self.volume);
   }
 };
 
@@ -87,7 +87,7 @@ struct ExpireTrash {  // proposed by a leader: what has been there for as long a
   static constexpr u16 kKind = 0x0173;
   using Reply = Nothing;
   std::vector<TrashPlace> places;
-  static auto fields(auto& self) { return std::tie(self.places); }
+  static auto fields(auto& self) { return field_list(self.places); }
 };
 
 // Gives a file in the trash a name again. To the shard of the new name's directory; may span shards.
@@ -99,7 +99,9 @@ struct RestoreFile {
   InodeId new_parent{};
   std::string new_name;
   Caller caller;
-  static auto fields(auto& self) { return std::tie(self.inode, self.new_parent, self.new_name, self.caller); }
+  static auto fields(auto& self) {
+    return field_list(self.inode, self.new_parent, self.new_name, self.caller);
+  }
 };
 
 }  // namespace claudefs::meta

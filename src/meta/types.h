@@ -33,7 +33,7 @@ struct Time {
   i64 seconds = 0;
   u32 nanoseconds = 0;
   auto operator<=>(const Time&) const = default;
-  static auto fields(auto& self) { return std::tie(self.seconds, self.nanoseconds); }
+  static auto fields(auto& self) { return field_list(self.seconds, self.nanoseconds); }
 };
 
 // Stored: never renumber.
@@ -69,10 +69,10 @@ struct Inode {
   InodeId quota_directory{};  // the inode itself or the nearest directory above it that has a quota; 0: none
   bool operator==(const Inode&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.type, self.mode, self.uid, self.gid, self.nlink, self.rdev, self.size,
-                    self.allocated_bytes, self.accessed, self.modified, self.changed, self.born,
-                    self.data_version, self.extent_generation, self.parent, self.volume, self.target,
-                    self.flags, self.quota_directory);
+    return field_list(self.id, self.type, self.mode, self.uid, self.gid, self.nlink, self.rdev, self.size,
+                      self.allocated_bytes, self.accessed, self.modified, self.changed, self.born,
+                      self.data_version, self.extent_generation, self.parent, self.volume, self.target,
+                      self.flags, self.quota_directory);
   }
 };
 
@@ -86,7 +86,7 @@ struct Fragment {
   u64 first = 0;
   InodeId inode{};
   bool operator==(const Fragment&) const = default;
-  static auto fields(auto& self) { return std::tie(self.first, self.inode); }
+  static auto fields(auto& self) { return field_list(self.first, self.inode); }
 };
 // In ascending order. Entries below the first are in the directory's own shard. Empty: the directory is not
 // split.
@@ -96,7 +96,7 @@ struct Dentry {
   std::string name;
   InodeId inode{};
   FileType type = FileType::none;
-  static auto fields(auto& self) { return std::tie(self.name, self.inode, self.type); }
+  static auto fields(auto& self) { return field_list(self.name, self.inode, self.type); }
 };
 
 // Where a chunk's stored form lies. In extents it is only a hint; the chunk index has the canonical one.
@@ -105,7 +105,7 @@ struct Location {
   u32 offset = 0;
   u32 length = 0;  // of the stored form
   bool operator==(const Location&) const = default;
-  static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.segment, self.offset, self.length); }
 };
 
 struct ChunkRef {
@@ -115,13 +115,13 @@ struct ChunkRef {
   u32 offset_in_chunk = 0;  // where this extent's bytes begin in it
   bool operator==(const ChunkRef&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.hash, self.hint, self.chunk_length, self.offset_in_chunk);
+    return field_list(self.hash, self.hint, self.chunk_length, self.offset_in_chunk);
   }
 };
 struct InlineData {
   Buffer bytes;
   bool operator==(const InlineData&) const = default;
-  static auto fields(auto& self) { return std::tie(self.bytes); }
+  static auto fields(auto& self) { return field_list(self.bytes); }
 };
 // A part of a file's content. Extents of a file never overlap. Bytes that no extent covers are a hole and
 // read as zeros.
@@ -130,7 +130,7 @@ struct Extent {
   u64 length = 0;
   std::variant<InlineData, ChunkRef> content;
   bool operator==(const Extent&) const = default;
-  static auto fields(auto& self) { return std::tie(self.offset, self.length, self.content); }
+  static auto fields(auto& self) { return field_list(self.offset, self.length, self.content); }
 };
 // The part of an extent in [begin, end), which it must overlap.
 Extent part_of(const Extent& extent, u64 begin, u64 end);

@@ -41,7 +41,7 @@ struct DataPolicy {
   Dedupe dedupe = Dedupe::cluster;  // cannot change, because the names of stored chunks depend on it
   bool encrypt = true;
   bool operator==(const DataPolicy&) const = default;
-  static auto fields(auto& self) { return std::tie(self.dedupe, self.encrypt); }
+  static auto fields(auto& self) { return field_list(self.dedupe, self.encrypt); }
 };
 // How a volume's clients write, and what happens to what they remove. Clients follow a change within seconds;
 // data that is stored already stays as it is.
@@ -51,7 +51,7 @@ struct VolumePolicy {
   // These are not among the fields: see DataPolicy.
   DataPolicy data;
   NameSync names = NameSync::sync;  // of mounts that do not choose themselves
-  static auto fields(auto& self) { return std::tie(self.compression, self.trash_hours); }
+  static auto fields(auto& self) { return field_list(self.compression, self.trash_hours); }
 };
 struct PolicyChange {  // changes the fields that are set
   std::optional<codec::Compression> compression;
@@ -61,7 +61,7 @@ struct PolicyChange {  // changes the fields that are set
   std::optional<bool> encrypt;
   std::optional<NameSync> names;
   bool cache = false;  // only for a new volume: meta/cache.h
-  static auto fields(auto& self) { return std::tie(self.compression, self.trash_hours); }
+  static auto fields(auto& self) { return field_list(self.compression, self.trash_hours); }
 };
 struct Volume {
   VolumeId id{};
@@ -73,11 +73,11 @@ struct Volume {
   VolumePolicy policy;
   u64 version = 1;  // of the policy: grows with each change
   static auto fields(auto& self) {
-    return std::tuple_cat(fields_inside(self), std::tie(self.policy.data, self.policy.names));
+    return join_fields(fields_inside(self), field_list(self.policy.data, self.policy.names));
   }
   static auto fields_inside(auto& self) {
-    return std::tie(self.id, self.name, self.root, self.created, self.state, self.holding, self.policy,
-                    self.version);
+    return field_list(self.id, self.name, self.root, self.created, self.state, self.holding, self.policy,
+                      self.version);
   }
 };
 // A volume inside another struct cannot grow, so its later policies are stored apart.
@@ -93,7 +93,7 @@ struct ListVolumesReply {
   std::vector<VolumeInside> volumes;  // by id, with those that are being deleted
   std::vector<DataPolicy> data;       // one for each volume
   std::vector<NameSync> names;        // one for each volume; none from servers of an older release
-  static auto fields(auto& self) { return std::tie(self.volumes, self.data, self.names); }
+  static auto fields(auto& self) { return field_list(self.volumes, self.data, self.names); }
 
   ListVolumesReply() = default;
   explicit ListVolumesReply(std::vector<Volume> all) {
@@ -113,13 +113,13 @@ struct ListVolumesReply {
 struct ListVolumes {  // query
   static constexpr u16 kKind = 0x01a0;
   using Reply = ListVolumesReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 struct FindVolume {  // query: an active volume. not_found, with a list of the names that exist
   static constexpr u16 kKind = 0x01a1;
   using Reply = Volume;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.name); }
+  static auto fields(auto& self) { return field_list(self.name); }
 };
 // Spans shards. exists, invalid_argument (the name), unsupported (names=fast before the upgrade is finished)
 struct CreateVolume {
@@ -128,8 +128,8 @@ struct CreateVolume {
   std::string name;  // 1 to 63 of a-z 0-9 . _ -, the first a letter or digit
   PolicyChange policy;
   static auto fields(auto& self) {
-    return std::tie(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names,
-                    self.policy.cache);
+    return field_list(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names,
+                      self.policy.cache);
   }
 };
 // not_found, invalid_argument, not_permitted (another dedupe domain), unsupported (as above)
@@ -139,7 +139,7 @@ struct SetVolume {
   std::string name;
   PolicyChange policy;
   static auto fields(auto& self) {
-    return std::tie(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names);
+    return field_list(self.name, self.policy, self.policy.dedupe, self.policy.encrypt, self.policy.names);
   }
 };
 // The volume's content is deleted in the background. Deleting a volume twice is no error. not_found,
@@ -149,14 +149,14 @@ struct DeleteVolume {  // spans shards
   using Reply = Volume;
   std::string name;
   bool purge = false;  // even if it is not empty
-  static auto fields(auto& self) { return std::tie(self.name, self.purge); }
+  static auto fields(auto& self) { return field_list(self.name, self.purge); }
 };
 struct VolumeGone {  // from a shard to shard 0: nothing of the deleted volume is left in the shard
   static constexpr u16 kKind = 0x01a5;
   using Reply = Nothing;
   VolumeId volume{};
   ShardId shard{};
-  static auto fields(auto& self) { return std::tie(self.volume, self.shard); }
+  static auto fields(auto& self) { return field_list(self.volume, self.shard); }
 };
 
 // --- to every shard ---
@@ -167,11 +167,11 @@ struct TellVolume {  // from shard 0
   VolumeId volume{};
   bool deleted = false;               // from here on nothing may be made in it
   u32 trash_hours = kTrashOfCluster;  // its policy
-  static auto fields(auto& self) { return std::tie(self.volume, self.deleted, self.trash_hours); }
+  static auto fields(auto& self) { return field_list(self.volume, self.deleted, self.trash_hours); }
 };
 struct PurgeVolumeReply {
   bool more = false;  // ask again for the same
-  static auto fields(auto& self) { return std::tie(self.more); }
+  static auto fields(auto& self) { return field_list(self.more); }
 };
 struct PurgeVolume {  // proposed by a leader: deletes some of what is left of a deleted volume
   static constexpr u16 kKind = 0x01a6;
@@ -181,12 +181,12 @@ struct PurgeVolume {  // proposed by a leader: deletes some of what is left of a
   struct Row {  // of the trash
     Hlc removed{};
     InodeId inode{};
-    static auto fields(auto& self) { return std::tie(self.removed, self.inode); }
+    static auto fields(auto& self) { return field_list(self.removed, self.inode); }
   };
   std::vector<Row> removed_directories;
   bool nothing_left = false;  // tells shard 0
   static auto fields(auto& self) {
-    return std::tie(self.volume, self.inodes, self.removed_directories, self.nothing_left);
+    return field_list(self.volume, self.inodes, self.removed_directories, self.nothing_left);
   }
 };
 

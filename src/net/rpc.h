@@ -230,7 +230,7 @@ void MethodTable::on(F handler, Subject::Kind least) {
 
 // A reply without fields.
 struct Empty {
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::net

@@ -11,7 +11,7 @@ struct ConnectionInfo {
   std::string address;  // as Channel::peer_address()
   bool tls = false;
   std::string release;  // of the peer; empty before 0.3.0
-  static auto fields(auto& self) { return std::tie(self.address, self.tls, self.release); }
+  static auto fields(auto& self) { return field_list(self.address, self.tls, self.release); }
 };
 std::vector<ConnectionInfo> connections_of(const Server& server);
 
@@ -20,9 +20,9 @@ struct ListConnections {
   static constexpr u16 kMethod = 0x01c8;
   struct Reply {
     std::vector<ConnectionInfo> connections;
-    static auto fields(auto& self) { return std::tie(self.connections); }
+    static auto fields(auto& self) { return field_list(self.connections); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // Subject::rights by client number.

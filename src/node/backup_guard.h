@@ -18,10 +18,10 @@ struct VerifyBackup {
   struct Reply {
     std::vector<std::string> problems;
     std::optional<CopyObject> next;  // where to continue; nothing: all were read
-    static auto fields(auto& self) { return std::tie(self.problems, self.next); }
+    static auto fields(auto& self) { return field_list(self.problems, self.next); }
   };
   CopyObject from;
-  static auto fields(auto& self) { return std::tie(self.from); }
+  static auto fields(auto& self) { return field_list(self.from); }
 };
 
 CopiesRecord known_copies(const meta::ReadContext& state);

@@ -15,7 +15,7 @@ constexpr const char* kClientRightsKey = "\xff\xffr";
 
 struct ClientRightsRow {
   net::ClientRights rights;
-  static auto fields(auto& self) { return std::tie(self.rights); }
+  static auto fields(auto& self) { return field_list(self.rights); }
 };
 
 Task<Result<void>> refresh_client_rights(meta::ShardService& service, store::Kv& kv, net::Server& server) {

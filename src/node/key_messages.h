@@ -1,6 +1,7 @@
 // Requests of `claudefs keys` and `claudefs unlock` to a node.
 #pragma once
 
+#include "base/fields.h"
 #include "node/keyring.h"
 
 namespace claudefs::node {
@@ -14,8 +15,8 @@ struct NodeKeyStatus {
   u64 stale_bytes = 0;     // of those files
   std::string problem;     // cause and fix; empty: none
   static auto fields(auto& self) {
-    return std::tie(self.node, self.locked, self.source, self.version, self.rewriting, self.stale_bytes,
-                    self.problem);
+    return field_list(self.node, self.locked, self.source, self.version, self.rewriting, self.stale_bytes,
+                      self.problem);
   }
 };
 
@@ -23,7 +24,7 @@ struct GetNodeKeys {
   static constexpr u16 kMethod = 0x0290;
   using Reply = NodeKeyStatus;
   bool check = false;  // fetches the operator's key again
-  static auto fields(auto& self) { return std::tie(self.check); }
+  static auto fields(auto& self) { return field_list(self.check); }
 };
 
 struct ChangeNodeKeys {
@@ -34,7 +35,9 @@ struct ChangeNodeKeys {
   std::optional<KeySource> source;  // nothing: the present one
   std::string passphrase;
   bool dry_run = false;
-  static auto fields(auto& self) { return std::tie(self.action, self.source, self.passphrase, self.dry_run); }
+  static auto fields(auto& self) {
+    return field_list(self.action, self.source, self.passphrase, self.dry_run);
+  }
 };
 
 }  // namespace claudefs::node

@@ -14,7 +14,7 @@ constexpr std::size_t kKeyringHeader = 8;
 
 struct NodeKeyList {
   std::vector<codec::SecretKey> keys;
-  static auto fields(auto& self) { return std::tie(self.keys); }
+  static auto fields(auto& self) { return field_list(self.keys); }
 };
 
 std::string keyring_header(ByteSpan envelope) {

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "codec/aead.h"
@@ -27,8 +28,8 @@ struct Keyring {
   Buffer wrapped;
   std::array<std::byte, 16> id{};  // random; it never changes
   static auto fields(auto& self) {
-    return std::tie(self.generation, self.source, self.salt, self.version, self.rewritten, self.fallback,
-                    self.address, self.wrapped, self.id);
+    return field_list(self.generation, self.source, self.salt, self.version, self.rewritten, self.fallback,
+                      self.address, self.wrapped, self.id);
   }
 };
 Buffer encode_keyring(const Keyring& keyring);

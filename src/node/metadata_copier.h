@@ -18,13 +18,13 @@ struct AskCopiesReply {
   std::string error;  // why the last try failed; empty: it did not, or there was none
   // A nested struct cannot grow, so this has only the record's fields of format 2.
   static auto fields(auto& self) {
-    return std::tie(self.copies.begun, self.copies.kept, self.copies.going, self.keep, self.error);
+    return field_list(self.copies.begun, self.copies.kept, self.copies.going, self.keep, self.error);
   }
 };
 struct AskCopies {
   static constexpr u16 kKind = 0x01e2;
   using Reply = AskCopiesReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct CopyPace {

@@ -23,13 +23,13 @@ struct PackedObject {
   bool packed = false;
   Buffer content;  // CopyPieces
   static auto fields(auto& self) {
-    return std::tie(self.which.copy, self.which.shard, self.which.object, self.plain_length, self.packed,
-                    self.content);
+    return field_list(self.which.copy, self.which.shard, self.which.object, self.plain_length, self.packed,
+                      self.content);
   }
 };
 struct CopyPieces {
   std::vector<Buffer> pieces;
-  static auto fields(auto& self) { return std::tie(self.pieces); }
+  static auto fields(auto& self) { return field_list(self.pieces); }
 };
 
 Buffer pack(const std::string& secret, const codec::AeadNonce& nonce, const CopyObject& which,

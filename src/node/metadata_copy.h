@@ -24,12 +24,12 @@ struct CopyPart {   // what a shard has written for one copy
   u64 copy = 0;     // for which
   u32 objects = 0;  // 0: it is so little that it lies in the copy's object of small parts
   u64 bytes = 0;    // of its rows, before they are compressed
-  static auto fields(auto& self) { return std::tie(self.copy, self.objects, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.copy, self.objects, self.bytes); }
 };
 struct ShardCopy {
   std::vector<CopyPart> parts;  // the first has all rows, each other one what changed since the one before it
   u64 last_object = 0;          // with content; what the copy names lies in this one or in an earlier one
-  static auto fields(auto& self) { return std::tie(self.parts, self.last_object); }
+  static auto fields(auto& self) { return field_list(self.parts, self.last_object); }
 };
 struct KeptCopy {
   u64 number = 0;
@@ -37,12 +37,12 @@ struct KeptCopy {
   meta::Hlc complete{};  // when the content that it names was in the store; the highest: some was missing
   u64 bytes = 0;         // of all rows that it names
   bool is_complete() const { return complete != meta::Hlc{~u64{0}}; }
-  static auto fields(auto& self) { return std::tie(self.number, self.at, self.complete, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.number, self.at, self.complete, self.bytes); }
 };
 struct MetadataCopy {
   KeptCopy about;
   std::vector<ShardCopy> shards;
-  static auto fields(auto& self) { return std::tie(self.about, self.shards); }
+  static auto fields(auto& self) { return field_list(self.about, self.shards); }
 };
 struct CopiesRecord {           // also a row of shard 0
   u64 begun = 0;                // number of the last one that was begun
@@ -51,13 +51,13 @@ struct CopiesRecord {           // also a row of shard 0
   u64 restored_from = 0;        // the backup of the last restore
   meta::Hlc restored_at{};
   static auto fields(auto& self) {
-    return std::tie(self.begun, self.kept, self.going, self.restored_from, self.restored_at);
+    return field_list(self.begun, self.kept, self.going, self.restored_from, self.restored_at);
   }
 };
 struct SmallPart {
   ShardId shard{};
   std::vector<Buffer> pieces;
-  static auto fields(auto& self) { return std::tie(self.shard, self.pieces); }
+  static auto fields(auto& self) { return field_list(self.shard, self.pieces); }
 };
 
 // Which object of which copy it is. A store may answer with another one.
@@ -66,7 +66,7 @@ struct CopyObject {
   ShardId shard{};
   u32 object = 0;
   auto operator<=>(const CopyObject&) const = default;
-  static auto fields(auto& self) { return std::tie(self.copy, self.shard, self.object); }
+  static auto fields(auto& self) { return field_list(self.copy, self.shard, self.object); }
 };
 // Only these two ever change: a CopiesRecord, and a sign that the cluster runs.
 inline CopyObject backup_list(u64 generation) {

@@ -29,9 +29,11 @@ struct AskObjectStore {
     bool open = false;
     objects::StoreFigures figures;
     u64 put_rate = 0;  // bytes a second, lately
-    static auto fields(auto& self) { return std::tie(self.version, self.open, self.figures, self.put_rate); }
+    static auto fields(auto& self) {
+      return field_list(self.version, self.open, self.figures, self.put_rate);
+    }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 class ObjectStoreKeeper {

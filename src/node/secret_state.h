@@ -15,10 +15,10 @@ struct GetSecretState {
     std::vector<std::string> outdated_peers;
     bool outdated_bucket = false;  // the cluster file there lacks the newest secret
     static auto fields(auto& self) {
-      return std::tie(self.newest_authority, self.replacing, self.outdated_peers, self.outdated_bucket);
+      return field_list(self.newest_authority, self.replacing, self.outdated_peers, self.outdated_bucket);
     }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // Also warns for as long as the node admits two secrets. `server` is set before the first request.

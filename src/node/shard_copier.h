@@ -22,32 +22,32 @@ struct BeginShardCopy {
   meta::Hlc at{};
   u64 since = 0;     // the last copy that is whole; 0: there is none
   ShardCopy before;  // what that one has of the shard
-  static auto fields(auto& self) { return std::tie(self.copy, self.at, self.since, self.before); }
+  static auto fields(auto& self) { return field_list(self.copy, self.at, self.since, self.before); }
 };
 struct ShardCopyReply {
   bool done = false;
   ShardCopy copy;
   meta::ShardLinks links;
   std::vector<Buffer> pieces;  // of a part that is too small for an object
-  static auto fields(auto& self) { return std::tie(self.done, self.copy, self.links, self.pieces); }
+  static auto fields(auto& self) { return field_list(self.done, self.copy, self.links, self.pieces); }
 };
 struct AskShardCopy {  // to the same: how far is it? Errors: why it failed
   static constexpr u16 kKind = 0x01dd;
   using Reply = ShardCopyReply;
   u64 copy = 0;
-  static auto fields(auto& self) { return std::tie(self.copy); }
+  static auto fields(auto& self) { return field_list(self.copy); }
 };
 struct CopiedContentReply {
   bool stored = false;
   u64 last_object = 0;
   meta::Hlc stamp{};  // of the shard's last command
-  static auto fields(auto& self) { return std::tie(self.stored, self.last_object, self.stamp); }
+  static auto fields(auto& self) { return field_list(self.stored, self.last_object, self.stamp); }
 };
 struct AskCopiedContent {  // to the same: is all content in the store that its rows named then?
   static constexpr u16 kKind = 0x01e1;
   using Reply = CopiedContentReply;
   meta::Hlc at{};
-  static auto fields(auto& self) { return std::tie(self.at); }
+  static auto fields(auto& self) { return field_list(self.at); }
 };
 
 struct CopierParts {

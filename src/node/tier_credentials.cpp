@@ -12,7 +12,7 @@ struct StoredCredentials {
   std::string key;
   std::string secret;
   std::string token;
-  static auto fields(auto& self) { return std::tie(self.key, self.secret, self.token); }
+  static auto fields(auto& self) { return field_list(self.key, self.secret, self.token); }
 };
 
 }  // namespace

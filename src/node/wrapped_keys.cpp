@@ -29,8 +29,8 @@ struct WrappedKeys {
   Buffer content;
   net::Fingerprint authority{};
   static auto fields(auto& self) {
-    return std::tie(self.cluster, self.outer, self.salt, self.log_n, self.r, self.p, self.wrapped,
-                    self.content, self.authority);
+    return field_list(self.cluster, self.outer, self.salt, self.log_n, self.r, self.p, self.wrapped,
+                      self.content, self.authority);
   }
 };
 

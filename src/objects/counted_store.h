@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "base/fields.h"
 #include "objects/object_store.h"
 #include "runtime/env.h"
 
@@ -14,7 +15,7 @@ struct RequestFigures {
   u64 requests = 0;
   u64 bytes = 0;  // of objects, in requests that succeeded
   u64 errors = 0;
-  static auto fields(auto& self) { return std::tie(self.requests, self.bytes, self.errors); }
+  static auto fields(auto& self) { return field_list(self.requests, self.bytes, self.errors); }
 };
 struct StoreFigures {  // since the process began
   RequestFigures get;
@@ -23,7 +24,7 @@ struct StoreFigures {  // since the process began
   std::string last_error;
   u64 failed_at = 0;  // in seconds since 1970; 0: never
   static auto fields(auto& self) {
-    return std::tie(self.get, self.put, self.remove, self.last_error, self.failed_at);
+    return field_list(self.get, self.put, self.remove, self.last_error, self.failed_at);
   }
 };
 

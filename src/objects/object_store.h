@@ -3,10 +3,10 @@
 #pragma once
 
 #include <string>
-#include <tuple>
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "runtime/task.h"
@@ -19,12 +19,12 @@ struct SignedGet {
   struct Field {
     std::string name;
     std::string value;
-    static auto fields(auto& self) { return std::tie(self.name, self.value); }
+    static auto fields(auto& self) { return field_list(self.name, self.value); }
   };
   std::string url;
   std::vector<Field> header;
   std::string authorities;  // PEM text of the certificates to trust; empty: those of the system
-  static auto fields(auto& self) { return std::tie(self.url, self.header, self.authorities); }
+  static auto fields(auto& self) { return field_list(self.url, self.header, self.authorities); }
 };
 
 // Errors of all: unavailable (it did not answer, or not well, as often as it was asked), access_denied and

@@ -19,7 +19,7 @@ struct LatencyCounts {
   double attainment() const {
     return operations == 0 ? 1 : 1 - static_cast<double>(slow) / static_cast<double>(operations);
   }
-  static auto fields(auto& self) { return std::tie(self.operations, self.slow); }
+  static auto fields(auto& self) { return field_list(self.operations, self.slow); }
 };
 
 // There are rules, so request credit. From the leader of shard 0 to nodes, and from nodes to their clients.
@@ -28,7 +28,7 @@ struct AnnounceRules {
   using Reply = net::Empty;
   u64 version = 0;
   SessionId session{};  // of the client
-  static auto fields(auto& self) { return std::tie(self.version, self.session); }
+  static auto fields(auto& self) { return field_list(self.version, self.session); }
 };
 
 // To shard 0, for the request's session. Without a session it is for background work.
@@ -40,29 +40,29 @@ struct AcquireCredit {
     u64 version = 0;
     u64 target_us = 0;  // of the session's volume
     static auto fields(auto& self) {
-      return std::tie(self.granted, self.unlimited, self.version, self.target_us);
+      return field_list(self.granted, self.unlimited, self.version, self.target_us);
     }
   };
   Resource resource = Resource::read;
   u64 amount = 0;
   LatencyCounts latency;  // since the last request
-  static auto fields(auto& self) { return std::tie(self.resource, self.amount, self.latency); }
+  static auto fields(auto& self) { return field_list(self.resource, self.amount, self.latency); }
 };
 
 struct RuleStatus {
   meta::QosRule rule;
   std::map<Resource, u64> rates;  // credit granted in the last second
   LatencyCounts latency;          // in the last minute
-  static auto fields(auto& self) { return std::tie(self.rule, self.rates, self.latency); }
+  static auto fields(auto& self) { return field_list(self.rule, self.rates, self.latency); }
 };
 struct GetStatus {  // to shard 0
   static constexpr u16 kKind = 0x00b2;
   struct Reply {
     std::vector<RuleStatus> rules;
     bool backing_off = false;  // other work is slowed for a latency target
-    static auto fields(auto& self) { return std::tie(self.rules, self.backing_off); }
+    static auto fields(auto& self) { return field_list(self.rules, self.backing_off); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::qos

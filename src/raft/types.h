@@ -4,10 +4,10 @@
 #include <algorithm>
 #include <functional>
 #include <map>
-#include <tuple>
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 
 namespace claudefs::raft {
@@ -20,7 +20,7 @@ struct Entry {
   Term term{};
   EntryKind kind = EntryKind::noop;
   Buffer data;
-  static auto fields(auto& self) { return std::tie(self.index, self.term, self.kind, self.data); }
+  static auto fields(auto& self) { return field_list(self.index, self.term, self.kind, self.data); }
   std::size_t bytes() const { return data.size() + 32; }
 };
 
@@ -29,7 +29,7 @@ struct HardState {
   Term term{};
   NodeId vote{};  // 0: none
   bool operator==(const HardState&) const = default;
-  static auto fields(auto& self) { return std::tie(self.term, self.vote); }
+  static auto fields(auto& self) { return field_list(self.term, self.vote); }
 };
 
 // The members of a group. While `outgoing` is not empty, the group is in joint consensus (paper, section 6):
@@ -39,7 +39,7 @@ struct Configuration {
   std::vector<NodeId> outgoing;  // sorted; empty outside joint consensus
   std::vector<NodeId> learners;  // sorted; they get entries, but do not count for a majority
   bool operator==(const Configuration&) const = default;
-  static auto fields(auto& self) { return std::tie(self.voters, self.outgoing, self.learners); }
+  static auto fields(auto& self) { return field_list(self.voters, self.outgoing, self.learners); }
 
   static Configuration of(std::vector<NodeId> members);
   bool is_voter(NodeId node) const;
@@ -56,7 +56,7 @@ struct LogEnd {
   Term term{};
   LogIndex index{};
   auto operator<=>(const LogEnd&) const = default;
-  static auto fields(auto& self) { return std::tie(self.term, self.index); }
+  static auto fields(auto& self) { return field_list(self.term, self.index); }
 };
 
 // How far a replica has come.
@@ -75,7 +75,7 @@ struct LogStart {
   LogIndex index{};
   Term term{};
   Configuration configuration;
-  static auto fields(auto& self) { return std::tie(self.index, self.term, self.configuration); }
+  static auto fields(auto& self) { return field_list(self.index, self.term, self.configuration); }
 };
 
 // Travels between nodes of any mix of versions: never renumber.
@@ -119,9 +119,9 @@ struct Message {
   Term hint_term{};
   std::vector<Entry> entries;
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.group, self.from, self.to, self.term, self.index, self.log_term,
-                    self.commit, self.stamp, self.reject, self.force, self.wants_snapshot, self.hint_index,
-                    self.hint_term, self.entries);
+    return field_list(self.kind, self.group, self.from, self.to, self.term, self.index, self.log_term,
+                      self.commit, self.stamp, self.reject, self.force, self.wants_snapshot, self.hint_index,
+                      self.hint_term, self.entries);
   }
   std::size_t bytes() const {
     std::size_t sum = 64;

@@ -4,8 +4,8 @@
 
 #include <memory>
 #include <string>
-#include <tuple>
 
+#include "base/fields.h"
 #include "runtime/env.h"
 #include "runtime/sync.h"
 
@@ -16,7 +16,7 @@ struct RemoteBuffer {
   u64 address = 0;
   u64 key = 0;
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.address, self.key, self.length); }
+  static auto fields(auto& self) { return field_list(self.address, self.key, self.length); }
 };
 
 // A buffer that the other end of one link can access. Revoking a key does not stop a transfer that has begun,

@@ -15,6 +15,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <new>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -125,42 +126,44 @@ struct AwaiterReference {
   decltype(auto) await_resume() { return awaiter.await_resume(); }
 };
 
+// A union, because std::optional of every result type is slow to compile.
 template <class T>
-struct PromiseResult : PromiseBase {
-  std::optional<T> value;
+struct PromiseValue : PromiseBase {
+  union {
+    T value;
+  };
+  bool has_value = false;
+
+  PromiseValue() {}
+  ~PromiseValue() {
+    if (has_value) value.~T();
+  }
   template <class V>
     requires std::is_constructible_v<T, V&&>
   void return_value(V&& v) {
-    value.emplace(std::forward<V>(v));
+    ::new (static_cast<void*>(&value)) T(std::forward<V>(v));
+    has_value = true;
   }
-  void return_value(T v) { value.emplace(std::move(v)); }
+  void return_value(T v) { return_value<T>(std::move(v)); }
   T take() && {
-    CFS_CHECK(value.has_value());
-    return std::move(*value);
+    CFS_CHECK(has_value);
+    return std::move(value);
   }
 };
+
+template <class T>
+struct PromiseResult : PromiseValue<T> {};
 template <>
 struct PromiseResult<void> : PromiseBase {
   void return_void() noexcept {}
   void take() && {}
 };
 template <class V>
-struct PromiseResult<Result<V>> : PromiseBase {
-  std::optional<Result<V>> value;
-  template <class X>
-    requires std::is_constructible_v<Result<V>, X&&>
-  void return_value(X&& x) {
-    value.emplace(std::forward<X>(x));
-  }
-  void return_value(Result<V> v) { value.emplace(std::move(v)); }
-  Result<V> take() && {
-    CFS_CHECK(value.has_value());
-    return std::move(*value);
-  }
+struct PromiseResult<Result<V>> : PromiseValue<Result<V>> {
   Error* error() noexcept override {
-    return value.has_value() && !value->has_value() ? &value->error() : nullptr;
+    return this->has_value && !this->value.has_value() ? &this->value.error() : nullptr;
   }
-  void set_error(Error e) noexcept override { value.emplace(fail(std::move(e))); }
+  void set_error(Error e) noexcept override { this->return_value(fail(std::move(e))); }
 };
 
 template <class T>

@@ -6,9 +6,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <tuple>
 #include <vector>
 
+#include "base/fields.h"
 #include "base/ids.h"
 #include "runtime/executor.h"
 
@@ -19,7 +19,7 @@ inline constexpr std::size_t kMaxSpansPerTrace = 512;
 struct SpanId {
   u64 trace = 0;
   u32 index = 0;
-  static auto fields(auto& self) { return std::tie(self.trace, self.index); }
+  static auto fields(auto& self) { return field_list(self.trace, self.index); }
 };
 
 struct SpanRecord {  // on the wire; cannot grow
@@ -30,8 +30,8 @@ struct SpanRecord {  // on the wire; cannot grow
   i64 duration_ns = -1;        // negative while the span is open
   std::vector<SpanId> links;
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.detail, self.error, self.node, self.start_ns,
-                    self.duration_ns, self.links);
+    return field_list(self.parent, self.name, self.detail, self.error, self.node, self.start_ns,
+                      self.duration_ns, self.links);
   }
 };
 
@@ -41,7 +41,7 @@ struct TraceRecord {
   std::vector<SpanRecord> spans;  // the first is the root
   u64 dropped_spans = 0;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.start_unix_ns, self.spans, self.dropped_spans);
+    return field_list(self.id, self.start_unix_ns, self.spans, self.dropped_spans);
   }
 };
 

@@ -3,6 +3,7 @@
 
 #include <map>
 
+#include "base/fields.h"
 #include "runtime/fabric.h"
 
 namespace claudefs::runtime {
@@ -12,7 +13,7 @@ struct TransportOptions {
   std::string provider = "verbs";  // of libfabric
   bool encrypt = true;             // transfers are unencrypted only if both ends say false
   std::string address;             // a server's IP address on the fabric; empty: the one that a peer called
-  static auto fields(auto& self) { return std::tie(self.mode, self.provider, self.encrypt, self.address); }
+  static auto fields(auto& self) { return field_list(self.mode, self.provider, self.encrypt, self.address); }
 };
 
 // Why a client does not use the paths that it should. It tells each node, for `claudefs status`.
@@ -23,7 +24,7 @@ struct UnusedPaths {
   std::string kernel_tls;
   bool any() const { return !process.empty() && !(rdma.empty() && kernel_tls.empty()); }
   static auto fields(auto& self) {
-    return std::tie(self.process, self.rdma, self.rdma_requested, self.kernel_tls);
+    return field_list(self.process, self.rdma, self.rdma_requested, self.kernel_tls);
   }
 };
 

@@ -29,15 +29,15 @@ struct Query {
   u64 limit = 0;       // of rows; 0: none
   bool fresh = false;  // first wait until the index has all that is committed
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.sql, self.path, self.name, self.type, self.uid, self.min_size, self.days,
-                    self.depth, self.limit, self.fresh);
+    return field_list(self.kind, self.sql, self.path, self.name, self.type, self.uid, self.min_size,
+                      self.days, self.depth, self.limit, self.fresh);
   }
 };
 
 struct Column {
   std::string name, type;  // DuckDB's
   bool is_numeric() const;
-  static auto fields(auto& self) { return std::tie(self.name, self.type); }
+  static auto fields(auto& self) { return field_list(self.name, self.type); }
 };
 
 // Where the next page is. Initially zero.
@@ -45,7 +45,7 @@ struct Position {
   NodeId node{};
   u64 job = 0;  // secret
   u64 offset = 0;
-  static auto fields(auto& self) { return std::tie(self.node, self.job, self.offset); }
+  static auto fields(auto& self) { return field_list(self.node, self.job, self.offset); }
 };
 
 struct ResultPage {
@@ -56,7 +56,7 @@ struct ResultPage {
   u64 age_ms = 0;               // older changes are all in the index
   u64 scanned = 0;              // entries so far, while the query waits for a scan
   static auto fields(auto& self) {
-    return std::tie(self.next, self.end, self.columns, self.rows, self.age_ms, self.scanned);
+    return field_list(self.next, self.end, self.columns, self.rows, self.age_ms, self.scanned);
   }
 };
 
@@ -67,7 +67,7 @@ struct QueryRequest {
   meta::Caller caller;
   Position position;
   Query query;
-  static auto fields(auto& self) { return std::tie(self.volume, self.caller, self.position, self.query); }
+  static auto fields(auto& self) { return field_list(self.volume, self.caller, self.position, self.query); }
 };
 
 // Returns within seconds. Repeat it with the page's position until the end.

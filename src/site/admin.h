@@ -19,9 +19,9 @@ struct PairStatus {
   u64 conflicts = 0, bandwidth = 0, bytes_to_fetch = 0;
   u64 sent_bytes = 0, received_bytes = 0, applied = 0;  // since the agent started
   static auto fields(auto& self) {
-    return std::tie(self.link, self.volume, self.peer, self.state, self.problem, self.read_only,
-                    self.incoming, self.outgoing, self.conflicts, self.bandwidth, self.bytes_to_fetch,
-                    self.sent_bytes, self.received_bytes, self.applied);
+    return field_list(self.link, self.volume, self.peer, self.state, self.problem, self.read_only,
+                      self.incoming, self.outgoing, self.conflicts, self.bandwidth, self.bytes_to_fetch,
+                      self.sent_bytes, self.received_bytes, self.applied);
   }
 };
 
@@ -31,9 +31,9 @@ struct GetSiteStatus {
   static constexpr u16 kKind = 0x00d0;
   struct Reply {
     std::vector<PairStatus> pairs;
-    static auto fields(auto& self) { return std::tie(self.pairs); }
+    static auto fields(auto& self) { return field_list(self.pairs); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct AskSite {  // the reply is that of the method
@@ -42,7 +42,7 @@ struct AskSite {  // the reply is that of the method
   bool remote = false;
   u16 method = 0;
   Buffer body;
-  static auto fields(auto& self) { return std::tie(self.link, self.remote, self.method, self.body); }
+  static auto fields(auto& self) { return field_list(self.link, self.remote, self.method, self.body); }
 };
 
 struct PairRequest {

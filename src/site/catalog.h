@@ -22,8 +22,8 @@ struct Pair {
   IdMap ids;
   bool operator==(const Pair&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.secret, self.volume, self.volume_name, self.peer_name, self.initiates,
-                    self.addresses, self.paused, self.birth, self.bandwidth, self.ids);
+    return field_list(self.secret, self.volume, self.volume_name, self.peer_name, self.initiates,
+                      self.addresses, self.paused, self.birth, self.bandwidth, self.ids);
   }
 };
 
@@ -34,7 +34,7 @@ struct PairedVolume {
   bool joined = false;  // it was empty, so its root takes the other site's attributes
   bool read_only = false;
   bool operator==(const PairedVolume&) const = default;
-  static auto fields(auto& self) { return std::tie(self.name, self.seed, self.joined, self.read_only); }
+  static auto fields(auto& self) { return field_list(self.name, self.seed, self.joined, self.read_only); }
 };
 
 struct Token {
@@ -42,7 +42,7 @@ struct Token {
   i64 expires = 0;     // seconds since 1970
   std::string volume;  // empty: any
   std::string conduit;
-  static auto fields(auto& self) { return std::tie(self.secret, self.expires, self.volume, self.conduit); }
+  static auto fields(auto& self) { return field_list(self.secret, self.expires, self.volume, self.conduit); }
 };
 
 struct Catalog {
@@ -50,7 +50,7 @@ struct Catalog {
   std::map<VolumeId, PairedVolume> volumes;
   std::map<u64, Token> tokens;
   bool is_paired(VolumeId volume) const;
-  static auto fields(auto& self) { return std::tie(self.pairs, self.volumes, self.tokens); }
+  static auto fields(auto& self) { return field_list(self.pairs, self.volumes, self.tokens); }
 };
 
 // Public: nodes and conduits route connections by it.

@@ -33,7 +33,8 @@ struct Conflict {
   std::string losing_path;           // of a rename or move
   std::optional<ObjectId> occupant;  // of `path` when it was listed
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.path, self.key, self.winner, self.loser, self.losing_path, self.occupant);
+    return field_list(self.kind, self.path, self.key, self.winner, self.loser, self.losing_path,
+                      self.occupant);
   }
 };
 

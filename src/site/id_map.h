@@ -8,7 +8,7 @@ namespace claudefs::site {
 struct IdRange {
   u32 local = 0, remote = 0, count = 1;
   bool operator==(const IdRange&) const = default;
-  static auto fields(auto& self) { return std::tie(self.local, self.remote, self.count); }
+  static auto fields(auto& self) { return field_list(self.local, self.remote, self.count); }
 };
 
 // "LOCAL:REMOTE[:COUNT]", separated by commas. Errors: invalid_argument, also for ranges that overlap.
@@ -19,7 +19,7 @@ struct IdMap {
   enum class To : u8 { local, remote };
   void translate(Object& object, To direction) const;  // owner, group, ACLs and writers
   bool operator==(const IdMap&) const = default;
-  static auto fields(auto& self) { return std::tie(self.users, self.groups); }
+  static auto fields(auto& self) { return field_list(self.users, self.groups); }
 };
 
 }  // namespace claudefs::site

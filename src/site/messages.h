@@ -17,19 +17,19 @@ struct Join {
     std::string site;
     bool is_replica = false;
     std::vector<std::string> addresses;
-    static auto fields(auto& self) { return std::tie(self.site, self.is_replica, self.addresses); }
+    static auto fields(auto& self) { return field_list(self.site, self.is_replica, self.addresses); }
   };
   std::string site, volume, secret;
   bool exists = false, is_empty = false, read_only = false;
   static auto fields(auto& self) {
-    return std::tie(self.site, self.volume, self.secret, self.exists, self.is_empty, self.read_only);
+    return field_list(self.site, self.volume, self.secret, self.exists, self.is_empty, self.read_only);
   }
 };
 
 struct Unpair {
   static constexpr u16 kMethod = 2;
   using Reply = meta::Nothing;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 // One version of a file at the sender.
@@ -37,7 +37,7 @@ struct FileVersion {
   InodeId inode{};
   u64 data_version = 0;
   meta::SnapshotId snapshot{};
-  static auto fields(auto& self) { return std::tie(self.inode, self.data_version, self.snapshot); }
+  static auto fields(auto& self) { return field_list(self.inode, self.data_version, self.snapshot); }
 };
 
 struct Offer {
@@ -45,14 +45,14 @@ struct Offer {
   FileVersion file;
   std::optional<Buffer> data;
   bool unsettled = false;  // a program is probably still writing it
-  static auto fields(auto& self) { return std::tie(self.object, self.file, self.data, self.unsettled); }
+  static auto fields(auto& self) { return field_list(self.object, self.file, self.data, self.unsettled); }
 };
 
 struct Cursor {
   u64 births = 0;  // of both clusters: a restore of either starts the cursor over
   std::vector<u64> shards;
   bool operator==(const Cursor&) const = default;
-  static auto fields(auto& self) { return std::tie(self.births, self.shards); }
+  static auto fields(auto& self) { return field_list(self.births, self.shards); }
 };
 
 // One direction, as its receiver sees it.
@@ -60,7 +60,7 @@ struct Progress {
   u64 pending = 0;  // changes; an upper bound
   u64 lag_ms = 0;
   std::string error;
-  static auto fields(auto& self) { return std::tie(self.pending, self.lag_ms, self.error); }
+  static auto fields(auto& self) { return field_list(self.pending, self.lag_ms, self.error); }
 };
 
 // Asks for the present state of objects: those that changed after the cursor, and those named.
@@ -75,8 +75,8 @@ struct Pull {
     Progress rest;
     std::vector<std::string> addresses;
     static auto fields(auto& self) {
-      return std::tie(self.birth, self.offers, self.unstable, self.unstable_places, self.next, self.rest,
-                      self.addresses);
+      return field_list(self.birth, self.offers, self.unstable, self.unstable_places, self.next, self.rest,
+                        self.addresses);
     }
   };
   u64 birth = 0;
@@ -88,15 +88,15 @@ struct Pull {
   bool from_snapshot = false;
   Progress progress;
   static auto fields(auto& self) {
-    return std::tie(self.birth, self.now, self.cursor, self.ids, self.places, self.requeue,
-                    self.from_snapshot, self.progress);
+    return field_list(self.birth, self.now, self.cursor, self.ids, self.places, self.requeue,
+                      self.from_snapshot, self.progress);
   }
 };
 
 struct Piece {
   u64 offset = 0, length = 0;
   codec::ChunkHash hash;
-  static auto fields(auto& self) { return std::tie(self.offset, self.length, self.hash); }
+  static auto fields(auto& self) { return field_list(self.offset, self.length, self.hash); }
 };
 
 // The chunks of a window, under the names that they have at the receiver. conflict: the version is gone
@@ -106,24 +106,24 @@ struct ListPieces {
     codec::ChunkHash layout;  // if this is `known`, there are no pieces
     std::vector<Piece> pieces;
     u64 next = 0;  // from the window's end up to here is a hole
-    static auto fields(auto& self) { return std::tie(self.layout, self.pieces, self.next); }
+    static auto fields(auto& self) { return field_list(self.layout, self.pieces, self.next); }
   };
   FileVersion file;
   u64 offset = 0;
   codec::SecretKey key;
   codec::ChunkHash known;
-  static auto fields(auto& self) { return std::tie(self.file, self.offset, self.key, self.known); }
+  static auto fields(auto& self) { return field_list(self.file, self.offset, self.key, self.known); }
 };
 
 struct ReadPieces {
   static constexpr u16 kMethod = 5;
   struct Reply {
     std::vector<Buffer> data;
-    static auto fields(auto& self) { return std::tie(self.data); }
+    static auto fields(auto& self) { return field_list(self.data); }
   };
   FileVersion file;
   std::vector<meta::CommitWrite::Range> ranges;  // ascending, within a window
-  static auto fields(auto& self) { return std::tie(self.file, self.ranges); }
+  static auto fields(auto& self) { return field_list(self.file, self.ranges); }
 };
 
 // For `site verify`. These two read the files themselves, and nothing that replication has recorded.
@@ -134,16 +134,16 @@ struct ListFiles {
     Object object;  // values only; empty if it is being changed
     u32 links = 0;
     std::optional<codec::ChunkHash> checksum;  // of a small file
-    static auto fields(auto& self) { return std::tie(self.file, self.object, self.links, self.checksum); }
+    static auto fields(auto& self) { return field_list(self.file, self.object, self.links, self.checksum); }
   };
   struct Reply {
     std::map<std::string, Entry> entries;
     u64 next = 0;  // 0: the end
-    static auto fields(auto& self) { return std::tie(self.entries, self.next); }
+    static auto fields(auto& self) { return field_list(self.entries, self.next); }
   };
   InodeId directory{};  // 0: lists only the root, with an empty name
   u64 cookie = 0;
-  static auto fields(auto& self) { return std::tie(self.directory, self.cookie); }
+  static auto fields(auto& self) { return field_list(self.directory, self.cookie); }
 };
 
 struct Checksum {
@@ -151,11 +151,11 @@ struct Checksum {
   struct Reply {
     codec::ChunkHash hash;
     u64 next = 0;
-    static auto fields(auto& self) { return std::tie(self.hash, self.next); }
+    static auto fields(auto& self) { return field_list(self.hash, self.next); }
   };
   FileVersion file;
   u64 offset = 0;
-  static auto fields(auto& self) { return std::tie(self.file, self.offset); }
+  static auto fields(auto& self) { return field_list(self.file, self.offset); }
 };
 
 inline constexpr u16 kKeepAliveMethod = 8;  // empty, as its reply
@@ -163,7 +163,7 @@ inline constexpr u16 kKeepAliveMethod = 8;  // empty, as its reply
 struct GetBacklog {  // what the other site has still to send
   static constexpr u16 kMethod = 9;
   using Reply = Progress;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 }  // namespace claudefs::site

@@ -23,7 +23,7 @@ struct Stamp {
   Hlc time{};
   u32 author = 0;
   auto operator<=>(const Stamp&) const = default;
-  static auto fields(auto& self) { return std::tie(self.time, self.author); }
+  static auto fields(auto& self) { return field_list(self.time, self.author); }
 };
 
 struct Field {
@@ -34,7 +34,9 @@ struct Field {
   std::optional<u32> uid;
   bool covers(Stamp other) const;
   bool operator==(const Field&) const = default;
-  static auto fields(auto& self) { return std::tie(self.value, self.stamp, self.seen, self.site, self.uid); }
+  static auto fields(auto& self) {
+    return field_list(self.value, self.stamp, self.seen, self.site, self.uid);
+  }
 };
 
 // Keys of fields. The last two are prefixes. The value of an extended attribute begins with "=".
@@ -49,7 +51,7 @@ struct Content {
   u64 size = 0, rdev = 0;
   std::string target;
   static auto fields(auto& self) {
-    return std::tie(self.type, self.version, self.size, self.rdev, self.target);
+    return field_list(self.type, self.version, self.size, self.rdev, self.target);
   }
 };
 
@@ -57,13 +59,13 @@ struct Place {
   ObjectId parent;
   std::string name;
   auto operator<=>(const Place&) const = default;
-  static auto fields(auto& self) { return std::tie(self.parent, self.name); }
+  static auto fields(auto& self) { return field_list(self.parent, self.name); }
 };
 
 struct Name {
   Place place;
   std::optional<Place> previous;  // of a directory: where it returns if its move makes a cycle
-  static auto fields(auto& self) { return std::tie(self.place, self.previous); }
+  static auto fields(auto& self) { return field_list(self.place, self.previous); }
 };
 
 struct Author {

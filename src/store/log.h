@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "runtime/env.h"
@@ -24,7 +25,7 @@ struct LogPosition {
   u32 offset = 0;  // of the record's header
   u32 length = 0;  // of the record's content
   auto operator<=>(const LogPosition&) const = default;
-  static auto fields(auto& self) { return std::tie(self.file, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.file, self.offset, self.length); }
 };
 
 struct LogOptions {

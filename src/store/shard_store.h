@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "runtime/env.h"
@@ -22,7 +23,7 @@ struct ShardKey {
   u8 index = 0;        // place in the stripe
   u32 generation = 0;  // grows when a segment is laid out anew, so that old and new shards never mix
   auto operator<=>(const ShardKey&) const = default;
-  static auto fields(auto& self) { return std::tie(self.segment, self.index, self.generation); }
+  static auto fields(auto& self) { return field_list(self.segment, self.index, self.generation); }
 };
 struct ShardInfo {
   ShardKey key;

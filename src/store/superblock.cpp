@@ -26,7 +26,7 @@ constexpr u32 kBytesMax = 4096;
 // The content of version 3. It reads older ones as well.
 struct SuperblockWithDisks : Superblock {
   static constexpr u8 kVersion = 3;
-  static auto fields(auto& self) { return std::tuple_cat(Superblock::fields(self), std::tie(self.disks)); }
+  static auto fields(auto& self) { return join_fields(Superblock::fields(self), field_list(self.disks)); }
 };
 
 // Gives the same text for every way in which the system may refuse.

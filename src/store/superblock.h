@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "runtime/env.h"
@@ -40,7 +41,7 @@ struct Superblock {
   // because the superblocks of other nodes must not change.
   std::vector<DeviceId> disks;
   static auto fields(auto& self) {
-    return std::tie(self.cluster, self.node, self.device, self.format, self.device_class, self.partner);
+    return field_list(self.cluster, self.node, self.device, self.format, self.device_class, self.partner);
   }
   bool operator==(const Superblock&) const = default;
 };

@@ -2,6 +2,7 @@
 // what it does not take is dropped and counted.
 #pragma once
 
+#include "base/fields.h"
 #include "runtime/http.h"
 #include "runtime/scope.h"
 #include "runtime/trace.h"
@@ -14,7 +15,7 @@ struct ExportOptions {
   std::string endpoint;  // empty: off
   u32 one_in = 1000;
   Result<void> check() const;
-  static auto fields(auto& self) { return std::tie(self.endpoint, self.one_in); }
+  static auto fields(auto& self) { return field_list(self.endpoint, self.one_in); }
 };
 
 class Exporter {

@@ -6,9 +6,9 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <vector>
 
+#include "base/fields.h"
 #include "runtime/env.h"
 #include "runtime/sync.h"
 
@@ -30,8 +30,8 @@ struct User {
   bool may_see(const std::string& owner) const { return tenant.empty() || tenant == owner; }
   bool is_local() const { return !salt.empty(); }  // otherwise an identity provider vouches for the user
   static auto fields(auto& self) {
-    return std::tie(self.name, self.role, self.scrypt_cost, self.salt, self.hash, self.tenant,
-                    self.tenant_id);
+    return field_list(self.name, self.role, self.scrypt_cost, self.salt, self.hash, self.tenant,
+                      self.tenant_id);
   }
 };
 

@@ -4,7 +4,7 @@
 //   struct Point {
 //     u64 x;
 //     std::string name;
-//     static auto fields(auto& self) { return std::tie(self.x, self.name); }
+//     static auto fields(auto& self) { return field_list(self.x, self.name); }
 //   };
 //
 // Integers and strong ids are LEB128 varints (signed ones zigzag). u8, bool and byte arrays are stored
@@ -24,13 +24,13 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 
@@ -45,10 +45,6 @@ concept StrongId = requires(T t) {
 };
 
 namespace detail {
-// In place of std::apply, whose exception specification is slow to compile.
-template <class Tuple>
-using IndicesOf = std::make_index_sequence<std::tuple_size_v<Tuple>>;
-
 // The bytes of a varint are worked on as one word, which has the first of them in its lowest bits.
 inline u64 little_endian(u64 word) {
   return std::endian::native == std::endian::little ? word : std::byteswap(word);
@@ -112,10 +108,6 @@ class Writer {
   void put(const T& v);
 
  private:
-  template <class Tuple, std::size_t... I>
-  void put_fields(const Tuple& fields, std::index_sequence<I...>) {
-    (put(std::get<I>(fields)), ...);
-  }
   static constexpr std::size_t kSmall =
       256;  // most rows and messages fit, and cost one allocation at the end
   void make_room(std::size_t bytes) {
@@ -197,11 +189,6 @@ class Reader {
   void get(T& v);
 
  private:
-  // Fields that an older writer did not know keep their defaults.
-  template <class Tuple, std::size_t... I>
-  void get_fields(const Tuple& fields, std::index_sequence<I...>) {
-    ((left() != 0 || !ok_ ? get(std::get<I>(fields)) : void()), ...);
-  }
   [[gnu::noinline]] u64 long_varint() {
     if (left() >= 8) {
       u64 word = 0;
@@ -253,6 +240,17 @@ template <class T>
 inline constexpr bool is_byte_array = false;
 template <std::size_t N>
 inline constexpr bool is_byte_array<std::array<std::byte, N>> = true;
+
+// Not lambdas, so that structs with the same field types share one instantiation.
+struct PutFields {
+  Writer& out;
+  void operator()(const auto&... field) const { (out.put(field), ...); }
+};
+// Fields that an older writer did not know keep their defaults.
+struct GetFields {
+  Reader& in;
+  void operator()(auto&... field) const { ((in.left() != 0 || !in.ok() ? in.get(field) : void()), ...); }
+};
 
 template <class T>
 u8 version_of() {
@@ -317,8 +315,7 @@ void Writer::put(const T& v) {
     std::visit([this](const auto& alternative) { put(alternative); }, v);
   } else {
     static_assert(Fielded<const T>, "list the struct's fields()");
-    const auto fields = T::fields(v);
-    put_fields(fields, detail::IndicesOf<decltype(fields)>());
+    T::fields(v)(detail::PutFields{*this});
   }
 }
 
@@ -377,8 +374,7 @@ void Reader::get(T& v) {
     detail::get_alternative(*this, v, varint());
   } else {
     static_assert(Fielded<T>, "list the struct's fields()");
-    const auto fields = T::fields(v);
-    get_fields(fields, detail::IndicesOf<decltype(fields)>());
+    T::fields(v)(detail::GetFields{*this});
   }
 }
 

@@ -15,20 +15,20 @@ struct KernelState {
   struct Known {
     InodeId inode{};
     u64 count = 0;  // how often the kernel must forget it
-    static auto fields(auto& self) { return std::tie(self.inode, self.count); }
+    static auto fields(auto& self) { return field_list(self.inode, self.count); }
   };
   struct Directory {  // where the kernel has it in its tree
     InodeId inode{};
     InodeId parent{};
     std::string name;
-    static auto fields(auto& self) { return std::tie(self.inode, self.parent, self.name); }
+    static auto fields(auto& self) { return field_list(self.inode, self.parent, self.name); }
   };
   Buffer init;  // the kernel's first request: what it can do
   std::vector<Known> known;
   std::vector<Directory> directories;
   std::vector<Buffer> waiting;   // requests that are not answered: they wait for a lock
   PassthroughState passthrough;  // MountHandover sends it at its end
-  static auto fields(auto& self) { return std::tie(self.init, self.known, self.directories, self.waiting); }
+  static auto fields(auto& self) { return field_list(self.init, self.known, self.directories, self.waiting); }
 };
 
 }  // namespace claudefs::access::fuse

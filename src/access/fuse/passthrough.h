@@ -43,7 +43,7 @@ struct CopyKey {
   u64 file = 0, version_high = 0, version_low = 0, size = 0;
   auto operator<=>(const CopyKey&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.file, self.version_high, self.version_low, self.size);
+    return field_list(self.file, self.version_high, self.version_low, self.size);
   }
 };
 
@@ -53,12 +53,12 @@ struct PassthroughState {
     u64 opens = 0;
     u32 backing = 0;  // 0: its opens do not use passthrough
     CopyKey key;
-    static auto fields(auto& self) { return std::tie(self.opens, self.backing, self.key); }
+    static auto fields(auto& self) { return field_list(self.opens, self.backing, self.key); }
   };
   std::map<u64, Node> nodes;
   std::map<client::HandleId, u64> node_of_handle;
   std::map<InodeId, u64> current_node;  // where it has differed from the inode ID
-  static auto fields(auto& self) { return std::tie(self.nodes, self.node_of_handle, self.current_node); }
+  static auto fields(auto& self) { return field_list(self.nodes, self.node_of_handle, self.current_node); }
 };
 
 }  // namespace claudefs::access::fuse

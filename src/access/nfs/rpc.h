@@ -29,7 +29,7 @@ struct SystemCredentials {
   u32 gid = 0;
   std::vector<u32> groups;
   static auto fields(auto& self) {
-    return std::tie(self.stamp, self.machine, self.uid, self.gid, self.groups);
+    return field_list(self.stamp, self.machine, self.uid, self.gid, self.groups);
   }
 };
 struct OutgoingCall {  // one that we make ourselves

@@ -1,5 +1,5 @@
 // Converts structs to XDR (RFC 4506) and back. A struct lists its fields in order, as for wire/codec.h:
-//   static auto fields(auto& self) { return std::tie(self.x, self.name); }
+//   static auto fields(auto& self) { return field_list(self.x, self.name); }
 //
 // bool, enums and u32 take 4 bytes, i64 and u64 take 8. Strings and Buffers are variable-length opaque data,
 // byte arrays fixed-length ones, vectors are counted, optionals are "optional-data", and a Chain is a linked
@@ -147,7 +147,7 @@ void XdrWriter::put(const T& value) {
     put(false);
   } else {
     static_assert(wire::Fielded<const T>, "list the struct's fields()");
-    std::apply([this](const auto&... field) { (this->put(field), ...); }, T::fields(value));
+    T::fields(value)([this](const auto&... field) { (this->put(field), ...); });
   }
 }
 
@@ -190,7 +190,7 @@ void XdrReader::get(T& value) {
     for (bool more = false; get(more), ok_ && more;) get(value.items.emplace_back());
   } else {
     static_assert(wire::Fielded<T>, "list the struct's fields()");
-    std::apply([this](auto&... field) { (this->get(field), ...); }, T::fields(value));
+    T::fields(value)([this](auto&... field) { (this->get(field), ...); });
   }
 }
 

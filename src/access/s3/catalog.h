@@ -30,8 +30,8 @@ struct CorsRule {
   std::vector<std::string> origins, methods, headers, exposed_headers;
   std::optional<u64> max_age_seconds;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.origins, self.methods, self.headers, self.exposed_headers,
-                    self.max_age_seconds);
+    return field_list(self.id, self.origins, self.methods, self.headers, self.exposed_headers,
+                      self.max_age_seconds);
   }
 };
 
@@ -41,7 +41,7 @@ struct Place {
   VolumeId volume_id{};
   std::string directory;  // from the volume's root, without outer slashes
   std::string to_string() const { return directory.empty() ? volume : volume + "/" + directory; }
-  static auto fields(auto& self) { return std::tie(self.volume, self.volume_id, self.directory); }
+  static auto fields(auto& self) { return field_list(self.volume, self.volume_id, self.directory); }
 };
 
 struct DefaultLock {  // of a bucket's new objects
@@ -49,7 +49,7 @@ struct DefaultLock {  // of a bucket's new objects
   u32 count = 0;  // of days or years
   bool in_years = false;
   u64 seconds() const { return count * (in_years ? meta::kSecondsPerYear : 86'400); }
-  static auto fields(auto& self) { return std::tie(self.mode, self.count, self.in_years); }
+  static auto fields(auto& self) { return field_list(self.mode, self.count, self.in_years); }
 };
 
 struct Bucket {
@@ -64,8 +64,8 @@ struct Bucket {
   DefaultLock default_lock;
   InodeId file{};  // that the record was read from; not stored
   static auto fields(auto& self) {
-    return std::tie(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
-                    self.tags, self.object_lock, self.default_lock);
+    return field_list(self.name, self.place, self.created, self.owns_directory, self.versioning, self.cors,
+                      self.tags, self.object_lock, self.default_lock);
   }
 };
 
@@ -79,8 +79,8 @@ struct AccessKey {
   std::vector<std::string> buckets;  // that it may use; empty: all
   Place new_buckets;                 // where CreateBucket makes directories
   static auto fields(auto& self) {
-    return std::tie(self.name, self.secret, self.user, self.caller, self.created, self.read_only,
-                    self.buckets, self.new_buckets);
+    return field_list(self.name, self.secret, self.user, self.caller, self.created, self.read_only,
+                      self.buckets, self.new_buckets);
   }
 };
 

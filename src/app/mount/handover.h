@@ -15,7 +15,7 @@ struct PassthroughSettings {
   std::string directory;  // empty: no passthrough
   u64 max_bytes = 0;
   bool close_to_open = false;
-  static auto fields(auto& self) { return std::tie(self.directory, self.max_bytes, self.close_to_open); }
+  static auto fields(auto& self) { return field_list(self.directory, self.max_bytes, self.close_to_open); }
 };
 
 // What the new process needs. Fields are only ever appended: it may be of another release.
@@ -49,13 +49,13 @@ struct MountHandover {
   PassthroughSettings passthrough;
   runtime::TransportOptions transport;
   static auto fields(auto& self) {
-    return std::tie(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
-                    self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
-                    self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times, self.names,
-                    self.valid_ns, self.kernel_writeback, self.log_file, self.log_level, self.pid_file,
-                    self.files, self.kernel, self.metrics, self.files.past_cache, self.files.keep_access_time,
-                    self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors, self.kernel_tls,
-                    self.passthrough, self.kernel.passthrough, self.transport);
+    return field_list(
+        self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
+        self.cache_bytes, self.dirty_bytes, self.cache_directory, self.disk_cache_bytes, self.squash_root,
+        self.keep_removed, self.access_times, self.names, self.valid_ns, self.kernel_writeback, self.log_file,
+        self.log_level, self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
+        self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
+        self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport);
   }
 };
 

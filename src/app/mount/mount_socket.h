@@ -32,8 +32,8 @@ struct MountQuestion {     // fields are only ever appended: the two processes m
   std::optional<search::QueryRequest> search;  // the mount fills in the volume and the caller
   bool supports_passthrough = false;           // with `hand_over`
   static auto fields(auto& self) {
-    return std::tie(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
-                    self.empty_trash, self.trace, self.search, self.supports_passthrough);
+    return field_list(self.hand_over, self.trash, self.quota, self.flash, self.unmount, self.supports_idmap,
+                      self.empty_trash, self.trace, self.search, self.supports_passthrough);
   }
 };
 struct MountAnswer {  // to a question of a user
@@ -46,8 +46,8 @@ struct MountAnswer {  // to a question of a user
   TraceAnswer trace;
   std::optional<search::ResultPage> search;
   static auto fields(auto& self) {
-    return std::tie(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
-                    self.trace, self.search);
+    return field_list(self.code, self.error, self.trash, self.quota, self.flash, self.unmount_accepted,
+                      self.trace, self.search);
   }
 };
 struct AskedMount {

@@ -5,6 +5,7 @@
 #include <map>
 
 #include "admin/metrics.h"
+#include "base/fields.h"
 #include "trace/exporter.h"
 
 namespace claudefs::app {
@@ -15,7 +16,7 @@ struct TraceAnswer {
   bool supported = false;                    // an older release ignores the request
   std::vector<runtime::TraceRecord> traces;  // completed since the last poll
   u64 open = 0, dropped = 0;                 // traces
-  static auto fields(auto& self) { return std::tie(self.supported, self.traces, self.open, self.dropped); }
+  static auto fields(auto& self) { return field_list(self.supported, self.traces, self.open, self.dropped); }
 };
 
 class MountTracer {  // must outlive its traces

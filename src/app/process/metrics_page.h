@@ -7,6 +7,7 @@
 #include <string>
 
 #include "admin/metrics.h"
+#include "base/fields.h"
 #include "net/certificates.h"
 
 namespace claudefs::app {
@@ -18,7 +19,7 @@ struct MetricsOptions {
   std::string token_file;        // readers must send what it holds; empty: anybody may read
   // A mount's next process gets them: fields are only ever appended.
   static auto fields(auto& self) {
-    return std::tie(self.address, self.tls, self.certificate, self.key, self.token_file);
+    return field_list(self.address, self.tls, self.certificate, self.key, self.token_file);
   }
   bool is_guarded() const { return tls || !token_file.empty(); }
 };

@@ -11,7 +11,7 @@ namespace claudefs::app {
 struct FlashQuestion {
   std::vector<std::string> paths;  // from the root of the volume; empty: the question is another one
   bool warm = false;               // and bring back what lies only in the object store
-  static auto fields(auto& self) { return std::tie(self.paths, self.warm); }
+  static auto fields(auto& self) { return field_list(self.paths, self.warm); }
 };
 struct FlashAnswer {
   struct File {
@@ -21,12 +21,12 @@ struct FlashAnswer {
     bool pinned = false;
     bool flash_is_full = false;  // it cannot come back now
     static auto fields(auto& self) {
-      return std::tie(self.code, self.error, self.on_flash, self.only_stored, self.pinned,
-                      self.flash_is_full);
+      return field_list(self.code, self.error, self.on_flash, self.only_stored, self.pinned,
+                        self.flash_is_full);
     }
   };
   std::vector<File> files;  // in the order of the question
-  static auto fields(auto& self) { return std::tie(self.files); }
+  static auto fields(auto& self) { return field_list(self.files); }
 };
 // The servers check whether `caller` may come to the files.
 runtime::Task<FlashAnswer> answer_flash(runtime::Env& env, client::FileSystem& files, client::Caller caller,

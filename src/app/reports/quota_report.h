@@ -22,7 +22,7 @@ struct QuotaQuestion {
   u64 id = 0;
   bool json = false;
   static auto fields(auto& self) {
-    return std::tie(self.asked, self.path, self.only_one, self.kind, self.id, self.json);
+    return field_list(self.asked, self.path, self.only_one, self.kind, self.id, self.json);
   }
 };
 // Errors: those of finding the path as `caller`; access_denied, if the one asked for is somebody else.

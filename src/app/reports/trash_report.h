@@ -17,13 +17,13 @@ struct TrashQuestion {
   bool recursive = false;
   bool json = false;
   static auto fields(auto& self) {
-    return std::tie(self.restore, self.path, self.to, self.id, self.recursive, self.json);
+    return field_list(self.restore, self.path, self.to, self.id, self.recursive, self.json);
   }
 };
 struct TrashAnswer {
   std::string text;                   // for standard output
   std::vector<std::string> failures;  // what could not be restored
-  static auto fields(auto& self) { return std::tie(self.text, self.failures); }
+  static auto fields(auto& self) { return field_list(self.text, self.failures); }
 };
 runtime::Task<Result<TrashAnswer>> answer_trash(client::FileSystem& files, client::Caller caller,
                                                 TrashQuestion question);

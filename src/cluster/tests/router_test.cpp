@@ -24,10 +24,10 @@ struct Put {
   struct Reply {
     u64 number = 0;
     u16 by = 0;
-    static auto fields(auto& self) { return std::tie(self.number, self.by); }
+    static auto fields(auto& self) { return field_list(self.number, self.by); }
   };
   u64 number = 0;
-  static auto fields(auto& self) { return std::tie(self.number); }
+  static auto fields(auto& self) { return field_list(self.number); }
 };
 
 struct Rig;
@@ -145,7 +145,7 @@ TEST(Router, FindsTheLeaderAndRemembersIt) {
 
 struct LargePut : Put {
   std::string content = std::string(500'000, 'x');
-  static auto fields(auto& self) { return std::tie(self.number, self.content); }
+  static auto fields(auto& self) { return field_list(self.number, self.content); }
 };
 TEST(Router, ALargeRequestThatIsSlowIsSentOnce) {
   Rig rig(1);

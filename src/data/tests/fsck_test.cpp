@@ -399,7 +399,7 @@ struct HandSplit {
     InodeId directory{};
     u64 first = 0, end = 0;
     meta::FragmentMap map;
-    static auto fields(auto& self) { return std::tie(self.directory, self.first, self.end, self.map); }
+    static auto fields(auto& self) { return field_list(self.directory, self.first, self.end, self.map); }
   };
   FsckRig& rig;
   InodeId directory;

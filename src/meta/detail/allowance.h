@@ -14,10 +14,10 @@ struct AllowanceRecord {
     bool bytes = false;
     bool inodes = false;
     QuotaUse of(const QuotaUse& use) const { return {bytes ? use.bytes : 0, inodes ? use.inodes : 0}; }
-    static auto fields(auto& self) { return std::tie(self.subject, self.bytes, self.inodes); }
+    static auto fields(auto& self) { return field_list(self.subject, self.bytes, self.inodes); }
   };
   std::vector<Part> parts;
-  static auto fields(auto& self) { return std::tie(self.left, self.parts); }
+  static auto fields(auto& self) { return field_list(self.left, self.parts); }
 };
 
 // The shard holds `use` more of the subject's limits. What has no limit any more goes to the home.

@@ -17,12 +17,12 @@ std::string change_log_row_key(ShardId shard, u64 row);
 struct ChangeLogHead {
   struct Start {
     u64 backup = 0, row = 0, bytes = 0;  // `end` and `bytes` of the head at that time
-    static auto fields(auto& self) { return std::tie(self.backup, self.row, self.bytes); }
+    static auto fields(auto& self) { return field_list(self.backup, self.row, self.bytes); }
   };
   std::vector<Start> starts;  // at most two, oldest first; none: nothing is logged
   u64 first = 0, end = 0;     // the rows that exist
   u64 bytes = 0;              // of all rows so far
-  static auto fields(auto& self) { return std::tie(self.starts, self.first, self.end, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.starts, self.first, self.end, self.bytes); }
 };
 
 class ChangeLog {

@@ -15,7 +15,7 @@ struct Newborn {
   Inode inode;
   std::string access_acl;   // empty: none
   std::string default_acl;  // empty: none
-  static auto fields(auto& self) { return std::tie(self.inode, self.access_acl, self.default_acl); }
+  static auto fields(auto& self) { return field_list(self.inode, self.access_acl, self.default_acl); }
 };
 
 // `newborn.inode` has its type and the requested mode. `context` is that of the parent's shard.

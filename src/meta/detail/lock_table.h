@@ -16,7 +16,7 @@ struct NfsOwner {
   State state = State::active;
   u8 access = 0, deny = 0;  // its share reservation
   static auto fields(auto& self) {
-    return std::tie(self.id, self.identity, self.state, self.access, self.deny);
+    return field_list(self.id, self.identity, self.state, self.access, self.deny);
   }
 };
 
@@ -26,7 +26,7 @@ inline LockOwner owner_of(const FileLock& lock) { return {lock.session, lock.own
 struct LockTable {
   std::vector<FileLock> locks;
   std::vector<NfsOwner> owners;  // sorted by id
-  static auto fields(auto& self) { return std::tie(self.locks, self.owners); }
+  static auto fields(auto& self) { return field_list(self.locks, self.owners); }
 
   const NfsOwner* find(LockOwner id) const;
   NfsOwner& find_or_add(LockOwner id);

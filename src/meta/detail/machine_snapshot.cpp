@@ -15,7 +15,7 @@ constexpr std::size_t kPieceBytes = 1 << 20;
 
 struct Piece {
   std::vector<Row> entries;
-  static auto fields(auto& self) { return std::tie(self.entries); }
+  static auto fields(auto& self) { return field_list(self.entries); }
 };
 
 class Source final : public raft::SnapshotSource {

@@ -45,7 +45,7 @@ struct ChangeDentry {
   InodeId inode{};     // what it leads to afterwards; 0: nothing
   FileType type = FileType::none;
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.expected, self.inode, self.type);
+    return field_list(self.parent, self.name, self.expected, self.inode, self.type);
   }
 
   ShardId shard() const { return parent.shard(); }
@@ -64,7 +64,7 @@ struct AdjustLinks {
   // Who must own the inode, because its name is in somebody else's sticky directory.
   std::optional<u32> owner;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.delta, self.nlink_expected, self.held_open_by, self.at, self.owner);
+    return field_list(self.inode, self.delta, self.nlink_expected, self.held_open_by, self.at, self.owner);
   }
 
   ShardId shard() const { return inode.shard(); }
@@ -75,7 +75,7 @@ struct AdjustLinks {
 };
 struct MakeInode {  // a directory, or what a rename leaves behind
   Newborn born;
-  static auto fields(auto& self) { return std::tie(self.born); }
+  static auto fields(auto& self) { return field_list(self.born); }
 
   ShardId shard() const { return born.inode.id.shard(); }
   Locks locks() const { return {{inode_lock(born.inode.id), true}}; }
@@ -86,7 +86,7 @@ struct MakeInode {  // a directory, or what a rename leaves behind
 struct RemoveDirInode {  // must be empty
   InodeId inode{};
   std::optional<u32> owner;  // as above
-  static auto fields(auto& self) { return std::tie(self.inode, self.owner); }
+  static auto fields(auto& self) { return field_list(self.inode, self.owner); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {{inode_lock(inode), true}}; }
@@ -101,7 +101,7 @@ struct SetParent {
   std::optional<u32> owner;  // as above
   Caller caller;             // must have the right to write to the directory, because its ".." changes
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.parent, self.at, self.owner, self.caller);
+    return field_list(self.inode, self.parent, self.at, self.owner, self.caller);
   }
 
   ShardId shard() const { return inode.shard(); }
@@ -111,7 +111,7 @@ struct SetParent {
   void perform(ApplyContext& context) const;
 };
 struct HoldRenameLock {  // in shard 0: only its holder may move a directory to another parent
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {{rename_lock(), true}}; }
@@ -125,7 +125,7 @@ struct KeepInTrash {
   InodeId inode{};
   InodeId parent{};
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.inode, self.parent, self.name); }
+  static auto fields(auto& self) { return field_list(self.inode, self.parent, self.name); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {{inode_lock(inode), true}}; }
@@ -138,7 +138,9 @@ struct TakeFromTrash {  // a file, which gets a name again
   Time at;
   Caller caller;  // must own the file
   InodeId quota_directory{};
-  static auto fields(auto& self) { return std::tie(self.inode, self.at, self.caller, self.quota_directory); }
+  static auto fields(auto& self) {
+    return field_list(self.inode, self.at, self.caller, self.quota_directory);
+  }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {{inode_lock(inode), true}}; }
@@ -149,7 +151,7 @@ struct TakeFromTrash {  // a file, which gets a name again
 // For shard 0, which coordinates operations on volumes. These five are never prepared, so they lock nothing.
 struct MakeVolume {
   VolumeInside volume;
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {}; }
@@ -160,7 +162,7 @@ struct MakeVolume {
 struct SetDataPolicy {  // behind MakeVolume
   VolumeId volume{};
   DataPolicy data;
-  static auto fields(auto& self) { return std::tie(self.volume, self.data); }
+  static auto fields(auto& self) { return field_list(self.volume, self.data); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {}; }
@@ -171,7 +173,7 @@ struct SetDataPolicy {  // behind MakeVolume
 struct SetNames {  // behind MakeVolume; only from level 2 on
   VolumeId volume{};
   NameSync names = NameSync::sync;
-  static auto fields(auto& self) { return std::tie(self.volume, self.names); }
+  static auto fields(auto& self) { return field_list(self.volume, self.names); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {}; }
@@ -183,7 +185,7 @@ struct JoinTenant {  // behind MakeVolume; from level 3
   VolumeId volume{};
   std::string tenant;
   std::optional<codec::DomainKey> proposed;  // if it shares the tenant's key, in case there is none yet
-  static auto fields(auto& self) { return std::tie(self.volume, self.tenant, self.proposed); }
+  static auto fields(auto& self) { return field_list(self.volume, self.tenant, self.proposed); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {}; }
@@ -193,7 +195,7 @@ struct JoinTenant {  // behind MakeVolume; from level 3
 };
 struct DropVolume {  // and tells every shard
   VolumeId volume{};
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 
   ShardId shard() const { return ShardId{0}; }
   Locks locks() const { return {}; }
@@ -206,14 +208,14 @@ struct DropVolume {  // and tells every shard
 struct EntryRow {
   u64 cookie = 0;
   Dentry dentry;  // without a name it only keeps a slot
-  static auto fields(auto& self) { return std::tie(self.cookie, self.dentry); }
+  static auto fields(auto& self) { return field_list(self.cookie, self.dentry); }
 };
 // The entries of a range, and the directory or fragment that has them. This is the answer to preparing
 // CutEntries.
 struct FragmentContent {
   Newborn like;
   std::vector<EntryRow> entries;
-  static auto fields(auto& self) { return std::tie(self.like, self.entries); }
+  static auto fields(auto& self) { return field_list(self.like, self.entries); }
 };
 // Cuts off the upper end of a range. If that is the whole range of a fragment, removes the fragment.
 struct CutEntries {
@@ -221,7 +223,7 @@ struct CutEntries {
   u64 first = 0;
   u64 end = 0;
   bool if_empty = false;  // fails with not_empty if there are entries
-  static auto fields(auto& self) { return std::tie(self.from, self.first, self.end, self.if_empty); }
+  static auto fields(auto& self) { return field_list(self.from, self.first, self.end, self.if_empty); }
 
   ShardId shard() const { return from.shard(); }
   Locks locks() const;
@@ -235,7 +237,7 @@ struct MakeFragment {
   u64 first = 0;
   u64 end = 0;
   std::vector<EntryRow> entries;
-  static auto fields(auto& self) { return std::tie(self.born, self.first, self.end, self.entries); }
+  static auto fields(auto& self) { return field_list(self.born, self.first, self.end, self.entries); }
 
   ShardId shard() const { return born.inode.id.shard(); }
   Locks locks() const { return {{inode_lock(born.inode.id), true}}; }
@@ -248,7 +250,7 @@ struct TakeEntries {  // from the range that follows
   u64 first = 0;
   u64 end = 0;
   FragmentContent content;
-  static auto fields(auto& self) { return std::tie(self.into, self.first, self.end, self.content); }
+  static auto fields(auto& self) { return field_list(self.into, self.first, self.end, self.content); }
 
   ShardId shard() const { return into.shard(); }
   Locks locks() const { return {{inode_lock(into), true}}; }
@@ -260,7 +262,7 @@ struct SetFragments {
   InodeId directory{};
   FragmentMap before;
   FragmentMap after;
-  static auto fields(auto& self) { return std::tie(self.directory, self.before, self.after); }
+  static auto fields(auto& self) { return field_list(self.directory, self.before, self.after); }
 
   ShardId shard() const { return directory.shard(); }
   Locks locks() const { return {{inode_lock(directory), true}}; }
@@ -273,7 +275,9 @@ struct SetDirectory {
   Newborn to;  // of its inode: id, mode, owner, flags, and `changed`
   std::optional<Time> accessed, modified;
   std::optional<Time> if_changed;  // of the directory itself: its `changed` when this was planned
-  static auto fields(auto& self) { return std::tie(self.to, self.accessed, self.modified, self.if_changed); }
+  static auto fields(auto& self) {
+    return field_list(self.to, self.accessed, self.modified, self.if_changed);
+  }
 
   ShardId shard() const { return to.inode.id.shard(); }
   Locks locks() const { return {{inode_lock(to.inode.id), true}}; }
@@ -287,7 +291,7 @@ struct SetDirectory {
 struct ExpectCharged {
   InodeId inode{};
   InodeId directory{};
-  static auto fields(auto& self) { return std::tie(self.inode, self.directory); }
+  static auto fields(auto& self) { return field_list(self.inode, self.directory); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {}; }
@@ -300,7 +304,7 @@ struct ExpectCharged {
 struct ChargeTo {
   InodeId inode{};
   InodeId directory{};
-  static auto fields(auto& self) { return std::tie(self.inode, self.directory); }
+  static auto fields(auto& self) { return field_list(self.inode, self.directory); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {}; }
@@ -309,7 +313,7 @@ struct ChargeTo {
   void perform(ApplyContext& context) const;
 };
 struct Unused {  // keeps the numbers of the parts behind it
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 
   ShardId shard() const { return {}; }
   Locks locks() const { return {}; }
@@ -325,7 +329,7 @@ struct PromiseSteps {
   Hlc valid_until{};            // until then their chunks stay without this promise
   Buffer commit = {};           // a CommitSteps
   static auto fields(auto& self) {
-    return std::tie(self.at, self.session, self.inodes, self.valid_until, self.commit);
+    return field_list(self.at, self.session, self.inodes, self.valid_until, self.commit);
   }
 
   ShardId shard() const { return at; }
@@ -338,7 +342,7 @@ struct PromiseSteps {
 struct ExpectUnchanged {
   InodeId inode{};
   Time since;
-  static auto fields(auto& self) { return std::tie(self.inode, self.since); }
+  static auto fields(auto& self) { return field_list(self.inode, self.since); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {}; }
@@ -351,7 +355,7 @@ struct ExpectUnchanged {
 struct RecordEvents {
   ShardId at{};
   StepEvents events;
-  static auto fields(auto& self) { return std::tie(self.at, self.events); }
+  static auto fields(auto& self) { return field_list(self.at, self.events); }
 
   ShardId shard() const { return at; }
   Locks locks() const { return {}; }
@@ -371,7 +375,7 @@ struct ExpectReplica {
   Time born;
   std::optional<u64> data_version;
   std::optional<InodeId> payer;
-  static auto fields(auto& self) { return std::tie(self.inode, self.born, self.data_version, self.payer); }
+  static auto fields(auto& self) { return field_list(self.inode, self.born, self.data_version, self.payer); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {}; }
@@ -385,7 +389,7 @@ struct StoreRetentionPolicy {
   ShardId at{};
   VolumeId volume{};
   RetentionPolicy policy;
-  static auto fields(auto& self) { return std::tie(self.at, self.volume, self.policy); }
+  static auto fields(auto& self) { return field_list(self.at, self.volume, self.policy); }
 
   ShardId shard() const { return at; }
   Locks locks() const;
@@ -399,7 +403,7 @@ struct StoreRetentionPolicy {
 struct ExpectDataVersion {
   InodeId inode{};
   u64 data_version = 0;
-  static auto fields(auto& self) { return std::tie(self.inode, self.data_version); }
+  static auto fields(auto& self) { return field_list(self.inode, self.data_version); }
 
   ShardId shard() const { return inode.shard(); }
   Locks locks() const { return {}; }

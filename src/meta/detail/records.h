@@ -14,15 +14,15 @@ namespace claudefs::meta {
 struct AppliedRecord {
   LogIndex index{};
   Term term{};
-  static auto fields(auto& self) { return std::tie(self.index, self.term); }
+  static auto fields(auto& self) { return field_list(self.index, self.term); }
 };
 struct HlcRecord {
   Hlc hlc{};
-  static auto fields(auto& self) { return std::tie(self.hlc); }
+  static auto fields(auto& self) { return field_list(self.hlc); }
 };
 struct NumberRecord {
   u64 value = 0;
-  static auto fields(auto& self) { return std::tie(self.value); }
+  static auto fields(auto& self) { return field_list(self.value); }
 };
 struct SessionRecord {
   Hlc last_used{};
@@ -32,28 +32,28 @@ struct SessionRecord {
   bool leaves_locks = false;  // when it is fenced they stay, until FreeLeftLocks
   bool has_left_locks() const { return fenced && leaves_locks; }
   static auto fields(auto& self) {
-    return std::tie(self.last_used, self.dropped_below, self.attached, self.fenced, self.leaves_locks);
+    return field_list(self.last_used, self.dropped_below, self.attached, self.fenced, self.leaves_locks);
   }
 };
 struct FileLocksRecord {
   std::vector<FileLock> locks;
-  static auto fields(auto& self) { return std::tie(self.locks); }
+  static auto fields(auto& self) { return field_list(self.locks); }
 };
 struct DomainKeyRecord {
   codec::DomainKey key;
-  static auto fields(auto& self) { return std::tie(self.key); }
+  static auto fields(auto& self) { return field_list(self.key); }
 };
 struct InlineRecord {
   Hlc touched{};
   u64 extents = 0;
   u64 bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.touched, self.extents, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.touched, self.extents, self.bytes); }
 };
 struct OrphanRecord {
   Hlc since{};
   bool was_open = false;
   bool linkable = false;  // made without a name (O_TMPFILE), and may get one
-  static auto fields(auto& self) { return std::tie(self.since, self.was_open, self.linkable); }
+  static auto fields(auto& self) { return field_list(self.since, self.was_open, self.linkable); }
 };
 // Something that was removed, stored under the time of its removal. A file's inode still exists. Of a
 // directory, this record is all that is left.
@@ -65,7 +65,7 @@ struct TrashRecord {
   std::vector<Xattr> xattrs;  // of the directory
   bool was_closed = false;    // level 3: the client that removed the file did not have it open
   static auto fields(auto& self) {
-    return std::tie(self.parent, self.name, self.bytes, self.directory, self.xattrs, self.was_closed);
+    return field_list(self.parent, self.name, self.bytes, self.directory, self.xattrs, self.was_closed);
   }
 };
 // What a shard's inodes cost one subject, and how much the shard may use.
@@ -83,8 +83,8 @@ struct QuotaRecord {
   bool is_limited() const { return bytes_limited || inodes_limited; }
   bool is_needed() const { return !use.is_nothing() || is_limited() || reserved != 0 || within != InodeId{}; }
   static auto fields(auto& self) {
-    return std::tie(self.use, self.bytes_limited, self.inodes_limited, self.allowed, self.reserved,
-                    self.version, self.limited_since, self.within, self.linked);
+    return field_list(self.use, self.bytes_limited, self.inodes_limited, self.allowed, self.reserved,
+                      self.version, self.limited_since, self.within, self.linked);
   }
 };
 // Stored at the subject's home shard.
@@ -95,20 +95,20 @@ struct QuotaLimitRecord {
   Hlc bytes_over_since{};
   Hlc inodes_over_since{};
   static auto fields(auto& self) {
-    return std::tie(self.limits, self.granted, self.version, self.bytes_over_since, self.inodes_over_since);
+    return field_list(self.limits, self.granted, self.version, self.bytes_over_since, self.inodes_over_since);
   }
 };
 // Quota of `subjects` that is set aside for a session's commits to an inode.
 struct ReserveRecord {
   i64 bytes = 0;
   std::vector<QuotaSubject> subjects;
-  static auto fields(auto& self) { return std::tie(self.bytes, self.subjects); }
+  static auto fields(auto& self) { return field_list(self.bytes, self.subjects); }
 };
 // How many quota rows of the shard are limited, and when that changed last.
 struct LimitedRecord {
   u64 rows = 0;
   Hlc changed{};
-  static auto fields(auto& self) { return std::tie(self.rows, self.changed); }
+  static auto fields(auto& self) { return field_list(self.rows, self.changed); }
 };
 // An inode that must be charged to a directory with a quota. If it is a directory, its entries follow.
 struct UnchargedRecord {
@@ -116,21 +116,21 @@ struct UnchargedRecord {
   // It is charged; its entries up to `next` are charged too, or have such a record themselves.
   bool begun = false;
   u64 next = 0;  // cookie
-  static auto fields(auto& self) { return std::tie(self.directory, self.begun, self.next); }
+  static auto fields(auto& self) { return field_list(self.directory, self.begun, self.next); }
 };
 // How many UnchargedRecords the shard has, and how many messages that make such records it has sent and got.
 struct ChargingRecord {
   u64 waiting = 0;
   u64 sent = 0;
   u64 received = 0;
-  static auto fields(auto& self) { return std::tie(self.waiting, self.sent, self.received); }
+  static auto fields(auto& self) { return field_list(self.waiting, self.sent, self.received); }
 };
 // A recount under way. Its sums contain the inodes up to `through`, and follow every change of these.
 struct RecountRecord {
   u64 run = 0;
   InodeId through{};
   u64 inodes = 0;
-  static auto fields(auto& self) { return std::tie(self.run, self.through, self.inodes); }
+  static auto fields(auto& self) { return field_list(self.run, self.through, self.inodes); }
 };
 // The range of entries that a split directory or a fragment has.
 struct FragmentRecord {
@@ -139,7 +139,7 @@ struct FragmentRecord {
   u64 end = 0;      // the cookie behind its range; 0: the range is the last
   FragmentMap map;  // only in the directory itself
   bool holds(u64 cookie) const { return cookie >= first && (end == 0 || cookie < end); }
-  static auto fields(auto& self) { return std::tie(self.directory, self.first, self.end, self.map); }
+  static auto fields(auto& self) { return field_list(self.directory, self.first, self.end, self.map); }
 };
 struct TokenRecord {
   Enrols enrols = Enrols::client;
@@ -148,13 +148,13 @@ struct TokenRecord {
   TokenHash used_by{};  // UseToken::key; zeros: nobody yet
   u64 client = 0;       // the number that it got
   static auto fields(auto& self) {
-    return std::tie(self.enrols, self.rights, self.until, self.used_by, self.client);
+    return field_list(self.enrols, self.rights, self.until, self.used_by, self.client);
   }
 };
 struct DecisionRecord {
   Hlc decided{};
   u32 unheard = 0;  // participants whose CommitTransaction is not yet acknowledged
-  static auto fields(auto& self) { return std::tie(self.decided, self.unheard); }
+  static auto fields(auto& self) { return field_list(self.decided, self.unheard); }
 };
 
 }  // namespace claudefs::meta

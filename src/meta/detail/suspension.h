@@ -12,12 +12,12 @@ struct SuspensionRecord {
   Hlc since{};
   std::vector<InodeId> locked;   // files on which it has courtesy locks
   std::vector<InodeId> revoked;  // files whose locks went to another client
-  static auto fields(auto& self) { return std::tie(self.since, self.locked, self.revoked); }
+  static auto fields(auto& self) { return field_list(self.since, self.locked, self.revoked); }
 };
 struct LastLockRecord {
   Hlc at{};
   SessionId session{};
-  static auto fields(auto& self) { return std::tie(self.at, self.session); }
+  static auto fields(auto& self) { return field_list(self.at, self.session); }
 };
 
 std::optional<SuspensionRecord> load_suspension(const ReadContext& context, SessionId session);

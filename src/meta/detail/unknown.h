@@ -16,7 +16,7 @@ struct ProposedCommand {
   CommandEntry command;
   bool known = false;  // to the leader that proposed it
   static auto fields(auto& self) {
-    return std::tie(self.command.kind, self.command.hlc, self.command.id, self.command.body, self.known);
+    return field_list(self.command.kind, self.command.hlc, self.command.id, self.command.body, self.known);
   }
 };
 

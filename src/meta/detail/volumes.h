@@ -13,7 +13,7 @@ namespace claudefs::meta {
 struct VolumeHere {
   bool deleted = false;
   u32 trash_hours = kTrashOfCluster;
-  static auto fields(auto& self) { return std::tie(self.deleted, self.trash_hours); }
+  static auto fields(auto& self) { return field_list(self.deleted, self.trash_hours); }
 };
 
 // These work in shard 0 only. The default volume exists without a record.

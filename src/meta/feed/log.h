@@ -23,8 +23,8 @@ struct Head {
   u64 events = 0;                         // ever
   u64 names = 0;                          // stored now
   static auto fields(auto& self) {
-    return std::tie(self.retention_seconds, self.began, self.newest, self.events_trimmed, self.names_trimmed,
-                    self.events, self.names);
+    return field_list(self.retention_seconds, self.began, self.newest, self.events_trimmed,
+                      self.names_trimmed, self.events, self.names);
   }
 };
 Result<Head> active_head(const ReadContext& state, VolumeId volume);  // not_configured

@@ -48,15 +48,15 @@ struct Head {
   SnapshotId newest{};         // that is cut and not dropped
   SnapshotId last{};           // the highest id that the shard has heard of
   bool dropped_above = false;  // snapshots after `newest` may still have rows
-  static auto fields(auto& self) { return std::tie(self.newest, self.last, self.dropped_above); }
+  static auto fields(auto& self) { return field_list(self.newest, self.last, self.dropped_above); }
 };
 struct Cut {
   bool complete = false;  // the volume stayed frozen until all shards were cut
-  static auto fields(auto& self) { return std::tie(self.complete); }
+  static auto fields(auto& self) { return field_list(self.complete); }
 };
 struct Version {
   std::optional<std::string> value;  // nothing: the row did not exist
-  static auto fields(auto& self) { return std::tie(self.value); }
+  static auto fields(auto& self) { return field_list(self.value); }
 };
 struct Catalog {
   SnapshotId last{};
@@ -71,9 +71,9 @@ struct Catalog {
   Time last_taken;
   VolumeId key_origin{};  // the first volume that had its domain key, once that was copied to a clone
   static auto fields(auto& self) {
-    return std::tie(self.last, self.count, self.changed, self.schedule, self.last_run, self.error,
-                    self.schedule_fails, self.shares_content, self.clone_token, self.last_taken,
-                    self.key_origin);
+    return field_list(self.last, self.count, self.changed, self.schedule, self.last_run, self.error,
+                      self.schedule_fails, self.shares_content, self.clone_token, self.last_taken,
+                      self.key_origin);
   }
 };
 
@@ -81,7 +81,7 @@ struct CloneState {
   SnapshotRef source;
   u64 imported = 0, stubs = 0;
   bool ended = false;
-  static auto fields(auto& self) { return std::tie(self.source, self.imported, self.stubs, self.ended); }
+  static auto fields(auto& self) { return field_list(self.source, self.imported, self.stubs, self.ended); }
 };
 // An inode of a clone whose entries or extents are not all copied yet.
 struct Stub {
@@ -92,7 +92,7 @@ struct Stub {
   // Kept here until the end, because consolidation would take the missing extents for holes.
   std::optional<InlineRecord> inline_record;
   static auto fields(auto& self) {
-    return std::tie(self.volume, self.source, self.original, self.next, self.inline_record);
+    return field_list(self.volume, self.source, self.original, self.next, self.inline_record);
   }
 };
 inline std::string clones_key() { return Key(Table::clone).text("c").take(); }

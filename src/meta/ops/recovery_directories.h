@@ -8,7 +8,7 @@ namespace claudefs::meta {
 struct RecoveryDirectoryRecord {
   std::string volume_name;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.volume_name, self.name); }
+  static auto fields(auto& self) { return field_list(self.volume_name, self.name); }
 };
 
 // Adds an alert for each volume that has such directories with entries, in the shards that this node leads.

@@ -17,7 +17,7 @@ struct SpanningStep {
   std::optional<Dentry> replaced = {};
   std::vector<Part> parts = {};
   static auto fields(auto& self) {
-    return std::tie(self.kind, self.body, self.other, self.replaced, self.parts);
+    return field_list(self.kind, self.body, self.other, self.replaced, self.parts);
   }
 };
 // One shard's share of a SpanningStep. Only leaders make these, for CommitSteps.
@@ -27,7 +27,7 @@ struct StepShare {
   std::vector<Part> parts;
   InodeId moved{};  // by a rename, if it lies in this shard
   InodeId payer{};  // of its new directory
-  static auto fields(auto& self) { return std::tie(self.parts, self.moved, self.payer); }
+  static auto fields(auto& self) { return field_list(self.parts, self.moved, self.payer); }
 };
 
 // For a client, whose context has the rows of all shards. It must send `to_send` in place of the step.

@@ -18,7 +18,9 @@ constexpr std::size_t kStagedBytesPerStep = 256 << 10;  // of rows
 struct Staging {
   u64 generation = 0, allocated_bytes = 0;
   std::optional<std::string> inline_row;
-  static auto fields(auto& self) { return std::tie(self.generation, self.allocated_bytes, self.inline_row); }
+  static auto fields(auto& self) {
+    return field_list(self.generation, self.allocated_bytes, self.inline_row);
+  }
 };
 
 std::string staging_key(VolumeId volume, InodeId inode) {

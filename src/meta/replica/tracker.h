@@ -35,7 +35,7 @@ struct Head {
   u64 queue_end = 0;
   std::optional<InodeId> scan_from = InodeId{};  // nothing: all existing inodes are queued
   static auto fields(auto& self) {
-    return std::tie(self.agent, self.active, self.read_only, self.queue_end, self.scan_from);
+    return field_list(self.agent, self.active, self.read_only, self.queue_end, self.scan_from);
   }
 };
 

@@ -11,7 +11,7 @@ struct Subject {
   VolumeId volume{};
   SnapshotId snapshot{};
   InodeId inode{};
-  static auto fields(auto& self) { return std::tie(self.volume, self.snapshot, self.inode); }
+  static auto fields(auto& self) { return field_list(self.volume, self.snapshot, self.inode); }
 };
 inline Subject subject_of(const Inode& inode) { return {inode.volume, {}, inode.id}; }
 inline Subject subject_of(SnapshotRef ref) { return {ref.volume, ref.id, {}}; }
@@ -21,7 +21,7 @@ struct Candidate {
   i64 due = 0;  // seconds since 1970
   InodeId inode{};
   bool is_open = false;  // as the leader knows; not stored
-  static auto fields(auto& self) { return std::tie(self.due, self.inode, self.is_open); }
+  static auto fields(auto& self) { return field_list(self.due, self.inode, self.is_open); }
 };
 
 // Proposed by a leader: moves the retention clock on, ends periods, and applies defaults.
@@ -31,7 +31,7 @@ struct AdvanceRetention {
   u64 clock_ms = 0;
   std::vector<Subject> expiring;
   std::vector<Candidate> candidates;
-  static auto fields(auto& self) { return std::tie(self.clock_ms, self.expiring, self.candidates); }
+  static auto fields(auto& self) { return field_list(self.clock_ms, self.expiring, self.candidates); }
 };
 
 u64 stored_clock(const ReadContext& state);

@@ -13,26 +13,26 @@ struct EvictableTrash {
   struct File {
     TrashPlace place;
     QuotaUse use;
-    static auto fields(auto& self) { return std::tie(self.place, self.use); }
+    static auto fields(auto& self) { return field_list(self.place, self.use); }
   };
   std::vector<File> files;  // the oldest first; none that is known to be open
   bool end = false;
-  static auto fields(auto& self) { return std::tie(self.files, self.end); }
+  static auto fields(auto& self) { return field_list(self.files, self.end); }
 };
 struct FindEvictableTrash {  // procedure, from the subject's home to every shard
   static constexpr u16 kKind = 0x0195;
   using Reply = EvictableTrash;
   QuotaSubject subject;
-  static auto fields(auto& self) { return std::tie(self.subject); }
+  static auto fields(auto& self) { return field_list(self.subject); }
 };
 struct EvictTrash {  // procedure: purges those of the files that nobody can have open
   static constexpr u16 kKind = 0x0196;
   struct Reply {
     u64 files = 0;
-    static auto fields(auto& self) { return std::tie(self.files); }
+    static auto fields(auto& self) { return field_list(self.files); }
   };
   std::vector<TrashPlace> places;
-  static auto fields(auto& self) { return std::tie(self.places); }
+  static auto fields(auto& self) { return field_list(self.places); }
 };
 runtime::Task<Result<Buffer>> find_evictable_trash(NamespaceService& leader, Asked<FindEvictableTrash> asked);
 runtime::Task<Result<Buffer>> evict_trash(NamespaceService& leader, Asked<EvictTrash> asked);

@@ -69,7 +69,7 @@ TEST(Exports, keep_their_security_when_others_come_and_go) {
 
 struct OlderExports {
   std::vector<Export> all;
-  static auto fields(auto& self) { return std::tie(self.all); }
+  static auto fields(auto& self) { return field_list(self.all); }
 };
 TEST(Exports, of_an_older_row_believe_their_clients) {
   const Buffer row = wire::encode(OlderExports{{of("default", "", "10.0.0.0/8")}});

@@ -20,7 +20,7 @@ struct LaterPrepare {
   u8 parts = 1;
   u8 part = 99;
   static auto fields(auto& self) {
-    return std::tie(self.txn, self.coordinator, self.at, self.step, self.parts, self.part);
+    return field_list(self.txn, self.coordinator, self.at, self.step, self.parts, self.part);
   }
 };
 

@@ -15,18 +15,18 @@ struct OpenFabric {
     std::string address;
     u64 token = 0;
     bool encrypt = true;
-    static auto fields(auto& self) { return std::tie(self.address, self.token, self.encrypt); }
+    static auto fields(auto& self) { return field_list(self.address, self.token, self.encrypt); }
   };
   std::string provider;
   bool encrypt = true;
-  static auto fields(auto& self) { return std::tie(self.provider, self.encrypt); }
+  static auto fields(auto& self) { return field_list(self.provider, self.encrypt); }
 };
 
 // Protects one transfer. Its sender chooses the key.
 struct TransferSeal {
   codec::SecretKey key;
   codec::AeadTag tag{};
-  static auto fields(auto& self) { return std::tie(self.key, self.tag); }
+  static auto fields(auto& self) { return field_list(self.key, self.tag); }
 };
 
 struct FabricCall {
@@ -41,8 +41,8 @@ struct FabricCall {
     u32 written = 0;  // to the sink; 0: the payload is in the frame
     TransferSeal seal;
     static auto fields(auto& self) {
-      return std::tie(self.fabric_error, self.handled, self.code, self.error, self.body, self.written,
-                      self.seal);
+      return field_list(self.fabric_error, self.handled, self.code, self.error, self.body, self.written,
+                        self.seal);
     }
   };
   u64 token = 0;
@@ -52,7 +52,7 @@ struct FabricCall {
   TransferSeal seal;
   runtime::RemoteBuffer sink;  // for the reply's
   static auto fields(auto& self) {
-    return std::tie(self.token, self.method, self.body, self.source, self.seal, self.sink);
+    return field_list(self.token, self.method, self.body, self.source, self.seal, self.sink);
   }
 };
 
@@ -60,14 +60,14 @@ struct CloseFabric {
   static constexpr u16 kMethod = 0x01cc;
   using Reply = Empty;
   std::string cause;  // for `claudefs status`
-  static auto fields(auto& self) { return std::tie(self.cause); }
+  static auto fields(auto& self) { return field_list(self.cause); }
 };
 
 struct ReportUnusedPaths {
   static constexpr u16 kMethod = 0x01cd;
   using Reply = Empty;
   runtime::UnusedPaths paths;
-  static auto fields(auto& self) { return std::tie(self.paths); }
+  static auto fields(auto& self) { return field_list(self.paths); }
 };
 
 }  // namespace claudefs::net::detail

@@ -26,19 +26,19 @@ struct Hello {
   bool traces = false;    // it serves a TracedRequest
   bool bulk = false;      // from the server: it knows bulk connections; from the client: this is one
   static auto fields(auto& self) {
-    return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof, self.reads,
-                    self.tls, self.birth, self.release, self.traces, self.bulk);
+    return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
+                      self.reads, self.tls, self.birth, self.release, self.traces, self.bulk);
   }
 };
 struct ClientProof {
   Proof proof{};
-  static auto fields(auto& self) { return std::tie(self.proof); }
+  static auto fields(auto& self) { return field_list(self.proof); }
 };
 // The content of an error frame.
 struct WireError {
   Errc code = Errc::io_error;
   std::string text;
-  static auto fields(auto& self) { return std::tie(self.code, self.text); }
+  static auto fields(auto& self) { return field_list(self.code, self.text); }
 };
 
 // The proof that `who` makes from both hellos.

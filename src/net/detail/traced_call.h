@@ -10,7 +10,7 @@ struct TracedRequest {
   static constexpr u16 kMethod = 0x01c9;
   u16 method = 0;
   Buffer body;
-  static auto fields(auto& self) { return std::tie(self.method, self.body); }
+  static auto fields(auto& self) { return field_list(self.method, self.body); }
 };
 
 struct TracedReply {
@@ -18,7 +18,7 @@ struct TracedReply {
   std::string error;
   Buffer body;
   runtime::TraceRecord trace;
-  static auto fields(auto& self) { return std::tie(self.code, self.error, self.body, self.trace); }
+  static auto fields(auto& self) { return field_list(self.code, self.error, self.body, self.trace); }
 };
 
 }  // namespace claudefs::net::detail

@@ -99,7 +99,7 @@ TEST_F(Births, AClientStaysWithTheFirstBirthThatItMeets) {
 
 struct FirstHello : detail::Hello {
   static auto fields(auto& self) {
-    return std::tie(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof);
+    return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof);
   }
 };
 TEST(Hello, OfTheFirstReleaseHasItsBirth) {

@@ -19,7 +19,7 @@ struct MoveStrip {
   using Reply = Empty;
   bool refuse = false;
   static u64 bulk_bytes(const Buffer& /*payload*/) { return kStripBytes; }
-  static auto fields(auto& self) { return std::tie(self.refuse); }
+  static auto fields(auto& self) { return field_list(self.refuse); }
 };
 
 struct FabricCalls : ::testing::Test {

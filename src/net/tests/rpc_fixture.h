@@ -19,28 +19,28 @@ struct Echo {
   struct Reply {
     std::string text;
     u16 from = 0;
-    static auto fields(auto& self) { return std::tie(self.text, self.from); }
+    static auto fields(auto& self) { return field_list(self.text, self.from); }
   };
   std::string text;
-  static auto fields(auto& self) { return std::tie(self.text); }
+  static auto fields(auto& self) { return field_list(self.text); }
 };
 struct Sleep {
   static constexpr u16 kMethod = 2;
   using Reply = Empty;
   u64 ms = 0;
-  static auto fields(auto& self) { return std::tie(self.ms); }
+  static auto fields(auto& self) { return field_list(self.ms); }
 };
 struct Refuse {
   static constexpr u16 kMethod = 3;
   using Reply = Empty;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // Makes the service call the caller back. The answer is the caller's echo of `text`.
 struct AskBack {
   static constexpr u16 kMethod = 4;
   using Reply = Echo::Reply;
   std::string text;
-  static auto fields(auto& self) { return std::tie(self.text); }
+  static auto fields(auto& self) { return field_list(self.text); }
 };
 
 inline Identity identity(u16 node, std::string secret = "a common secret", u8 cluster = 1) {

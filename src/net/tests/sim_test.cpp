@@ -22,11 +22,11 @@ struct Count {
   static constexpr u16 kMethod = 20;
   struct Reply {
     u64 number = 0;
-    static auto fields(auto& self) { return std::tie(self.number); }
+    static auto fields(auto& self) { return field_list(self.number); }
   };
   u64 number = 0;
   u64 wait_us = 0;
-  static auto fields(auto& self) { return std::tie(self.number, self.wait_us); }
+  static auto fields(auto& self) { return field_list(self.number, self.wait_us); }
 };
 
 struct CountServer {

@@ -24,9 +24,9 @@ struct Whoami {
   struct Reply {
     std::string name;
     std::string rights;
-    static auto fields(auto& self) { return std::tie(self.name, self.rights); }
+    static auto fields(auto& self) { return field_list(self.name, self.rights); }
   };
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 runtime::Task<Result<TypedReply<Whoami::Reply>>> whoami(Request request) {

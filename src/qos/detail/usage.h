@@ -20,21 +20,21 @@ struct Payer {
   std::string enrolled;  // the name in its certificate
   SessionId session{};   // if it has the cluster's secret instead
   auto operator<=>(const Payer&) const = default;
-  static auto fields(auto& self) { return std::tie(self.volume, self.enrolled, self.session); }
+  static auto fields(auto& self) { return field_list(self.volume, self.enrolled, self.session); }
 };
 
 struct Usage {
   Payer payer;
   Resource resource = Resource::read;
   u64 amount = 0;
-  static auto fields(auto& self) { return std::tie(self.payer, self.resource, self.amount); }
+  static auto fields(auto& self) { return field_list(self.payer, self.resource, self.amount); }
 };
 
 struct AccountStatus {
   bool overdrawn = false;
   bool recalled = false;  // someone waits for one of its leases
   data::Layout layout;    // of its volume
-  static auto fields(auto& self) { return std::tie(self.overdrawn, self.recalled, self.layout); }
+  static auto fields(auto& self) { return field_list(self.overdrawn, self.recalled, self.layout); }
 };
 
 // --- from nodes to shard 0 ---
@@ -43,11 +43,11 @@ struct ReportUsage {
   static constexpr u16 kKind = 0x00b9;
   struct Reply {
     std::vector<AccountStatus> accounts;  // one for each of `served`
-    static auto fields(auto& self) { return std::tie(self.accounts); }
+    static auto fields(auto& self) { return field_list(self.accounts); }
   };
   std::vector<Usage> served;  // since the last report, without what the node has acquired credit for
   std::vector<SessionId> recalled;
-  static auto fields(auto& self) { return std::tie(self.served, self.recalled); }
+  static auto fields(auto& self) { return field_list(self.served, self.recalled); }
 };
 
 struct AcquireForClient : Usage {

@@ -16,7 +16,7 @@ struct Manifest {
   meta::FeedCursor previous;  // the consumer's cursor, until it is advanced to `cursor`
   i64 as_of_ns = 0;
   static auto fields(auto& self) {
-    return std::tie(self.generation, self.buckets, self.entries, self.cursor, self.previous, self.as_of_ns);
+    return field_list(self.generation, self.buckets, self.entries, self.cursor, self.previous, self.as_of_ns);
   }
 };
 
@@ -24,7 +24,9 @@ struct Update {
   Manifest next;  // the worker fills in the counts
   bool from_scratch = false;
   bool directories_changed = false;
-  static auto fields(auto& self) { return std::tie(self.next, self.from_scratch, self.directories_changed); }
+  static auto fields(auto& self) {
+    return field_list(self.next, self.from_scratch, self.directories_changed);
+  }
 };
 
 struct Job {
@@ -35,7 +37,7 @@ struct Job {
   meta::Caller caller;
   std::string generation() const { return fmt::format("{}/{}", index, manifest.generation); }
   static auto fields(auto& self) {
-    return std::tie(self.index, self.manifest, self.update, self.query, self.caller);
+    return field_list(self.index, self.manifest, self.update, self.query, self.caller);
   }
 };
 
@@ -44,7 +46,7 @@ struct JobOutcome {
   std::string error;
   Manifest manifest;            // of an update
   std::vector<Column> columns;  // of a query
-  static auto fields(auto& self) { return std::tie(self.code, self.error, self.manifest, self.columns); }
+  static auto fields(auto& self) { return field_list(self.code, self.error, self.manifest, self.columns); }
 };
 
 // In a job's directory.

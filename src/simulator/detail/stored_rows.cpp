@@ -19,12 +19,14 @@ struct HeadRow {
     u32 offset = 0;
     u32 length = 0;
     u32 checksum = 0;
-    static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length, self.checksum); }
+    static auto fields(auto& self) {
+      return field_list(self.segment, self.offset, self.length, self.checksum);
+    }
   };
   std::array<std::byte, 16> cluster{};
   u64 blob = 0;
   std::vector<Part> parts;
-  static auto fields(auto& self) { return std::tie(self.cluster, self.blob, self.parts); }
+  static auto fields(auto& self) { return field_list(self.cluster, self.blob, self.parts); }
 };
 
 u64 id_in(std::string_view key) {

@@ -18,18 +18,18 @@ struct BlobRow {
   u32 segments = 0;  // that are left in it
   u64 length = 0;
   static auto fields(auto& self) {
-    return std::tie(self.id, self.begun, self.settled, self.segments, self.length);
+    return field_list(self.id, self.begun, self.settled, self.segments, self.length);
   }
 };
 struct StoredRow {
   u64 blob = 0;
   u32 offset = 0;
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.blob, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.blob, self.offset, self.length); }
 };
 struct KeptRow {
   meta::Hlc until{};
-  static auto fields(auto& self) { return std::tie(self.until); }
+  static auto fields(auto& self) { return field_list(self.until); }
 };
 struct StoredRows {
   std::map<u64, BlobRow> blobs;

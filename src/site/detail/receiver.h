@@ -15,7 +15,7 @@ struct PairState {
   struct Cursors {
     Cursor received, sent;
     bool operator==(const Cursors&) const = default;
-    static auto fields(auto& self) { return std::tie(self.received, self.sent); }
+    static auto fields(auto& self) { return field_list(self.received, self.sent); }
   } cursors;
   std::vector<std::string> addresses;  // of the other site's nodes, by its own account
   u64 source(u64 peer_birth) const { return (link + peer_birth * 0x9e3779b97f4a7c15) | 1; }

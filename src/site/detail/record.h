@@ -16,8 +16,8 @@ struct Record {
   u64 intent = 0, intent_source = 0;
   bool operator==(const Record&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.object, self.local, self.data_version, self.source, self.intended, self.intent,
-                    self.intent_source);
+    return field_list(self.object, self.local, self.data_version, self.source, self.intended, self.intent,
+                      self.intent_source);
   }
 };
 

@@ -20,10 +20,10 @@ struct QueueEnds {
   static constexpr u16 kMethod = 0x0360;
   struct Reply {
     std::map<ShardId, u64> ends;
-    static auto fields(auto& self) { return std::tie(self.ends); }
+    static auto fields(auto& self) { return field_list(self.ends); }
   };
   VolumeId volume{};
-  static auto fields(auto& self) { return std::tie(self.volume); }
+  static auto fields(auto& self) { return field_list(self.volume); }
 };
 
 class Replica {

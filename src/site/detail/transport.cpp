@@ -19,7 +19,7 @@ constexpr u64 kMaxUnpackedBytes = 64 << 20;
 struct Packed {
   codec::Compressor by = codec::Compressor::none;
   u64 plain_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.by, self.plain_bytes); }
+  static auto fields(auto& self) { return field_list(self.by, self.plain_bytes); }
 };
 
 Task<std::string> read_up_to(runtime::Stream* stream, std::string text, std::size_t size) {

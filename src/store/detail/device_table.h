@@ -3,6 +3,7 @@
 
 #include <optional>
 
+#include "base/fields.h"
 #include "store/detail/shard_format.h"
 #include "store/superblock.h"
 
@@ -38,7 +39,7 @@ struct Piece {
   u32 count = 0;   // of units
   u32 before = 0;  // how many units of the shard are in the pieces before this one
   static auto fields(auto& self) {
-    return std::tie(self.shard.key, self.shard.length, self.sequence, self.start, self.count, self.before);
+    return field_list(self.shard.key, self.shard.length, self.sequence, self.start, self.count, self.before);
   }
   bool operator==(const Piece& other) const {
     return shard.key == other.shard.key && shard.length == other.shard.length && sequence == other.sequence &&

@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "base/fields.h"
 #include "store/detail/device_table.h"
 
 namespace claudefs::store::detail {
@@ -15,7 +16,7 @@ struct Run {
   u32 start = 0;
   u32 count = 0;
   auto operator<=>(const Run&) const = default;
-  static auto fields(auto& self) { return std::tie(self.start, self.count); }
+  static auto fields(auto& self) { return field_list(self.start, self.count); }
 };
 
 class FreeUnits {

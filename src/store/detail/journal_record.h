@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 
@@ -18,7 +19,7 @@ struct JournalRecord {
   SegmentId segment{};
   u32 offset = 0;  // in the segment
   u32 length = 0;  // of the data
-  static auto fields(auto& self) { return std::tie(self.kind, self.segment, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.kind, self.segment, self.offset, self.length); }
   bool operator==(const JournalRecord&) const = default;
 };
 

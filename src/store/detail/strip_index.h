@@ -2,6 +2,7 @@
 // authority. The rows may lag behind it after a crash, so each start checks them.
 #pragma once
 
+#include "base/fields.h"
 #include "store/detail/free_units.h"
 #include "store/kv.h"
 #include "store/shard_store.h"
@@ -13,7 +14,7 @@ struct Strip {
   u64 sequence = 0;       // on a raw device
   std::vector<Run> runs;  // on a raw device
   std::vector<Piece> pieces() const;
-  static auto fields(auto& self) { return std::tie(self.info.length, self.sequence, self.runs); }
+  static auto fields(auto& self) { return field_list(self.info.length, self.sequence, self.runs); }
 };
 
 class StripIndex {
@@ -24,7 +25,7 @@ class StripIndex {
     bool built = false;    // a check has completed once
     u64 device_bytes = 0;  // of a raw device, when it was last opened
     static auto fields(auto& self) {
-      return std::tie(self.bytes, self.max_sequence, self.built, self.device_bytes);
+      return field_list(self.bytes, self.max_sequence, self.built, self.device_bytes);
     }
   };
   StripIndex(Kv& kv, const DeviceId& device);

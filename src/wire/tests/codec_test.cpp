@@ -13,7 +13,7 @@ struct Inner {
   InodeId inode;
   std::string name;
   bool operator==(const Inner&) const = default;
-  static auto fields(auto& self) { return std::tie(self.inode, self.name); }
+  static auto fields(auto& self) { return field_list(self.inode, self.name); }
 };
 struct Outer {
   u64 big = 0;
@@ -25,7 +25,7 @@ struct Outer {
   Buffer blob;
   bool operator==(const Outer&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.big, self.negative, self.small, self.maybe, self.many, self.either, self.blob);
+    return field_list(self.big, self.negative, self.small, self.maybe, self.many, self.either, self.blob);
   }
 };
 Outer sample() {
@@ -42,19 +42,19 @@ TEST(Codec, RoundTrips) { EXPECT_EQ(*decode<Outer>(encode(sample())), sample());
 
 struct V1 {
   u64 a = 0;
-  static auto fields(auto& self) { return std::tie(self.a); }
+  static auto fields(auto& self) { return field_list(self.a); }
 };
 struct V2 {
   static constexpr u8 kVersion = 2;
   u64 a = 0;
   u64 b = 9;
-  static auto fields(auto& self) { return std::tie(self.a, self.b); }
+  static auto fields(auto& self) { return field_list(self.a, self.b); }
 };
 struct V3 {
   static constexpr u8 kVersion = 3;
   static constexpr u8 kLeastVersion = 3;
   u64 a = 0;
-  static auto fields(auto& self) { return std::tie(self.a); }
+  static auto fields(auto& self) { return field_list(self.a); }
 };
 TEST(Codec, OlderAndNewerPeersUnderstandEachOther) {
   EXPECT_EQ(decode<V1>(encode(V2{5, 6}))->a, 5u);

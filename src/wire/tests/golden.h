@@ -49,7 +49,7 @@ class Sampler {
     } else if constexpr (detail::is_variant<T>) {
       fill_one(v);
     } else {
-      std::apply([this](auto&... field) { (fill(field), ...); }, T::fields(v));
+      T::fields(v)([this](auto&... field) { (fill(field), ...); });
     }
   }
 
@@ -92,21 +92,11 @@ class GoldenLines {
   void check(const std::string& name, std::size_t alternative = 0) {
     T sample;
     Sampler(alternative).fill(sample);
-    const Buffer now = encode(sample);
-    const std::string hex = hex_of(now.text());
-    std::vector<std::string>& known = lines_[name];
-    if (std::getenv("CLAUDEFS_WRITE_GOLDEN") != nullptr && (known.empty() || known.back() != hex)) {
-      known.push_back(hex);
-      std::ofstream(path_, std::ios::app) << name << ' ' << hex << '\n';
-    }
-    ASSERT_FALSE(known.empty()) << name << " has no line in " << path_;
-    EXPECT_EQ(known.back(), hex) << name << " is encoded in another way than before; see wire/tests/golden.h";
-    for (const std::string& line : known) {
-      const Buffer bytes = Buffer::adopt(bytes_of(line));
-      const Result<T> decoded = decode<T>(bytes);
-      ASSERT_TRUE(decoded.has_value()) << name << ": an older one is not readable any more: " << line;
-      if (line == known.back()) EXPECT_EQ(hex_of(encode(*decoded).text()), hex) << name;
-    }
+    compare(name, encode(sample), [](const Buffer& bytes) -> Result<Buffer> {
+      T decoded = T();
+      TRY(decode_into(Reader(bytes), decoded));
+      return encode(decoded);
+    });
   }
   // Checks an operation or message and its reply.
   template <class T>
@@ -116,6 +106,21 @@ class GoldenLines {
   }
 
  private:
+  void compare(const std::string& name, const Buffer& now, Result<Buffer> (*round_trip)(const Buffer&)) {
+    const std::string hex = hex_of(now.text());
+    std::vector<std::string>& known = lines_[name];
+    if (std::getenv("CLAUDEFS_WRITE_GOLDEN") != nullptr && (known.empty() || known.back() != hex)) {
+      known.push_back(hex);
+      std::ofstream(path_, std::ios::app) << name << ' ' << hex << '\n';
+    }
+    ASSERT_FALSE(known.empty()) << name << " has no line in " << path_;
+    EXPECT_EQ(known.back(), hex) << name << " is encoded in another way than before; see wire/tests/golden.h";
+    for (const std::string& line : known) {
+      const Result<Buffer> again = round_trip(Buffer::adopt(bytes_of(line)));
+      ASSERT_TRUE(again.has_value()) << name << ": an older one is not readable any more: " << line;
+      if (line == known.back()) EXPECT_EQ(hex_of(again->text()), hex) << name;
+    }
+  }
   static std::string hex_of(std::string_view bytes) {
     std::string out;
     for (const char c : bytes) {

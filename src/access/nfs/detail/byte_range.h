@@ -13,7 +13,7 @@ namespace claudefs::access::nfs::detail {
 struct ByteRange {
   u64 offset = 0;
   u64 length = 0;  // 0: to the end
-  static auto fields(auto& self) { return std::tie(self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.offset, self.length); }
 };
 
 constexpr u64 kLastByte = static_cast<u64>(std::numeric_limits<i64>::max());  // that a file can have

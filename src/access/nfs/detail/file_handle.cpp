@@ -14,13 +14,13 @@ struct Stored {
   InodeId inode{};
   u32 generation = 0;
   static auto fields(auto& self) {
-    return std::tie(self.version, self.volume, self.root, self.inode, self.generation);
+    return field_list(self.version, self.volume, self.root, self.inode, self.generation);
   }
 };
 struct StoredSnapshot {  // follows in version 2
   meta::SnapshotId snapshot{};
   InodeId anchor{};
-  static auto fields(auto& self) { return std::tie(self.snapshot, self.anchor); }
+  static auto fields(auto& self) { return field_list(self.snapshot, self.anchor); }
 };
 
 }  // namespace

@@ -7,7 +7,7 @@ namespace {
 
 struct Signed {
   Buffer content, signature;
-  static auto fields(auto& self) { return std::tie(self.content, self.signature); }
+  static auto fields(auto& self) { return field_list(self.content, self.signature); }
 };
 
 // The number of the call stands before its arguments, so that nobody can put those of another one there.

@@ -19,7 +19,7 @@ struct Begun {
   u32 major = 0, minor = 0, window = 0;
   Buffer token;
   static auto fields(auto& self) {
-    return std::tie(self.context, self.major, self.minor, self.window, self.token);
+    return field_list(self.context, self.major, self.minor, self.window, self.token);
   }
 };
 

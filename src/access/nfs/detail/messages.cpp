@@ -15,7 +15,7 @@ constexpr u32 kGroupsMost = 16;
 struct Opaque {
   u32 flavor = kAuthNone;
   Buffer body;
-  static auto fields(auto& self) { return std::tie(self.flavor, self.body); }
+  static auto fields(auto& self) { return field_list(self.flavor, self.body); }
 };
 struct GssCredentials {
   u32 version = 0;
@@ -24,14 +24,14 @@ struct GssCredentials {
   GssService service{};
   Buffer context;
   static auto fields(auto& self) {
-    return std::tie(self.version, self.step, self.sequence, self.service, self.context);
+    return field_list(self.version, self.step, self.sequence, self.service, self.context);
   }
 };
 struct Head {
   u32 version = 0, program = 0, program_version = 0, procedure = 0;
   Opaque credentials;
   static auto fields(auto& self) {
-    return std::tie(self.version, self.program, self.program_version, self.procedure, self.credentials);
+    return field_list(self.version, self.program, self.program_version, self.procedure, self.credentials);
   }
 };
 

@@ -28,7 +28,7 @@ std::vector<u32> flavors_of(const meta::Securities& all) {
 struct Exported {
   std::string path;
   Chain<std::string> networks;
-  static auto fields(auto& self) { return std::tie(self.path, self.networks); }
+  static auto fields(auto& self) { return field_list(self.path, self.networks); }
 };
 
 }  // namespace

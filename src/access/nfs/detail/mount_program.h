@@ -17,7 +17,7 @@ class MountProgram final : public Program {
   struct Mounted {
     Buffer handle;
     std::vector<u32> flavors;
-    static auto fields(auto& self) { return std::tie(self.handle, self.flavors); }
+    static auto fields(auto& self) { return field_list(self.handle, self.flavors); }
   };
   Task<Result<Mounted>> find(std::string path, const Call& call) const;
   Answer list() const;

@@ -15,14 +15,14 @@ constexpr u32 kTcp = 6, kPortMapperPort = 111;
 
 struct Mapping {
   u32 program = 0, version = 0, protocol = 0, port = 0;
-  static auto fields(auto& self) { return std::tie(self.program, self.version, self.protocol, self.port); }
+  static auto fields(auto& self) { return field_list(self.program, self.version, self.protocol, self.port); }
 };
 
 struct RpcbindMapping {
   u32 program = 0, version = 0;
   std::string network, address, owner;
   static auto fields(auto& self) {
-    return std::tie(self.program, self.version, self.network, self.address, self.owner);
+    return field_list(self.program, self.version, self.network, self.address, self.owner);
   }
 };
 

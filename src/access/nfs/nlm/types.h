@@ -47,14 +47,14 @@ struct Place {
   u32 process = 0;
   detail::ByteRange range;
   static auto fields(auto& self) {
-    return std::tie(self.machine, self.file, self.owner, self.process, self.range);
+    return field_list(self.machine, self.file, self.owner, self.process, self.range);
   }
 };
 struct Test {  // and GRANTED
   Buffer cookie;
   bool exclusive = false;
   Place place;
-  static auto fields(auto& self) { return std::tie(self.cookie, self.exclusive, self.place); }
+  static auto fields(auto& self) { return field_list(self.cookie, self.exclusive, self.place); }
 };
 struct LockArgs {
   Buffer cookie;
@@ -64,7 +64,7 @@ struct LockArgs {
   bool reclaim = false;
   u32 state = 0;  // grows when the client's machine starts
   static auto fields(auto& self) {
-    return std::tie(self.cookie, self.waits, self.exclusive, self.place, self.reclaim, self.state);
+    return field_list(self.cookie, self.waits, self.exclusive, self.place, self.reclaim, self.state);
   }
 };
 struct Cancel {
@@ -72,19 +72,19 @@ struct Cancel {
   bool waits = false;
   bool exclusive = false;
   Place place;
-  static auto fields(auto& self) { return std::tie(self.cookie, self.waits, self.exclusive, self.place); }
+  static auto fields(auto& self) { return field_list(self.cookie, self.waits, self.exclusive, self.place); }
 };
 struct Unlock {
   Buffer cookie;
   Place place;
-  static auto fields(auto& self) { return std::tie(self.cookie, self.place); }
+  static auto fields(auto& self) { return field_list(self.cookie, self.place); }
 };
 struct Holder {  // of a lock that is in the way
   bool exclusive = false;
   u32 process = 0;
   Buffer owner;
   detail::ByteRange range;
-  static auto fields(auto& self) { return std::tie(self.exclusive, self.process, self.owner, self.range); }
+  static auto fields(auto& self) { return field_list(self.exclusive, self.process, self.owner, self.range); }
 };
 // How DOS opens a file: what it does with it, and what it denies to others.
 struct Share {
@@ -95,14 +95,15 @@ struct Share {
   u32 denies = 0, access = 0;
   bool reclaim = false;
   static auto fields(auto& self) {
-    return std::tie(self.cookie, self.machine, self.file, self.owner, self.denies, self.access, self.reclaim);
+    return field_list(self.cookie, self.machine, self.file, self.owner, self.denies, self.access,
+                      self.reclaim);
   }
 };
 // A machine has started anew, so its locks are nobody's.
 struct Started {
   std::string machine;
   u32 state = 0;
-  static auto fields(auto& self) { return std::tie(self.machine, self.state); }
+  static auto fields(auto& self) { return field_list(self.machine, self.state); }
 };
 
 }  // namespace claudefs::access::nfs::nlm

@@ -20,12 +20,12 @@ constexpr runtime::Duration kAclAgainAfter = std::chrono::milliseconds(250);
 
 struct SentEntry {
   u32 tag = 0, id = 0, permissions = 0;
-  static auto fields(auto& self) { return std::tie(self.tag, self.id, self.permissions); }
+  static auto fields(auto& self) { return field_list(self.tag, self.id, self.permissions); }
 };
 struct SentList {
   u32 count = 0;
   std::vector<SentEntry> entries;
-  static auto fields(auto& self) { return std::tie(self.count, self.entries); }
+  static auto fields(auto& self) { return field_list(self.count, self.entries); }
 };
 // Clients expect a mask in each list.
 SentList sent(const Acl& list, const client::Inode& of, bool whole, u32 mark) {

@@ -14,13 +14,13 @@ struct Entry {
   u64 file = 0;
   std::string name;
   u64 cookie = 0;
-  static auto fields(auto& self) { return std::tie(self.file, self.name, self.cookie); }
+  static auto fields(auto& self) { return field_list(self.file, self.name, self.cookie); }
 };
 struct EntryPlus {
   Entry entry;
   std::optional<Attributes> attributes;
   std::optional<Buffer> handle;
-  static auto fields(auto& self) { return std::tie(self.entry, self.attributes, self.handle); }
+  static auto fields(auto& self) { return field_list(self.entry, self.attributes, self.handle); }
 };
 
 template <class T>

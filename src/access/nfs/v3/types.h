@@ -44,12 +44,12 @@ struct Time {
   u32 seconds = 0;
   u32 nanoseconds = 0;
   bool operator==(const Time&) const = default;
-  static auto fields(auto& self) { return std::tie(self.seconds, self.nanoseconds); }
+  static auto fields(auto& self) { return field_list(self.seconds, self.nanoseconds); }
 };
 struct Device {
   u32 major = 0;
   u32 minor = 0;
-  static auto fields(auto& self) { return std::tie(self.major, self.minor); }
+  static auto fields(auto& self) { return field_list(self.major, self.minor); }
 };
 struct Attributes {
   Type type = Type::regular;
@@ -59,8 +59,8 @@ struct Attributes {
   u64 file_system = 0, file = 0;
   Time accessed, modified, changed;
   static auto fields(auto& self) {
-    return std::tie(self.type, self.mode, self.links, self.uid, self.gid, self.size, self.used, self.device,
-                    self.file_system, self.file, self.accessed, self.modified, self.changed);
+    return field_list(self.type, self.mode, self.links, self.uid, self.gid, self.size, self.used, self.device,
+                      self.file_system, self.file, self.accessed, self.modified, self.changed);
   }
 };
 Attributes attributes_of(const client::Inode& inode);
@@ -69,12 +69,12 @@ Time time_of(const meta::Time& time);
 struct Before {  // of a file that is changed; clients see by it whether somebody else changed it, too
   u64 size = 0;
   Time modified, changed;
-  static auto fields(auto& self) { return std::tie(self.size, self.modified, self.changed); }
+  static auto fields(auto& self) { return field_list(self.size, self.modified, self.changed); }
 };
 struct BeforeAndAfter {
   std::optional<Before> before;
   std::optional<Attributes> after;
-  static auto fields(auto& self) { return std::tie(self.before, self.after); }
+  static auto fields(auto& self) { return field_list(self.before, self.after); }
 };
 
 // A time that is set to the server's or to a given one, or not at all.
@@ -92,41 +92,41 @@ struct NewAttributes {
   std::optional<u64> size;
   NewTime accessed, modified;
   static auto fields(auto& self) {
-    return std::tie(self.mode, self.uid, self.gid, self.size, self.accessed, self.modified);
+    return field_list(self.mode, self.uid, self.gid, self.size, self.accessed, self.modified);
   }
 };
 
 struct Place {  // a name in a directory
   Buffer directory;
   std::string name;
-  static auto fields(auto& self) { return std::tie(self.directory, self.name); }
+  static auto fields(auto& self) { return field_list(self.directory, self.name); }
 };
 
 // Arguments. The first field says whose attributes a failure tells.
 struct OfFile {  // GETATTR, READLINK, FSSTAT, FSINFO, PATHCONF
   Buffer file;
-  static auto fields(auto& self) { return std::tie(self.file); }
+  static auto fields(auto& self) { return field_list(self.file); }
 };
 struct SetAttributes {
   Buffer file;
   NewAttributes to;
   std::optional<Time> if_changed;  // only if this is the file's ctime
-  static auto fields(auto& self) { return std::tie(self.file, self.to, self.if_changed); }
+  static auto fields(auto& self) { return field_list(self.file, self.to, self.if_changed); }
 };
 struct OfPlace {  // LOOKUP, REMOVE, RMDIR
   Place place;
-  static auto fields(auto& self) { return std::tie(self.place); }
+  static auto fields(auto& self) { return field_list(self.place); }
 };
 struct Access {
   Buffer file;
   u32 wanted = 0;
-  static auto fields(auto& self) { return std::tie(self.file, self.wanted); }
+  static auto fields(auto& self) { return field_list(self.file, self.wanted); }
 };
 struct Read {
   Buffer file;
   u64 offset = 0;
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.file, self.offset, self.count); }
+  static auto fields(auto& self) { return field_list(self.file, self.offset, self.count); }
 };
 enum class Stable : u32 { unstable = 0, data = 1, file = 2 };
 struct Write {
@@ -136,7 +136,7 @@ struct Write {
   Stable stable = Stable::unstable;
   Buffer data;
   static auto fields(auto& self) {
-    return std::tie(self.file, self.offset, self.count, self.stable, self.data);
+    return field_list(self.file, self.offset, self.count, self.stable, self.data);
   }
 };
 struct Create {
@@ -155,13 +155,13 @@ struct Create {
 struct MakeDirectory {
   Place place;
   NewAttributes attributes;
-  static auto fields(auto& self) { return std::tie(self.place, self.attributes); }
+  static auto fields(auto& self) { return field_list(self.place, self.attributes); }
 };
 struct MakeLink {  // SYMLINK
   Place place;
   NewAttributes attributes;
   std::string target;
-  static auto fields(auto& self) { return std::tie(self.place, self.attributes, self.target); }
+  static auto fields(auto& self) { return field_list(self.place, self.attributes, self.target); }
 };
 struct MakeNode {
   Place place;
@@ -178,19 +178,21 @@ struct MakeNode {
 };
 struct Rename {
   Place from, to;
-  static auto fields(auto& self) { return std::tie(self.from, self.to); }
+  static auto fields(auto& self) { return field_list(self.from, self.to); }
 };
 struct Link {
   Buffer file;
   Place place;
-  static auto fields(auto& self) { return std::tie(self.file, self.place); }
+  static auto fields(auto& self) { return field_list(self.file, self.place); }
 };
 struct ReadDirectory {
   Buffer directory;
   u64 cookie = 0;
   Verifier verifier{};
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.directory, self.cookie, self.verifier, self.count); }
+  static auto fields(auto& self) {
+    return field_list(self.directory, self.cookie, self.verifier, self.count);
+  }
 };
 struct ReadDirectoryPlus {
   Buffer directory;
@@ -199,14 +201,14 @@ struct ReadDirectoryPlus {
   u32 names_count = 0;  // bytes of names, cookies and numbers
   u32 count = 0;        // of the whole answer
   static auto fields(auto& self) {
-    return std::tie(self.directory, self.cookie, self.verifier, self.names_count, self.count);
+    return field_list(self.directory, self.cookie, self.verifier, self.names_count, self.count);
   }
 };
 struct Commit {
   Buffer file;
   u64 offset = 0;
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.file, self.offset, self.count); }
+  static auto fields(auto& self) { return field_list(self.file, self.offset, self.count); }
 };
 
 // Results.
@@ -218,9 +220,9 @@ struct Limits {  // FSINFO
   Time time_step;
   u32 properties;
   static auto fields(auto& self) {
-    return std::tie(self.read_most, self.read_best, self.read_multiple, self.write_most, self.write_best,
-                    self.write_multiple, self.directory_best, self.file_most, self.time_step,
-                    self.properties);
+    return field_list(self.read_most, self.read_best, self.read_multiple, self.write_most, self.write_best,
+                      self.write_multiple, self.directory_best, self.file_most, self.time_step,
+                      self.properties);
   }
 };
 struct Space {  // FSSTAT
@@ -228,16 +230,16 @@ struct Space {  // FSSTAT
   u64 files = 0, files_free = 0, files_for_caller = 0;
   u32 constant_for = 0;  // seconds
   static auto fields(auto& self) {
-    return std::tie(self.bytes, self.bytes_free, self.bytes_for_caller, self.files, self.files_free,
-                    self.files_for_caller, self.constant_for);
+    return field_list(self.bytes, self.bytes_free, self.bytes_for_caller, self.files, self.files_free,
+                      self.files_for_caller, self.constant_for);
   }
 };
 struct PathLimits {  // PATHCONF
   u32 links = 0, name = 0;
   bool refuses_long_names = true, only_root_gives_away = true, ignores_case = false, keeps_case = true;
   static auto fields(auto& self) {
-    return std::tie(self.links, self.name, self.refuses_long_names, self.only_root_gives_away,
-                    self.ignores_case, self.keeps_case);
+    return field_list(self.links, self.name, self.refuses_long_names, self.only_root_gives_away,
+                      self.ignores_case, self.keeps_case);
   }
 };
 

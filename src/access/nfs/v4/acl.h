@@ -41,7 +41,7 @@ struct AclEntry {
   u32 rights = 0;
   std::string who;  // an id, or one of the three below
   bool operator==(const AclEntry&) const = default;
-  static auto fields(auto& self) { return std::tie(self.type, self.flags, self.rights, self.who); }
+  static auto fields(auto& self) { return field_list(self.type, self.flags, self.rights, self.who); }
 };
 inline constexpr std::string_view kAclOwner = "OWNER@", kAclGroup = "GROUP@", kAclEveryone = "EVERYONE@";
 

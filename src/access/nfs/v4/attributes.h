@@ -79,7 +79,7 @@ std::optional<u32> id_of(const std::string& name);
 struct Values {
   Bitmap which;
   Buffer bytes;
-  static auto fields(auto& self) { return std::tie(self.which, self.bytes); }
+  static auto fields(auto& self) { return field_list(self.which, self.bytes); }
 };
 
 // What attributes are read from.

@@ -9,7 +9,7 @@ constexpr u32 kCallbackVersion = 1, kCallbackCompound = 1;
 struct CallbackHead {
   std::string tag;
   u32 minor = 1, identity = 0, count = 2;
-  static auto fields(auto& self) { return std::tie(self.tag, self.minor, self.identity, self.count); }
+  static auto fields(auto& self) { return field_list(self.tag, self.minor, self.identity, self.count); }
 };
 struct CallbackSequence {
   CallbackOp op = CallbackOp::sequence;
@@ -18,8 +18,8 @@ struct CallbackSequence {
   bool keep = false;
   std::vector<u32> referring;
   static auto fields(auto& self) {
-    return std::tie(self.op, self.session, self.sequence, self.slot, self.highest_slot, self.keep,
-                    self.referring);
+    return field_list(self.op, self.session, self.sequence, self.slot, self.highest_slot, self.keep,
+                      self.referring);
   }
 };
 

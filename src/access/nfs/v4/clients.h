@@ -22,8 +22,8 @@ struct ChannelLimits {
   u32 operations_most = 0, requests_most = 0;
   std::optional<u32> rdma;
   static auto fields(auto& self) {
-    return std::tie(self.padding, self.request_most, self.answer_most, self.kept_most, self.operations_most,
-                    self.requests_most, self.rdma);
+    return field_list(self.padding, self.request_most, self.answer_most, self.kept_most, self.operations_most,
+                      self.requests_most, self.rdma);
   }
 };
 

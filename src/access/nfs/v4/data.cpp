@@ -55,7 +55,7 @@ struct Ranges {
   Stateid from, to;
   u64 from_offset = 0, to_offset = 0, length = 0;
   static auto fields(auto& self) {
-    return std::tie(self.from, self.to, self.from_offset, self.to_offset, self.length);
+    return field_list(self.from, self.to, self.from_offset, self.to_offset, self.length);
   }
 };
 // Copies within the cluster. Returns how many bytes.

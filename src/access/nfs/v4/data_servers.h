@@ -34,7 +34,7 @@ class DataServers {
 // "10.0.0.1:2049" as RFC 5665 wants it: "tcp", "10.0.0.1.8.1".
 struct NetworkAddress {
   std::string network, address;
-  static auto fields(auto& self) { return std::tie(self.network, self.address); }
+  static auto fields(auto& self) { return field_list(self.network, self.address); }
 };
 // Nothing: the host is no number.
 std::optional<NetworkAddress> network_address_of(const std::string& address);

@@ -16,8 +16,8 @@ struct GetLayout {
   Stateid id;
   u32 bytes_most = 0;
   static auto fields(auto& self) {
-    return std::tie(self.tell_when_available, self.type, self.use, self.offset, self.length,
-                    self.length_least, self.id, self.bytes_most);
+    return field_list(self.tell_when_available, self.type, self.use, self.offset, self.length,
+                      self.length_least, self.id, self.bytes_most);
   }
 };
 
@@ -28,12 +28,12 @@ struct DataServer {  // where the content of a layout is
   std::vector<Buffer> handles;
   std::string user, group;  // for whom clients read and write there
   static auto fields(auto& self) {
-    return std::tie(self.device, self.efficiency, self.id, self.handles, self.user, self.group);
+    return field_list(self.device, self.efficiency, self.id, self.handles, self.user, self.group);
   }
 };
 struct Mirror {
   std::vector<DataServer> servers;
-  static auto fields(auto& self) { return std::tie(self.servers); }
+  static auto fields(auto& self) { return field_list(self.servers); }
 };
 struct FlexibleFile {
   u64 stripe = 0;
@@ -41,7 +41,7 @@ struct FlexibleFile {
   u32 flags = 0;
   u32 statistics_every = 0;
   static auto fields(auto& self) {
-    return std::tie(self.stripe, self.mirrors, self.flags, self.statistics_every);
+    return field_list(self.stripe, self.mirrors, self.flags, self.statistics_every);
   }
 };
 struct Layout {
@@ -50,7 +50,7 @@ struct Layout {
   u32 type = kFlexibleFiles;
   Buffer body;
   static auto fields(auto& self) {
-    return std::tie(self.offset, self.length, self.use, self.type, self.body);
+    return field_list(self.offset, self.length, self.use, self.type, self.body);
   }
 };
 
@@ -70,26 +70,26 @@ struct DeviceVersion {
   u32 version = 3, minor = 0, read_most = 1 << 20, write_most = 1 << 20;
   bool shares_state = false;  // with the metadata server
   static auto fields(auto& self) {
-    return std::tie(self.version, self.minor, self.read_most, self.write_most, self.shares_state);
+    return field_list(self.version, self.minor, self.read_most, self.write_most, self.shares_state);
   }
 };
 struct Device {
   std::vector<NetworkAddress> addresses;
   std::vector<DeviceVersion> versions;
-  static auto fields(auto& self) { return std::tie(self.addresses, self.versions); }
+  static auto fields(auto& self) { return field_list(self.addresses, self.versions); }
 };
 
 struct DeviceError {
   DeviceId device{};
   Status status = Status::ok;
   u32 operation = 0;
-  static auto fields(auto& self) { return std::tie(self.device, self.status, self.operation); }
+  static auto fields(auto& self) { return field_list(self.device, self.status, self.operation); }
 };
 struct PlaceError {
   u64 offset = 0, length = 0;
   Stateid id;
   std::vector<DeviceError> errors;
-  static auto fields(auto& self) { return std::tie(self.offset, self.length, self.id, self.errors); }
+  static auto fields(auto& self) { return field_list(self.offset, self.length, self.id, self.errors); }
 };
 
 struct CommitLayout {
@@ -101,8 +101,8 @@ struct CommitLayout {
   u32 type = 0;
   Buffer update;
   static auto fields(auto& self) {
-    return std::tie(self.offset, self.length, self.reclaims, self.id, self.last_written, self.modified,
-                    self.type, self.update);
+    return field_list(self.offset, self.length, self.reclaims, self.id, self.last_written, self.modified,
+                      self.type, self.update);
   }
 };
 
@@ -137,8 +137,8 @@ struct LayoutStatistics {
   u32 type = 0;
   Buffer more;
   static auto fields(auto& self) {
-    return std::tie(self.offset, self.length, self.id, self.reads, self.read_bytes, self.writes,
-                    self.written_bytes, self.device, self.type, self.more);
+    return field_list(self.offset, self.length, self.id, self.reads, self.read_bytes, self.writes,
+                      self.written_bytes, self.device, self.type, self.more);
   }
 };
 

@@ -19,7 +19,7 @@ struct NewLocker {
   u32 sequence = 0;
   Owner owner;
   static auto fields(auto& self) {
-    return std::tie(self.open_sequence, self.open, self.sequence, self.owner);
+    return field_list(self.open_sequence, self.open, self.sequence, self.owner);
   }
 };
 

@@ -13,7 +13,7 @@ struct Entry {
   u64 cookie = 0;
   std::string name;
   Values values;
-  static auto fields(auto& self) { return std::tie(self.cookie, self.name, self.values); }
+  static auto fields(auto& self) { return field_list(self.cookie, self.name, self.values); }
 };
 struct ReadDirectory {
   u64 cookie = 0;
@@ -21,7 +21,7 @@ struct ReadDirectory {
   u32 names_count = 0, count = 0;
   Bitmap wanted;
   static auto fields(auto& self) {
-    return std::tie(self.cookie, self.verifier, self.names_count, self.count, self.wanted);
+    return field_list(self.cookie, self.verifier, self.names_count, self.count, self.wanted);
   }
 };
 

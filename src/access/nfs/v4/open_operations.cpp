@@ -48,7 +48,7 @@ struct OpenArgs {
   Owner owner;
   Creation creation;
   static auto fields(auto& self) {
-    return std::tie(self.sequence, self.access, self.denies, self.owner, self.creation);
+    return field_list(self.sequence, self.access, self.denies, self.owner, self.creation);
   }
 };
 

@@ -152,7 +152,7 @@ struct SequenceArgs {
   u32 sequence = 0, slot = 0, highest_slot = 0;
   bool keep = false;  // the answer, although it may be long
   static auto fields(auto& self) {
-    return std::tie(self.session, self.sequence, self.slot, self.highest_slot, self.keep);
+    return field_list(self.session, self.sequence, self.slot, self.highest_slot, self.keep);
   }
 };
 
@@ -187,7 +187,7 @@ struct Nfs4::Head {
   std::string tag;
   u32 minor = 0;
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.tag, self.minor, self.count); }
+  static auto fields(auto& self) { return field_list(self.tag, self.minor, self.count); }
 };
 
 Task<void> Nfs4::look_after() {

@@ -19,7 +19,7 @@ constexpr u32 kMessageLeast = 200;  // bytes, with which a client can do anythin
 struct Implementation {
   std::string domain, name;
   Time built;
-  static auto fields(auto& self) { return std::tie(self.domain, self.name, self.built); }
+  static auto fields(auto& self) { return field_list(self.domain, self.name, self.built); }
 };
 struct Protection {  // how requests that change the client's state are protected
   u32 how = 0;
@@ -41,7 +41,7 @@ struct ExchangeId {
   Protection protection;
   std::vector<Implementation> implementation;
   static auto fields(auto& self) {
-    return std::tie(self.incarnation, self.name, self.flags, self.protection, self.implementation);
+    return field_list(self.incarnation, self.name, self.flags, self.protection, self.implementation);
   }
 };
 
@@ -70,8 +70,8 @@ struct CreateSession {
   u32 callback_program = 0;
   std::vector<CallbackSecurity> security;
   static auto fields(auto& self) {
-    return std::tie(self.client, self.sequence, self.flags, self.there, self.back, self.callback_program,
-                    self.security);
+    return field_list(self.client, self.sequence, self.flags, self.there, self.back, self.callback_program,
+                      self.security);
   }
 };
 

@@ -153,7 +153,7 @@ struct Stateid {
   u32 sequence = 0;
   std::array<std::byte, 12> other{};
   bool operator==(const Stateid&) const = default;
-  static auto fields(auto& self) { return std::tie(self.sequence, self.other); }
+  static auto fields(auto& self) { return field_list(self.sequence, self.other); }
   // Reads and writes without an open file.
   bool is_anonymous() const { return *this == Stateid{}; }
   bool is_bypass() const;
@@ -164,18 +164,18 @@ struct Stateid {
 struct Time {
   i64 seconds = 0;
   u32 nanoseconds = 0;
-  static auto fields(auto& self) { return std::tie(self.seconds, self.nanoseconds); }
+  static auto fields(auto& self) { return field_list(self.seconds, self.nanoseconds); }
 };
 struct Owner {  // of opens or locks: a program's, as its kernel numbers it
   u64 client = 0;
   Buffer name;
-  static auto fields(auto& self) { return std::tie(self.client, self.name); }
+  static auto fields(auto& self) { return field_list(self.client, self.name); }
 };
 struct Change {  // of a directory
   bool atomic = false;
   u64 before = 0;
   u64 after = 0;
-  static auto fields(auto& self) { return std::tie(self.atomic, self.before, self.after); }
+  static auto fields(auto& self) { return field_list(self.atomic, self.before, self.after); }
 };
 
 // Grows with every change of the file.

@@ -15,13 +15,13 @@ struct Checksum {
   Algorithm algorithm = Algorithm::none;
   std::string value;
   u32 parts = 0;  // not 0: a composite checksum, over the checksums of so many parts
-  static auto fields(auto& self) { return std::tie(self.algorithm, self.value, self.parts); }
+  static auto fields(auto& self) { return field_list(self.algorithm, self.value, self.parts); }
 };
 
 struct PartRun {  // consecutive parts of one size
   u64 size = 0;
   u32 count = 0;
-  static auto fields(auto& self) { return std::tie(self.size, self.count); }
+  static auto fields(auto& self) { return field_list(self.size, self.count); }
 };
 
 // Valid only while the file has this inode and data version: a mount may change or copy it.
@@ -33,7 +33,7 @@ struct Content {
   std::vector<PartRun> parts;
   std::string upload_id;
   static auto fields(auto& self) {
-    return std::tie(self.inode, self.data_version, self.etag, self.checksum, self.parts, self.upload_id);
+    return field_list(self.inode, self.data_version, self.etag, self.checksum, self.parts, self.upload_id);
   }
 };
 
@@ -44,7 +44,7 @@ struct ObjectRecord {
   Pairs tags;
   bool is_implied = false;  // a directory that exists only for the keys below it
   static auto fields(auto& self) {
-    return std::tie(self.content, self.version, self.headers, self.tags, self.is_implied);
+    return field_list(self.content, self.version, self.headers, self.tags, self.is_implied);
   }
 };
 
@@ -52,7 +52,7 @@ struct ObjectLock {  // as a request asks for it
   meta::RetentionMode mode = meta::RetentionMode::none;
   i64 until = 0;
   bool legal_hold = false;
-  static auto fields(auto& self) { return std::tie(self.mode, self.until, self.legal_hold); }
+  static auto fields(auto& self) { return field_list(self.mode, self.until, self.legal_hold); }
 };
 
 struct UploadRecord {
@@ -62,7 +62,7 @@ struct UploadRecord {
   bool is_composite = false;
   ObjectLock lock = {};
   static auto fields(auto& self) {
-    return std::tie(self.key, self.headers, self.tags, self.algorithm, self.is_composite, self.lock);
+    return field_list(self.key, self.headers, self.tags, self.algorithm, self.is_composite, self.lock);
   }
 };
 

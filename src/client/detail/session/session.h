@@ -38,7 +38,7 @@ bool is_about_snapshot(const Op& op) {
     if constexpr (std::is_same_v<Field, InodeId>) return is_in_snapshot(field);
     return false;
   };
-  return std::apply([&](const auto&... fields) { return (is_of_snapshot(fields) || ...); }, Op::fields(op));
+  return Op::fields(op)([&](const auto&... fields) { return (is_of_snapshot(fields) || ...); });
 }
 
 // Stores the chunks of a commit once more, since the promise that they stay runs out after some minutes.

@@ -1,10 +1,10 @@
 // The table of contents of a slot of the disk cache. Format: docs/formats/disk-cache.md.
 #pragma once
 
-#include <tuple>
 #include <vector>
 
 #include "base/buffer.h"
+#include "base/fields.h"
 #include "base/ids.h"
 #include "base/result.h"
 
@@ -22,7 +22,7 @@ struct SlotEntry {
   u64 name = 0;  // ChunkHash::prefix()
   u32 offset = 0;
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.name, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.name, self.offset, self.length); }
   bool operator==(const SlotEntry&) const = default;
 };
 
@@ -30,7 +30,7 @@ struct SlotTable {
   u32 slot = 0;
   u64 sequence = 0;
   std::vector<SlotEntry> entries;
-  static auto fields(auto& self) { return std::tie(self.slot, self.sequence, self.entries); }
+  static auto fields(auto& self) { return field_list(self.slot, self.sequence, self.entries); }
   bool operator==(const SlotTable&) const = default;
 };
 

@@ -21,7 +21,7 @@ struct MarkChunksLost {  // from fsck
   static constexpr u16 kKind = 0x0234;
   using Reply = meta::Nothing;
   std::vector<codec::ChunkHash> hashes;
-  static auto fields(auto& self) { return std::tie(self.hashes); }
+  static auto fields(auto& self) { return field_list(self.hashes); }
 };
 // From a writer that has stored the chunks again. Ignores those that are not marked. conflict: too late
 struct ReplaceLostChunks {
@@ -30,11 +30,11 @@ struct ReplaceLostChunks {
   struct Chunk {
     codec::ChunkHash hash;
     Location location;
-    static auto fields(auto& self) { return std::tie(self.hash, self.location); }
+    static auto fields(auto& self) { return field_list(self.hash, self.location); }
   };
   std::vector<Chunk> chunks;
   Hlc valid_until{};
-  static auto fields(auto& self) { return std::tie(self.chunks, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.chunks, self.valid_until); }
 };
 
 void register_lost_chunks(meta::OperationTable& table);

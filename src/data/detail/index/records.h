@@ -29,15 +29,15 @@ struct ChunkRecord {
   u32 saved = 0;         // how many bytes shorter its stored form has become
   VolumeId volume{};     // the volume whose content it was first, which tells its deduplication domain
   static auto fields(auto& self) {
-    return std::tie(self.location, self.chunk_length, self.references, self.pinned_until, self.zero_since,
-                    self.changed, self.base, self.is_base, self.saved, self.volume);
+    return field_list(self.location, self.chunk_length, self.references, self.pinned_until, self.zero_since,
+                      self.changed, self.base, self.is_base, self.saved, self.volume);
   }
 };
 struct IndexTotals {
   u64 chunks = 0;
   u64 zero_bytes = 0;   // stored bytes of chunks without references, which wait to be reclaimed
   u64 saved_bytes = 0;  // sum of ChunkRecord::saved
-  static auto fields(auto& self) { return std::tie(self.chunks, self.zero_bytes, self.saved_bytes); }
+  static auto fields(auto& self) { return field_list(self.chunks, self.zero_bytes, self.saved_bytes); }
 };
 
 inline constexpr std::string_view kChunkPrefix = "C";
@@ -62,7 +62,7 @@ std::string sketch_key(u64 feature, u16 shard_count);  // of its slot
 struct SketchRecord {
   u64 feature = 0;
   codec::ChunkHash hash;
-  static auto fields(auto& self) { return std::tie(self.feature, self.hash); }
+  static auto fields(auto& self) { return field_list(self.feature, self.hash); }
 };
 struct ZeroEntry {
   Hlc zero_since{};
@@ -102,7 +102,7 @@ struct SegmentDelta {  // command, emitted by ChunkDeltas and ReclaimChunks
   using Reply = meta::Nothing;
   SegmentId segment{};
   i64 live_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.segment, self.live_bytes); }
+  static auto fields(auto& self) { return field_list(self.segment, self.live_bytes); }
 };
 
 // --- compaction ---
@@ -116,25 +116,25 @@ struct ChunksInReply {
     bool is_delta = false;
     bool is_base = false;
     static auto fields(auto& self) {
-      return std::tie(self.hash, self.location, self.chunk_length, self.is_delta, self.is_base);
+      return field_list(self.hash, self.location, self.chunk_length, self.is_delta, self.is_base);
     }
   };
   std::vector<Row> rows;
   std::vector<VolumeId> volumes;  // ChunkRecord::volume of each row
-  static auto fields(auto& self) { return std::tie(self.rows, self.volumes); }
+  static auto fields(auto& self) { return field_list(self.rows, self.volumes); }
 };
 struct ChunksIn {  // query
   static constexpr u16 kKind = 0x0213;
   using Reply = ChunksInReply;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 // The same bytes are durable in another, sealed segment: from now on they are read there. A chunk that is
 // gone or elsewhere by now stays as it is. Refused (conflict) after `valid_until`, because the new segment
 // may be forgotten by then.
 struct MoveChunksReply {
   u64 moved_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.moved_bytes); }
+  static auto fields(auto& self) { return field_list(self.moved_bytes); }
 };
 struct MoveChunks {  // command
   static constexpr u16 kKind = 0x0208;
@@ -142,11 +142,11 @@ struct MoveChunks {  // command
   struct Move {
     codec::ChunkHash hash;
     Location from, to;
-    static auto fields(auto& self) { return std::tie(self.hash, self.from, self.to); }
+    static auto fields(auto& self) { return field_list(self.hash, self.from, self.to); }
   };
   std::vector<Move> moves;
   Hlc valid_until{};
-  static auto fields(auto& self) { return std::tie(self.moves, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.moves, self.valid_until); }
 };
 
 // --- the second tier of reduction: how the steps fit together, docs/formats/data-index.md ---
@@ -155,7 +155,7 @@ struct MoveChunks {  // command
 // earlier answer had and that is of no use: the entry's chunk takes its place.
 struct MatchSketchesReply {
   std::vector<codec::ChunkHash> chunks;  // one for each entry; the entry's own chunk if it was entered
-  static auto fields(auto& self) { return std::tie(self.chunks); }
+  static auto fields(auto& self) { return field_list(self.chunks); }
 };
 struct MatchSketches {  // command, to shard_of_feature
   static constexpr u16 kKind = 0x0209;
@@ -164,10 +164,10 @@ struct MatchSketches {  // command, to shard_of_feature
     u64 feature = 0;
     codec::ChunkHash hash;
     codec::ChunkHash instead_of;
-    static auto fields(auto& self) { return std::tie(self.feature, self.hash, self.instead_of); }
+    static auto fields(auto& self) { return field_list(self.feature, self.hash, self.instead_of); }
   };
   std::vector<Entry> entries;
-  static auto fields(auto& self) { return std::tie(self.entries); }
+  static auto fields(auto& self) { return field_list(self.entries); }
 };
 inline ShardId shard_of_feature(u64 feature, u16 shard_count) {
   return ShardId{static_cast<u16>(feature % shard_count)};
@@ -181,18 +181,18 @@ struct PinBasesReply {
     u32 chunk_length = 0;
     std::optional<codec::ChunkHash> base;  // if it was not pinned: the chunk that this one builds on itself
     static auto fields(auto& self) {
-      return std::tie(self.pinned, self.location, self.chunk_length, self.base);
+      return field_list(self.pinned, self.location, self.chunk_length, self.base);
     }
   };
   std::vector<Base> bases;  // in the order of the request
   Hlc valid_until{};
-  static auto fields(auto& self) { return std::tie(self.bases, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.bases, self.valid_until); }
 };
 struct PinBases {  // command
   static constexpr u16 kKind = 0x020a;
   using Reply = PinBasesReply;
   std::vector<codec::ChunkHash> hashes;
-  static auto fields(auto& self) { return std::tie(self.hashes); }
+  static auto fields(auto& self) { return field_list(self.hashes); }
 };
 // A shorter form of a whole chunk is durable in a sealed segment. A chunk that is gone, elsewhere, a delta or
 // no longer referred to stays as it is, and so does a base if the new form is a delta. Refused (conflict)
@@ -200,7 +200,7 @@ struct PinBases {  // command
 struct ReduceChunksReply {
   u32 deltas = 0;
   u64 saved_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.deltas, self.saved_bytes); }
+  static auto fields(auto& self) { return field_list(self.deltas, self.saved_bytes); }
 };
 struct ReduceChunks {  // command
   static constexpr u16 kKind = 0x020b;
@@ -209,31 +209,31 @@ struct ReduceChunks {  // command
     codec::ChunkHash hash;
     Location from, to;
     std::optional<codec::ChunkHash> base;
-    static auto fields(auto& self) { return std::tie(self.hash, self.from, self.to, self.base); }
+    static auto fields(auto& self) { return field_list(self.hash, self.from, self.to, self.base); }
   };
   std::vector<Form> forms;
   Hlc valid_until{};
-  static auto fields(auto& self) { return std::tie(self.forms, self.valid_until); }
+  static auto fields(auto& self) { return field_list(self.forms, self.valid_until); }
 };
 struct SegmentsReduced {  // command: the second tier has looked at all their chunks
   static constexpr u16 kKind = 0x020c;
   using Reply = meta::Nothing;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 
 // `safe`: every shard's clock has passed it, and all messages that were emitted up to it have been applied.
 struct ReclaimChunksReply {
   u32 reclaimed = 0;
   bool more = false;
-  static auto fields(auto& self) { return std::tie(self.reclaimed, self.more); }
+  static auto fields(auto& self) { return field_list(self.reclaimed, self.more); }
 };
 struct ReclaimChunks {  // command of the leader's reclaim task
   static constexpr u16 kKind = 0x0206;
   using Reply = ReclaimChunksReply;
   Hlc safe{};
   u32 chunks_max = 256;
-  static auto fields(auto& self) { return std::tie(self.safe, self.chunks_max); }
+  static auto fields(auto& self) { return field_list(self.safe, self.chunks_max); }
 };
 
 // Removes segments that hold nothing any more. Each is judged again when the command is applied. The reply
@@ -244,7 +244,7 @@ struct RemoveSegments {  // command of the leader's reclaim task
   Hlc safe{};
   std::vector<SegmentId> segments;
   std::vector<SegmentId> empty;  // open ones that are closed at all their journals and held nothing
-  static auto fields(auto& self) { return std::tie(self.safe, self.segments, self.empty); }
+  static auto fields(auto& self) { return field_list(self.safe, self.segments, self.empty); }
 };
 
 // True if no commit can come any more that refers to chunks at the place where this sealed segment first had

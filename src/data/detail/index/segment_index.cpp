@@ -34,12 +34,9 @@ constexpr u32 kIndexBatchMax = 4096;
 // Unsigned sums wrap around, so a factor of -1 subtracts.
 template <class Sums>
 void add_fields(Sums& to, const Sums& from, i64 factor) {
-  std::apply(
-      [&](auto&... sum) {
-        std::apply([&](const auto&... part) { ((sum += part * static_cast<u64>(factor)), ...); },
-                   Sums::fields(from));
-      },
-      Sums::fields(to));
+  Sums::fields(to)([&](auto&... sum) {
+    Sums::fields(from)([&](const auto&... part) { ((sum += part * static_cast<u64>(factor)), ...); });
+  });
 }
 
 GroupSums group_sums_of(const SegmentRecord& record) {

@@ -35,7 +35,7 @@ struct PlacementGroup {
   std::vector<NodeId> holders;  // sorted
   auto operator<=>(const PlacementGroup&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.state, self.needed, self.layout, self.wanted, self.holders);
+    return field_list(self.state, self.needed, self.layout, self.wanted, self.holders);
   }
 };
 struct GroupSums {
@@ -43,7 +43,7 @@ struct GroupSums {
   u64 debt = 0;  // the dead bytes that lie beside live ones
   bool operator==(const GroupSums&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.segments, self.bytes, self.raw_bytes, self.live_bytes, self.dead_bytes, self.debt);
+    return field_list(self.segments, self.bytes, self.raw_bytes, self.live_bytes, self.dead_bytes, self.debt);
   }
 };
 using PlacementGroups = std::map<PlacementGroup, GroupSums>;
@@ -54,7 +54,7 @@ struct VolumeSums {
   u64 uploads = 0, evictions = 0;  // lengths of its queues
   u64 unstored_bytes = 0;          // of sealed segments with live data
   bool operator==(const VolumeSums&) const = default;
-  static auto fields(auto& self) { return std::tie(self.uploads, self.evictions, self.unstored_bytes); }
+  static auto fields(auto& self) { return field_list(self.uploads, self.evictions, self.unstored_bytes); }
 };
 
 // Over the sealed and evicted segments that have live data.
@@ -64,8 +64,8 @@ struct SegmentTotals {
   u64 stored_bytes = 0, unreduced_bytes = 0;
   bool operator==(const SegmentTotals&) const = default;
   static auto fields(auto& self) {
-    return std::tie(self.flash_bytes, self.flash_live, self.flash_dead, self.evicted_bytes, self.evicted_live,
-                    self.evicted_dead, self.stored_bytes, self.unreduced_bytes);
+    return field_list(self.flash_bytes, self.flash_live, self.flash_dead, self.evicted_bytes,
+                      self.evicted_live, self.evicted_dead, self.stored_bytes, self.unreduced_bytes);
   }
 };
 
@@ -77,7 +77,7 @@ struct SegmentIndexHead {
   SegmentTotals totals;
   bool is_complete() const { return indexed_through == kAll; }
   static auto fields(auto& self) {
-    return std::tie(self.indexed_through, self.version, self.objects, self.totals);
+    return field_list(self.indexed_through, self.version, self.objects, self.totals);
   }
 };
 
@@ -126,7 +126,7 @@ struct IndexSegments {
   using Reply = meta::Nothing;
   u32 segments_max = 512;
   bool discard = false;
-  static auto fields(auto& self) { return std::tie(self.segments_max, self.discard); }
+  static auto fields(auto& self) { return field_list(self.segments_max, self.discard); }
 };
 Result<meta::Nothing> apply_index_segments(meta::ApplyContext& context, const IndexSegments& op);
 

@@ -14,7 +14,7 @@ struct WantSegments {  // command, to shard_of(segment)
   using Reply = meta::Nothing;
   Redundancy redundancy;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.redundancy, self.segments); }
+  static auto fields(auto& self) { return field_list(self.redundancy, self.segments); }
 };
 Result<meta::Nothing> apply_want_chunks(meta::ApplyContext& context, const meta::WantChunks& op);
 Result<meta::Nothing> apply_want_segments(meta::ApplyContext& context, const WantSegments& op);

@@ -31,11 +31,11 @@ struct FindSafePoint {
   static constexpr u16 kKind = 0x0261;
   struct Reply {
     std::optional<Hlc> safe;  // an earlier one, or nothing, if a shard does not answer
-    static auto fields(auto& self) { return std::tie(self.safe); }
+    static auto fields(auto& self) { return field_list(self.safe); }
   };
   bool of_two_messages = false;
   bool cached = false;  // any age will do, so no shard is asked
-  static auto fields(auto& self) { return std::tie(self.of_two_messages, self.cached); }
+  static auto fields(auto& self) { return field_list(self.of_two_messages, self.cached); }
 };
 
 // The newest known safe point. One caller at a time refreshes it. That hangs while a shard is unavailable, so

@@ -25,11 +25,13 @@ struct BlobHead {
     u32 length = 0;
     u32 checksum = 0;  // CRC-32C of the segment's content
     bool operator==(const Part&) const = default;
-    static auto fields(auto& self) { return std::tie(self.segment, self.offset, self.length, self.checksum); }
+    static auto fields(auto& self) {
+      return field_list(self.segment, self.offset, self.length, self.checksum);
+    }
   };
   std::vector<Part> parts;  // 1 to kBlobSegmentsMost, in the order of their offsets
   bool operator==(const BlobHead&) const = default;
-  static auto fields(auto& self) { return std::tie(self.cluster, self.blob, self.parts); }
+  static auto fields(auto& self) { return field_list(self.cluster, self.blob, self.parts); }
 };
 
 // The name of the object, behind the prefix that the settings name. No two clusters have the same.

@@ -24,29 +24,29 @@ struct BlobRecord {
   u64 length = 0;        // of the object
   Hlc emptied{};         // when the last of them went
   static auto fields(auto& self) {
-    return std::tie(self.id, self.begun, self.settled, self.segments, self.length, self.emptied);
+    return field_list(self.id, self.begun, self.settled, self.segments, self.length, self.emptied);
   }
 };
 struct StoredPlace {  // of a segment's content
   BlobId blob{};      // 0: it is not stored
   u32 offset = 0;     // in the object
   u32 length = 0;
-  static auto fields(auto& self) { return std::tie(self.blob, self.offset, self.length); }
+  static auto fields(auto& self) { return field_list(self.blob, self.offset, self.length); }
 };
 
 struct KeptRecord {  // of a segment that somebody wants on flash
   Hlc until{};
-  static auto fields(auto& self) { return std::tie(self.until); }
+  static auto fields(auto& self) { return field_list(self.until); }
 };
 
 struct BeginBlobReply {
   BlobId blob{};
-  static auto fields(auto& self) { return std::tie(self.blob); }
+  static auto fields(auto& self) { return field_list(self.blob); }
 };
 struct BeginBlob {  // command
   static constexpr u16 kKind = 0x0240;
   using Reply = BeginBlobReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 // Command: the object is written. Segments that are gone by now are left out, and so are those that lie in
 // other blobs than it replaces. Refused (conflict) if the blob was given up.
@@ -56,13 +56,13 @@ struct StoreSegments {
   struct Segment {
     SegmentId id{};
     u32 offset = 0;
-    static auto fields(auto& self) { return std::tie(self.id, self.offset); }
+    static auto fields(auto& self) { return field_list(self.id, self.offset); }
   };
   BlobId blob{};
   u64 length = 0;
   std::vector<Segment> segments;
   std::vector<BlobId> replaces;
-  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments, self.replaces); }
+  static auto fields(auto& self) { return field_list(self.blob, self.length, self.segments, self.replaces); }
 };
 // Command: stored segments leave flash. The answer has those that did, as they were: their holders may delete
 // the shards.
@@ -70,20 +70,20 @@ struct EvictSegments {
   static constexpr u16 kKind = 0x0242;
   using Reply = SegmentsReply;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 // Command: nothing more comes into these blobs. Comes before their objects are deleted.
 struct GiveUpBlobs {
   static constexpr u16 kKind = 0x0243;
   using Reply = meta::Nothing;
   std::vector<BlobId> blobs;
-  static auto fields(auto& self) { return std::tie(self.blobs); }
+  static auto fields(auto& self) { return field_list(self.blobs); }
 };
 struct RemoveBlobs {  // command: their objects are deleted. Leaves those in which something lives.
   static constexpr u16 kKind = 0x0244;
   using Reply = meta::Nothing;
   std::vector<BlobId> blobs;
-  static auto fields(auto& self) { return std::tie(self.blobs); }
+  static auto fields(auto& self) { return field_list(self.blobs); }
 };
 // Command: the object of a blob is gone or damaged. Those of these segments that lie on flash as well count
 // as not stored, and are stored again.
@@ -92,14 +92,14 @@ struct LoseBlob {
   using Reply = meta::Nothing;
   BlobId blob{};
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.blob, self.segments); }
+  static auto fields(auto& self) { return field_list(self.blob, self.segments); }
 };
 // To a blob's leader: a reader did not find its object.
 struct SuspectBlob {
   static constexpr u16 kKind = 0x01ea;
   using Reply = meta::Nothing;
   BlobId blob{};
-  static auto fields(auto& self) { return std::tie(self.blob); }
+  static auto fields(auto& self) { return field_list(self.blob); }
 };
 // Command of level 3: the object had the only copy of content and is gone, or it is back.
 struct MarkBlobLost {
@@ -107,29 +107,29 @@ struct MarkBlobLost {
   using Reply = meta::Nothing;
   BlobId blob{};
   bool lost = true;
-  static auto fields(auto& self) { return std::tie(self.blob, self.lost); }
+  static auto fields(auto& self) { return field_list(self.blob, self.lost); }
 };
 struct FindStoredReply {
   std::vector<StoredPlace> places;  // in the order of the request
-  static auto fields(auto& self) { return std::tie(self.places); }
+  static auto fields(auto& self) { return field_list(self.places); }
 };
 struct FindStored {  // query
   static constexpr u16 kKind = 0x0246;
   using Reply = FindStoredReply;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 // To a segment's leader: they are read often, or somebody wants them, and should lie on flash again.
 struct WarmSegmentsReply {
   bool has_room = true;  // false: flash is too full for them now
-  static auto fields(auto& self) { return std::tie(self.has_room); }
+  static auto fields(auto& self) { return field_list(self.has_room); }
 };
 struct WarmSegments {
   static constexpr u16 kKind = 0x0247;
   using Reply = WarmSegmentsReply;
   std::vector<SegmentId> segments;
   bool wanted = false;  // by a user: what nobody has asked for makes room
-  static auto fields(auto& self) { return std::tie(self.segments, self.wanted); }
+  static auto fields(auto& self) { return field_list(self.segments, self.wanted); }
 };
 // Command: these segments do not leave flash before that time. Whoever wants them there for longer says so
 // again.
@@ -138,7 +138,7 @@ struct KeepSegments {
   using Reply = meta::Nothing;
   Hlc until{};
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.until, self.segments); }
+  static auto fields(auto& self) { return field_list(self.until, self.segments); }
 };
 // Command, from an index shard: another volume relies on what is in them, so they belong to no volume any
 // more.
@@ -146,7 +146,7 @@ struct ShareSegments {
   static constexpr u16 kKind = 0x0249;
   using Reply = meta::Nothing;
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return std::tie(self.segments); }
+  static auto fields(auto& self) { return field_list(self.segments); }
 };
 // Command for a shard that is being restored: an object that is younger than the copy of its rows. What it
 // has of segments that the shard knows can be read from there.
@@ -157,7 +157,7 @@ struct AdoptBlob {
     SegmentId id{};
     u32 offset = 0;
     u32 length = 0;
-    static auto fields(auto& self) { return std::tie(self.id, self.offset, self.length); }
+    static auto fields(auto& self) { return field_list(self.id, self.offset, self.length); }
   };
   BlobId blob{};
   u64 length = 0;
@@ -165,7 +165,7 @@ struct AdoptBlob {
   // The backup waited for this upload. It settles a blob that was in flight, and replaces older objects of
   // its segments, which may be lost. Only for nodes that read format 3.
   bool awaited = false;
-  static auto fields(auto& self) { return std::tie(self.blob, self.length, self.segments, self.awaited); }
+  static auto fields(auto& self) { return field_list(self.blob, self.length, self.segments, self.awaited); }
 };
 // Command for such a shard, after all others: what only the lost nodes had is gone for good.
 struct ForgetFlashReply {
@@ -173,14 +173,14 @@ struct ForgetFlashReply {
   bool more = false;                      // call it again with `after`
   SegmentId after{};
   static auto fields(auto& self) {
-    return std::tie(self.lost_segments, self.lost_bytes, self.more, self.after);
+    return field_list(self.lost_segments, self.lost_bytes, self.more, self.after);
   }
 };
 struct ForgetFlash {
   static constexpr u16 kKind = 0x0251;
   using Reply = ForgetFlashReply;
   SegmentId after{};
-  static auto fields(auto& self) { return std::tie(self.after); }
+  static auto fields(auto& self) { return field_list(self.after); }
 };
 
 Result<meta::Nothing> apply_adopt_blob(meta::ApplyContext& context, const AdoptBlob& op);

@@ -10,6 +10,7 @@
 #include <optional>
 #include <vector>
 
+#include "base/fields.h"
 #include "raft/entry_log.h"
 #include "store/encryption.h"
 #include "store/log.h"
@@ -23,13 +24,13 @@ struct GroupRecord {
   std::optional<HardState> hard_state;
   std::optional<LogStart> start;
   std::vector<Entry> entries;
-  static auto fields(auto& self) { return std::tie(self.group, self.hard_state, self.start, self.entries); }
+  static auto fields(auto& self) { return field_list(self.group, self.hard_state, self.start, self.entries); }
 };
 struct LogBatch {
   std::vector<GroupRecord> groups;
   // The log was damaged when it was opened: ignore everything between the damage and this record.
   bool resumes = false;
-  static auto fields(auto& self) { return std::tie(self.groups, self.resumes); }
+  static auto fields(auto& self) { return field_list(self.groups, self.resumes); }
 };
 
 class RaftLog {

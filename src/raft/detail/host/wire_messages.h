@@ -14,7 +14,7 @@ struct RaftMessages {
   std::vector<Message> messages;
   u64 boot = 0;  // of the sending process: another number after each start
   u32 pace = 0;  // of the sender, microseconds (Pace); 0: not known
-  static auto fields(auto& self) { return std::tie(self.messages, self.boot, self.pace); }
+  static auto fields(auto& self) { return field_list(self.messages, self.boot, self.pace); }
 };
 
 // Sent one way by a node's Watchdog.
@@ -23,7 +23,7 @@ struct WatchdogHeartbeat {
   using Reply = net::Empty;
   u64 boot = 0;
   u64 blocked_ms = 0;  // since the main reactor's last tick; 0: it is not blocked
-  static auto fields(auto& self) { return std::tie(self.boot, self.blocked_ms); }
+  static auto fields(auto& self) { return field_list(self.boot, self.blocked_ms); }
 };
 
 // A node that may have lost its memory asks the others where they stand, because it has forgotten what it
@@ -32,7 +32,7 @@ struct GroupStand {
   ShardId group{};
   Term term{};
   LogEnd end;
-  static auto fields(auto& self) { return std::tie(self.group, self.term, self.end); }
+  static auto fields(auto& self) { return field_list(self.group, self.term, self.end); }
 };
 struct StandReply {
   bool remembers = false;  // false: this node may have lost its memory too
@@ -40,12 +40,12 @@ struct StandReply {
   // The configuration of each of `groups`, as this node knows it. Empty: from a version without changes of
   // members.
   std::vector<Configuration> members;
-  static auto fields(auto& self) { return std::tie(self.remembers, self.groups, self.members); }
+  static auto fields(auto& self) { return field_list(self.remembers, self.groups, self.members); }
 };
 struct AskStand {
   static constexpr u16 kMethod = 0x0103;
   using Reply = StandReply;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 
 struct SnapshotReply {
@@ -53,7 +53,7 @@ struct SnapshotReply {
   bool have = false;  // the receiver needs no snapshot: it has applied this much
   // How much of this snapshot has arrived. A sender that was interrupted goes on there.
   u64 next_offset = 0;
-  static auto fields(auto& self) { return std::tie(self.accepted, self.have, self.next_offset); }
+  static auto fields(auto& self) { return field_list(self.accepted, self.have, self.next_offset); }
 };
 // One piece of a state machine's snapshot; the piece itself is the payload.
 struct SnapshotPiece {
@@ -66,7 +66,7 @@ struct SnapshotPiece {
   u64 offset = 0;
   bool last = false;
   static auto fields(auto& self) {
-    return std::tie(self.group, self.from, self.term, self.start, self.offset, self.last);
+    return field_list(self.group, self.from, self.term, self.start, self.offset, self.last);
   }
 };
 
