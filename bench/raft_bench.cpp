@@ -343,7 +343,7 @@ double heap_of(int groups) {
 struct Ping {
   static constexpr u16 kMethod = 1;
   using Reply = net::Empty;
-  static auto fields(auto&) { return std::tie(); }
+  static auto fields(auto&) { return field_list(); }
 };
 Task<Result<net::TypedReply<net::Empty>>> pong() { co_return net::TypedReply<net::Empty>{}; }
 

@@ -93,11 +93,11 @@ struct Ping {
   static constexpr u16 kMethod = 1;
   struct Reply {
     u64 number = 0;
-    static auto fields(auto& self) { return std::tie(self.number); }
+    static auto fields(auto& self) { return field_list(self.number); }
   };
   u64 number = 0;
   u64 answer_bytes = 0;
-  static auto fields(auto& self) { return std::tie(self.number, self.answer_bytes); }
+  static auto fields(auto& self) { return field_list(self.number, self.answer_bytes); }
 };
 
 Task<Result<net::TypedReply<Ping::Reply>>> pong(Ping ping, const Buffer* bulk) {

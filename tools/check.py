@@ -60,7 +60,7 @@ def environment(options: argparse.Namespace) -> dict[str, str]:
 
 
 class Run:
-    """Runs parts in order, in a foreground and a background lane."""
+    """Runs parts in order, in a foreground lane and two background lanes, so that no core is idle."""
 
     def __init__(self, parts: list[Part], options: argparse.Namespace) -> None:
         self.parts = parts
@@ -121,7 +121,7 @@ class Run:
         return verdict
 
     def run_all(self) -> None:
-        with ThreadPoolExecutor(1) as foreground, ThreadPoolExecutor(1) as background:
+        with ThreadPoolExecutor(1) as foreground, ThreadPoolExecutor(2) as background:
             for part in self.parts:
                 self.verdicts[part.name] = (background if part.background else foreground).submit(self.run_part, part)
                 if not part.background:

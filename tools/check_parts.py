@@ -59,6 +59,9 @@ GATE = [
     Part("build-tests", "the simulator and the unit tests", [
         "tools/build sim $NINJA_FLAGS claudefs-sim unit_tests linked_alone",
     ], needs=["setup"], background=True),
+    Part("tidy", "clang-tidy on the files that are new since the last release", [
+        f"tools/tidy --added --since {RELEASES['CLAUDEFS_PREVIOUS']}",
+    ], needs=["build"], background=True),
     Part("simulator", "whole clusters with faults, power cuts and damage, from fixed seeds", [
         f"{SIM} run --from 11 --seeds 8 --max-unjudged 25",  # the area `long` has some twenty more
         f"{SIM} run --seeds 4 --dense --max-unjudged 25",
@@ -66,9 +69,9 @@ GATE = [
         f"{SIM} crashes --ops 1 --sample 2",
         f"{SIM} damage --count 20 --each 10",
     ], needs=["build-tests"], background=True),
-    Part("tidy", "clang-tidy on the files that are new since the last release", [
-        f"tools/tidy --added --since {RELEASES['CLAUDEFS_PREVIOUS']}",
-    ], needs=["build"], background=True),
+    Part("fuzz-compile", "the fuzz targets compile", [
+        "tools/build sim $NINJA_FLAGS fuzzers_compile",
+    ], needs=["setup"], background=True),
     Part("releases", "open what earlier releases stored, and upgrade from them", [
         '"$CLAUDEFS_RELEASES/opens" tests/keep-trash',
         '"$CLAUDEFS_RELEASES/upgrades" "$CLAUDEFS_BIN"',
@@ -83,7 +86,6 @@ GATE = [
     Part("unit", "unit and property tests", [
         f"{UNIT} sim --exclude '*/CoreSimulationKills.*:{LONG_TESTS}'",  # the area `mutants` runs the former
     ], needs=["build-tests"]),
-    Part("fuzz-compile", "the fuzz targets compile", ["tools/build sim $NINJA_FLAGS fuzzers_compile"], needs=["setup"]),
 ]
 
 FULL = [

@@ -5,7 +5,7 @@
 
 namespace claudefs::access::s3 {
 
-inline std::string quoted(std::string_view etag) { return fmt::format("\"{}\"", etag); }
+inline std::string in_quotes(std::string_view etag) { return fmt::format("\"{}\"", etag); }
 
 struct WriteConditions {
   std::string if_match, if_none_match;

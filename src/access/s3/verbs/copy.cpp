@@ -87,7 +87,7 @@ Result<ByteRange> copied_range(const Call& call, u64 size) {
 http::Response copy_response(std::string root, const Object& copy) {
   XmlWriter xml(std::move(root));
   xml.add("LastModified", iso_date(copy.inode.modified.seconds))
-      .add("ETag", quoted(copy.record.content.etag));
+      .add("ETag", in_quotes(copy.record.content.etag));
   add_checksum_element(xml, copy.record.content.checksum);
   return xml.finish();
 }

@@ -42,7 +42,7 @@ Result<std::optional<ByteRange>> range_of_part(Call& call, const Object& object)
 Result<std::optional<ByteRange>> requested_range(Call& call, const Object& object) {
   if (call.request.query.contains("partNumber")) return range_of_part(call, object);
   const std::string_view only_if = call.request.header("if-range");
-  if (!only_if.empty() && only_if != quoted(object.record.content.etag) &&
+  if (!only_if.empty() && only_if != in_quotes(object.record.content.etag) &&
       parse_http_date(only_if) != object.inode.modified.seconds)
     return std::nullopt;
   auto range = parse_range(call.request.header("range"), object.size());
@@ -58,7 +58,7 @@ Headers object_headers(const Call& call, const Object& object) {
     if (const std::string wanted = call.parameter(fmt::format("response-{}", name)); !wanted.empty())
       stored[std::string(name)] = wanted;
   Headers out(stored.begin(), stored.end());
-  out.emplace_back("ETag", quoted(object.record.content.etag));
+  out.emplace_back("ETag", in_quotes(object.record.content.etag));
   out.emplace_back("Last-Modified", http_date(object.inode.modified.seconds));
   out.emplace_back("Accept-Ranges", "bytes");
   if (!object.record.tags.empty())

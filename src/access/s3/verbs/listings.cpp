@@ -181,7 +181,7 @@ void add_rows(XmlWriter& xml, const ListQuery& query, const ListPage& page, bool
     if (query.with_history) xml.add("VersionId", object.version()).add_flag("IsLatest", row.is_latest);
     xml.add("LastModified", iso_date(object.inode.modified.seconds));
     if (!object.is_delete_marker)
-      xml.add("ETag", quoted(object.record.content.etag))
+      xml.add("ETag", in_quotes(object.record.content.etag))
           .add("Size", object.size())
           .add("StorageClass", "STANDARD");
     if (with_owner) add_owner(xml, "Owner", object.inode.uid);

@@ -166,7 +166,7 @@ Reply list_parts(Call& call) {
     xml.open("Part")
         .add("PartNumber", numbers[i])
         .add("LastModified", iso_date(part->inode.modified.seconds));
-    xml.add("ETag", quoted(part->record.content.etag)).add("Size", part->size());
+    xml.add("ETag", in_quotes(part->record.content.etag)).add("Size", part->size());
     add_checksum_element(xml, part->record.content.checksum);
     xml.close();
   }
@@ -189,7 +189,7 @@ Reply complete_multipart_upload(Call& call) {
   const Content& content = object->record.content;
   XmlWriter xml("CompleteMultipartUploadResult");
   xml.add("Location", call.request.raw_path).add("Bucket", call.bucket_name).add("Key", call.key);
-  xml.add("ETag", quoted(content.etag));
+  xml.add("ETag", in_quotes(content.etag));
   add_checksum_element(xml, content.checksum);
   if (content.checksum.algorithm != Algorithm::none)
     xml.add("ChecksumType", checksum_type(content.checksum.parts != 0));

@@ -32,7 +32,7 @@ Task<Result<Content>> receive_content(Context& context, Payload& payload, FilePt
 
 http::Response stored_response(const Content& content) {
   http::Response response;
-  response.headers.emplace_back("ETag", quoted(content.etag));
+  response.headers.emplace_back("ETag", in_quotes(content.etag));
   add_checksum_headers(response.headers, content.checksum);
   return response;
 }
