@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -87,6 +88,12 @@ class Event {
   Condition condition_;
   bool set_ = false;
 };
+
+// For background work that somebody awaits only for a limited time.
+inline Task<void> set_after(Task<void> work, std::shared_ptr<Event> done) {
+  co_await std::move(work);
+  done->set();
+}
 
 // Counts permits. `acquire` is first come, first served.
 class Semaphore {

@@ -1,4 +1,5 @@
 """Four reactors carry a stream through a node's death, and ranks on several mounts write one file."""
+import mmap
 import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -75,6 +76,38 @@ def read_after_write(mounts):
             os.close(file)
 
 
+def read_after_append(mounts, mode):
+    data = noise("read after append", 12 * RECORD)
+    for attempt in range(20):
+        name = f"appended{mode}-{attempt}"
+        files = [os.open(f"{mount}/{name}", mode | os.O_APPEND | os.O_CREAT) for mount in mounts]
+        with open(f"{mounts[-1]}/{name}", "rb") as reader:
+            for record in range(12):
+                os.write(files[record % 3], data[record * RECORD:(record + 1) * RECORD])
+                if record % 6 == 5:
+                    got, size = os.pread(reader.fileno(), len(data), 0), (record + 1) * RECORD
+                    check(got == data[:size], f"a read after an append is wrong, and has {len(got)} of {size} bytes")
+        for file in files:
+            os.close(file)
+
+
+def read_after_msync(mounts):
+    for attempt in range(20):
+        files = [os.open(f"{mount}/mapped{attempt}", os.O_RDWR | os.O_CREAT) for mount in mounts]
+        os.ftruncate(files[0], RECORD)
+        with mmap.mmap(files[0], RECORD) as mapping:
+            for record in range(1, 7):
+                mapping[0] = record
+                os.pwrite(files[1 + record % 2], bytes(RECORD), record * RECORD)
+                mapping[1] = record
+                mapping.flush()
+                got, size = os.pread(files[0], MIB, 0), (record + 1) * RECORD
+                check(got == bytes([record, record]) + bytes(size - 2),
+                      f"a read after msync is wrong, and has {len(got)} of {size} bytes")
+        for file in files:
+            os.close(file)
+
+
 def run(context):
     os.environ["CLAUDEFS_REACTORS"] = "4"
     pg = Playground(context.work, mount=False, size="1GiB").up()
@@ -82,6 +115,9 @@ def run(context):
     mounts = [pg.mount_again(name, options=f"reactors={count}") for name, count in (("a", 4), ("b", 4), ("c", 1))]
     buffered = shared_file(pg, mounts)
     read_after_write(mounts)
+    read_after_append(mounts, os.O_RDWR)
+    read_after_append(mounts, os.O_WRONLY)
+    read_after_msync(mounts)
     stream(pg, *mounts[:2])
     pg.fsck()
     return f"{buffered:.0f} writes under range leases"

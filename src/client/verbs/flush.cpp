@@ -29,6 +29,9 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
   const auto timer = state_->gate.timer();
   co_await write_back(*state_, handle, FlushMode::awaited);
   const FilePtr file = co_await state_->files.file_of(handle);
+  // An invalidation after msync could make the next read short: see KernelTrust::forget_written.
+  if (std::exchange(file->write_back.invalidates_pages, false))
+    co_await state_->kernel.forget_content_within(file->id(), std::chrono::seconds(1));
   const Result<void> flushed = co_await state_->held.flush(file->id()).result();
   Result<void> failure = state_->files.take_failure(handle);
   if (!failure) co_return failure;

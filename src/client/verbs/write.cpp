@@ -119,8 +119,8 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   turn.use.release();
   if (turn.by_range) ++state.leases.counts().range_writes;
   const bool covers_reads = !turn.by_range && state.leases.granted(file->id()) != LeaseMode::none;
-  if (!covers_reads && !append && !mapped && !past_cache)
-    co_await state.kernel.forget_written(file->id(), offset, needs.range.length);
+  if (!covers_reads && !mapped && !past_cache)
+    co_await state.kernel.forget_written(file->id(), kernels_offset, needs.range.length);
   if (pending.was_missed() && !mapped && !past_cache && !CFS_MUTANT(client_keeps_missed_pages)) {
     co_await state.kernel.no_open_questions(file->id());
     co_await state.kernel.forget_content_within(file->id(), kMissedPagesTimeout);

@@ -41,11 +41,6 @@ std::vector<Buffer> inode_notice(u64 node, i64 offset, i64 length = 0) {
 // A read that waits for the cluster may have locked one of them.
 constexpr runtime::Duration kWrittenPagesTimeout = std::chrono::seconds(1);
 
-Task<void> set_after(Task<void> work, std::shared_ptr<runtime::Event> done) {
-  co_await std::move(work);
-  done->set();
-}
-
 }  // namespace
 
 Task<void> Session::notify(std::vector<Buffer> packet) {
@@ -112,7 +107,8 @@ Task<bool> Session::forget_written(InodeId inode, u64 offset, u64 length) {
   const i64 end = static_cast<i64>(offset + length) / page * page;
   if (ended_ || first >= end) co_return true;
   const auto done = std::make_shared<runtime::Event>(env_.executor());
-  scope_.spawn(set_after(notify_patiently(inode_notice(context_.node_of(inode), first, end - first)), done));
+  scope_.spawn(
+      runtime::set_after(notify_patiently(inode_notice(context_.node_of(inode), first, end - first)), done));
   co_await done->wait_until(env_.now() + kWrittenPagesTimeout);
   co_return true;
 }

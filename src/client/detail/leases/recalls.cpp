@@ -17,11 +17,6 @@ Wanted reason_of(const meta::Recall& recall) {
   return recall.by_servers ? Wanted::by_servers : Wanted::to_change;
 }
 
-Task<void> do_then_set(Task<void> work, std::shared_ptr<runtime::Event> done) {
-  co_await std::move(work);
-  done->set();
-}
-
 // A recall does not say whether the content will change. For a closed file the next open finds out.
 bool retain_pages(OpenFiles& files, KernelTrust& kernel, InodeId inode) {
   const FilePtr file = files.find(inode);
@@ -57,7 +52,7 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
   // The session is about to end, and its leases end with it.
   if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
-  common_.scope.spawn(do_then_set(obey(recall), done));
+  common_.scope.spawn(runtime::set_after(obey(recall), done));
   co_await done->wait();
   co_return net::Reply{wire::encode(net::Empty{}), {}};
 }
