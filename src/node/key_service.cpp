@@ -108,9 +108,9 @@ NodeKeyStatus KeyService::status() const {
       node_.options().self, locked_, keyring.source, keyring.version, keyring.rewritten != keyring.version,
       stale_bytes_,         {}};
   if (!unavailable_.empty())
-    out.problem =
-        fmt::format("could not unlock its disks after a restart: {}. Fix that, or run `claudefs keys rewrap`",
-                    unavailable_);
+    out.problem = fmt::format(
+        "would fail to unlock its disks at its next start: {}. Fix that, or run `claudefs keys rewrap`",
+        unavailable_);
   else if (!stalled_.empty())
     out.problem = "cannot rewrite its metadata under the new key: " + stalled_;
   else if (keyring.fallback)

@@ -90,7 +90,7 @@ void judge_node(StatusReport& report, std::size_t at) {
   report.raw_total += node.stats.raw_total;
   if (!node.stats.disk_fault.empty())
     report.alerts.push_back(fmt::format(
-        "node {}'s disk is taken out: {}; restart the node. If the fault returns, replace the disk and start "
+        "node {}'s disk is taken out: {}; fix the cause and restart the node, or replace the disk and start "
         "the node with an empty directory{}",
         node.id, node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
   else
