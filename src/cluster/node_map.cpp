@@ -29,7 +29,16 @@ std::vector<NodeId> NodeMap::founders() const {
 }
 
 bool NodeMap::is_revoked(u64 client) const {
-  return std::ranges::find(revoked, client, &Revoked::client) != revoked.end();
+  return std::ranges::find(revoked, client, &Revoked::client) != revoked.end() ||
+         std::ranges::any_of(unknown_clients,
+                             [&](ClientRange ids) { return ids.first <= client && client <= ids.last; });
+}
+
+void NodeMap::restore_settings(const NodeMap& backup) {
+  tls_only = tls_only || backup.tls_only;
+  revoked = backup.revoked;
+  unknown_clients = backup.unknown_clients;
+  metadata_replicas = std::max(metadata_replicas, backup.metadata_replicas);
 }
 
 std::vector<NodeId> NodeMap::maintained(runtime::WallTime now) const {

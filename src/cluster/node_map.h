@@ -47,16 +47,26 @@ struct NodeMap {
   };
   std::vector<Revoked> revoked;
   u8 metadata_replicas = kDefaultReplicas;  // of each shard; another number needs level 3
+  struct ClientRange {
+    u64 first = 0;
+    u64 last = 0;
+    bool operator==(const ClientRange&) const = default;
+    static auto fields(auto& self) { return field_list(self.first, self.last); }
+  };
+  // Of each restore: the IDs that may have been issued after its backup. They count as revoked.
+  std::vector<ClientRange> unknown_clients;
   bool operator==(const NodeMap&) const = default;
   static auto fields(auto& self) {
     return field_list(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
-                      self.tls_only, self.revoked, self.maintenance, self.metadata_replicas);
+                      self.tls_only, self.revoked, self.maintenance, self.metadata_replicas,
+                      self.unknown_clients);
   }
   const NodeEntry* find(NodeId id) const;
   bool drains(NodeId id) const;
   bool is_revoked(u64 client) const;
   std::vector<NodeId> maintained(runtime::WallTime now) const;
-  void take_off(NodeId id);  // a node that is empty
+  void take_off(NodeId id);                      // a node that is empty
+  void restore_settings(const NodeMap& backup);  // all that does not depend on the nodes
   std::vector<NodeId> ids() const;
   Racks racks() const;
   std::vector<NodeId> founders() const;  // nodes that held the shards in the beginning

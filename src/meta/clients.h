@@ -12,6 +12,8 @@ namespace claudefs::meta {
 
 using TokenHash = std::array<std::byte, 32>;  // SHA-256 of the token's secret part
 
+inline constexpr const char* kClientCounter = "client";
+
 enum class Enrols : u8 { client = 0, node = 1 };
 
 // unsupported: some nodes run an older release; exists: the hash is known

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "cluster/node_map.h"
 #include "meta/context.h"
 #include "meta/operations.h"
 
@@ -90,8 +91,12 @@ struct PutRows {  // leaves out what belongs to the replica or to the new cluste
 struct EndRestore {
   static constexpr u16 kKind = 0x01db;
   using Reply = Nothing;
-  static auto fields(auto&) { return field_list(); }
+  // For shard 0: the new cluster's founders, with the backup's settings. An existing map keeps its nodes.
+  std::optional<cluster::NodeMap> nodes{};
+  static auto fields(auto& self) { return field_list(self.nodes); }
 };
+// New snapshot IDs are above it, because NFS clients may have handles of snapshots that the backup lacks.
+inline constexpr const char* kSnapshotFloorCounter = "snapshot_floor";
 // Data commands that may run then, too, are in this range.
 inline constexpr u16 kFirstRestoreKind = 0x0250, kLastRestoreKind = 0x025f;
 

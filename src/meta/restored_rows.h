@@ -13,7 +13,9 @@ namespace claudefs::meta {
 // Nothing: it is another row.
 std::optional<Tier> tier_in(const Row& row);
 std::optional<cluster::NodeMap> node_map_in(const Row& row);
+bool is_join_token(const Row& row);
 
+Row keep_copies_row(u64 seconds);
 Row tier_row(const Tier& tier);
 Row counter_row(std::string_view name, u64 value);
 

@@ -170,6 +170,7 @@ class Client {
   // For an enrolled client: connections that are made from now on show this certificate.
   virtual Result<void> renew(const Credentials& /*enrolled*/) { return {}; }
   virtual Stats stats() const { return {}; }
+  virtual Birth birth() const { return Birth::none; }  // of the cluster that it has reached
   // Makes calls under way fail, and later ones too (cancelled).
   virtual runtime::Task<void> stop() = 0;
 };

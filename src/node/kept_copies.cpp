@@ -37,7 +37,7 @@ const KeptCopy* newest_complete(const std::vector<KeptCopy>& kept) {
 }
 
 std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep,
-                                   u64 pinned) {
+                                   u64 pinned_below) {
   std::vector<KeptCopy> stay, go;
   const KeptCopy* const complete = newest_complete(kept);
   for (std::size_t i = 0; i < kept.size(); ++i) {
@@ -47,7 +47,7 @@ std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, r
     const runtime::Duration age = std::chrono::milliseconds(milliseconds_of(std::max(now, copy.at)) - at);
     const u64 span = span_of(age);
     const bool is_first = stay.empty() || milliseconds_of(stay.back().at) / span != at / span;
-    const bool is_exempt = i + kLeast >= kept.size() || copy.number == pinned;
+    const bool is_exempt = i + kLeast >= kept.size() || copy.number < pinned_below;
     (is_exempt || (age <= keep && (is_first || &copy == complete)) ? stay : go).push_back(copy);
   }
   kept = std::move(stay);
@@ -56,7 +56,8 @@ std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, r
 
 void expire_backups(CopiesRecord& backups, meta::Hlc now, runtime::Duration keep) {
   const bool is_recent = now <= meta::hlc_after(backups.restored_at, static_cast<u64>(keep / 1ms));
-  for (const KeptCopy& old : take_surplus(backups.kept, now, keep, is_recent ? backups.restored_from : 0))
+  const u64 own = first_of_generation(generation_of(backups.begun));
+  for (const KeptCopy& old : take_surplus(backups.kept, now, keep, is_recent ? own : 0))
     backups.going.push_back(old);
 }
 

@@ -7,11 +7,11 @@ namespace claudefs::node {
 
 // Takes out of `kept` what need not stay. These stay: the two newest, and of those that are younger than
 // `keep` one every ten minutes of the last hour, one an hour of the last day, and one a day before that.
-// So does the newest complete one, while it is younger than `keep`, and the one with the number `pinned`.
+// So does the newest complete one, while it is younger than `keep`, and all numbers below `pinned_below`.
 std::vector<KeptCopy> take_surplus(std::vector<KeptCopy>& kept, meta::Hlc now, runtime::Duration keep,
-                                   u64 pinned = 0);
-// Moves the surplus to `going`. The backup of a restore stays for `keep` after it, so that it can be
-// repeated.
+                                   u64 pinned_below = 0);
+// Moves the surplus to `going`. All backups from before a restore stay for `keep` after it, because the
+// operator may have chosen the wrong one.
 void expire_backups(CopiesRecord& backups, meta::Hlc now, runtime::Duration keep);
 
 // Deletes the objects that only this copy names. It shares objects with its nearest readable neighbours

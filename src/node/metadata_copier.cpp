@@ -197,6 +197,7 @@ Task<Result<void>> MetadataCopier::copy_all(CopiesRecord known) {
   }
   known.kept.push_back(copy.about);
   const runtime::Duration stay = keep(parts_.service.machine(ShardId{0})->reader());
+  known.keep_seconds = meta::seconds_to_keep_copies(parts_.service.machine(ShardId{0})->reader());
   expire_backups(known, copy.about.at, stay);
   co_await objects.put(backup_list(generation_of(known.begun)), one_piece(wire::encode(known)));
   CFS_PROBE(node_metadata_copied, "all metadata are in the object store as they were at one moment");

@@ -50,8 +50,10 @@ struct CopiesRecord {           // also a row of shard 0
   std::vector<KeptCopy> going;  // their objects are being deleted
   u64 restored_from = 0;        // the backup of the last restore
   meta::Hlc restored_at{};
+  std::optional<u64> keep_seconds{};  // the newest setting, which an older backup must not undo
   static auto fields(auto& self) {
-    return field_list(self.begun, self.kept, self.going, self.restored_from, self.restored_at);
+    return field_list(self.begun, self.kept, self.going, self.restored_from, self.restored_at,
+                      self.keep_seconds);
   }
 };
 struct SmallPart {

@@ -38,10 +38,7 @@ class Restore {
       report_.complete_at = complete->at;
     co_await for_all_shards("looking for files", &Restore::look);
     if (!full_.empty() && !begun_) co_return fail(Errc::not_empty, full_);
-    if (!full_.empty()) {  // an earlier try had brought everything, and ended some shards
-      co_await for_all_shards("ending", &Restore::end);
-      co_return report_;
-    }
+    if (!full_.empty()) co_return co_await resume();
     if (!parts_.only_reads && !parts_.take_over) co_await watch_original();
     if (!parts_.only_reads) co_await take_over_store();
     co_await for_all_shards("emptying", &Restore::begin);
@@ -50,8 +47,8 @@ class Restore {
     co_await for_all_shards("content", &Restore::forget_flash);
     if (parts_.tier) co_await set_tier(*parts_.tier);
     if (!parts_.only_reads) co_await note_copies();
+    if (!parts_.only_reads) co_await end_first_shard();
     co_await for_all_shards("ending", &Restore::end);
-    if (!parts_.only_reads) co_await restore_access_rules();
     co_return report_;
   }
 
@@ -68,6 +65,15 @@ class Restore {
       co_await (this->*step)(ShardId{shard});
     }
     co_return Result<void>();
+  }
+
+  // An earlier attempt has restored everything, maybe from another backup, and has ended some shards.
+  Task<Result<RestoreReport>> resume() {
+    const auto restored = std::ranges::find(found_.all.kept, found_.all.restored_from, &KeptCopy::number);
+    if (restored != found_.all.kept.end()) report_.at = restored->at;
+    report_.resumed = true;
+    co_await for_all_shards("ending", &Restore::end);
+    co_return report_;
   }
 
   // The age of the newest backup proves nothing: backups may be slow, and this machine's clock wrong.
@@ -178,9 +184,11 @@ class Restore {
       uploads_[shard].remove(key);
     }
     for (meta::Row& row : changed.rows) {
+      if (meta::is_join_token(row)) continue;  // it may have been used or cancelled since
       uploads_[shard].put(row);
       if (auto tier = meta::tier_in(row)) tier_ = std::move(*tier);
       if (auto nodes = meta::node_map_in(row)) lost_nodes_ = std::move(*nodes);
+      if (auto count = meta::counter_in(row, meta::kClientCounter)) last_client_ = *count;
       bytes += row.key.size() + row.value.size();
       op.rows.push_back(std::move(row));
       if (bytes < kRowBytesAtOnce) continue;
@@ -239,13 +247,17 @@ class Restore {
     return put_row(ShardId{0}, meta::tier_row(tier_));
   }
 
-  // These are part of the list of nodes, which is not restored.
-  Task<Result<void>> restore_access_rules() {
-    for (const cluster::NodeMap::Revoked& revoked : lost_nodes_.revoked) {
-      const meta::RevokeClient op{revoked.client};
-      co_await parts_.router.call(ShardId{0}, op);
-    }
-    if (lost_nodes_.tls_only) co_await parts_.router.call(ShardId{0}, meta::RequireTls());
+  // One command ends it and restores the node map's settings, so that an interruption cannot lose them.
+  Task<Result<void>> end_first_shard() {
+    // A client that enrolled after the backup could not be revoked, and would get the rights of the next
+    // client with its ID.
+    const u64 last_unknown = first_of_generation(generation_of(found_.all.begun));
+    co_await put_row(ShardId{0}, meta::counter_row(meta::kClientCounter, last_unknown));
+    co_await put_row(ShardId{0}, meta::counter_row(meta::kSnapshotFloorCounter, last_unknown));
+    meta::EndRestore op{cluster::founding_nodes(parts_.spec)};
+    op.nodes->restore_settings(lost_nodes_);
+    op.nodes->unknown_clients.push_back({last_client_ + 1, last_unknown});
+    co_await parts_.router.call(ShardId{0}, std::move(op));
     co_return Result<void>();
   }
 
@@ -255,6 +267,7 @@ class Restore {
     const CopiesRecord& copies = found_.all;
     for (const auto* list : {&copies.kept, &copies.going})
       for (const KeptCopy& copy : *list) op.copies.push_back({copy.at, copy.complete});
+    if (copies.keep_seconds) co_await put_row(ShardId{0}, meta::keep_copies_row(*copies.keep_seconds));
     op.record = wire::encode(copies);
     co_await parts_.router.call(ShardId{0}, std::move(op));
     co_return Result<void>();
@@ -274,6 +287,7 @@ class Restore {
   std::map<u64, MetadataCopy> last_of_generation_;
   meta::Tier tier_;
   cluster::NodeMap lost_nodes_;
+  u64 last_client_ = 0;
   std::string full_;    // why some shard cannot begin; empty: all can
   bool begun_ = false;  // some shard is being restored already
 };

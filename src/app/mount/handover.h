@@ -6,6 +6,7 @@
 #include "access/fuse/mount.h"
 #include "app/process/metrics_page.h"
 #include "client/handover.h"
+#include "net/birth.h"
 #include "runtime/transport.h"
 #include "trace/exporter.h"
 
@@ -48,6 +49,7 @@ struct MountHandover {
   bool kernel_tls = false;
   PassthroughSettings passthrough;
   runtime::TransportOptions transport;
+  net::Birth birth = net::Birth::none;
   static auto fields(auto& self) {
     return field_list(
         self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
@@ -55,7 +57,7 @@ struct MountHandover {
         self.keep_removed, self.access_times, self.names, self.valid_ns, self.kernel_writeback, self.log_file,
         self.log_level, self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
         self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
-        self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport);
+        self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth);
   }
 };
 

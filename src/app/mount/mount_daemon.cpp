@@ -98,7 +98,10 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.files.keep_removed = options.keep_removed;
   out.files.access_times = options.access_times;
   out.files.names = options.names;
-  if (options.taken) out.goes_on = options.taken->handover.files;
+  if (options.taken) {
+    out.goes_on = options.taken->handover.files;
+    out.session_birth = options.taken->handover.birth;
+  }
   return out;
 }
 
@@ -318,6 +321,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
 
 runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
   MountHandover out = describe(mount.options, metrics);
+  out.birth = mount.client->rpc().birth();
   out.allows_idmap = mount.session->stats().allows_idmap;
   co_await mount.client->files().sync_all();  // so that programs wait for little
   out.kernel = co_await mount.session->hand_over();

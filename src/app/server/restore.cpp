@@ -76,6 +76,11 @@ Result<cluster::ClusterSpec> unwrap_from_store(const std::string& key_file, cons
 void print_restore_report(const node::RestoreReport& report) {
   if (report.damaged_backups != 0)
     fmt::print("Newer backups that were skipped because they lack objects: {}.\n", report.damaged_backups);
+  if (report.resumed)
+    return fmt::print(
+        "An interrupted restore of the backup of {} is now finished. Run `claudefs fsck`: it lists "
+        "files whose content had not reached the store.\n",
+        copy_time(report.at));
   fmt::print("The files are back as they were at {}: {} rows of metadata.\n", copy_time(report.at),
              report.rows);
   if (report.lost_segments == 0) return;

@@ -36,6 +36,11 @@ runtime::Task<Result<void>> ClusterMount::start() {
   rpc_ = net::Client::create(env_, settings_.identity, &pushes_);
   router_ = cluster::Router::create(env_, *rpc_, settings_.seeds, settings_.routing);
   co_await find_cluster();
+  // The inode IDs of open files may belong to other files now.
+  if (net::conflict(settings_.session_birth, rpc_->birth()))
+    co_return fail(
+        Errc::wrong_cluster,
+        "the cluster was restored or recreated after this mount was made: unmount and mount again");
   ChunkIoFactory over = chunk_io_over(env_, *rpc_, *router_, settings_.chunks);
   ChunkIoFactory keep = [this, over](SessionId session, codec::DomainKey key) {
     chunks_ = over(session, key);

@@ -5,6 +5,7 @@
 #include "meta/ops/propose_if_known.h"
 #include "meta/redundancy.h"
 #include "meta/replica.h"
+#include "meta/restore.h"
 #include "meta/retention/checks.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
@@ -103,6 +104,7 @@ Result<Snapshot> apply_create_snapshot(ApplyContext& context, const CreateSnapsh
   Catalog catalog = load_catalog(context, op.volume);
   if (++catalog.count > kMaxSnapshots)
     return fail(Errc::too_big, fmt::format("a volume has at most {} snapshots; delete some", kMaxSnapshots));
+  catalog.last = std::max(catalog.last, SnapshotId{count_of(context, kSnapshotFloorCounter)});
   const Snapshot snapshot{.ref = {op.volume, ++catalog.last},
                           .name = op.name,
                           .directory = op.directory == volume.root ? InodeId{} : op.directory,

@@ -46,7 +46,7 @@ Result<UseToken::Reply> apply_use_token(ApplyContext& context, const UseToken& o
   if (!used) {
     token->used_by = op.key;
     if (token->enrols == Enrols::client) {
-      token->client = context.next("client");
+      token->client = context.next(kClientCounter);
       context.store(client_key(token->client),
                     EnrolledClient{token->client, token->rights, op.host, seconds_of(context), false});
     }

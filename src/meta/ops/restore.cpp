@@ -7,6 +7,7 @@
 #include "meta/detail/records.h"
 #include "meta/detail/restoring.h"
 #include "meta/level.h"
+#include "meta/nodes.h"
 #include "meta/operation_table.h"
 #include "meta/ops/propose_if_known.h"
 #include "meta/restored_rows.h"
@@ -85,7 +86,13 @@ Result<Nothing> apply_put_rows(ApplyContext& context, const PutRows& op) {
   return Nothing{};
 }
 
-Result<Nothing> apply_end_restore(ApplyContext& context, const EndRestore&) {
+Result<Nothing> apply_end_restore(ApplyContext& context, const EndRestore& op) {
+  if (op.nodes && context.get(restoring_key())) {
+    cluster::NodeMap map = load_nodes(context).value_or(*op.nodes);
+    map.restore_settings(*op.nodes);
+    ++map.epoch;
+    context.store(nodes_key(), map);
+  }
   context.remove(restoring_key());
   return Nothing{};
 }
@@ -126,6 +133,10 @@ std::optional<u64> counter_in(const Row& row, std::string_view name) {
 Row counter_row(std::string_view name, u64 value) {
   return {counter_key(name), std::string(wire::encode(NumberRecord{value}).text())};
 }
+
+Row keep_copies_row(u64 seconds) { return {kKeepRow, wire::encode_text(KeepCopies{seconds})}; }
+
+bool is_join_token(const Row& row) { return row.key.starts_with(key_of_table(Table::token)); }
 
 std::optional<cluster::NodeMap> node_map_in(const Row& row) {
   if (row.key != nodes_key()) return std::nullopt;

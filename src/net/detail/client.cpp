@@ -25,6 +25,7 @@ class ClientImpl final : public Client {
   ~ClientImpl() override {
     for (const auto& [address, peer] : peers_) peer->stop(true);
   }
+  Birth birth() const override { return context_->birth(); }
   Stats stats() const override { return context_->stats; }
 
   Task<Result<Reply>> call(std::string address, u16 method, Buffer body, Buffer payload,

@@ -55,14 +55,16 @@ TEST(KeptCopies, TwoStayHoweverOldTheyAre) {
   EXPECT_EQ(kept.front().number, 2u);
 }
 
-TEST(KeptCopies, TheBackupOfARestoreAgesFromTheRestore) {
-  CopiesRecord backups{.restored_from = 2, .restored_at = after_minutes(5000)};
-  for (const u64 minute : {1, 2, 5001, 5002}) backups.kept.push_back({minute, after_minutes(minute), {}, 0});
+TEST(KeptCopies, BackupsFromBeforeARestoreAgeFromTheRestore) {
+  const u64 own = first_of_generation(1);
+  CopiesRecord backups{.begun = own + 3, .restored_from = 2, .restored_at = after_minutes(5000)};
+  for (const u64 n : {1, 2, 3}) backups.kept.push_back({n, after_minutes(n), {}, 0});
+  for (const u64 n : {2, 3}) backups.kept.push_back({own + n, after_minutes(5000 + n), {}, 0});
   expire_backups(backups, after_minutes(5059), 1h);
-  EXPECT_EQ(backups.kept.front().number, 2u);
+  EXPECT_TRUE(backups.going.empty());
   expire_backups(backups, after_minutes(5061), 1h);
-  EXPECT_EQ(backups.kept.front().number, 5001u);
-  EXPECT_EQ(backups.going.size(), 2u);
+  EXPECT_EQ(backups.kept.front().number, own + 2);
+  EXPECT_EQ(backups.going.size(), 3u);
 }
 
 TEST(KeptCopies, ACopyThatGoesLeavesWhatOthersName) {

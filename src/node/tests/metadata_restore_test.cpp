@@ -6,6 +6,8 @@
 #include <gtest/gtest.h>
 
 #include "data/node_service.h"
+#include "meta/clients.h"
+#include "meta/nodes.h"
 #include "meta/tests/one_shard.h"
 #include "node/tests/objects.h"
 #include "sim/run.h"
@@ -47,6 +49,12 @@ struct Shards final : cluster::Router {
     EXPECT_TRUE(one.run(meta::Tick{}).has_value());
     return out;
   }
+  u64 enroll(u8 token) {
+    const meta::TokenHash hash{std::byte{token}};
+    EXPECT_TRUE(all[0]->run(meta::MakeToken{hash, meta::Enrols::client, "name=a", ~u64{0}}).has_value());
+    return all[0]->run(meta::UseToken{hash, hash, "host"}).value().client;
+  }
+  cluster::NodeMap node_map() const { return meta::load_nodes(all[0]->machine->reader()).value(); }
   // Every shard has something.
   void fill() {
     ASSERT_TRUE(all[0]->run(meta::Create{kRootInode, "file"}).has_value());
@@ -121,6 +129,9 @@ TEST(MetadataRestore, GoesOnWhereverItWasInterrupted) {
   Rig rig;
   Shards lost;
   lost.fill();
+  const cluster::NodeMap settings{
+      .epoch = 1, .tls_only = true, .revoked = {{lost.enroll(1), ~u64{0}}}, .metadata_replicas = 5};
+  ASSERT_TRUE(lost.all[0]->run(meta::PutNodes{settings}).has_value());
   rig.make_copy(lost);
   int interrupted = 0;
   for (bool at_once = false; !at_once; ++interrupted) {
@@ -132,12 +143,46 @@ TEST(MetadataRestore, GoesOnWhereverItWasInterrupted) {
     if (!at_once) {
       const Result<RestoreReport> again = rig.restore(fresh);
       ASSERT_TRUE(again.has_value()) << again.error().to_string();
+      EXPECT_EQ(again->resumed, again->rows == 0);
     }
     fresh.expect_full();
+    EXPECT_TRUE(fresh.node_map().tls_only);
+    EXPECT_EQ(fresh.node_map().revoked, settings.revoked);
+    EXPECT_EQ(fresh.node_map().metadata_replicas, 5);
     EXPECT_EQ(rig.restore(fresh).error().code, Errc::not_empty);
     fresh.expect_full();
   }
   EXPECT_GT(interrupted, 4 * kShards);
+}
+
+TEST(MetadataRestore, RevokesClientsThatTheBackupLacks) {
+  Rig rig;
+  Shards lost, first, second;
+  const u64 known = lost.enroll(1);
+  rig.make_copy(lost);
+  const u64 late = lost.enroll(2);
+  ASSERT_TRUE(rig.restore(first).has_value());
+  const u64 after_restore = first.enroll(3);
+  EXPECT_FALSE(first.node_map().is_revoked(known));
+  EXPECT_TRUE(first.node_map().is_revoked(late));
+  EXPECT_FALSE(first.node_map().is_revoked(after_restore));
+  ASSERT_TRUE(rig.restore(second).has_value());
+  EXPECT_TRUE(second.node_map().is_revoked(after_restore));
+  EXPECT_FALSE(second.node_map().is_revoked(second.enroll(4)));
+}
+
+TEST(MetadataRestore, KeepsTheNewestRetentionAndNoJoinTokens) {
+  Rig rig;
+  Shards lost, fresh;
+  const meta::TokenHash hash{std::byte{1}};
+  ASSERT_TRUE(lost.all[0]->run(meta::MakeToken{hash, meta::Enrols::node, "", ~u64{0}}).has_value());
+  ASSERT_TRUE(lost.all[0]->run(meta::KeepCopies{60}).has_value());
+  rig.make_copy(lost);
+  rig.record.keep_seconds = 3600;
+  rig.make_copy(lost);
+  ASSERT_TRUE(rig.restore(fresh, rig.record.kept[0].at).has_value());
+  EXPECT_EQ(meta::seconds_to_keep_copies(fresh.all[0]->machine->reader()), 3600u);
+  EXPECT_FALSE(fresh.all[0]->run(meta::UseToken{hash, hash, "host"}).has_value());
 }
 
 bool has(const Shards& shards, const std::string& name) {

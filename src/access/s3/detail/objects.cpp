@@ -82,9 +82,11 @@ Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const L
   co_return at;
 }
 
+// A restore from the bucket sets the data version back, so the time counts too.
 std::string synthetic_etag(const Inode& inode) {
-  const std::string identity = fmt::format("{} {} {} {} {}", inode.id, inode.born.seconds,
-                                           inode.born.nanoseconds, inode.data_version, inode.size);
+  const std::string identity =
+      fmt::format("{} {} {} {} {} {} {}", inode.id, inode.born.seconds, inode.born.nanoseconds,
+                  inode.data_version, inode.size, inode.modified.seconds, inode.modified.nanoseconds);
   return to_hex(digest_of(Algorithm::md5, identity)) + "-1";
 }
 
