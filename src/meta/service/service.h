@@ -35,6 +35,10 @@ struct HostedShard {
 class Service final : public ShardService, public CacheCounterTable {
  public:
   Service(Parts parts, u16 shard_count);
+  // Without a stop(), leader tasks still wait on members that are destroyed before the shards.
+  ~Service() override {
+    for (auto& [id, shard] : shards_) shard->tasks.reset();
+  }
   Result<void> add_shard(ShardId shard, std::vector<NodeId> members) override;
   void start() override;
   runtime::Task<cluster::ShardReply> execute(cluster::ShardRequest request) override;
