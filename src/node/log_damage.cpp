@@ -203,10 +203,13 @@ Task<void> alert_of_data_loss(Node& node) {
     if (!text->empty()) alerts.push_back({"data_loss", *text});
   });
   for (;; co_await node.env().executor().sleep(1s)) {
-    const auto names = co_await node.env().disk().list(reports).result();
+    auto names = co_await node.env().disk().list(reports).result();
     if (!names && names.error().code != Errc::not_found) continue;
     if (!names || names->empty()) break;
-    const std::string cutoff = co_await describe_cutoff(node.env(), reports + "/" + std::ranges::min(*names));
+    std::ranges::sort(*names);
+    std::string cutoff;  // the report of an interrupted command has none
+    for (const std::string& name : *names)
+      if (cutoff.empty()) cutoff = co_await describe_cutoff(node.env(), reports + "/" + name);
     *text = fmt::format(
         "node {} has lost acknowledged changes to a damaged log: recent files may be missing or have older "
         "content, and `claudefs fsck --repair` names only unreadable ones. {}Restore the files, then remove "

@@ -29,7 +29,8 @@ struct FaultOptions {
   u32 write_error = 0;       // of writes: io_error; parts of the data may be written
   u32 flush_error = 0;  // of flushes: io_error; data written since the last flush may never become durable
   u32 bit_flip = 0;     // of reads: one bit of the range has flipped at rest, and stays flipped
-  u64 disk_bytes = 64_GiB;  // writes beyond it fail with no_space
+  u64 disk_bytes = 64_GiB;       // writes beyond it fail with no_space
+  u64 readable_bytes = ~u64{0};  // of each file; reads beyond them fail with io_error
 
   // At a crash, each unflushed write is lost, or torn at 512-byte atoms, at these rates and independently of
   // the others. Unsynced directory operations are lost from a random point on.

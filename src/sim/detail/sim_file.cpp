@@ -54,7 +54,7 @@ Task<Result<std::size_t>> SimFile::do_read(Shared state, u64 offset, MutableByte
   co_await state->disk.delay();
   co_await state->disk.check_works(state->path);
   RandomStream& stream = state->disk.stream_;
-  if (stream.chance(state->faults().read_error)) {
+  if (stream.chance(state->faults().read_error) || offset + into.size() > state->faults().readable_bytes) {
     state->node.world().count_fault("read error");
     co_return fail(Errc::io_error, "read " + state->path + ": simulated fault");
   }

@@ -108,7 +108,8 @@ void LogFiles::close_some() {
 runtime::Task<Result<void>> LogFiles::remove(u32 number) {
   const auto at = known_.find(number);
   if (at == known_.end()) co_return Result<void>();
-  const bool keep = reuses_ && at->second.size == file_bytes_ && spares_.size() < kSparesMost;
+  const bool keep =
+      reuses_ && at->second.reusable && at->second.size == file_bytes_ && spares_.size() < kSparesMost;
   const u64 filled = std::max(at->second.what.filled, at->second.what.end);
   known_.erase(at);
   const std::string from = path(number);

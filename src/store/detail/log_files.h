@@ -47,6 +47,7 @@ class LogFiles {
   bool has(u32 number) const { return known_.contains(number); }
   std::vector<LogFileInfo> infos() const;
   u64 disk_bytes() const;
+  void never_reuse(u32 number) { known_.at(number).reusable = false; }  // it may have bad sectors
   void suspend_reuse() { reuses_ = false; }
   runtime::Task<Result<void>> resume_reuse();  // deletes the spares first
 
@@ -54,6 +55,7 @@ class LogFiles {
   struct Known {
     u64 size = 0;
     LogFile what;  // its `file` may be null
+    bool reusable = true;
   };
   struct Spare {
     std::string path;

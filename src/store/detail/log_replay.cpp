@@ -12,6 +12,10 @@ namespace {
 using runtime::File;
 using runtime::Task;
 
+// Skipped if it is unknown how many records the last file had, so that no sequence number is used twice.
+constexpr u64 kUnknownRecords = u64{1} << 32;
+constexpr const char* kUnreadableTail = "the end of the file could not be read";
+
 struct FoundFile {
   u32 number = 0;
   u64 size = 0;
@@ -67,17 +71,21 @@ class Replayer {
     if (!found.header) {
       damaged({found.number, 0, static_cast<u32>(found.size)},
               "the file header is damaged: " + found.why_not);
-      // It is not known how many records the last file had. Leave room, so that no sequence number is used
-      // twice.
-      if (next == nullptr) end_.next_sequence += u64{1} << 32;
+      if (next == nullptr) end_.next_sequence += kUnknownRecords;
       co_return Result<void>();
     }
     std::unique_ptr<File> file =
         co_await env_.disk().open(files_.path(found.number), runtime::OpenMode::read_write);
-    const Buffer whole = co_await read_whole(*file, found.size);
+    u64 unreadable_end = 0;
+    const Buffer whole = co_await read_whole(*file, found.size, &unreadable_end);
     const u64 end = records(found, whole, next);
     files_.extend(found.number, end, end_.next_sequence);
     if (next != nullptr || end == found.size) co_return Result<void>();
+    if (unreadable_end > end) {  // unlike a torn write, this may hide acknowledged records
+      damaged({found.number, static_cast<u32>(end), static_cast<u32>(found.size - end)}, kUnreadableTail);
+      end_.next_sequence += kUnknownRecords;
+      co_return Result<void>();
+    }
     if (mode_ == ReplayMode::recover && end < found.size) co_await cut(*file, found, end);
     // A file has its preallocated size, or an earlier recovery has cut it right after a record.
     if (mode_ == ReplayMode::inspect &&
@@ -109,8 +117,10 @@ class Replayer {
       end = at.end();
     }
     if (followed && expected < next->header->first_sequence) {
-      damaged({found.number, static_cast<u32>(end), static_cast<u32>(found.size - std::min(found.size, end))},
-              fmt::format("{} records do not check", next->header->first_sequence - expected));
+      const u64 missing = next->header->first_sequence - expected;
+      damaged(
+          {found.number, static_cast<u32>(end), static_cast<u32>(found.size - std::min(found.size, end))},
+          missing > kUnknownRecords / 2 ? kUnreadableTail : fmt::format("{} records do not check", missing));
       expected = next->header->first_sequence;
       previous = next->header->previous;
     }
@@ -129,6 +139,7 @@ class Replayer {
 
   void damaged(LogPosition at, std::string why) {
     CFS_PROBE(store_log_damaged, "damage in the middle of a log is found");
+    files_.never_reuse(at.file);
     const std::string path = files_.path(at.file);
     if (mode_ == ReplayMode::recover)
       log::error("store", "log damaged",
@@ -153,7 +164,8 @@ Task<Result<std::vector<FoundFile>>> look_at_log_files(runtime::Env& env, const 
 }
 }  // namespace
 
-Task<Result<Buffer>> read_whole(File& file, u64 size) {
+Task<Result<Buffer>> read_whole(File& file, u64 size, u64* unreadable_end) {
+  constexpr int kRetries = 2;
   constexpr u64 kPiece = 1_MiB;
   constexpr u64 kSector = 4096;
   Buffer whole = Buffer::allocate(size);
@@ -168,7 +180,10 @@ Task<Result<Buffer>> read_whole(File& file, u64 size) {
     for (u64 sector = at; sector < at + length; sector += kSector) {
       const MutableByteSpan into =
           whole.mutable_span().subspan(sector, std::min(kSector, at + length - sector));
-      const auto part = co_await file.read_at(sector, into).result();
+      auto part = co_await file.read_at(sector, into).result();
+      for (int retry = 0; !part && retry < kRetries; ++retry)
+        part = co_await file.read_at(sector, into).result();
+      if (!part && unreadable_end != nullptr) *unreadable_end = sector + into.size();
       std::fill(into.begin() + static_cast<std::ptrdiff_t>(part.value_or(0)), into.end(), std::byte{0});
     }
   }

@@ -18,6 +18,7 @@ runtime::Task<Result<LogEnd>> replay_log(runtime::Env& env, LogFiles& files, u32
                                          const Replay& replay);
 
 // Bytes that cannot be read come back as zeros. The scan then finds a hole there and reports it.
-runtime::Task<Result<Buffer>> read_whole(runtime::File& file, u64 size);
+// `unreadable_end` gets the offset behind the last of them.
+runtime::Task<Result<Buffer>> read_whole(runtime::File& file, u64 size, u64* unreadable_end = nullptr);
 
 }  // namespace claudefs::store::detail

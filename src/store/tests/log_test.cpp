@@ -8,6 +8,7 @@
 #include <set>
 
 #include "runtime/scope.h"
+#include "sim/run.h"
 #include "store/detail/log_format.h"
 #include "store/tests/support.h"
 
@@ -68,6 +69,26 @@ Task<Result<std::vector<LogPosition>>> session(Env& env, std::string directory,
   std::vector<LogPosition> positions = co_await append_all(env, *log, std::move(texts), width);
   co_await log->stop();
   co_return positions;
+}
+
+TEST(UnreadableLog, ItsTailIsDamageAtEveryOpening) {
+  sim::World world(1);
+  sim::Node& node = world.add_node("node");
+  const auto open = [&](std::size_t appends) {
+    Seen seen;
+    const std::vector<std::string> texts(appends, std::string(3000, 'x'));
+    EXPECT_TRUE(sim::run(world, node, session(node, "/log", texts, 1, seen))->has_value());
+    return seen;
+  };
+  (void)open(20);
+  node.set_disk_faults(sim::FaultOptions{.readable_bytes = 32 << 10});
+  const Seen failing = open(1);
+  EXPECT_LT(failing.records.size(), 20u);
+  EXPECT_EQ(failing.damaged.size(), 1u);
+  node.set_disk_faults(std::nullopt);
+  const Seen readable = open(0);
+  EXPECT_EQ(readable.records.size(), 21u) << "the tail was truncated";
+  EXPECT_EQ(readable.damaged.size(), 1u);
 }
 
 class LogTest : public ::testing::Test {
