@@ -208,7 +208,9 @@ class FileSystem {
   // Commits the changes that set_attributes() has kept for the next commit of a file that is open here for
   // writing. Returns the attributes after them, or nothing if there were no changes.
   Task<Result<std::optional<Inode>>> commit_attributes(InodeId inode);
-  Task<Result<void>> sync_all();  // syncfs
+  Task<Result<void>> sync_all();              // syncfs
+  Task<Result<void>> flush_all();             // the same, but leaves earlier losses for sync_all() to report
+  void report_at_sync(const Error& failure);  // of a release() whose result no program gets
 
   // Directories.
   // The first read checks whether `caller` may read the directory. `keep_access_time`: as in OpenFlags.

@@ -33,6 +33,11 @@ struct Handover {
     InodeId inode{};
     static auto fields(auto& self) { return field_list(self.handle, self.inode); }
   };
+  struct Name {
+    InodeId directory{};
+    std::string name;
+    static auto fields(auto& self) { return field_list(self.directory, self.name); }
+  };
   SessionId session{};
   u64 last_request = 0;
   codec::DomainKey key;
@@ -46,6 +51,7 @@ struct Handover {
   std::vector<HandleId> past_cache{};
   std::vector<HandleId> keep_access_time{};         // also of directories
   std::map<InodeId, SnapshotInode> snapshot_ids{};  // sent at the end too
+  std::map<InodeId, Name> names{};                  // likewise: of open files, for a replay
   static auto fields(auto& self) {
     return field_list(self.session, self.last_request, self.key, self.last_handle, self.files,
                       self.directories, self.removed, self.kernel_knows);

@@ -21,7 +21,7 @@ def run(context):
         raise Skip("needs root, for umount(8)")
     pg = Playground(context.work, nodes=1).up()
     for step in (killed_afterwards, idle, helper, bind_mount, timeout_zero, previous_release, long_outage,
-                 playground_down):
+                 conflict, playground_down):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=150)
     return f"{len(context.steps.results)} steps"
@@ -158,6 +158,30 @@ def previous_release(pg):
     pg.umount(job.mount)
     job.kill()
     job.verify()
+
+
+def conflict(pg):
+    """Neither a refused handover nor an unmount that timed out hides a conflict."""
+    job = Job(pg, "conflict", "uring=off")
+    with open(job.directory / "contested", "wb", buffering=0) as file:
+        os.fsync(file.fileno())
+        file.write(b"mine")
+        os.kill(job.pid(), signal.SIGSTOP)
+        try:
+            Path(pg.mount, job.name, "contested").write_text("theirs")
+        finally:
+            os.kill(job.pid(), signal.SIGCONT)
+        wait_for(lambda: list(Path(pg.mount).glob("lost+found-*/changes.txt")), 60, "the replay")
+        for _ in range(2):
+            one_line(call([claudefs(), "mount", "--replace", job.mount]), "must close that file", code=1)
+        with contextlib.suppress(OSError):
+            file.close()
+    job.directory = Path(job.mount, "after-conflict")
+    job.directory.mkdir()
+    with outage(pg, [job]):
+        one_line(call([claudefs(), "umount", "--timeout", "1", job.mount]), "still mounted", code=1)
+    time.sleep(2)  # the abandoned request gets the error
+    one_line(call([claudefs(), "umount", job.mount]), "changes conflicted", code=1)
 
 
 def playground_down(pg):

@@ -54,8 +54,8 @@ struct Mount {
   int fuse = -1;                       // another descriptor of the same /dev/fuse, to hand over
   bool owns_session = !options.taken;  // else another process does, and this one must not end it
   bool hands_over = false;
-  bool abandoned = false;  // by `umount --force`: writes that cannot be committed are dropped
-  Result<void> umount8_sync;
+  bool abandoned = false;        // by `umount --force`: writes that cannot be committed are dropped
+  Result<void> unreported_sync;  // for the next unmount command
   std::unique_ptr<MountSocket> socket;
   std::unique_ptr<MountWatchdog> watchdog;
   runtime::Promised<Result<void>> started;
@@ -321,9 +321,10 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
 
 runtime::Task<Result<MountHandover>> prepare_handover(Mount& mount, std::string metrics) {
   MountHandover out = describe(mount.options, metrics);
+  co_await std::exchange(mount.unreported_sync, Result<void>());
   out.birth = mount.client->rpc().birth();
   out.allows_idmap = mount.session->stats().allows_idmap;
-  co_await mount.client->files().sync_all();  // so that programs wait for little
+  co_await mount.client->files().flush_all();  // so that programs wait for little
   out.kernel = co_await mount.session->hand_over();
   Result<client::Handover> files = co_await mount.client->files().hand_over().result();
   if (!files) {
@@ -399,7 +400,7 @@ runtime::Task<void> accept_unmount(Mount& mount, AskedMount asked) {
   const int until_exit = ::dup(asked.connection);
   const auto sync = [&mount] { return sync_mount(mount); };
   co_await serve_unmount(mount.reactor.env(), sync, &mount.abandoned, asked.connection,
-                         std::exchange(mount.umount8_sync, Result<void>()));
+                         &mount.unreported_sync);
   if (is_mounted(mount)) ::close(until_exit);
 }
 
@@ -458,6 +459,8 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   const std::string metrics = mount.metrics.address();
   Result<MountHandover> handover = co_await prepare_handover(mount, metrics).result();
   const bool ready = handover.has_value();
+  Result<void> loss;
+  if (!ready && handover.error().code == Errc::io_error) loss = fail(handover.error());
   if (!ready) handover = MountHandover{.refused = handover.error().text};
   if (ready) {  // the other process takes both places
     co_await close_socket(mount);
@@ -467,12 +470,14 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
   bool taken = false;
   co_await mount.reactor.env().offload().run([&] {
     const Result<void> sent = send_handover(connection, mount.fuse, *handover);
+    if (sent) loss = {};
     taken = ready && sent && is_taken(connection);
     ::close(connection);
   });
   if (!taken) {
     log::warn("mount", "the mount stays with this process",
               {log::kv("why", ready ? "the other process did not take it" : handover->refused)});
+    keep_unreported(mount.unreported_sync, loss);
     mount.hands_over = false;
     if (!ready) co_return;
     mount.client->files().take_back();
@@ -491,8 +496,9 @@ runtime::Task<void> hand_over(Mount& mount, int connection) {
 
 // If the statfs of umount(8) fails, it runs our helper, which must report the same error.
 runtime::Task<Result<void>> sync_for_umount8(Mount& mount) {
-  mount.umount8_sync = co_await sync_mount(mount).result();
-  co_return mount.umount8_sync;
+  const Result<void> synced = co_await sync_mount(mount).result();
+  keep_unreported(mount.unreported_sync, synced);
+  co_return synced ? mount.unreported_sync : synced;
 }
 
 void connect_session_options(Mount& mount) {

@@ -37,13 +37,13 @@ bool is_peer_ending(int connection) {
 }
 
 // The replies are far smaller than the socket's buffer, so this does not block.
-void send_unmount_reply(int connection, const Result<void>& result) {
+Result<void> send_unmount_reply(int connection, const Result<void>& result) {
   MountAnswer reply{.unmount_accepted = true};
   if (!result) {
     reply.code = result.error().code;
     reply.error = result.error().text;
   }
-  (void)send_message(connection, wire::encode(reply));
+  return send_message(connection, wire::encode(reply));
 }
 
 bool may_sync_later(const client::FileSystem& files, Errc code) {
@@ -84,17 +84,27 @@ runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSy
   }
 }
 
+void keep_unreported(Result<void>& unreported, const Result<void>& synced) {
+  if (!synced && synced.error().code != Errc::access_denied) unreported = synced;
+}
+
 runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
-                                  const bool* abandoned, int connection, Result<void> earlier) {
-  send_unmount_reply(connection, {});
-  Result<void> synced = co_await sync();
-  if (synced && !earlier && earlier.error().code != Errc::access_denied) synced = std::move(earlier);
-  if (!synced)
-    log::error("mount", "some writes could not be written back",
-               {log::kv("error", synced.error().to_string())});
-  send_unmount_reply(connection, synced);
-  while (!*abandoned && !has_socket_input(connection, 0)) co_await env.executor().sleep(5ms);
-  if (!*abandoned) send_unmount_reply(connection, co_await sync());
+                                  const bool* abandoned, int connection, Result<void>* unreported) {
+  const auto report = [&](Result<void> synced) {
+    if (synced) synced = std::exchange(*unreported, Result<void>());
+    if (!synced)
+      log::error("mount", "some writes could not be written back",
+                 {log::kv("error", synced.error().to_string())});
+    // The command may have timed out, and its next run must fail.
+    const bool sent = send_unmount_reply(connection, synced).has_value();
+    if (!sent) keep_unreported(*unreported, synced);
+    return sent;
+  };
+  (void)send_unmount_reply(connection, {});
+  if (report(co_await sync())) {
+    while (!*abandoned && !has_socket_input(connection, 0)) co_await env.executor().sleep(5ms);
+    if (!*abandoned) report(co_await sync());
+  }
   ::close(connection);
 }
 

@@ -12,9 +12,11 @@ namespace claudefs::app {
 // In the mount process. Waits through any outage, until `*abandoned`.
 runtime::Task<Result<void>> sync_until_durable(runtime::Env& env, client::FileSystem& files,
                                                const bool* abandoned);
-// Replies to an UnmountRequest, and closes `connection`. `earlier`: a sync whose result no user has seen.
+// Keeps the result of a sync that no user has seen, if it is a loss.
+void keep_unreported(Result<void>& unreported, const Result<void>& synced);
+// Replies to an UnmountRequest, and closes `connection`.
 runtime::Task<void> serve_unmount(runtime::Env& env, std::function<runtime::Task<Result<void>>()> sync,
-                                  const bool* abandoned, int connection, Result<void> earlier);
+                                  const bool* abandoned, int connection, Result<void>* unreported);
 
 // In the command. These block.
 class UnmountSync {

@@ -33,7 +33,7 @@ Task<FlashAnswer> answer_flash(runtime::Env& env, client::FileSystem& files, cli
   for (const std::string& path : question.paths) looks.push_back(look(&files, caller, path, question.warm));
   std::vector<Result<client::FileResidence>> found =
       co_await runtime::join_all(env.executor(), std::move(looks));
-  if (std::ranges::any_of(found, is_new)) (void)co_await files.sync_all().result();
+  if (std::ranges::any_of(found, is_new)) (void)co_await files.flush_all().result();
   FlashAnswer out;
   for (std::size_t i = 0; i < found.size(); ++i) {
     if (is_new(found[i])) found[i] = co_await look(&files, caller, question.paths[i], question.warm).result();

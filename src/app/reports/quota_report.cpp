@@ -101,7 +101,7 @@ runtime::Task<Result<client::Inode>> find_as(client::FileSystem& files, client::
                                              std::string path) {
   const Result<client::Inode> found = co_await files.resolve(path, caller).result();
   if (found || found.error().code != Errc::not_found) co_return found;
-  co_await files.sync_all();
+  co_await files.flush_all();
   co_return co_await files.resolve(path, caller).result();
 }
 

@@ -96,7 +96,9 @@ Task<void> State::drop_stale_pages(InodeId inode) {
 
 void State::session_ended(SessionId expired) {
   if (session.replays()) return start_replay(expired);
-  lose(held.drop_all());
+  const std::vector<InodeId> lost = held.drop_all();
+  lose(lost);
+  if (!lost.empty()) held.note_loss(lost_with_session());
   files.drop_what_is_not_committed();
   files.pages().forget_all();
   scope.spawn(lease_session.leave(expired));

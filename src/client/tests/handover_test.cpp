@@ -56,6 +56,13 @@ TEST_F(HandoverTest, the_old_process_goes_on_if_the_new_one_fails) {
   EXPECT_TRUE(lock(b, there, 1));
 }
 
+TEST_F(HandoverTest, open_files_keep_their_names) {
+  const Opened file = create(a, "db");
+  ASSERT_TRUE(lock(a, file.handle, 1));
+  SharedCluster::Client& next = cluster.add_client("next", {}, hand_over(a));
+  EXPECT_EQ(hand_over(next).names[file.inode.id].name, "db");
+}
+
 // The kernel keeps no pages of what these write, also for the process after the next.
 TEST_F(HandoverTest, files_open_only_for_appends_stay_so) {
   const Opened file = create(a, "log");

@@ -51,10 +51,21 @@ Task<Result<void>> State::flush_files() {
   co_return Result<void>();
 }
 
+Task<Result<void>> FileSystem::flush_all() {
+  const Result<void> files = co_await state_->flush_files().result();
+  const Result<void> names = co_await state_->held.flush().result();
+  co_return files ? names : files;
+}
+
 Task<Result<void>> FileSystem::sync_all() {
-  const Result<void> flushed = co_await state_->flush_files().result();
-  const Result<void> synced = co_await state_->held.sync().result();
-  co_return flushed ? synced : flushed;
+  co_await flush_all();
+  co_return state_->held.take_loss();
+}
+
+void FileSystem::report_at_sync(const Error& failure) {
+  const bool is_retried = is_retryable(failure.code) || is_connection_refusal(failure.code);
+  if (is_retried || failure.code == Errc::stale || state_->held.has_loss()) return;
+  state_->held.note_loss({Errc::io_error, "the write-back of a closed file failed: " + failure.text});
 }
 
 }  // namespace claudefs::client

@@ -24,11 +24,26 @@ Task<Result<meta::InodeReply>> ask_attributes(State* state, InodeId inode) {
   return state->session.ask(inode.shard(), meta::GetAttributes(inode));
 }
 
+// The next process would not know of these failures, and would let the programs continue.
+Result<void> check_no_failed_files(State& state) {
+  for (const auto& [number, handle] : state.files.handles()) {
+    const OpenFile& file = *handle.file;
+    const bool write_failed = handle.conflicted || handle.failures_seen != file.failures.count ||
+                              file.dropping_pages != 0 || !file.stale_pages.empty();
+    if ((handle.flags.write && write_failed) || (handle.locks_lost && state.held.blocks_companions()))
+      return fail(
+          Errc::busy,
+          fmt::format("a program has a failed write or lost lock on inode {}, and must close that file first",
+                      file.id().value));
+  }
+  return {};
+}
+
 }  // namespace
 
 Task<Result<Handover>> FileSystem::hand_over() {
   State& state = *state_;
-  co_await sync_all();
+  co_await flush_all();
   co_await state.recalls.leave_all();
   std::vector<FilePtr> reserved;
   for (const auto& [number, handle] : state.files.handles())
@@ -37,9 +52,13 @@ Task<Result<Handover>> FileSystem::hand_over() {
   (void)co_await state.allowances.give_back_all();
   co_await state.held.flush();  // what the calls above have changed
   co_await state.session.pause(kAnsweredWithin);
-  if (state.files.dirty_bytes() != 0) {
+  Result<void> ready = check_no_failed_files(state);
+  if (state.files.dirty_bytes() != 0 || state.session.is_replaying())
+    ready = fail(Errc::busy, "programs go on writing");
+  if (ready) ready = state.held.take_loss();
+  if (!ready) {
     state.session.go_on();
-    co_return fail(Errc::busy, "programs go on writing");
+    co_return fail(ready.error());
   }
   Handover out;
   out.session = state.session.id();
@@ -48,6 +67,7 @@ Task<Result<Handover>> FileSystem::hand_over() {
   out.last_handle = state.files.last_handle();
   for (const auto& [number, handle] : state.files.handles()) {
     out.files.push_back(file_of(number, handle));
+    if (const auto& name = handle.file->name) out.names[handle.file->id()] = {name->first, name->second};
     if (handle.flags.past_cache) out.past_cache.push_back(number);
     if (handle.flags.keep_access_time) out.keep_access_time.push_back(number);
   }
@@ -90,6 +110,8 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.keep_access_time = std::ranges::binary_search(from.keep_access_time, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
     handle.locks_lost = file.locks_lost;
+    if (const auto name = from.names.find(file.inode); name != from.names.end())
+      handle.file->name = NameInDirectory{name->second.directory, name->second.name};
     handle.writer.reset();
     for (const Handover::LockOwner& lock : file.locks)
       note_lock_owner(file.handle, handle, lock.owner, lock.flock);

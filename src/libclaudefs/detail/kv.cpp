@@ -46,7 +46,7 @@ Task<Outcome> open_kv_directory(Session& session, std::string path, InodeId* dir
     inode = co_await session.tree->make_directories(path, session.caller()).result();
   if (!inode) co_return fail(inode.error());
   if (inode->type != client::FileType::directory) co_return -ENOTDIR;
-  co_await session.connection.files().sync_all();  // the cache's own session must find a new directory
+  co_await session.connection.files().flush_all();  // the cache's own session must find a new directory
   *directory = inode->id;
   *read_only = options.read_only;
   co_return 0;

@@ -131,9 +131,13 @@ Task<Result<Reply>> tmpfile(Context& context, Request request) {
 }
 
 Task<Result<Reply>> release(Context& context, Request request) {
-  const client::HandleId handle{request.as<fuse_release_in>().fh};
+  const auto in = request.as<fuse_release_in>();
+  const client::HandleId handle{in.fh};
   if (context.passthrough) context.passthrough->release(handle);
-  co_await context.fs.release(handle);
+  Result<void> released = co_await context.fs.release(handle).result();
+  // Linux ignores this reply, and mapped pages may have been written after the last close.
+  if (!released && (in.flags & O_ACCMODE) == O_RDWR) context.fs.report_at_sync(released.error());
+  co_await std::move(released);
   co_return Reply{};
 }
 

@@ -40,18 +40,21 @@ Task<Result<void>> Delegations::flush() {
   co_return co_await session_.replayed().result();
 }
 
-Task<Result<void>> Delegations::sync() {
-  co_await flush();
-  if (std::exchange(conflict_unsynced_, false)) co_return fail(last_conflict_);
-  co_return Result<void>();
+Result<void> Delegations::take_loss() {
+  if (std::exchange(conflict_unsynced_, false)) return fail(last_conflict_);
+  return {};
+}
+
+void Delegations::note_loss(Error error) {
+  lost_.insert(session_.volume().root);  // an fsync of the root stands in for syncfs
+  last_conflict_ = std::move(error);
+  conflict_unsynced_ = true;
 }
 
 void Delegations::note_failure(InodeId inode, const Error& error) {
   lost_.insert(inode);
-  lost_.insert(session_.volume().root);  // an fsync of the root stands in for syncfs
   conflicts_.insert(inode);
-  last_conflict_ = error;
-  conflict_unsynced_ = true;
+  note_loss(error);
 }
 
 Result<void> Delegations::check_companion(const NameInDirectory& name) const {

@@ -35,16 +35,19 @@ class Delegations final : public RequestFilter {
   Task<void> gather(InodeId file) { return steps_.gather(file); }
   void hurry() { steps_.hurry(); }
   // An acknowledged change of the inode has failed. So do its next fsync, the next change of a name in it,
-  // and the next sync().
+  // and the next take_loss().
   void note_failure(InodeId inode, const Error& error);
+  void note_loss(Error error);  // without an inode
+  bool has_loss() const { return conflict_unsynced_; }
+  Result<void> take_loss();
   // While a program has the file open and has lost its lock, changes of the companion names fail.
   void block_companions(InodeId file, NameInDirectory name) { lost_locks_[file] = std::move(name); }
   void unblock_companions(InodeId file) { lost_locks_.erase(file); }
+  bool blocks_companions() const { return !lost_locks_.empty(); }
   Result<void> check_companion(const NameInDirectory& name) const;
 
   // Makes all durable that was answered until now.
   Task<Result<void>> flush();
-  Task<Result<void>> sync();  // the same, but fails once after note_failure()
   // The same for an fsync of this inode. Fails once if the inode's last changes were lost.
   Task<Result<void>> flush(InodeId inode);
   void loss_is_known(InodeId inode) { lost_.erase(inode); }
@@ -204,7 +207,7 @@ class Delegations final : public RequestFilter {
   std::set<InodeId> conflicts_;         // no change of a name in them has reported it yet
   std::map<InodeId, NameInDirectory> lost_locks_;
   Error last_conflict_;
-  bool conflict_unsynced_ = false;  // no sync() has reported it yet
+  bool conflict_unsynced_ = false;  // no take_loss() has reported it yet
 };
 
 }  // namespace claudefs::client

@@ -43,6 +43,7 @@ class Replayer {
     std::set<ShardId> shards;                   // that it needs; it waits for no other
     std::map<u32, RecoveryDirectory> recovery;  // by uid
     std::set<InodeId> lost_locks;
+    std::string lost_change;  // could not be kept; later conflicts must not hide it
     u64 changes = 0, bytes = 0, replayed = 0, conflicts = 0;
   };
   Task<void> run();
