@@ -17,7 +17,7 @@ namespace claudefs::simulator {
 using namespace std::chrono_literals;
 
 namespace {
-constexpr u64 kManyClients = 1 << 20;               // the cluster enrols none with so high a number
+constexpr u64 kManyClients = u64{1} << 48;          // above all that a cluster enrols or a restore revokes
 constexpr runtime::Duration kStartAgainAfter = 2s;  // like a service manager
 constexpr runtime::Duration kScrubEvery = 1min;     // frequent, so that scrubbing meets all other activities
 constexpr runtime::Duration kMergeAfter = 2s;       // for small fragments of directories
