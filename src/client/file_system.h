@@ -197,6 +197,8 @@ class FileSystem {
   // For gateways whose users share a handle: whom the change feed names for its next writes.
   void set_writer(HandleId handle, u32 uid);
   Task<Result<void>> flush(HandleId handle);  // at every close(2) of a descriptor
+  // For descriptors that child processes inherit, and close unchecked: a failure repeats until an fsync.
+  Task<Result<void>> flush_inherited(HandleId handle);
   Task<Result<void>> fsync(HandleId handle);
   // Closes the handle, even if it returns an error. Every other call with this handle must have ended.
   Task<Result<void>> release(HandleId handle);

@@ -174,8 +174,10 @@ def conflict(pg):
         wait_for(lambda: list(Path(pg.mount).glob("lost+found-*/changes.txt")), 60, "the replay")
         for _ in range(2):
             one_line(call([claudefs(), "mount", "--replace", job.mount]), "must close that file", code=1)
+        # The children above have closed their copies of the descriptor.
         with contextlib.suppress(OSError):
-            file.close()
+            os.fsync(file.fileno())
+            raise Failure("fsync does not report the conflict")
     job.directory = Path(job.mount, "after-conflict")
     job.directory.mkdir()
     with outage(pg, [job]):

@@ -5,6 +5,11 @@
 namespace claudefs::client {
 namespace {
 
+// The bytes of such a write-back stay buffered.
+bool is_retried(const Error& failure) {
+  return is_retryable(failure.code) || is_connection_refusal(failure.code);
+}
+
 Task<Result<void>> write_back(State& state, HandleId handle, FlushMode mode) {
   if (CFS_MUTANT(client_fsync_returns_early)) co_return Result<void>();
   const FilePtr file = co_await state.files.file_of(handle);
@@ -25,6 +30,14 @@ Task<Result<void>> FileSystem::flush(HandleId handle) {
   co_return co_await write_back(*state_, handle, FlushMode::everything).result();
 }
 
+Task<Result<void>> FileSystem::flush_inherited(HandleId handle) {
+  const Result<void> flushed = co_await flush(handle).result();
+  Handle* const found = co_await state_->files.find_handle(handle);
+  if (!flushed && found->flags.write && !is_retried(flushed.error())) found->close_failure = flushed.error();
+  if (found->close_failure) co_return fail(*found->close_failure);
+  co_return flushed;
+}
+
 Task<Result<void>> FileSystem::fsync(HandleId handle) {
   const auto timer = state_->gate.timer();
   co_await write_back(*state_, handle, FlushMode::awaited);
@@ -35,6 +48,8 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
   const Result<void> flushed = co_await state_->held.flush(file->id()).result();
   Result<void> failure = state_->files.take_failure(handle);
   if (!failure) co_return failure;
+  Handle* const found = co_await state_->files.find_handle(handle);
+  if (found->close_failure) co_return fail(*std::exchange(found->close_failure, std::nullopt));
   co_return flushed;
 }
 
@@ -63,8 +78,7 @@ Task<Result<void>> FileSystem::sync_all() {
 }
 
 void FileSystem::report_at_sync(const Error& failure) {
-  const bool is_retried = is_retryable(failure.code) || is_connection_refusal(failure.code);
-  if (is_retried || failure.code == Errc::stale || state_->held.has_loss()) return;
+  if (is_retried(failure) || failure.code == Errc::stale || state_->held.has_loss()) return;
   state_->held.note_loss({Errc::io_error, "the write-back of a closed file failed: " + failure.text});
 }
 

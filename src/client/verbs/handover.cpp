@@ -28,8 +28,9 @@ Task<Result<meta::InodeReply>> ask_attributes(State* state, InodeId inode) {
 Result<void> check_no_failed_files(State& state) {
   for (const auto& [number, handle] : state.files.handles()) {
     const OpenFile& file = *handle.file;
-    const bool write_failed = handle.conflicted || handle.failures_seen != file.failures.count ||
-                              file.dropping_pages != 0 || !file.stale_pages.empty();
+    const bool write_failed = handle.conflicted || handle.close_failure ||
+                              handle.failures_seen != file.failures.count || file.dropping_pages != 0 ||
+                              !file.stale_pages.empty();
     if ((handle.flags.write && write_failed) || (handle.locks_lost && state.held.blocks_companions()))
       return fail(
           Errc::busy,

@@ -144,7 +144,7 @@ Task<Result<Reply>> release(Context& context, Request request) {
 Task<Result<Reply>> flush(Context& context, Request request) {
   const auto in = request.as<fuse_flush_in>();
   // Release the locks even if the write-back fails, because the descriptor is closed.
-  const Result<void> flushed = co_await context.fs.flush(client::HandleId{in.fh}).result();
+  const Result<void> flushed = co_await context.fs.flush_inherited(client::HandleId{in.fh}).result();
   co_await context.fs.unlock_all(client::HandleId{in.fh}, in.lock_owner);
   if (!flushed) co_return fail(flushed.error());
   co_return Reply{};

@@ -165,6 +165,7 @@ struct Handle {
   bool conflicted = false;  // its earlier writes could not be replayed, so it may write no more
   std::optional<u32> writer = flags.caller.uid;
   WritePattern pattern = {};
+  std::optional<Error> close_failure = {};  // see FileSystem::flush_inherited
 };
 
 }  // namespace claudefs::client
