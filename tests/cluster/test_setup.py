@@ -19,9 +19,10 @@ class Machine:
         self.address = "127.0.0.1:%d" % port
         self.cluster_file = os.path.join(self.place, "etc", "cluster.toml")
 
-    def setup(self, *arguments):
+    def setup(self, *arguments, **variables):
         return call([claudefs(), "setup", "--address", self.address, "--directory", os.path.join(self.place, "etc"), "--data",
-                     os.path.join(self.place, "data"), "--size", "1GiB"] + list(arguments), 120, env=clean_environment(self.work))
+                     os.path.join(self.place, "data"), "--size", "1GiB"] + list(arguments), 120,
+                    env=clean_environment(self.work) | variables)
 
     def status(self):
         return call([claudefs(), "status", "--cluster", self.cluster_file], 30, env=clean_environment(self.work)).out
@@ -36,7 +37,7 @@ def run(context):
     check(len(commands) == 2, "setup does not say what to do on the other two machines: %s" % done.out)
     seconds = done.seconds
     for machine, (address, token) in zip(machines[1:], commands):
-        done = machine.setup("--join", address, "--token", token)
+        done = machine.setup("--join", address, "--token", token, CLAUDEFS_CLUSTER=context.work + "/gone.toml")
         check(done.code == 0, "a machine does not join: %s%s" % (done.out, done.err))
         seconds += done.seconds
     check("has been set up before" in one_line(first.setup()), "a second setup")

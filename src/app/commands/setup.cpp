@@ -116,6 +116,9 @@ Result<void> write_files(const SetupFlags& options, const cluster::ClusterSpec& 
 Result<void> start_server(const SetupFlags& options) {
   const std::string log = options.data + ".log";
   if (!uses_systemd(options)) {
+    // These would override the server's file.
+    for (const char* name : {"CLAUDEFS_CLUSTER", "CLAUDEFS_NODE", "CLAUDEFS_DATA", "CLAUDEFS_SIZE"})
+      ::unsetenv(name);
     TRY(start_process({own_executable(), "server", "--config", options.server_file(), "--log-file", log},
                       log));
     fmt::print("The server was started without systemd, so it runs until the machine stops. Its log is {}.\n",
