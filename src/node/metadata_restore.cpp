@@ -32,6 +32,10 @@ class Restore {
                      fmt::format("the lost cluster had {} metadata shards, and the cluster file says {}",
                                  copy.shards.size(), parts_.spec.shards));
     report_.at = copy.about.at;
+    for (const KeptCopy& kept : found_.all.kept)
+      if (kept.number > found_.all.restored_from &&
+          generation_of(kept.number) < generation_of(copy.about.number))
+        report_.bypassed_at = kept.at;
     report_.damaged_backups = found_.damaged;
     if (const KeptCopy* complete = newest_complete(found_.all.kept);
         complete != nullptr && !copy.about.is_complete())
@@ -41,7 +45,7 @@ class Restore {
     if (!full_.empty()) co_return co_await resume();
     if (!parts_.only_reads && !parts_.take_over) co_await watch_original();
     if (!parts_.only_reads) co_await take_over_store();
-    co_await for_all_shards("emptying", &Restore::begin);
+    co_await for_all_shards("preparing the new shards", &Restore::begin);
     co_await bring_rows();
     co_await for_all_shards("newer content", &Restore::adopt_later_objects);
     co_await for_all_shards("content", &Restore::forget_flash);

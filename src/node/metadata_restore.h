@@ -33,6 +33,7 @@ struct RestoreReport {
   u64 lost_bytes = 0;
   u32 damaged_backups = 0;  // newer ones that were skipped
   meta::Hlc complete_at{};  // of the newest complete backup, if the restored one is incomplete; else 0
+  meta::Hlc bypassed_at{};  // of the newest backup that the previous restore passed over; else 0
   bool resumed = false;     // an earlier attempt did the work, so rows and losses were not counted
 };
 // Afterwards all servers must be restarted. If it fails, it can be called again. Errors: not_found (the store

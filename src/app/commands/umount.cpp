@@ -99,6 +99,7 @@ Result<void> run(const UmountFlags& options) {
   if (options.verbose) fmt::print("unmounting {}\n", where);
   UnmountSync sync(where, mounted, options.timeout_seconds);
   if (options.force) {
+    fmt::print(stderr, "warning: writes to '{}' that are not durable yet may be lost\n", where);
     sync.abandon();
     return access::fuse::unmount_by_force(where);
   }

@@ -83,6 +83,11 @@ void print_restore_report(const node::RestoreReport& report) {
         copy_time(report.at));
   fmt::print("The files are back as they were at {}: {} rows of metadata.\n", copy_time(report.at),
              report.rows);
+  if (report.bypassed_at != meta::Hlc{})
+    fmt::print(
+        "Warning: this backup continues an earlier restore of an older state. For the changes that it "
+        "left out, restore with --copy {}.\n",
+        copy_time(report.bypassed_at));
   if (report.lost_segments == 0) return;
   fmt::print("{} of content had not got to the store yet, and are lost: `claudefs fsck` says more.\n",
              format_size(report.lost_bytes));

@@ -87,7 +87,8 @@ struct Rig {
   // As the copier does it: all rows at first, then what changed. Odd shards lie in one object.
   Task<Result<void>> copy(Shards* from) {
     const CopyStore objects(env, store, spec.id, spec.secret);
-    const u64 since = record.begun++;
+    const u64 since = parts[0].parts.empty() ? 0 : record.begun;
+    ++record.begun;
     MetadataCopy copy;
     copy.about = {record.begun, from->all[0]->stamp(), {}, 0};
     std::vector<Buffer> small;
@@ -111,7 +112,8 @@ struct Rig {
     co_await objects.put(small_parts_of(record.begun), std::move(small));
     co_await objects.put(description_of(record.begun), std::vector<Buffer>(1, wire::encode(copy)));
     record.kept.push_back(copy.about);
-    co_await objects.put(backup_list(0), std::vector<Buffer>(1, wire::encode(record)));
+    co_await objects.put(backup_list(generation_of(record.begun)),
+                         std::vector<Buffer>(1, wire::encode(record)));
     co_return Result<void>();
   }
   void make_copy(Shards& from) { ASSERT_TRUE(sim::run(world, env, copy(&from))->has_value()); }
@@ -217,6 +219,19 @@ TEST(MetadataRestore, BringsWhatChangedAndEarlierCopies) {
   ASSERT_TRUE(noted.has_value());
   EXPECT_EQ(wire::decode<CopiesRecord>(noted->record)->kept.size(), 3u);
   EXPECT_EQ(wire::decode<CopiesRecord>(noted->record)->begun, first_of_generation(2) + 1);
+}
+
+TEST(MetadataRestore, NamesTheBackupThatAnEarlierRestorePassedOver) {
+  Rig rig;
+  Shards lost, first, second;
+  rig.make_copy(lost);
+  rig.make_copy(lost);
+  EXPECT_EQ(rig.restore(first, rig.record.kept[0].at)->bypassed_at, meta::Hlc{});
+  rig.record =
+      wire::decode<CopiesRecord>(meta::noted_copies(first.all[0]->machine->reader())->record).value();
+  rig.parts.assign(kShards, {});
+  rig.make_copy(first);
+  EXPECT_EQ(rig.restore(second)->bypassed_at, rig.record.kept[1].at);
 }
 
 TEST(MetadataRestore, FindsTheNewestWhenTheListIsOld) {
