@@ -53,8 +53,8 @@ def key_file_and_command(pg: Playground, server: Server) -> None:
     check(of_nodes(keys(pg, "rewrap", "--to", "key-file"), "source") == {"key-file"}, "the key file is not used")
 
     file.unlink()
-    check("after a restart" in admin(pg, "keys", "status"), "keys status misses the lost key")
-    check(any("after a restart" in alert for alert in pg.status()["alerts"]), "status misses the lost key")
+    check("at its next start" in admin(pg, "keys", "status"), "keys status misses the lost key")
+    check(any("at its next start" in alert for alert in pg.status()["alerts"]), "status misses the lost key")
     server.kill()
     server.refuses("operator's key")
     file.write_text(new)

@@ -124,18 +124,18 @@ void converge_in_all_orders(const History& history) {
     for (const bool crossing : {false, true}) {
       std::vector<Model> sites = start;
       for (int round = 0, changes = 1; std::exchange(changes, 0) != 0; ++round) {
-        ASSERT_LT(round, 10) << testing::PrintToString(history);
+        ASSERT_LT(round, 10) << ::testing::PrintToString(history);
         const std::vector<Model> sent = crossing ? sites : std::vector<Model>();
         for (const auto& [to, from] : pulls) {
           if (!sites[to].pull((crossing ? sent : sites)[from])) continue;
           ++changes;
-          ASSERT_TRUE(is_valid_tree(sites[to].tree)) << testing::PrintToString(history);
+          ASSERT_TRUE(is_valid_tree(sites[to].tree)) << ::testing::PrintToString(history);
         }
       }
       for (const Model& site : sites)
-        ASSERT_TRUE(site.tree == sites[0].tree) << testing::PrintToString(history);
+        ASSERT_TRUE(site.tree == sites[0].tree) << ::testing::PrintToString(history);
       ASSERT_TRUE(std::ranges::includes(versions_in(sites[0].tree), written))
-          << testing::PrintToString(history);
+          << ::testing::PrintToString(history);
     }
 }
 
@@ -174,7 +174,7 @@ TEST(Merge, never_leaves_a_journal_beside_a_database_that_it_has_not_seen) {
     for (const Model& site : start)
       if (journal != 0 && version_at(site.tree, "f-journal") == journal)
         EXPECT_EQ(version_at(site.tree, "f"), version_at(sites[0].tree, "f"))
-            << testing::PrintToString(history);
+            << ::testing::PrintToString(history);
   }
 }
 
@@ -209,7 +209,8 @@ TEST(Merge, follows_the_table_of_the_manual) {
         files.insert(path_of(sites[0].tree, place) + "=" + std::to_string(content_of(object).version));
     sites[0].kinds.merge(sites[1].kinds);
     EXPECT_EQ(sites[0].kinds, kinds) << first << ", " << second;
-    EXPECT_TRUE(files.contains(expected)) << first << ", " << second << ": " << testing::PrintToString(files);
+    EXPECT_TRUE(files.contains(expected))
+        << first << ", " << second << ": " << ::testing::PrintToString(files);
   }
 }
 
