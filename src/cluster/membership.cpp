@@ -100,6 +100,8 @@ struct Shared {
     out.id = spec.id;
     out.nodes_epoch = nodes->map().epoch;
     out.draining = nodes->map().draining;
+    out.min_client_level = nodes->map().min_client_level;
+    out.strips_bypass_tls = nodes->map().strips_bypass_tls;
     out.leaving = nodes->map().leaving;
     out.maintained = nodes->map().maintained(env.wall_now());
     std::set<NodeId> strangers;

@@ -80,10 +80,12 @@ struct ClusterMap {
   std::vector<NodeId> draining, leaving;
   std::vector<NodeId> maintained;  // away on purpose, for now
   std::vector<NodeId> strangers;   // Heartbeat::strangers of all that are up
+  u32 min_client_level = 1;        // as in NodeMap
+  bool strips_bypass_tls = false;  // the same
   static auto fields(auto& self) {
     return field_list(self.name, self.id, self.nodes, self.shards, self.nodes_epoch, self.awaited, self.racks,
                       self.clocks_ahead, self.shard_bytes_allowed, self.formats, self.draining, self.leaving,
-                      self.maintained, self.strangers);
+                      self.maintained, self.strangers, self.min_client_level, self.strips_bypass_tls);
   }
   const NodeView* find(NodeId id) const;
   void take_out(std::size_t node);  // an index of `nodes`

@@ -41,6 +41,8 @@ bool NodeMap::is_revoked(u64 client) const {
 
 void NodeMap::restore_settings(const NodeMap& backup) {
   tls_only = tls_only || backup.tls_only;
+  min_client_level = backup.min_client_level;
+  strips_bypass_tls = backup.strips_bypass_tls;
   revoked = backup.revoked;
   unknown_clients = backup.unknown_clients;
   metadata_replicas = std::max(metadata_replicas, backup.metadata_replicas);

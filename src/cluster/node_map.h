@@ -55,11 +55,13 @@ struct NodeMap {
   };
   // Of each restore: the IDs that may have been issued after its backup. They count as revoked.
   std::vector<ClientRange> unknown_clients;
+  u32 min_client_level = 1;        // older clients are refused, because they could not read all chunks
+  bool strips_bypass_tls = false;  // if they have only encrypted chunks
   bool operator==(const NodeMap&) const = default;
   static auto fields(auto& self) {
     return field_list(self.epoch, self.nodes, self.draining, self.leaving, self.former_founders, self.last,
                       self.tls_only, self.revoked, self.maintenance, self.metadata_replicas,
-                      self.unknown_clients);
+                      self.unknown_clients, self.min_client_level, self.strips_bypass_tls);
   }
   const NodeEntry* find(NodeId id) const;
   bool drains(NodeId id) const;

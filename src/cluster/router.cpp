@@ -278,6 +278,8 @@ class RouterImpl final : public Router {
       for (std::size_t i = map.nodes.size(); i-- != 0;)
         if (map_.find(map.nodes[i].id) == nullptr) map.take_out(i);
       map.draining = map_.draining;
+      map.min_client_level = map_.min_client_level;
+      map.strips_bypass_tls = map_.strips_bypass_tls;
       map.leaving = map_.leaving;
       map.maintained = map_.maintained;
       for (const NodeView& known : map_.nodes)

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "codec/aead.h"
+#include "codec/chunk_name.h"
 #include "codec/chunk_proof.h"
 #include "codec/delta.h"
 #include "codec/detail/blake3.h"
@@ -126,7 +127,8 @@ Result<Buffer> open_chunk(const ChunkKeys& keys, const ChunkHash& expected, cons
       return damaged(expected, "does not decompress");
     content = std::move(unpacked);
   }
-  if (hash_chunk(keys.domain, content) != expected) return damaged(expected, "the content has another hash");
+  if (!is_name_of(expected, hash_chunk(keys.domain, content)))
+    return damaged(expected, "the content has another hash");
   return content;
 }
 
@@ -141,7 +143,7 @@ Result<Buffer> reencrypt_chunk(const ChunkKeys& from, const ChunkKeys& to, const
   if (!header.encrypted) return damaged(hash, "is not encrypted");
   TRY_ASSIGN(const Buffer content, decrypt(from, hash, header, old));
   // The nonce of raw content is unique only if the hash identifies it.
-  if (header.encoding == ChunkEncoding::raw && hash_chunk(from.domain, content) != hash)
+  if (header.encoding == ChunkEncoding::raw && !is_name_of(hash, hash_chunk(from.domain, content)))
     return damaged(hash, "the content has another hash");
   Buffer chunk = finish(to, hash, header, content, Buffer::allocate(length));
   if (length == stored.size()) return chunk;

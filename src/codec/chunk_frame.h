@@ -45,7 +45,7 @@ struct ChunkHeader {
 // content that must be encrypted never leads to an unencrypted chunk.
 DomainKey unencrypted_domain(const DomainKey& domain);
 
-// `hash` must be hash_chunk(domain, plain). The caller has it anyway, so it is not computed again; if it is
+// `hash` must be a name of hash_chunk(domain, plain): see chunk_name.h. It is not computed again; if it is
 // wrong, the encryption is not secure. Equal arguments give equal bytes. Errors: invalid_argument for a
 // length of 0 or above kMaxChunkLength.
 Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const DomainKey& domain, const ChunkHash& hash,

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "codec/chunk_name.h"
 #include "codec/detail/chunk_layout.h"
 
 namespace claudefs::codec {
@@ -63,7 +64,7 @@ Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, cons
                  std::as_writable_bytes(std::span(out.blocks))))
     return detail::damaged(hash, "its proof does not decrypt");
   // The tag is not enough: each writer of the domain has the key.
-  if (hash_of_blocks(keys.domain, out.blocks) != hash && !CFS_MUTANT(codec_proof_believed))
+  if (!is_name_of(hash, hash_of_blocks(keys.domain, out.blocks)) && !CFS_MUTANT(codec_proof_believed))
     return detail::damaged(hash, "its proof is that of other content");
   return out;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "cluster/shard_call.h"
@@ -25,6 +26,13 @@ struct StoredChunks {
   meta::Hlc valid_until{};  // a commit that refers to the chunks carries this (CommitWrite::valid_until)
 };
 
+// The new chunks of a large file are indexed together: docs/architecture/chunk-index.md#homes.
+enum class Source : u8 { other, large_file };
+struct PinnedChunks {
+  std::vector<std::optional<meta::ChunkRef>> chunks;  // in the order of the request
+  meta::Hlc valid_until{};
+};
+
 struct ChunkIoStats {  // totals since creation
   u64 chunks_stored = 0, chunks_deduplicated = 0, plain_bytes = 0, stored_bytes = 0;
   u64 chunks_read = 0, parts_read = 0, cache_hits = 0, degraded_reads = 0;
@@ -44,9 +52,10 @@ class ChunkIo {
     codec::DomainKey domain_key;
   };
   struct Options {
-    u64 cache_bytes = 32u << 20;   // of plain chunks
-    u64 pieces_bytes = 32u << 20;  // of tables by which parts of chunks are read alone
-    DiskCache* disk = nullptr;     // outlives it
+    u64 cache_bytes = 32u << 20;  // of plain chunks
+    // Of the tables by which parts of chunks are read alone. The other caches of locations grow with it.
+    u64 pieces_bytes = 32u << 20;
+    DiskCache* disk = nullptr;  // outlives it
     // Outlives it. With it, long files that lie only in the object store come from there, not through nodes.
     objects::SignedGets* signed_gets = nullptr;
   };
@@ -58,11 +67,15 @@ class ChunkIo {
   // journals if it is little. When this ends, all chunks are durable. Errors: no_space, unavailable (within
   // the time limit it found no nodes on which the data would survive one failure; in a cluster of one node,
   // one copy is enough).
-  virtual runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) = 0;
+  virtual runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain,
+                                                    Source source = Source::other) = 0;
   // The same without the look-up, for results of unique_chunk().
-  virtual runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain) {
-    return store(std::move(plain));
+  virtual runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain,
+                                                           Source source = Source::other) {
+    return store(std::move(plain), source);
   }
+  // Finds stored chunks by the hashes of their content, and pins them as store() does.
+  virtual runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes) = 0;
 
   // Space on the nodes that later store() calls can rely on. nullptr: its storage needs no reservation.
   virtual SpaceReservation* reservation() { return nullptr; }
@@ -78,6 +91,8 @@ class ChunkIo {
   // These will be read soon, so their places are looked up. What of it lies in the object store alone begins
   // to come: that takes longer than from flash, and costs less in large pieces.
   virtual void expect(std::vector<meta::ChunkRef> /*chunks*/) {}
+  // Some of these may be read, in any order. Looks up their places, so that a read takes one round trip.
+  virtual void prefetch_places(std::vector<meta::ChunkRef> /*chunks*/) {}
   // True if a recent read had to go to the object store.
   virtual bool reads_cold_data() const { return false; }
 
@@ -86,6 +101,7 @@ class ChunkIo {
 
   // How much of what was read it keeps in memory.
   virtual u64 cache_bytes() const { return Options().cache_bytes; }
+  virtual u64 pieces_bytes() const { return Options().pieces_bytes; }
 
   // For the store() calls that begin from now on.
   virtual void set_codec(codec::ChunkCodecOptions how) = 0;

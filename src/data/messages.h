@@ -29,8 +29,9 @@ struct JournalRead {  // reply payload: the bytes
 // Closes an open segment at one journal, encodes what the journal holds as k+m shards, and writes these to
 // `nodes`. Errors: `unavailable` if this node cannot write its shard, `busy` if another node cannot.
 struct SealFromJournalReply {
-  u32 length = 0;  // 0: the journal held nothing
-  static auto fields(auto& self) { return field_list(self.length); }
+  u32 length = 0;          // 0: the journal held nothing
+  bool encrypted = false;  // as in SegmentRecord
+  static auto fields(auto& self) { return field_list(self.length, self.encrypted); }
 };
 struct SealFromJournal {
   static constexpr u16 kMethod = 0x0303;
@@ -82,9 +83,17 @@ struct ShardRead {  // reply payload: the bytes
   store::ShardKey key;
   u32 offset = 0;
   u32 length = 0;
-  SessionId payer{};  // for QoS; 0: the session whose keep-alives use this connection
-  u64 bulk_bytes(const Buffer&) const { return length; }
-  static auto fields(auto& self) { return field_list(self.key, self.offset, self.length, self.payer); }
+  SessionId payer{};            // for QoS; 0: the session whose keep-alives use this connection
+  bool skip_checksums = false;  // the reader verifies the bytes, and repeats the read if they are wrong
+  // From level 4: a second range, whose bytes follow those of the first.
+  u32 second_offset = 0;
+  u32 second_length = 0;
+  u64 total_length() const { return u64{length} + second_length; }
+  u64 bulk_bytes(const Buffer&) const { return total_length(); }
+  static auto fields(auto& self) {
+    return field_list(self.key, self.offset, self.length, self.payer, self.skip_checksums, self.second_offset,
+                      self.second_length);
+  }
 };
 struct ShardRemove {
   static constexpr u16 kMethod = 0x0312;

@@ -45,10 +45,11 @@ struct SegmentRecord {
   i64 indexed_bytes = 0;         // of all chunks that the index has ever had here, and of all proofs
   bool reduced = false;          // the second tier has looked at its chunks and made them as short as it can
   std::vector<u32> generations;  // of each shard, once some were replaced; before that all have `generation`
+  bool encrypted = false;        // all its chunks are known to be, so its strips may bypass TLS
   static auto fields(auto& self) {
     return field_list(self.id, self.state, self.owner, self.journals, self.layout, self.generation,
                       self.nodes, self.length, self.live_bytes, self.ever_live, self.granted, self.changed,
-                      self.indexed_bytes, self.reduced, self.generations);
+                      self.indexed_bytes, self.reduced, self.generations, self.encrypted);
   }
   // True if its content can never change again, wherever it lies.
   bool is_final() const { return state == SegmentState::sealed || state == SegmentState::away; }
@@ -117,9 +118,11 @@ struct SealSegments {
     Layout layout;
     std::vector<NodeId> nodes;
     u32 length = 0;
-    bool reduced = false;  // as in SegmentRecord; once true, it stays true
+    bool reduced = false;    // as in SegmentRecord; once true, it stays true
+    bool encrypted = false;  // the same
     static auto fields(auto& self) {
-      return field_list(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced);
+      return field_list(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced,
+                        self.encrypted);
     }
   };
   std::vector<Sealed> segments;

@@ -30,6 +30,7 @@ FrameHeaderBytes encode_header(const FrameHeader& header) {
   store<u32>(out, 0, kMagic);
   store<u8>(out, 4, kFrameVersion);
   store<u8>(out, 5, static_cast<u8>(header.type));
+  store<u8>(out, 6, static_cast<u8>(header.protection));
   store<u64>(out, 8, header.call);
   store<u16>(out, 16, header.method);
   store<u32>(out, 20, header.deadline_ms);
@@ -52,7 +53,7 @@ Result<FrameHeader> decode_header(std::span<const std::byte, kFrameHeaderBytes> 
   const u8 type = load<u8>(bytes, 5);
   if (type < static_cast<u8>(FrameType::hello) || type > static_cast<u8>(FrameType::pong))
     return fail(Errc::corrupt, fmt::format("unknown frame type {}", type));
-  if (load<u16>(bytes, 6) != 0 || load<u16>(bytes, 18) != 0)
+  if (load<u16>(bytes, 6) > static_cast<u8>(Protection::none) || load<u16>(bytes, 18) != 0)
     return fail(Errc::wrong_version, "the frame carries flags that are not known here");
   FrameHeader header{.type = static_cast<FrameType>(type),
                      .call = load<u64>(bytes, 8),
@@ -60,7 +61,8 @@ Result<FrameHeader> decode_header(std::span<const std::byte, kFrameHeaderBytes> 
                      .deadline_ms = load<u32>(bytes, 20),
                      .body_bytes = load<u32>(bytes, 24),
                      .payload_bytes = load<u32>(bytes, 28),
-                     .content_crc = load<u32>(bytes, 32)};
+                     .content_crc = load<u32>(bytes, 32),
+                     .protection = static_cast<Protection>(load<u8>(bytes, 6))};
   if (header.content_bytes() > content_max)
     return fail(Errc::too_big,
                 fmt::format("a frame of {} bytes, the limit is {}", header.content_bytes(), content_max));

@@ -6,6 +6,7 @@
 #include "base/buffer.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "net/protection.h"
 
 namespace claudefs::net {
 
@@ -20,8 +21,10 @@ struct FrameHeader {
   u32 body_bytes = 0;
   u32 payload_bytes = 0;
   u32 content_crc = 0;
+  Protection protection = Protection::tls;  // of the payload; in a request without one, of the reply's
 
   u64 content_bytes() const { return u64{body_bytes} + payload_bytes; }
+  bool bypasses_tls() const { return protection != Protection::tls && payload_bytes != 0; }
   bool operator==(const FrameHeader&) const = default;
 };
 struct Frame {
@@ -31,6 +34,8 @@ struct Frame {
 };
 
 inline constexpr std::size_t kFrameHeaderBytes = 40;
+// Only a larger payload travels outside TLS. A smaller one costs less in the record of its header.
+inline constexpr std::size_t kMaxInlinePayload = 16u << 10;
 using FrameHeaderBytes = std::array<std::byte, kFrameHeaderBytes>;
 
 FrameHeaderBytes encode_header(const FrameHeader& header);

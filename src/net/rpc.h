@@ -54,6 +54,9 @@ struct Identity {
   // The birth of a node's cluster. Empty: the process keeps the first one that it meets.
   std::function<Birth()> birth = {};
   std::function<void(NodeId)> met_stranger = {};  // a node of another birth was refused; may be empty
+  // The newest level whose file data this process reads, and the one that clients must read. Empty: any.
+  u32 client_level = 4;
+  std::function<u32()> min_client_level = {};
 };
 
 struct Reply;

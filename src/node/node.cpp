@@ -411,6 +411,7 @@ net::Identity Node::identity() const {
   out.tls = options_.spec.tls_only ? net::Identity::Tls::required : options_.tls;
   // Connections come and go before the list is read and after it is destroyed.
   out.tls_only = [nodes = known_nodes_] { return *nodes && (*nodes)->map().tls_only; };
+  out.min_client_level = [nodes = known_nodes_] { return *nodes ? (*nodes)->map().min_client_level : 1; };
   out.is_revoked = [nodes = known_nodes_](const net::Subject& subject) {
     return *nodes && (*nodes)->map().is_revoked(subject.client);
   };

@@ -12,6 +12,7 @@
 #include "data/operations.h"
 #include "meta/client_admin.h"
 #include "meta/clients.h"
+#include "meta/data_path.h"
 #include "meta/level.h"
 #include "meta/nodes.h"
 #include "meta/remove_node.h"
@@ -335,6 +336,19 @@ Task<Result<Buffer>> NodeKeeper::require_tls(ShardId shard, Buffer body) {
   co_return co_await edit_map(shard, [&](NodeMap& map) { map.tls_only = op.required; }).result();
 }
 
+Task<Result<Buffer>> NodeKeeper::set_data_path(ShardId shard, Buffer body) {
+  const meta::SetDataPath op = co_await wire::decode<meta::SetDataPath>(body);
+  if (op.min_client_level > meta::kDataPathLevel)
+    co_return fail(Errc::invalid_argument, "the nodes do not know that level; upgrade them first");
+  co_await service_.barrier(shard);
+  if (meta::level_of(service_.machine(shard)->reader()) < meta::kDataPathLevel)
+    co_return fail(Errc::unsupported, meta::kNeedsLevel);
+  co_return co_await edit_map(shard, [&](NodeMap& map) {
+    map.min_client_level = op.min_client_level.value_or(map.min_client_level);
+    map.strips_bypass_tls = op.strips_bypass_tls.value_or(map.strips_bypass_tls);
+  }).result();
+}
+
 Task<Result<Buffer>> NodeKeeper::set_replicas(ShardId shard, Buffer body) {
   const meta::SetMetadataReplicas op = co_await wire::decode<meta::SetMetadataReplicas>(body);
   co_await service_.barrier(shard);
@@ -385,6 +399,9 @@ void register_node_keeper(meta::ShardService& service, std::shared_ptr<cluster::
                         [keeper](ShardId shard, cluster::RequestId, Buffer body) {
                           return keeper->set_replicas(shard, std::move(body));
                         });
+  service.add_procedure(meta::SetDataPath::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
+    return keeper->set_data_path(shard, std::move(body));
+  });
   service.add_procedure(meta::RequireTls::kKind, [keeper](ShardId shard, cluster::RequestId, Buffer body) {
     return keeper->require_tls(shard, std::move(body));
   });

@@ -29,8 +29,9 @@ class NodeKeeper {
   runtime::Task<Result<Buffer>> maintain_node(ShardId shard, Buffer body);  // meta::MaintainNode
   runtime::Task<Result<Buffer>> revoke_client(ShardId shard, Buffer body);  // meta::RevokeClient
   runtime::Task<Result<Buffer>> set_replicas(ShardId shard, Buffer body);
-  runtime::Task<Result<Buffer>> require_tls(ShardId shard, Buffer body);  // meta::RequireTls
-  runtime::Task<Result<Buffer>> set_rights(ShardId shard, Buffer body);   // meta::SetClientRights
+  runtime::Task<Result<Buffer>> require_tls(ShardId shard, Buffer body);    // meta::RequireTls
+  runtime::Task<Result<Buffer>> set_data_path(ShardId shard, Buffer body);  // meta::SetDataPath
+  runtime::Task<Result<Buffer>> set_rights(ShardId shard, Buffer body);     // meta::SetClientRights
 
  private:
   runtime::Task<Result<void>> keep_once(ShardId shard);

@@ -168,11 +168,10 @@ class PlacedShards final : public ShardStore {
   }
 
   Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length) override {
-    const Result<void> status = index_status();
-    Result<Buffer> bytes = co_await read_indexed(key, offset, length).result();
-    // A wrong row must not look like a lost or damaged strip.
-    if (!bytes && !status) co_return fail(status.error());
-    co_return bytes;
+    return read_range(key, offset, length, true);
+  }
+  Task<Result<Buffer>> read_unverified(ShardKey key, u32 offset, u32 length) override {
+    return read_range(key, offset, length, false);
   }
 
   Task<Result<void>> verify(ShardKey key) override { return inspect(key, Depth::content); }
@@ -249,10 +248,18 @@ class PlacedShards final : public ShardStore {
     co_return std::move(*out);
   }
 
-  Task<Result<Buffer>> read_indexed(ShardKey key, u32 offset, u32 length) {
+  Task<Result<Buffer>> read_range(ShardKey key, u32 offset, u32 length, bool verifies) {
+    const Result<void> status = index_status();
+    Result<Buffer> bytes = co_await read_indexed(key, offset, length, verifies || !status).result();
+    // A wrong row must not look like a lost or damaged strip.
+    if (!bytes && !status) co_return fail(status.error());
+    co_return bytes;
+  }
+
+  Task<Result<Buffer>> read_indexed(ShardKey key, u32 offset, u32 length, bool verifies) {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
-    const std::shared_ptr<OpenShard> shard = co_await open_shard(key);
+    const std::shared_ptr<OpenShard> shard = co_await open_shard(key, verifies);
     const ShardInfo& info = shard->head.info;
     if (u64{offset} + length > info.length)
       co_return fail(Errc::out_of_range, fmt::format("{} has {} bytes", name_of(key), info.length));
@@ -265,6 +272,7 @@ class PlacedShards final : public ShardStore {
     if (CFS_MUTANT(store_shard_reads_wrong_block) && from != 0) place -= kShardBlock;
     const std::size_t got = co_await shard->image->read_at(place, blocks.mutable_span());
     if (got < end - from) co_return fail(Errc::corrupt, name_of(key) + " is cut short");
+    if (!verifies) co_return blocks.slice(offset - from, length);
     const std::vector<u32> checksums =
         co_await checksums_of(std::vector(1, blocks.slice(0, end - from)), end - from);
     for (u32 at = from; at < end; at += kShardBlock)
@@ -286,17 +294,21 @@ class PlacedShards final : public ShardStore {
     co_return true;
   }
 
-  Task<Result<std::shared_ptr<OpenShard>>> open_shard(ShardKey key) {
-    if (const auto* known = open_->find(key)) co_return *known;
+  Task<Result<std::shared_ptr<OpenShard>>> open_shard(ShardKey key, bool with_checksums) {
+    const auto* known = open_->find(key);
+    if (known != nullptr && (!with_checksums || !(*known)->head.checksums.empty())) co_return *known;
     const ShardInfo info = co_await find(key);
     const u64 before = closed_;
     auto shard = std::make_shared<OpenShard>();
     shard->image = co_await place_->find(info);
-    Buffer bytes = Buffer::allocate(shard_data_at(info.length), kShardBlock);
-    const std::size_t got = co_await shard->image->read_at(0, bytes.mutable_span());
-    auto head = parse_shard_head_of(info, bytes.span().first(got));
-    if (!head) co_return fail(head.error().code, place_->name_of(info) + ": " + head.error().text);
-    shard->head = std::move(*head);
+    shard->head.info = info;
+    if (with_checksums) {
+      Buffer bytes = Buffer::allocate(shard_data_at(info.length), kShardBlock);
+      const std::size_t got = co_await shard->image->read_at(0, bytes.mutable_span());
+      auto head = parse_shard_head_of(info, bytes.span().first(got));
+      if (!head) co_return fail(head.error().code, place_->name_of(info) + ": " + head.error().text);
+      shard->head = std::move(*head);
+    }
     // Do not keep it if the shard may have been removed or replaced during the read.
     if (!checked_ || closed_ != before || in_use_->writing.contains(key)) co_return shard;
     open_->put(key, shard, 1);

@@ -85,6 +85,10 @@ class ShardStore {
   virtual runtime::Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) {
     return write(key, std::move(data));
   }
+  // Like read(), but it may skip the header and the checksums. For a reader that verifies the bytes itself.
+  virtual runtime::Task<Result<Buffer>> read_unverified(ShardKey key, u32 offset, u32 length) {
+    return read(key, offset, length);
+  }
 };
 
 }  // namespace claudefs::store

@@ -59,6 +59,8 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
           "Writes to shared files that were buffered under range leases.", leases.range_writes);
   counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.",
           client.rpc().stats().bulk_bytes);
+  counter("claudefs_tls_bypassed_bytes_total", "Bytes of encrypted strips sent or received outside TLS.",
+          client.rpc().stats().bypassed_bytes);
   counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
   const client::PrefetchStats prefetch = client.files().prefetch_stats();
   counter("claudefs_prefetch_issued_total", "Inodes prefetched for scans.", prefetch.issued);

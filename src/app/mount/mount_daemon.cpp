@@ -9,6 +9,7 @@
 #include "app/manage/cluster_access.h"
 #include "app/manage/enrolment.h"
 #include "app/mount/client_metrics.h"
+#include "app/mount/kernel_readahead.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_failover.h"
 #include "app/mount/mount_socket.h"
@@ -21,6 +22,7 @@
 #include "app/process/process.h"
 #include "app/process/signals.h"
 #include "app/process/transport.h"
+#include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
@@ -89,6 +91,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
+  out.chunks.pieces_bytes = std::clamp<u64>(probe_hardware().memory / 128, 32_MiB, 4_GiB);
   out.chunks.disk = mount.disk_cache.get();
   out.chunks.signed_gets = mount.signed_gets.get();
   out.files.dirty_bytes_total = options.dirty_bytes;
@@ -592,6 +595,8 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
+  if (!taken && !set_kernel_readahead(mount.device, 1_MiB))
+    log::debug("mount", "the kernel keeps its default readahead");
   co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),

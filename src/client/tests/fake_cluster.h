@@ -174,7 +174,10 @@ class FakeConnection final : public net::Client,
 class FakeChunks final : public data::ChunkIo {
  public:
   explicit FakeChunks(runtime::Env& env) : env_(env) {}
-  Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain) override {
+  Task<Result<data::PinnedChunks>> pin(std::vector<codec::ChunkHash>) override {
+    co_return fail(Errc::unsupported);
+  }
+  Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain, data::Source) override {
     const int number = ++stores;
     if (storing_++ == 0) ++stores_after_pause;
     if (delay.count() != 0) co_await env_.executor().sleep(stores_queue_up ? delay * storing_ : delay);

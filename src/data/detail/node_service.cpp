@@ -8,6 +8,7 @@
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
 #include "data/detail/holder/sweeper.h"
+#include "data/detail/index/hooks.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/keys/reencryptor.h"
 #include "data/detail/reduction/consolidator.h"
@@ -189,6 +190,10 @@ Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, clus
   known.valid_until = Hlc{~u64{0}};  // no pin that could run out
   co_return wire::encode(known);
 }
+Task<Result<Buffer>> answer_find_home(CorePtr, meta::ShardService* service, ShardId shard, Buffer body) {
+  const FindHome op = co_await wire::decode<FindHome>(body);
+  co_return wire::encode(find_home(service->machine(shard)->reader(), op));
+}
 // Most of what a pinned file needs is kept already.
 Task<Result<Buffer>> keep_segments(meta::ShardService* service, ShardId shard, cluster::RequestId id,
                                    Buffer body) {
@@ -251,6 +256,7 @@ class NodeServiceImpl final : public NodeService {
     add_procedure(parts.service, core_, SpaceOutlook::kKind, report_outlook);
     add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);
     add_procedure(parts.service, core_, FindSafePoint::kKind, find_safe_point);
+    add_procedure(parts.service, core_, FindHome::kKind, answer_find_home);
     add_procedure(parts.service, core_, WarmSegments::kKind, warm);
     add_procedure(parts.service, core_, ReportReads::kKind, count_reads);
     add_procedure(parts.service, core_, GetReadTrace::kKind, get_read_trace);

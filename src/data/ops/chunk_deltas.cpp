@@ -52,6 +52,7 @@ void add(ApplyContext& context, const ChunkDeltas::Delta& delta, VolumeId volume
     record->volume = volume;
     effects.live_bytes[delta.location.segment] += delta.location.length;
     effects.totals.chunks += 1;
+    effects.added.push_back(delta.hash);
     context.put(place_key(delta.location.segment, delta.location.offset),
                 std::string(as_text(delta.hash.bytes)));
   }

@@ -55,6 +55,7 @@ Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, con
     effects.totals.saved_bytes -= record->saved;
     if (record->base && !CFS_MUTANT(data_base_not_given_back)) --effects.bases[*record->base];
     context.remove(chunk_key(entry.hash));
+    effects.removed.push_back(entry.hash);
     if (context.get(lost_chunk_key(entry.hash))) context.remove(lost_chunk_key(entry.hash));
     forget_want(context, entry.hash);
     context.remove(place_key(record->location.segment, record->location.offset));

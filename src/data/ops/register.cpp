@@ -1,4 +1,5 @@
 #include "data/audit.h"
+#include "data/detail/index/hooks.h"
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
 #include "data/detail/keys/records.h"
@@ -21,6 +22,7 @@ void register_data(meta::OperationTable& table) {
   table.query<FindSegments>(read_find_segments);
   register_audit(table);
   register_key_epochs(table);
+  register_hooks(table);
   table.command<SegmentDelta>(apply_segment_delta);
   table.command<RemoveSegments>(apply_remove_segments);
   table.query<ChunksIn>(read_chunks_in);

@@ -1,6 +1,7 @@
 #include "base/mutant.h"
 #include "codec/erasure.h"
 #include "data/ops/ops.h"
+#include "meta/data_path.h"
 #include "meta/level.h"
 
 namespace claudefs::data {
@@ -44,6 +45,7 @@ Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& seale
   record->generations.clear();
   record->length = sealed.length;
   record->reduced = record->reduced || sealed.reduced;
+  if (sealed.encrypted && meta::level_of(context) >= meta::kDataPathLevel) record->encrypted = true;
   record->journals.clear();
   record->changed = context.hlc();
   put_segment(context, *record);

@@ -223,6 +223,7 @@ class FakeRouter final : public cluster::Router {
   }
   void rebuild() {
     map_.nodes.clear();
+    map_.min_client_level = min_client_level;
     map_.formats.assign(nodes_.size(), {level, level, level});
     for (const auto& [id, node] : nodes_) {
       cluster::NodeStats stats;
@@ -238,7 +239,8 @@ class FakeRouter final : public cluster::Router {
   }
   std::map<u16, meta::ShardService::Procedure> procedures;  // procedures of the shards' leader
   u32 level = 1;                                            // as the map tells it
-  bool tells_room = false;                                  // how full the nodes are
+  u32 min_client_level = 1;
+  bool tells_room = false;  // how full the nodes are
   const cluster::ClusterMap& map() const override { return map_; }
   u16 shard_count() const override { return shards_.count(); }
   std::string address_of(NodeId node) const override { return fmt::format("n{}", node); }

@@ -2,6 +2,7 @@
 // messages of today.
 #include "wire/tests/golden.h"
 #include "data/audit.h"
+#include "data/detail/index/hooks.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/records.h"
 #include "data/detail/index/segment_index.h"
@@ -36,6 +37,7 @@ TEST(Golden, RowsOfIndexAndSegments) {
   ROW(ChunkRecord);
   ROW(IndexTotals);
   ROW(SketchRecord);
+  ROW(HookRecord);
   ROW(BlobRecord);
   ROW(StoredPlace);
   ROW(SegmentIndexHead);
@@ -50,6 +52,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
 #define OPERATION(T) lines.check_with_reply<T>(#T)
   OPERATION(FindChunks);
   OPERATION(PinChunks);
+  OPERATION(UpdateHooks);
+  OPERATION(FindHome);
   OPERATION(GrantSegments);
   OPERATION(SealSegments);
   OPERATION(ReplaceShards);

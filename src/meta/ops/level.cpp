@@ -1,5 +1,6 @@
 #include "meta/level.h"
 
+#include "meta/data_path.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
 #include "meta/detail/records.h"
@@ -17,13 +18,17 @@ void raise_level(ApplyContext& context, u32 level) {
   if (level > level_of(context)) context.store(level_key(), NumberRecord{level});
 }
 
+// A node that has lost its disk may take an old cluster for a new one.
+bool is_young(const ApplyContext& context, const Inode& root) {
+  return context.now().seconds - root.born.seconds <= kNewFor;
+}
+
 // Only while the level rises: releases that know only level 1 cannot read this policy.
 Result<void> begin_with_fast_names(ApplyContext& context) {
   if (context.get(volume_key(kDefaultVolume))) return {};  // somebody has chosen
   const Result<Inode> root = load_inode(context, kRootInode);
   if (!root) return fail(Errc::unavailable, "the root directory is not made yet; try again");
-  // A node that has lost its disk may take an old cluster for a new one.
-  if (context.now().seconds - root->born.seconds > kNewFor) return {};
+  if (!is_young(context, *root)) return {};
   Volume volume = *load_volume(context, kDefaultVolume);
   volume.policy.names = NameSync::fast;
   ++volume.version;
@@ -31,10 +36,16 @@ Result<void> begin_with_fast_names(ApplyContext& context) {
   return {};
 }
 
-void let_replicas_follow_layout(ApplyContext& context) {
+void set_defaults_of_level_4(ApplyContext& context) {
+  static_assert(kReplicasByLayoutLevel == kDataPathLevel);
   std::optional<cluster::NodeMap> map = load_nodes(context);
   if (!map) return;
   map->metadata_replicas = kReplicasByLayout;
+  const Result<Inode> root = load_inode(context, kRootInode);
+  if (level_of(context) == 1 && root && is_young(context, *root)) {
+    map->min_client_level = kDataPathLevel;
+    map->strips_bypass_tls = true;
+  }
   ++map->epoch;
   context.store(nodes_key(), *map);
 }
@@ -44,7 +55,7 @@ Result<Nothing> apply_set_level(ApplyContext& context, const SetLevel& op) {
   if (op.level <= level_of(context)) return Nothing{};
   if (op.new_cluster) TRY(begin_with_fast_names(context));
   if (op.new_cluster && op.level >= 3 && level_of(context) == 1) require_reserved_ports_by_default(context);
-  if (op.new_cluster && op.level >= kReplicasByLayoutLevel) let_replicas_follow_layout(context);
+  if (op.new_cluster && op.level >= kReplicasByLayoutLevel) set_defaults_of_level_4(context);
   raise_level(context, op.level);
   for (u16 shard = 1; shard < context.shard_count(); ++shard)
     context.emit(ShardId{shard}, TellLevel{op.level});

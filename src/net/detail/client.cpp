@@ -4,6 +4,7 @@
 #include "net/detail/own_channel.h"
 #include "net/detail/peer.h"
 #include "net/transfer.h"
+#include "runtime/trace.h"
 
 namespace claudefs::net {
 namespace {
@@ -43,14 +44,21 @@ class ClientImpl final : public Client {
 
   Task<Result<Reply>> call_bulk(std::string address, u16 method, Buffer body, Buffer payload,
                                 runtime::Duration timeout) override {
-    detail::Peer& peer = *peer_of(address);
-    const std::size_t reactors = context_->env.network().io_reactors();
-    if (reactors == 0 || is_self(peer) || !peer.is_open())
-      return call(std::move(address), method, std::move(body), std::move(payload), timeout);
-    const std::size_t max = std::clamp<std::size_t>(kBulkPerReactor * reactors / peers_.size(), 1,
-                                                    std::min(reactors, kMaxBulkPerPeer));
-    return peer.bulk_connection(max)->call(method, std::move(body), std::move(payload), timeout);
+    const std::shared_ptr<detail::Connection> connection = connection_for_bulk(address);
+    if (!connection) return call(std::move(address), method, std::move(body), std::move(payload), timeout);
+    return connection->call(method, std::move(body), std::move(payload), timeout);
   }
+
+  // Null while there is no connection.
+  std::shared_ptr<detail::Connection> connection_for_bulk(const std::string& address) {
+    detail::Peer& peer = *peer_of(address);
+    if (is_self(peer) || !peer.is_open()) return nullptr;
+    const std::size_t reactors = context_->env.network().io_reactors();
+    if (reactors == 0) return peer.connection();
+    return peer.bulk_connection(std::clamp<std::size_t>(kBulkPerReactor * reactors / peers_.size(), 1,
+                                                        std::min(reactors, kMaxBulkPerPeer)));
+  }
+  runtime::Executor& executor() { return context_->env.executor(); }
 
   std::shared_ptr<detail::FabricSession> fabric_session(const std::string& address, u64 bytes) {
     if (!fabric_) return nullptr;
@@ -116,6 +124,17 @@ std::shared_ptr<detail::FabricSession> detail::fabric_session(Client& client, co
                                                               u64 bytes) {
   auto* const real = dynamic_cast<ClientImpl*>(&client);
   return real == nullptr ? nullptr : real->fabric_session(address, bytes);
+}
+
+Task<Result<Reply>> detail::call_protected(Client& client, std::string address, u16 method, Buffer body,
+                                           Buffer payload, runtime::Duration timeout, Protection protection) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  std::shared_ptr<Connection> connection =
+      real == nullptr || runtime::is_traced() ? nullptr : real->connection_for_bulk(address);
+  if (!connection)
+    return client.call_bulk(std::move(address), method, std::move(body), std::move(payload), timeout);
+  return Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
+                              deadline_after(real->executor(), timeout), protection);
 }
 
 std::shared_ptr<detail::Peer> detail::find_peer(Client& client, const std::string& address) {

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "base/probe.h"
 #include "net/detail/traced_call.h"
 #include "net/next_authority.h"
 
@@ -110,7 +111,7 @@ Task<void> Connection::read_loop() {
       ++context_->stats.frames_received;
       dispatch(std::move(**frame));
     } else {
-      Result<std::size_t> got = co_await stream_->read(reader_.space());
+      Result<std::size_t> got = co_await read_for(reader_, *stream_, bypass_);
       if (!got) {
         close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), got.error().text)});
       } else if (*got == 0) {
@@ -143,6 +144,7 @@ Task<void> Connection::receive_loop() {
 }
 
 void Connection::dispatch(Frame frame) {
+  if (frame.header.bypasses_tls()) context_->stats.bypassed_bytes += frame.payload.size();
   switch (frame.header.type) {
     case FrameType::request:
       if (Result<void> fits = check_welcome(); !fits) return close(fits.error());
@@ -211,11 +213,12 @@ void Connection::start_handler(Frame frame) {
                   .channel = weak_from_this()};
   ++serving_;
   ++context_->stats.calls_served;
-  handlers_->spawn(serve(shared_from_this(), row, header.call, std::move(request), traced));
+  handlers_->spawn(serve(shared_from_this(), row, header.call, std::move(request), traced,
+                         header.payload_bytes == 0 ? header.protection : Protection::tls));
 }
 
 Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable::Row* row, u64 call,
-                             Request request, bool traced) {
+                             Request request, bool traced, Protection reply_protection) {
   const u16 method = request.method;
   Task<Result<Reply>> handling =
       traced ? self->handle_traced(row, std::move(request)) : row->handler(std::move(request));
@@ -227,7 +230,7 @@ Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable
   --self->serving_;
   if (call == kOneWay || !self->is_open()) co_return;
   if (reply)
-    self->send(FrameType::reply, call, method, 0, reply->body, reply->payload);
+    self->send(FrameType::reply, call, method, 0, reply->body, reply->payload, reply_protection);
   else
     self->send_error(call, method, reply.error());
 }
@@ -235,8 +238,11 @@ Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable
 // Writing ------------------------------------------------------------------------------------------------
 
 void Connection::send(FrameType type, u64 call, u16 method, u32 deadline, const Buffer& body,
-                      const Buffer& payload) {
-  queue_.push({.type = type, .call = call, .method = method, .deadline_ms = deadline}, body, payload);
+                      const Buffer& payload, Protection protection) {
+  if (bypass_ == nullptr) protection = Protection::tls;
+  queue_.push(
+      {.type = type, .call = call, .method = method, .deadline_ms = deadline, .protection = protection}, body,
+      payload);
   ++context_->stats.frames_sent;
   wake_writer_.notify_one();
 }
@@ -245,17 +251,27 @@ void Connection::send_error(u64 call, u16 method, const Error& error) {
   send(FrameType::error, call, method, 0, wire::encode(WireError{error.code, error.text}), {});
 }
 
+Task<Result<void>> Connection::write_queued() {
+  std::vector<Buffer> pieces = queue_.take();
+  std::vector<BypassedPiece> bypassed = queue_.take_bypassed();
+  Stats& stats = context_->stats;
+  ++stats.writes;
+  stats.bytes_sent += queue_.taken_bytes();
+  if (remote_ != nullptr) stats.bulk_bytes += queue_.taken_bytes();
+  if (bypassed.empty()) return stream_->write(std::move(pieces));
+  CFS_PROBE(net_payload_bypasses_tls, "a payload is sent outside TLS");
+  for (const BypassedPiece& piece : bypassed) stats.bypassed_bytes += pieces[piece.index].size();
+  return remote_ != nullptr ? remote_->write_mixed(std::move(pieces), std::move(bypassed))
+                            : bypass_->write_mixed(std::move(pieces), std::move(bypassed));
+}
+
 Task<void> Connection::write_loop() {
   while (state_ == State::open) {
     if (queue_.empty()) {
       co_await wake_writer_.wait();
       continue;
     }
-    std::vector<Buffer> pieces = queue_.take();
-    ++context_->stats.writes;
-    context_->stats.bytes_sent += queue_.taken_bytes();
-    if (remote_ != nullptr) context_->stats.bulk_bytes += queue_.taken_bytes();
-    Result<void> wrote = co_await stream_->write(std::move(pieces));
+    Result<void> wrote = co_await write_queued();
     if (!wrote) close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), wrote.error().text)});
     queue_.written();
     if (!crowded()) room_.notify_all();
@@ -271,12 +287,14 @@ Task<Result<Reply>> Connection::call(u16 method, Buffer body, Buffer payload, Du
 
 Task<Result<Reply>> Connection::call_until(std::shared_ptr<Connection> self, u16 method, Buffer body,
                                            Buffer payload, Instant deadline) {
-  return (runtime::is_traced() ? call_traced : exchange)(std::move(self), method, std::move(body),
-                                                         std::move(payload), deadline);
+  if (runtime::is_traced())
+    return call_traced(std::move(self), method, std::move(body), std::move(payload), deadline);
+  return exchange(std::move(self), method, std::move(body), std::move(payload), deadline);
 }
 
 Task<Result<Reply>> Connection::exchange(std::shared_ptr<Connection> self, u16 method, Buffer body,
-                                         Buffer payload, Instant deadline) {
+                                         Buffer payload, Instant deadline, Protection protection) {
+  CFS_CHECK(payload.empty() || protection != Protection::none);
   Connection& at = *self;
   Stats& stats = at.context_->stats;
   const Limits& limits = at.context_->limits;
@@ -295,7 +313,8 @@ Task<Result<Reply>> Connection::exchange(std::shared_ptr<Connection> self, u16 m
   while (in_time && at.is_open() && at.crowded()) in_time = co_await at.room_.wait_until(deadline);
   if (in_time && at.is_open()) {
     call.sent = true;
-    at.send(FrameType::request, call.id(), method, deadline_ms(deadline, at.executor_.now()), body, payload);
+    at.send(FrameType::request, call.id(), method, deadline_ms(deadline, at.executor_.now()), body, payload,
+            protection);
     body = {};
     payload = {};
     if (!at.watch_.armed_) at.arm_watch(kWatchTick);

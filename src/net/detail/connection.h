@@ -88,6 +88,10 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
                                                  Buffer payload, runtime::Instant deadline);
   runtime::Task<Result<Reply>> call(u16 method, Buffer body, Buffer payload,
                                     runtime::Duration timeout) override;
+  // The same without tracing. `protection`: see FrameHeader. It is `tls` unless both sides support others.
+  static runtime::Task<Result<Reply>> exchange(std::shared_ptr<Connection> self, u16 method, Buffer body,
+                                               Buffer payload, runtime::Instant deadline,
+                                               Protection protection = Protection::tls);
   std::string peer_address() const override { return stream_->peer(); }
   const std::string& local_address() const { return local_address_; }  // on the server's side
   // Sends one way: returns when the message is queued.
@@ -119,6 +123,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Task<void> refuse(Error why);
 
   void begin_bulk();
+  runtime::Task<Result<void>> write_queued();
   runtime::Task<void> read_loop();
   runtime::Task<void> receive_loop();
   runtime::Task<void> write_loop();
@@ -126,13 +131,12 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   void answer_call(const Frame& frame, Result<Reply> answer);
   void start_handler(Frame frame);
   static runtime::Task<void> serve(std::shared_ptr<Connection> self, const MethodTable::Row* row, u64 call,
-                                   Request request, bool traced);
+                                   Request request, bool traced, Protection reply_protection);
   runtime::Task<Result<Reply>> handle_traced(const MethodTable::Row* row, Request request);
-  static runtime::Task<Result<Reply>> exchange(std::shared_ptr<Connection> self, u16 method, Buffer body,
-                                               Buffer payload, runtime::Instant deadline);
   static runtime::Task<Result<Reply>> call_traced(std::shared_ptr<Connection> self, u16 method, Buffer body,
                                                   Buffer payload, runtime::Instant deadline);
-  void send(FrameType type, u64 call, u16 method, u32 deadline_ms, const Buffer& body, const Buffer& payload);
+  void send(FrameType type, u64 call, u16 method, u32 deadline_ms, const Buffer& body, const Buffer& payload,
+            Protection protection = Protection::tls);
   void send_error(u64 call, u16 method, const Error& error);
   bool crowded() const { return queue_.waiting_bytes() >= context_->limits.queued_bytes; }
   void arm_watch(runtime::Duration in);
@@ -142,6 +146,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Executor& executor_;
   std::unique_ptr<runtime::Stream> stream_;
   RemoteStream* remote_ = nullptr;  // `stream_`, if an I/O reactor serves it
+  TlsStream* bypass_ = nullptr;     // while both sides offer payloads outside TLS
   Side side_;
   std::string local_address_ = side_ == Side::server ? stream_->local() : "";
   State state_ = State::hello;
@@ -150,6 +155,7 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   bool uses_next_authority_ = false;
   std::string peer_release_;
   u32 peer_reads_ = 1;
+  u32 peer_client_level_ = 0;
   bool peer_traces_ = false;
   bool peer_knows_bulk_ = false;
   bool bulk_ = false;

@@ -49,6 +49,7 @@ Task<Result<void>> Connection::open(Dialled dialled) {
   ++context_->stats.connections_made;
   ++context_->stats.connections_open;
   bulk_ = bulk_ && peer_knows_bulk_;
+  if (bypass_ != nullptr) reader_.accept_bypass(bypass_->enable_bypass());
   if (bulk_) begin_bulk();
   io_.spawn(write_loop());
   io_.spawn(remote_ != nullptr ? receive_loop() : read_loop());
@@ -64,8 +65,8 @@ void Connection::begin_bulk() {
   runtime::IoReactor* const reactor = context_->env.network().next_io_reactor();
   if (reactor == nullptr || !stream_->move_to(*reactor)) return;
   CFS_PROBE(net_bulk_connection, "a connection moves to an I/O reactor");
-  auto remote =
-      std::make_unique<RemoteStream>(*reactor, std::move(stream_), std::move(peer), std::move(reader_));
+  auto remote = std::make_unique<RemoteStream>(*reactor, std::move(stream_), bypass_, std::move(peer),
+                                               std::move(reader_));
   remote_ = remote.get();
   stream_ = std::move(remote);
 }
@@ -140,7 +141,9 @@ Hello Connection::make_hello() {
             .birth = said_birth_,
             .release = CLAUDEFS_VERSION,
             .traces = true,
-            .bulk = bulk_};
+            .bulk = bulk_,
+            .bypass = bypass_ != nullptr,
+            .client_level = self.client_level};
   context_->env.random().fill_secret(out.challenge);
   return out;
 }
@@ -162,6 +165,7 @@ Result<void> Connection::check_welcome() const {
   if (!uses_tls_ && context_->speaks_tls() && !context_->speaks_plain())
     return fail(Errc::wrong_version, "the cluster requires TLS now");
   TRY(check_format(peer_, peer_reads_, context_->self));
+  TRY(check_client_level(peer_, peer_client_level_, context_->self));
   const Birth own = context_->birth();
   if (own == said_birth_ || own == peer_birth_ || CFS_MUTANT(net_birth_after_hello_ignored)) return {};
   return fail(Errc::connection_lost,
@@ -193,6 +197,7 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   CertificateFacts peer = co_await begun.shake_hands(context_->env.wall_now());
   subject_ = std::make_shared<const Subject>(std::move(peer.subject));
   certificate_ends_ = peer.validity.until;
+  if (begun.supports_bypass()) bypass_ = &begun;
   uses_next_authority_ = begun.uses_next_authority();
   Result<void> believed = check_certificate();
   if (!believed) co_await refuse(believed.error());
@@ -220,12 +225,15 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   // Terminals show this text.
   peer_release_ = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
   peer_reads_ = theirs.reads;
+  peer_client_level_ = theirs.client_level;
+  if (!theirs.bypass) bypass_ = nullptr;
   peer_traces_ = theirs.traces;
   peer_knows_bulk_ = theirs.bulk;
   if (!subject_)
     subject_ = std::make_shared<const Subject>(
         Subject{theirs.node == NodeId{} ? Subject::Kind::admin : Subject::Kind::node, theirs.node, 0, {}});
   Result<void> fits = check_format(theirs.node, theirs.reads, context_->self);
+  if (fits) fits = check_client_level(theirs.node, theirs.client_level, context_->self);
   if (theirs.node != subject_->node)
     fits =
         fail(Errc::access_denied, fmt::format("{} says that it is node {}, and its certificate is that of {}",

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "base/mutant.h"
 
 namespace claudefs::net::detail {
 
@@ -39,11 +40,12 @@ Result<std::optional<Frame>> FrameReader::next() {
     const ByteSpan bytes = block_.span().subspan(begin_, kFrameHeaderBytes);
     TRY_ASSIGN(header_, decode_header(bytes.first<kFrameHeaderBytes>(), content_max_));
     begin_ += kFrameHeaderBytes;
+    TRY(check_protection());
     if (direct()) begin_direct();
   }
   const std::size_t content = header_->content_bytes();
   if (direct()) {
-    if (got_ < content) return std::nullopt;
+    if (got_ < content + tag_bytes()) return std::nullopt;
     return finish(std::move(body_), std::move(payload_));
   }
   if (unread() < content) return std::nullopt;
@@ -53,6 +55,20 @@ Result<std::optional<Frame>> FrameReader::next() {
     payload = block_.slice(begin_ + header_->body_bytes, header_->payload_bytes);
   begin_ += content;
   return finish(std::move(body), std::move(payload));
+}
+
+std::size_t FrameReader::tag_bytes() const {
+  return header_->bypasses_tls() && header_->protection == Protection::mac ? tag_.size() : 0;
+}
+
+Result<void> FrameReader::check_protection() const {
+  if (header_->protection == Protection::tls) return {};
+  if (!mac_) return fail(Errc::wrong_version, "the frame carries flags that the hello did not agree on");
+  if (!header_->bypasses_tls()) return {};
+  const bool lacks_tag = header_->protection == Protection::none && header_->type != FrameType::reply;
+  if (lacks_tag || header_->payload_bytes <= kMaxInlinePayload || unread() > header_->body_bytes)
+    return fail(Errc::corrupt, "a payload is outside TLS where it must not be");
+  return {};
 }
 
 void FrameReader::begin_direct() {
@@ -72,12 +88,16 @@ void FrameReader::begin_direct() {
 
 MutableByteSpan FrameReader::direct_space() {
   if (got_ < body_.size()) return body_.mutable_span().subspan(got_);
-  CFS_CHECK(got_ < body_.size() + payload_.size());
-  return payload_.mutable_span().subspan(got_ - body_.size());
+  const std::size_t content = body_.size() + payload_.size();
+  if (got_ < content) return payload_.mutable_span().subspan(got_ - body_.size());
+  CFS_CHECK(got_ < content + tag_bytes());
+  return MutableByteSpan(tag_).subspan(got_ - content);
 }
 
 Result<std::optional<Frame>> FrameReader::finish(Buffer body, Buffer payload) {
-  if (checks_content_ && content_crc(body, payload) != header_->content_crc)
+  if (tag_bytes() != 0 && !mac_->verify(payload, tag_) && !CFS_MUTANT(net_payload_tag_ignored))
+    return fail(Errc::corrupt, "a payload failed authentication");
+  if (checks_content_ && !header_->bypasses_tls() && content_crc(body, payload) != header_->content_crc)
     return fail(Errc::corrupt, "the checksum of a frame's content does not hold");
   Frame frame{*header_, std::move(body), std::move(payload)};
   header_.reset();

@@ -8,6 +8,7 @@
 
 #include <optional>
 
+#include "net/detail/payload_mac.h"
 #include "net/frame.h"
 
 namespace claudefs::net::detail {
@@ -17,6 +18,9 @@ class FrameReader {
   explicit FrameReader(std::size_t content_max) : content_max_(content_max) {}
   void set_limit(std::size_t content_max) { content_max_ = content_max; }
   void skip_content_crc() { checks_content_ = false; }
+  void accept_bypass(const codec::SecretKey& key) { mac_.emplace(key); }
+  // True if the bytes for space() come from beneath TLS.
+  bool wants_bypass() const { return direct() && header_->bypasses_tls() && got_ >= body_.size(); }
 
   // Where to put the next bytes of the stream. Never empty. Call this only if next() has returned no frame.
   MutableByteSpan space();
@@ -28,10 +32,12 @@ class FrameReader {
 
  private:
   static constexpr std::size_t kBlockBytes = 64u << 10;
-  static constexpr std::size_t kDirectBytes = 16u << 10;  // larger content gets buffers of its own
+  static constexpr std::size_t kDirectBytes = kMaxInlinePayload;  // larger content gets buffers of its own
 
   std::size_t unread() const { return end_ - begin_; }
   bool direct() const { return header_ && header_->content_bytes() > kDirectBytes; }
+  std::size_t tag_bytes() const;
+  Result<void> check_protection() const;
   void begin_direct();
   MutableByteSpan direct_space();
   Result<std::optional<Frame>> finish(Buffer body, Buffer payload);
@@ -44,7 +50,9 @@ class FrameReader {
   std::optional<FrameHeader> header_;  // of the frame that is being read
   Buffer body_;                        // of a large frame that is being read
   Buffer payload_;
-  std::size_t got_ = 0;  // bytes of its content so far, body first
+  codec::AeadTag tag_{};
+  std::size_t got_ = 0;  // bytes so far of its body, payload and tag
+  std::optional<PayloadMac> mac_;
 };
 
 }  // namespace claudefs::net::detail

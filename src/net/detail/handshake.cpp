@@ -63,6 +63,12 @@ Result<void> check_format(NodeId node, u32 reads, const Identity& self) {
                   node, reads, needed, node));
 }
 
+Result<void> check_client_level(NodeId node, u32 level, const Identity& self) {
+  if (node != NodeId{} || !self.min_client_level || level >= self.min_client_level()) return {};
+  return fail(Errc::wrong_version,
+              "this cluster stores data that only ClaudeFS 0.4.0 and later can read; upgrade this client");
+}
+
 std::unexpected<Error> wrong_secret(std::string_view peer) {
   return fail(
       Errc::access_denied,

@@ -25,9 +25,12 @@ struct Hello {
   std::string release{};  // for people
   bool traces = false;    // it serves a TracedRequest
   bool bulk = false;      // from the server: it knows bulk connections; from the client: this is one
+  bool bypass = false;    // it sends and receives payloads outside TLS
+  u32 client_level = 3;   // Identity::client_level
   static auto fields(auto& self) {
     return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
-                      self.reads, self.tls, self.birth, self.release, self.traces, self.bulk);
+                      self.reads, self.tls, self.birth, self.release, self.traces, self.bulk, self.bypass,
+                      self.client_level);
   }
 };
 struct ClientProof {
@@ -49,6 +52,8 @@ bool same_proof(const Proof& a, const Proof& b);  // in constant time
 Result<void> check_hello(const Hello& theirs, const Identity& self, std::string_view peer);
 // Errors: wrong_version, if `node` is too old to share data with this one.
 Result<void> check_format(NodeId node, u32 reads, const Identity& self);
+// Errors: wrong_version, if the peer is a client that could not read what the cluster stores.
+Result<void> check_client_level(NodeId node, u32 level, const Identity& self);
 std::unexpected<Error> wrong_secret(std::string_view peer);
 // `node` answers at an address where `expected` should.
 Error not_the_one(std::string_view peer, NodeId node, NodeId expected);

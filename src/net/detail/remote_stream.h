@@ -3,16 +3,23 @@
 #pragma once
 
 #include "net/detail/frame_reader.h"
+#include "net/detail/tls.h"
 #include "runtime/env.h"
 #include "runtime/io_reactor.h"
 
 namespace claudefs::net::detail {
 
+// Reads the next bytes that `reader` needs. `tls` is `stream`, or null unless payloads may bypass TLS.
+inline runtime::Task<Result<std::size_t>> read_for(FrameReader& reader, runtime::Stream& stream,
+                                                   TlsStream* tls) {
+  return reader.wants_bypass() ? tls->read_bypassed(reader.space()) : stream.read(reader.space());
+}
+
 class RemoteStream final : public runtime::Stream {
  public:
   // `stream` has moved to `reactor`. `reader` has what was read from it so far.
-  RemoteStream(runtime::IoReactor& reactor, std::unique_ptr<runtime::Stream> stream, std::string peer,
-               FrameReader reader);
+  RemoteStream(runtime::IoReactor& reactor, std::unique_ptr<runtime::Stream> stream, TlsStream* tls,
+               std::string peer, FrameReader reader);
   ~RemoteStream() override { close(); }
 
   struct Received {
@@ -24,17 +31,20 @@ class RemoteStream final : public runtime::Stream {
   runtime::Task<Result<Received>> receive();
   runtime::Task<Result<std::size_t>> read(MutableByteSpan) override { co_return fail(Errc::unsupported); }
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override;
+  runtime::Task<Result<void>> write_mixed(std::vector<Buffer> pieces, std::vector<BypassedPiece> bypassed);
   void close() override;
   std::string peer() const override { return peer_; }
 
  private:
   struct Remote {
     std::unique_ptr<runtime::Stream> stream;
+    TlsStream* tls;  // as for read_for()
     FrameReader reader;
   };
   static runtime::Task<Result<Received>> read_frames(std::shared_ptr<Remote> remote,
                                                      runtime::Executor* executor);
-  static runtime::Task<Result<void>> write_pieces(std::shared_ptr<Remote> remote, std::vector<Buffer> pieces);
+  static runtime::Task<Result<void>> write_pieces(std::shared_ptr<Remote> remote, std::vector<Buffer> pieces,
+                                                  std::vector<BypassedPiece> bypassed);
   static runtime::Task<void> close_stream(std::shared_ptr<Remote> remote);
 
   runtime::IoReactor& reactor_;

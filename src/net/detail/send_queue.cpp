@@ -7,12 +7,14 @@ namespace {
 constexpr std::size_t kBlockBytes = 32u << 10;
 // To copy so much is cheaper than another piece, which is a TLS record of its own. A read of 4 KiB fits.
 constexpr std::size_t kCopyBytes = 8u << 10;
+static_assert(kCopyBytes <= kMaxInlinePayload);
 }  // namespace
 
 void SendQueue::push(FrameHeader header, const Buffer& body, const Buffer& payload) {
   header.body_bytes = static_cast<u32>(body.size());
   header.payload_bytes = static_cast<u32>(payload.size());
-  header.content_crc = checks_content_ ? content_crc(body, payload) : 0;
+  if (!payload.empty() && payload.size() <= kMaxInlinePayload) header.protection = Protection::tls;
+  header.content_crc = checks_content_ && !header.bypasses_tls() ? content_crc(body, payload) : 0;
   copy_in(encode_header(header));
   for (const Buffer* part : {&body, &payload}) {
     if (part->size() <= kCopyBytes) {
@@ -22,6 +24,7 @@ void SendQueue::push(FrameHeader header, const Buffer& body, const Buffer& paylo
       pieces_.push_back(*part);
     }
   }
+  if (header.bypasses_tls()) bypassed_.push_back({pieces_.size() - 1, header.protection});
   queued_bytes_ += kFrameHeaderBytes + header.content_bytes();
 }
 

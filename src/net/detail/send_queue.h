@@ -4,11 +4,18 @@
 // piece. Larger contents are pieces of their own, without a copy.
 #pragma once
 
+#include <utility>
 #include <vector>
 
 #include "net/frame.h"
 
 namespace claudefs::net::detail {
+
+// A piece that is sent outside TLS.
+struct BypassedPiece {
+  std::size_t index = 0;
+  Protection protection = Protection::mac;
+};
 
 class SendQueue {
  public:
@@ -18,6 +25,7 @@ class SendQueue {
   bool empty() const { return pieces_.empty() && open_at_ == used_; }
   // Returns everything that is queued, in order. These bytes count as waiting until written() is called.
   std::vector<Buffer> take();
+  std::vector<BypassedPiece> take_bypassed() { return std::exchange(bypassed_, {}); }  // those of take()
   void written() { taken_bytes_ = 0; }
   std::size_t waiting_bytes() const { return queued_bytes_ + taken_bytes_; }
   std::size_t taken_bytes() const { return taken_bytes_; }
@@ -27,6 +35,7 @@ class SendQueue {
   void close_piece();
 
   std::vector<Buffer> pieces_;
+  std::vector<BypassedPiece> bypassed_;
   bool checks_content_ = true;
   Buffer block_;
   std::size_t open_at_ = 0;  // [open_at_, used_) of the block is the piece that is being filled

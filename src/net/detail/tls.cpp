@@ -14,6 +14,8 @@ using runtime::Task;
 
 namespace {
 constexpr std::size_t kReceiveBytes = 128u << 10;
+// What is received with a header has to be copied if it turns out to be a payload.
+constexpr std::size_t kHeaderReceiveBytes = 2u << 10;
 constexpr std::size_t kRecordBlockBytes = 64u << 10;
 // So much is encrypted before it is sent. While the kernel sends it, other tasks run. More would not stay in
 // the processor's cache until the kernel copies it.
@@ -213,7 +215,7 @@ void TlsStream::Records::put(ByteSpan bytes) {
   waiting += bytes.size();
   while (!bytes.empty()) {
     if (block_end == block.size()) {
-      if (block_end != block_from) to_send.push_back(block.slice(block_from, block_end - block_from));
+      close_block();
       block = Buffer::allocate(kRecordBlockBytes);
       block_from = block_end = 0;
     }
@@ -224,9 +226,19 @@ void TlsStream::Records::put(ByteSpan bytes) {
   }
 }
 
-std::vector<Buffer> TlsStream::Records::pieces() {
+void TlsStream::Records::close_block() {
   if (block_end != block_from) to_send.push_back(block.slice(block_from, block_end - block_from));
   block_from = block_end;
+}
+
+void TlsStream::Records::put_shared(Buffer bytes) {
+  close_block();
+  waiting += bytes.size();
+  to_send.push_back(std::move(bytes));
+}
+
+std::vector<Buffer> TlsStream::Records::pieces() {
+  close_block();
   waiting = 0;
   return std::exchange(to_send, {});
 }
@@ -265,6 +277,7 @@ Task<Result<std::size_t>> TlsStream::receive_records() {
   MutableByteSpan into = records_.received.mutable_span();
   // Records that follow the handshake must stay in the socket, for the kernel to decrypt.
   if (kernel_ && SSL_in_init(tls_.get()) == 1) into = into.first(std::min(into.size(), records_.wanted));
+  if (std::exchange(follows_bypass_, false)) into = into.first(kHeaderReceiveBytes);
   const std::size_t got = co_await under_->read(into);
   records_.received_from = 0;
   records_.received_end = got;
@@ -356,6 +369,7 @@ Task<Result<std::size_t>> TlsStream::read(MutableByteSpan into) {
       clear_openssl_errors();
       const int status = SSL_read_ex(tls_.get(), into.data() + total, into.size() - total, &got);
       total += got;
+      if (status == 1 && mac_) break;
       if (status == 1) continue;
       const int why = SSL_get_error(tls_.get(), status);
       if (why == SSL_ERROR_WANT_READ) break;
@@ -366,6 +380,27 @@ Task<Result<std::size_t>> TlsStream::read(MutableByteSpan into) {
     const std::size_t received = co_await receive_records();
     if (received == 0) co_return std::size_t{0};
   }
+}
+
+codec::SecretKey TlsStream::enable_bypass() {
+  const auto key_of = [this](Side sender) {
+    const std::string_view label =
+        sender == Side::client ? "EXPORTER-claudefs-payload-client" : "EXPORTER-claudefs-payload-server";
+    codec::SecretKey key;
+    CFS_CHECK(SSL_export_keying_material(tls_.get(), reinterpret_cast<unsigned char*>(key.bytes.data()),
+                                         key.bytes.size(), label.data(), label.size(), nullptr, 0, 0) == 1);
+    return key;
+  };
+  mac_.emplace(key_of(side_));
+  return key_of(side_ == Side::client ? Side::server : Side::client);
+}
+
+Task<Result<std::size_t>> TlsStream::read_bypassed(MutableByteSpan into) {
+  if (SSL_has_pending(tls_.get()) == 1) co_return fail(Errc::corrupt, "a payload begins inside a TLS record");
+  follows_bypass_ = true;
+  if (!has_unread() && into.size() >= kHeaderReceiveBytes) co_return co_await under_->read(into).result();
+  if (!has_unread()) co_await receive_records();
+  co_return records_.take(into);
 }
 
 Task<Result<std::size_t>> TlsStream::read_from_kernel(MutableByteSpan into) {
@@ -398,12 +433,23 @@ bool TlsStream::has_unread() const {
   return records_.received_from != records_.received_end || SSL_has_pending(tls_.get()) == 1;
 }
 
-Task<Result<void>> TlsStream::write(std::vector<Buffer> pieces) {
+Task<Result<void>> TlsStream::write(std::vector<Buffer> pieces) { return write_mixed(std::move(pieces), {}); }
+
+Task<Result<void>> TlsStream::write_mixed(std::vector<Buffer> pieces, std::vector<BypassedPiece> bypassed) {
+  CFS_CHECK(mac_ || bypassed.empty());
   if (send_key_expired_) co_await update_send_key();
   for (const Buffer& piece : pieces) under_this_key_ += piece.size();
   if (under_this_key_ > kBytesOfKey) expire_send_key();
   if (kernel_ && kernel_->sends()) co_return co_await under_->write(std::move(pieces)).result();
-  for (const Buffer& piece : pieces) {
+  auto next = bypassed.begin();
+  for (std::size_t i = 0; i < pieces.size(); ++i) {
+    const Buffer& piece = pieces[i];
+    if (next != bypassed.end() && next->index == i) {
+      records_.put_shared(piece);
+      if (next++->protection == Protection::mac) records_.put(mac_->sign(piece));
+      if (records_.waiting >= kSendBytes) co_await send_records();
+      continue;
+    }
     for (std::size_t at = 0; at < piece.size();) {
       std::size_t written = 0;
       clear_openssl_errors();

@@ -4,6 +4,8 @@
 #include "net/certificates.h"
 #include "net/detail/kernel_records.h"
 #include "net/detail/openssl.h"
+#include "net/detail/payload_mac.h"
+#include "net/detail/send_queue.h"
 #include "runtime/env.h"
 
 namespace claudefs::net::detail {
@@ -53,6 +55,12 @@ class TlsStream final : public runtime::Stream {
 
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override;
   runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override;
+  // Payloads outside TLS need the records in user space. enable_bypass() returns the key of the peer's tags.
+  // From then on read() returns one record at most, because other bytes may follow it.
+  bool supports_bypass() const { return !kernel_ || (!kernel_->sends() && !kernel_->receives()); }
+  codec::SecretKey enable_bypass();
+  runtime::Task<Result<std::size_t>> read_bypassed(MutableByteSpan into);
+  runtime::Task<Result<void>> write_mixed(std::vector<Buffer> pieces, std::vector<BypassedPiece> bypassed);
   void expire_send_key() { send_key_expired_ = true; }  // the next write updates it
   void close() override { under_->close(); }
   std::string peer() const override { return under_->peer(); }
@@ -70,7 +78,9 @@ class TlsStream final : public runtime::Stream {
 
     std::size_t take(MutableByteSpan into);
     void put(ByteSpan bytes);
+    void put_shared(Buffer bytes);  // without a copy
     std::vector<Buffer> pieces();
+    void close_block();
   };
 
  private:
@@ -92,6 +102,8 @@ class TlsStream final : public runtime::Stream {
   bool own_block_ = false;  // records_.received is this stream's own, and can be filled again
   // The end of the stream, or its error: reads return it after the bytes that came before.
   std::optional<Result<std::size_t>> end_;
+  std::optional<PayloadMac> mac_;  // of what this side sends
+  bool follows_bypass_ = false;    // the next record probably precedes another payload
   std::optional<KernelRecords> kernel_;
   TlsPtr tls_;
 };

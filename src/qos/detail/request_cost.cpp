@@ -25,6 +25,7 @@ template <class Read>
 RequestCost read_cost(const Buffer& body) {
   const auto read = decode_or_empty<Read>(body);
   RequestCost cost{.read = std::min(read.length, kMaxReadCost)};
+  if constexpr (requires { read.second_length; }) cost.read += std::min(read.second_length, kMaxReadCost);
   if constexpr (requires { read.payer; }) cost.session = read.payer;
   return cost;
 }

@@ -13,8 +13,7 @@ constexpr u64 kOwnExtentsMost = 256_KiB;
 constexpr u64 kTimesLearnt = 4;
 constexpr u64 kExtentMemory = 160;
 constexpr u64 kAskedLeast = 128_KiB, kAskedMost = 64_MiB, kAskedPart = 32;
-constexpr u64 kAllExtentsFit =
-    ExtentCache::kMemoryMost / kExtentMemory * 128_KiB;  // with chunks of the usual size
+constexpr u64 kUsualExtent = 128_KiB;
 
 static u64 memory_of(const meta::Extent& extent) {
   const auto* data = std::get_if<meta::InlineData>(&extent.content);
@@ -28,8 +27,9 @@ void ExtentCache::reset(u64 version) {
   memory_ = learnt_memory_ = learnt_length_ = 0;
 }
 
-void ExtentCache::make_room() {
-  if (memory_ <= kMemoryMost) return;
+void ExtentCache::make_room(u64 limit) {
+  limit_ = limit;
+  if (memory_ <= limit && content_bytes() <= kMemoryMost) return;
   has_overflowed_ = true;
   reset(version_);
 }
@@ -59,7 +59,7 @@ void ExtentCache::learn(u64 offset, u64 end, std::vector<meta::Extent> extents) 
 
 void ExtentCache::overwrite(u64 version, const std::vector<meta::Extent>& extents) {
   if (version <= version_) return;
-  const u64 most = std::min(kOwnExtentsMost + kTimesLearnt * learnt_memory_, kMemoryMost);
+  const u64 most = std::min(kOwnExtentsMost + kTimesLearnt * learnt_memory_, limit_);
   if (version != version_ + 1 || memory_ > most) reset(version);
   version_ = version;
   for (const meta::Extent& extent : extents) {
@@ -119,8 +119,8 @@ ExtentCache::Range ExtentCache::to_ask_for(Range needed, u64 length, u64 back) c
   return {needed.offset - std::min(back, needed.offset - known_until), std::max(needed.end, next->first)};
 }
 
-u64 ExtentCache::worth_asking_for(u64 allocated_bytes) const {
-  if (has_overflowed_ || allocated_bytes > kAllExtentsFit) return kAskedLeast;
+u64 ExtentCache::worth_asking_for(u64 allocated_bytes, u64 limit) const {
+  if (has_overflowed_ || allocated_bytes > limit / kExtentMemory * kUsualExtent) return kAskedLeast;
   return std::clamp(learnt_length_ / kAskedPart, kAskedLeast, kAskedMost);
 }
 

@@ -11,14 +11,14 @@ namespace claudefs::client {
 
 class ExtentCache {
  public:
-  // That is some 100,000 extents, or fewer with their content.
+  // What any file may keep: some 100,000 extents, or fewer with their content.
   static constexpr u64 kMemoryMost = 15_MiB;
 
   u64 version() const { return version_; }
   // Forgets everything. What is learnt from now on belongs to `version`.
   void reset(u64 version);
-  // Forgets everything if the cache is above its limit. learn() does not, because one read may need more.
-  void make_room();
+  // Forgets everything if the cache is above `limit`. learn() does not, because one read may need more.
+  void make_room(u64 limit = kMemoryMost);
   // `extents` are all that touch [offset, end); they may reach beyond it.
   void learn(u64 offset, u64 end, std::vector<meta::Extent> extents);
   // This client has committed these extents, and that made `version` of the one before it.
@@ -36,7 +36,7 @@ class ExtentCache {
   Range to_ask_for(Range needed, u64 length, u64 back) const;
   // How many bytes' extents to ask for at a read in no order. That grows with what was learnt of this
   // version, so little is lost if the file changes soon. It stays small in a file whose extents do not fit.
-  u64 worth_asking_for(u64 allocated_bytes) const;
+  u64 worth_asking_for(u64 allocated_bytes, u64 limit = kMemoryMost) const;
   // The extents that touch the range, ascending.
   std::vector<meta::Extent> in(u64 offset, u64 end) const;
   // The first extent that ends behind `offset`, or null. It is valid until the cache changes.
@@ -51,6 +51,7 @@ class ExtentCache {
   void note_known(u64 offset, u64 end);
 
   u64 version_ = 0;
+  u64 limit_ = kMemoryMost;  // of the last make_room()
   u64 memory_ = 0;
   u64 learnt_memory_ = 0;                // what answers have added to memory_
   u64 learnt_length_ = 0;                // of their ranges

@@ -6,6 +6,7 @@
 namespace claudefs::client {
 namespace {
 constexpr int kAttempts = 64;
+constexpr std::size_t kMinPlacesPrefetched = 16;  // fewer are probably in the segment of the read itself
 constexpr u64 kLookBack = 4_MiB;
 // The cache also keeps what was just read, and that is as much as what is ahead.
 constexpr u64 kCachePartAhead = 3;
@@ -29,11 +30,29 @@ Task<Result<void>> Reader::ensure_current(FilePtr file) {
   co_return Result<void>();
 }
 
-Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for) {
+// Large files share a budget beyond what any file may keep.
+u64 Reader::extent_limit(const OpenFile& file) const {
+  u64 left = session_.chunk_io()->pieces_bytes();
+  if (file.extents.memory() > ExtentCache::kMemoryMost)
+    for (const auto& [inode, other] : files_.all())
+      if (other.get() != &file && other->extents.memory() > ExtentCache::kMemoryMost)
+        left -= std::min(left, other->extents.memory());
+  return std::max(left, ExtentCache::kMemoryMost);
+}
+
+void Reader::prefetch_places(const std::vector<meta::Extent>& extents, u64 needed_end) {
+  std::vector<meta::ChunkRef> chunks;
+  for (const meta::Extent& extent : extents)
+    if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content); ref && extent.offset >= needed_end)
+      chunks.push_back(*ref);
+  if (chunks.size() >= kMinPlacesPrefetched) session_.chunk_io()->prefetch_places(std::move(chunks));
+}
+
+Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for, bool is_random) {
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     const std::optional<u64> unknown = file->extents.first_unknown(offset, end);
     if (!unknown) co_return Result<void>();
-    if (attempt == 0) file->extents.make_room();
+    if (attempt == 0) file->extents.make_room(extent_limit(*file));
     // Look back only once: the answer may be full before it comes to `unknown`.
     const ExtentCache::Range asked =
         file->extents.to_ask_for({*unknown, end}, ask_for, attempt == 0 ? kLookBack : 0);
@@ -51,6 +70,7 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
     u64 known_until = asked.end;
     if (reply.truncated && !reply.extents.empty())
       known_until = reply.extents.back().offset + reply.extents.back().length;
+    if (is_random) prefetch_places(reply.extents, end);
     file->extents.learn(asked.offset, known_until, std::move(reply.extents));
   }
   co_return fail(Errc::busy, "the file changes faster than its extents can be read");
@@ -79,8 +99,9 @@ Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
 Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {
   if (file->reads.is_of_stream({offset, end, file->attributes.size}))
     return load_extents(std::move(file), offset, end);
-  const u64 ask_for = file->extents.worth_asking_for(file->attributes.allocated_bytes);
-  return load_extents(std::move(file), offset, end, ask_for);
+  const u64 ask_for =
+      file->extents.worth_asking_for(file->attributes.allocated_bytes, session_.chunk_io()->pieces_bytes());
+  return load_extents(std::move(file), offset, end, ask_for, true);
 }
 
 // Returns how far the extents in [offset, end) are known, and begins to load more.

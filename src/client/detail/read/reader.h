@@ -14,8 +14,10 @@ class Reader {
       : common_(common), session_(session), files_(files), leases_(leases), write_leases_(write_leases) {}
   // Makes sure that what is cached of the file is what the servers have.
   Task<Result<void>> ensure_current(FilePtr file);
-  // Loads the extents in [offset, end). If some are missing, asks for `ask_for` bytes at least.
-  Task<Result<void>> load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for = 64_MiB);
+  // Loads the extents in [offset, end). If some are missing, asks for `ask_for` bytes at least. `is_random`:
+  // any of them may be read next.
+  Task<Result<void>> load_extents(FilePtr file, u64 offset, u64 end, u64 ask_for = 64_MiB,
+                                  bool is_random = false);
   // Loads the extents for a read, and as many more as later reads are likely to use.
   Task<Result<void>> load_to_read(FilePtr file, u64 offset, u64 end);
   // Returns `length` bytes of a chunk. `in_order`: a part of a sequence, which will want the rest of the
@@ -27,6 +29,8 @@ class Reader {
   AheadBudget budget() const;
 
  private:
+  u64 extent_limit(const OpenFile& file) const;
+  void prefetch_places(const std::vector<meta::Extent>& extents, u64 needed_end);
   u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
   void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
   Task<void> load_ahead(FilePtr file, u64 offset);

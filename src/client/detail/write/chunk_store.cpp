@@ -97,7 +97,10 @@ Task<bool> SpaceWait::next_attempt() {
   co_return !co_await common.stopping.wait_until(now + 1s);
 }
 
-Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks) {
+Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks,
+                                              u64 file_size) {
+  const bool is_large = file_size >= session->common().options.flush_run_bytes / 2;
+  const data::Source source = is_large ? data::Source::large_file : data::Source::other;
   u64 bytes = 0;
   for (const Buffer& chunk : chunks) bytes += chunk.size();
   const bool unique = session->volume().policy.data.dedupe == meta::Dedupe::off;
@@ -107,7 +110,7 @@ Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vect
   for (;;) {
     const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
     Result<data::StoredChunks> stored =
-        co_await (unique ? io->store_unique(chunks) : io->store(chunks)).result();
+        co_await (unique ? io->store_unique(chunks, source) : io->store(chunks, source)).result();
     if (stored || stored.error().code != Errc::no_space) co_return stored;
     if (!co_await wait.next_attempt()) co_return stored;
   }

@@ -6,7 +6,8 @@
 namespace claudefs::client {
 
 // Errors: those of ChunkIo::store.
-Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks);
+Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks,
+                                              u64 file_size);
 // False if a node is so full that other programs on its disk could soon take even reserved space.
 bool is_roomy(const cluster::ClusterMap& map);
 Task<Result<meta::ShardUsageReply>> usage_of_all(ClusterSession* session);  // `inodes` and `trashed_bytes`

@@ -47,6 +47,10 @@ u64 part_bytes(const Options& options, const OpenFile& file) {
   return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 15;
 }
 
+u64 size_of(const OpenFile& file) {
+  return std::max({file.attributes.size, file.flushing.end(), file.dirty.end()});
+}
+
 meta::TimedWrite commit_of(const OpenFile& file, const CommitPart& part, const data::StoredChunks& stored,
                            const std::vector<meta::SetAttributes>& then) {
   meta::TimedWrite commit = write_of(file.id(), part, stored, file.flushing.appended_from(), file.written_at);
@@ -75,7 +79,8 @@ struct KeptCommit {
   std::vector<Buffer> chunks;
 };
 Task<Result<Buffer>> store_again(ClusterSession* session, std::shared_ptr<const KeptCommit> kept) {
-  const Result<data::StoredChunks> stored = co_await store_chunks(session, kept->chunks).result();
+  const Result<data::StoredChunks> stored =
+      co_await store_chunks(session, kept->chunks, kept->commit.size_at_least.value_or(0)).result();
   if (!stored && !is_verdict(stored.error().code)) co_return fail(stored.error());
   meta::TimedWrite commit = kept->commit;
   if (stored)
@@ -189,7 +194,7 @@ void Committer::begin_storing(const FilePtr& file, CommitParts& parts, bool stre
 
 Task<void> Committer::store_ahead(FilePtr file, std::vector<Buffer> chunks,
                                   std::shared_ptr<std::optional<Result<data::StoredChunks>>> to) {
-  *to = co_await store_chunks(&session_, std::move(chunks)).result();
+  *to = co_await store_chunks(&session_, std::move(chunks), size_of(*file)).result();
   file->write_back.moved.notify_all();
 }
 
@@ -200,7 +205,7 @@ Task<Result<data::StoredChunks>> Committer::store(FilePtr file, CommitPart& part
   }
   std::vector<Buffer> chunks = chunks_of(part);
   if (chunks.empty()) co_return data::StoredChunks();
-  co_return co_await store_chunks(&session_, std::move(chunks)).result();
+  co_return co_await store_chunks(&session_, std::move(chunks), size_of(*file)).result();
 }
 
 // Stores the chunks, then commits. Repeats both if the chunks' pins had run out before the commit.

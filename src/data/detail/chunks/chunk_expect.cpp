@@ -1,4 +1,4 @@
-// ChunkIo::expect: finds out where chunks lie before a stream reads them.
+// ChunkIo::expect and prefetch_places: find out where chunks lie before they are read.
 #include <set>
 
 #include "data/detail/chunks/chunk_io_impl.h"
@@ -13,16 +13,27 @@ void ChunkIoImpl::expect(std::vector<meta::ChunkRef> chunks) {
   if (!chunks.empty()) scope_.spawn(prepare_reads(std::move(chunks)));
 }
 
+void ChunkIoImpl::prefetch_places(std::vector<meta::ChunkRef> chunks) {
+  scope_.spawn(follow_moved(std::move(chunks)));
+}
+
+Task<void> ChunkIoImpl::prefetch_records(std::vector<meta::ChunkRef> chunks) {
+  std::set<SegmentId> segments;
+  for (const meta::ChunkRef& ref : chunks) segments.insert(last_known_place(ref).segment);
+  segments.erase(SegmentId{});
+  return directory_.fetch_missing(std::move(segments));
+}
+
 // This ignores errors. The reads ask again, and report them.
 Task<void> ChunkIoImpl::prepare_reads(std::vector<meta::ChunkRef> chunks) {
   co_await follow_moved(chunks);
-  // This also fetches the records of the new segments, which reads from flash need too.
   const std::set<SegmentId> away = co_await segments_in(SegmentState::away, std::move(chunks));
   if (direct_reader_.is_in_use()) direct_reader_.expect({away.begin(), away.end()});
 }
 
 // Compaction and reduction move most chunks sooner or later, and extents keep their hints.
 Task<void> ChunkIoImpl::follow_moved(std::vector<meta::ChunkRef> chunks) {
+  co_await prefetch_records(chunks);
   const std::set<SegmentId> dead = co_await segments_in(SegmentState::dead, chunks);
   std::vector<codec::ChunkHash> hashes;
   for (const meta::ChunkRef& ref : chunks)
@@ -31,6 +42,7 @@ Task<void> ChunkIoImpl::follow_moved(std::vector<meta::ChunkRef> chunks) {
   const Result<Places> places = co_await find_places(&env_, &router_, std::move(hashes)).result();
   if (!places) co_return;
   for (const auto& [hash, place] : *places) moved_.put(hash, place.location, 1);
+  co_await prefetch_records(std::move(chunks));
 }
 
 Task<std::set<SegmentId>> ChunkIoImpl::segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks) {

@@ -12,6 +12,9 @@ constexpr std::size_t kSegmentsAtOnce = 8;
 static std::size_t parallel_writers(runtime::Env& env) {
   return std::clamp(env.network().io_reactors(), 1u, 16u);
 }
+// For so many of Options::pieces_bytes, one more is cached. Both then cover as much as extents of that size.
+constexpr u64 kBytesPerRecord = 2_KiB, kBytesPerMove = 256;
+constexpr u64 kMinMoves = 16384;
 constexpr runtime::Duration kMapAge = 3s;
 constexpr runtime::Duration kReportAgain = 20s;
 
@@ -25,6 +28,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       domain_key_(parts.domain_key),
       unencrypted_key_(codec::unencrypted_domain(parts.domain_key)),
       epochs_(parts.env, parts.router, parts.domain_key),
+      finder_(parts.env, parts.router),
       memory_(parts.env.executor(), kMemoryUnits * parallel_writers(parts.env)),
       writing_(parts.env.executor(), kSegmentsAtOnce * parallel_writers(parts.env)),
       nodes_(parts.env, parts.client, parts.router, parts.session),
@@ -36,13 +40,16 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       pool_(parts.env, parts.router, parts.session),
       direct_(parts.env, nodes_, pool_),
       cache_bytes_(options.cache_bytes),
+      pieces_bytes_(options.pieces_bytes),
       cache_(options.cache_bytes),
       disk_(options.disk),
       pieces_(options.pieces_bytes),
-      directory_(parts.env, nodes_, parts.router, scope_),
+      directory_(parts.env, nodes_, parts.router, scope_,
+                 std::max(options.pieces_bytes / kBytesPerRecord, SegmentDirectory::kMinRecords)),
       journal_(parts.env, nodes_, pool_, directory_, scope_),
       fetching_(scope_),
       fetching_bases_(scope_),
+      moved_(std::max(options.pieces_bytes / kBytesPerMove, kMinMoves)),
       scope_(parts.env.executor()) {
   // Each put has its own segments, and the blocks of a prefix are read in the order of their puts.
   if (meta::is_cache_volume(meta::volume_of(parts.session))) directory_.enable_prefetch();

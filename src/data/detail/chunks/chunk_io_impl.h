@@ -4,6 +4,7 @@
 
 #include "codec/chunk_pieces.h"
 #include "data/chunk_io.h"
+#include "data/detail/chunks/chunk_finder.h"
 #include "data/detail/keys/key_epochs.h"
 #include "data/detail/segments/journal_writer.h"
 #include "data/detail/segments/segment_reader.h"
@@ -20,19 +21,22 @@ inline constexpr u64 kMemoryUnits = 2048;  // 128 MiB of plain bytes in store() 
 class ChunkIoImpl final : public ChunkIo {
  public:
   ChunkIoImpl(Parts parts, Options options);
-  runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain) override {
-    return store_batch(std::move(plain), true);
+  runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain, Source source) override {
+    return store_batch(std::move(plain), source, true);
   }
-  runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain) override {
-    return store_batch(std::move(plain), false);
+  runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain, Source source) override {
+    return store_batch(std::move(plain), source, false);
   }
+  runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes) override;
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
+  void prefetch_places(std::vector<meta::ChunkRef> chunks) override;
   bool reads_cold_data() const override { return direct_reader_.is_in_use(); }
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
   SpaceReservation* reservation() override { return &reservation_; }
   u64 cache_bytes() const override { return cache_bytes_; }
+  u64 pieces_bytes() const override { return pieces_bytes_; }
   void set_codec(codec::ChunkCodecOptions how) override { codec_ = how; }
   const ChunkIoStats& stats() const override {
     stats_.degraded_reads = reader_.degraded_reads();
@@ -46,9 +50,9 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<void>> begin_call();
   static runtime::Task<void> watch_map(ChunkIoImpl* self);
   // chunk_store.cpp
-  runtime::Task<Result<StoredChunks>> store_batch(std::vector<Buffer> plain, bool deduplicate);
+  runtime::Task<Result<StoredChunks>> store_batch(std::vector<Buffer> plain, Source source, bool deduplicate);
   runtime::Task<void> hash_all(BatchPtr batch);
-  runtime::Task<Result<void>> find_and_pin(BatchPtr batch);
+  runtime::Task<Result<void>> find_and_pin(BatchPtr batch, Source source);
   runtime::Task<Result<void>> seal_and_write(BatchPtr batch);
   runtime::Task<Result<void>> seal_new(BatchPtr batch);
   runtime::Task<Result<void>> write_new(BatchPtr batch);
@@ -74,6 +78,7 @@ class ChunkIoImpl final : public ChunkIo {
   Location last_known_place(const meta::ChunkRef& ref);
   // chunk_expect.cpp
   runtime::Task<void> prepare_reads(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<void> prefetch_records(std::vector<meta::ChunkRef> chunks);
   runtime::Task<void> follow_moved(std::vector<meta::ChunkRef> chunks);
   // Those segments of the chunks that are in this state.
   runtime::Task<std::set<SegmentId>> segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks);
@@ -101,6 +106,7 @@ class ChunkIoImpl final : public ChunkIo {
   const codec::DomainKey domain_key_;
   const codec::DomainKey unencrypted_key_;  // for chunks that are stored unencrypted
   KeyEpochs epochs_;
+  ChunkFinder finder_;
   codec::ChunkCodecOptions codec_;
   mutable ChunkIoStats stats_;
   u64 calls_ = 0;  // since the map was last fetched
@@ -115,7 +121,7 @@ class ChunkIoImpl final : public ChunkIo {
   SegmentReader reader_;
   SegmentPool pool_;
   DirectWriter direct_;
-  const u64 cache_bytes_;
+  const u64 cache_bytes_, pieces_bytes_;
   Lru<codec::ChunkHash, Buffer> cache_;
   DiskCache* const disk_;  // nullptr if there is none
   Lru<codec::ChunkHash, PiecesPtr> pieces_;
@@ -127,8 +133,8 @@ class ChunkIoImpl final : public ChunkIo {
   // base waits for no other fetch.
   runtime::Flights<codec::ChunkHash, Buffer> fetching_bases_;
   Lru<store::ShardKey, runtime::Instant> reported_{1024};
-  Lru<codec::ChunkHash, Location> moved_{16384};  // where the index found chunks that were not at their hints
-  runtime::Scope scope_;  // last, so that its tasks are destroyed before what they use
+  Lru<codec::ChunkHash, Location> moved_;  // where the index found chunks that were not at their hints
+  runtime::Scope scope_;                   // last, so that its tasks are destroyed before what they use
 };
 
 }  // namespace claudefs::data

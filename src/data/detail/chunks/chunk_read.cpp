@@ -100,7 +100,9 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   if (record->state == SegmentState::dead)
     co_return fail(Errc::stale, fmt::format("segment {} is gone", record->id));
   read_reporter_.note(record->id);
-  Result<Buffer> stored = co_await reader_.read(record, range).result();
+  const bool skips_checks = !fresh && record->state == SegmentState::sealed;
+  Result<Buffer> stored =
+      co_await reader_.read(record, range, 0, skips_checks ? Verifier::caller : Verifier::holder).result();
   if (!stored && !fresh) {
     // Perhaps the segment was sealed, moved or removed since we last asked.
     const SegmentPtr now = co_await directory_.fetch(at.segment);
@@ -116,6 +118,11 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   const std::optional<Location> pieces_at = use == Use::parts ? std::optional(at) : std::nullopt;
   Result<Buffer> plain = co_await open(ref, *stored, base, pieces_at).result();
   if (plain && disk_ != nullptr) disk_->put(ref.hash, *stored);
+  // Only a read with all checks tells a damaged disk or link from a copy that was written wrong.
+  if (!plain && skips_checks) {
+    CFS_PROBE(data_read_repeated_with_checks, "a chunk fails verification and is read again with checksums");
+    co_return co_await fetch_from(ref, at, true, use).result();
+  }
   // A key that cannot be fetched now casts no doubt on the copy.
   if (plain || plain.error().code != Errc::corrupt) co_return plain;
   Result<Buffer> other = co_await open_around_lies(ref, record, range, use).result();

@@ -26,7 +26,7 @@ constexpr Hlc kForever{std::numeric_limits<u64>::max()};
 struct ChunkIoImpl::Batch {
   struct Chunk {
     Buffer plain;
-    codec::ChunkHash hash;
+    codec::ChunkHash hash;  // of the content, until it has a name
     std::size_t first = 0;  // the first chunk of the batch with the same content; often the chunk itself
     bool known = false;     // in the index, and pinned
     Location location;
@@ -62,7 +62,8 @@ Buffer unique_chunk(ByteSpan content, runtime::Random& random) {
   return chunk;
 }
 
-Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, bool deduplicate) {
+Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, Source source,
+                                                    bool deduplicate) {
   auto batch = std::make_shared<Batch>();
   batch->options = codec_;
   batch->key = codec_.encrypt ? domain_key_ : unencrypted_key_;
@@ -78,11 +79,13 @@ Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, b
   const auto memory =
       co_await memory_.acquire(std::clamp<u64>(batch->plain_bytes / kMemoryUnit, 1, kMemoryUnits));
   co_await hash_all(batch);
-  if (deduplicate)
-    co_await find_and_pin(batch);
-  else
-    for (std::size_t i = 0; i < batch->chunks.size(); ++i) batch->fresh.push_back(i);
+  if (deduplicate) co_await find_and_pin(batch, source);
+  for (std::size_t i = 0; !deduplicate && i < batch->chunks.size(); ++i) {
+    batch->chunks[i].hash = finder_.name_unique(batch->chunks[i].hash, source);
+    batch->fresh.push_back(i);
+  }
   co_await seal_and_write(batch);
+  finder_.note_stored(batch->stored_bytes);
   if (!batch->lost.empty())
     co_await cluster::ask_shards(env_, router_, batch->replacements(router_.shard_count()));
   co_return answer(*batch);
@@ -103,39 +106,35 @@ Task<void> ChunkIoImpl::hash_all(BatchPtr batch) {
     batch->chunks[i].first = seen.try_emplace(batch->chunks[i].hash, i).first->second;
 }
 
-// Pins all chunks without a look-up before: if a chunk is not found, the pin costs no more than the look-up.
-Task<Result<void>> ChunkIoImpl::find_and_pin(BatchPtr batch) {
-  std::map<ShardId, std::vector<std::size_t>> by_shard;
+Task<Result<void>> ChunkIoImpl::find_and_pin(BatchPtr batch, Source source) {
+  std::vector<codec::ChunkHash> hashes;
   for (std::size_t i = 0; i < batch->chunks.size(); ++i)
-    if (batch->chunks[i].first == i)
-      by_shard[meta::shard_of_chunk(batch->chunks[i].hash, router_.shard_count())].push_back(i);
-  std::vector<Task<Result<ChunkPlaces>>> calls;
-  for (const auto& [shard, members] : by_shard) {
-    PinChunks op;
-    for (const std::size_t i : members) op.hashes.push_back(batch->chunks[i].hash);
-    calls.push_back(router_.call(shard, std::move(op)));
+    if (batch->chunks[i].first == i) hashes.push_back(batch->chunks[i].hash);
+  const ChunkFinder::Found found = co_await finder_.find_and_pin(std::move(hashes), source);
+  batch->valid_until = found.valid_until;
+  auto next = found.chunks.begin();
+  for (std::size_t i = 0; i < batch->chunks.size(); ++i) {
+    Batch::Chunk& chunk = batch->chunks[i];
+    if (chunk.first != i) continue;
+    const auto& [name, place] = *next++;
+    chunk.hash = name;
+    chunk.known = place.found;
+    chunk.location = place.location;
+    if (!chunk.known) batch->fresh.push_back(i);
+    if (is_marked_lost(place)) batch->lost.push_back(i);
   }
-  std::vector<Result<ChunkPlaces>> replies;
-  if (calls.size() == 1)
-    replies.push_back(co_await std::move(calls.front()).result());
-  else
-    replies = co_await runtime::join_all(env_.executor(), std::move(calls));
-  auto reply = replies.begin();
-  for (const auto& [shard, members] : by_shard) {
-    const ChunkPlaces places = co_await std::move(*reply++);
-    if (places.places.size() != members.size())
-      co_return fail(Errc::corrupt, fmt::format("shard {} answered for another number of chunks", shard));
-    for (std::size_t n = 0; n < members.size(); ++n) {
-      Batch::Chunk& chunk = batch->chunks[members[n]];
-      chunk.known = places.places[n].found;
-      chunk.location = places.places[n].location;
-      if (!chunk.known) batch->fresh.push_back(members[n]);
-      if (is_marked_lost(places.places[n])) batch->lost.push_back(members[n]);
-    }
-    batch->valid_until = std::min(batch->valid_until, places.valid_until);
-  }
-  std::ranges::sort(batch->fresh);  // neighbours in the file stay neighbours
   co_return Result<void>();
+}
+
+Task<Result<PinnedChunks>> ChunkIoImpl::pin(std::vector<codec::ChunkHash> hashes) {
+  co_await begin_call();
+  const ChunkFinder::Found found = co_await finder_.find_and_pin(std::move(hashes), Source::other);
+  PinnedChunks out{{}, found.valid_until};
+  for (const auto& [name, place] : found.chunks) {
+    std::optional<meta::ChunkRef>& ref = out.chunks.emplace_back();
+    if (place.found) ref = meta::ChunkRef{name, place.location, place.chunk_length};
+  }
+  co_return out;
 }
 
 // If the key is rotated meanwhile, the chunks are written again: see KeyEpochs::check_current().
@@ -258,6 +257,7 @@ Task<Result<void>> ChunkIoImpl::seal_segments(std::vector<WrittenSegment> writte
     record.generation = segment.sealed.generation;
     record.nodes = std::move(segment.sealed.nodes);
     record.length = segment.sealed.length;
+    record.encrypted = segment.sealed.encrypted;
     record.granted = segment.granted;
     directory_.put(std::move(record));
   }
@@ -270,7 +270,7 @@ StoredChunks ChunkIoImpl::answer(const Batch& batch) {
   for (const Batch::Chunk& chunk : batch.chunks) {
     const Batch::Chunk& origin = batch.chunks[chunk.first];
     StoredChunk stored;
-    stored.ref.hash = chunk.hash;
+    stored.ref.hash = origin.hash;
     stored.ref.hint = origin.location;
     stored.ref.chunk_length = static_cast<u32>(chunk.plain.size());
     if (&origin == &chunk && !chunk.known) stored.new_stored_bytes = static_cast<u32>(chunk.stored.size());

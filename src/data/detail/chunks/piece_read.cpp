@@ -73,7 +73,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
   }
   const SegmentPtr record = co_await directory_.find(pieces->at.segment);
   read_reporter_.note(record->id);
-  const Buffer stored = co_await reader_.read(record, {pieces->at.offset + range.offset, range.length});
+  const Buffer stored =
+      co_await reader_.read(record, {pieces->at.offset + range.offset, range.length}, 0, Verifier::caller);
   // A piece is opened sooner than another thread wakes up.
   Result<Buffer> plain = pieces->table.open(key, hash, part, stored);
   if (plain) ++stats_.parts_read;
@@ -106,8 +107,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   const codec::PieceTable::Range range = codec::PieceTable::raw_range(*header, part);
   std::vector<Task<Result<Buffer>>> reads;
   read_reporter_.note(record->id);
-  reads.push_back(reader_.read(record, behind));
-  reads.push_back(reader_.read(record, {at.offset + range.offset, range.length}));
+  reads.push_back(reader_.read(record, behind, 0, Verifier::caller));
+  reads.push_back(reader_.read(record, {at.offset + range.offset, range.length}, 0, Verifier::caller));
   std::vector<Result<Buffer>> got = co_await runtime::join_all(env_.executor(), std::move(reads));
   const Buffer proof = co_await std::move(got[0]);
   const Buffer stored = co_await std::move(got[1]);

@@ -136,9 +136,10 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
   std::vector<Buffer> pieces;
   pieces.push_back(co_await std::move(content));
   co_await check_segment_content(env_, pieces, held.length);
+  const bool encrypted = is_ciphertext(pieces);
   const Layout layout{message.data_shards, message.parity_shards};
   std::vector<Buffer> shards = co_await encode_segment(env_, layout, std::move(pieces));
-  const ShardTarget target{message.segment, message.generation, std::move(message.nodes)};
+  const ShardTarget target{message.segment, message.generation, std::move(message.nodes), encrypted};
   const std::vector<ShardFailure> failures =
       co_await write_shards(env_, nodes_, target, std::move(shards), kSealWriteTimeout);
   if (!failures.empty()) {  // the next try has another generation, and these would fill the disks meanwhile
@@ -151,7 +152,7 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
         code, fmt::format("write to node {}: {}", failures.front().node, failures.front().error.to_string()));
   }
   seal_window_->note_arrived(held.length * kSealWeight);
-  co_return reply_of<SealFromJournal>({held.length});
+  co_return reply_of<SealFromJournal>({held.length, encrypted});
 }
 
 Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request request) {
@@ -170,11 +171,25 @@ Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request r
   co_return reply_of<ShardWrite>();
 }
 
+Task<Result<Buffer>> Handlers::read_ranges(ShardRead message) {
+  const auto read = message.skip_checksums ? &store::ShardStore::read_unverified : &store::ShardStore::read;
+  Task<Result<Buffer>> first = (shards_.*read)(message.key, message.offset, message.length);
+  if (message.second_length == 0) co_return co_await std::move(first).result();
+  std::vector<Task<Result<Buffer>>> reads;
+  reads.push_back(std::move(first));
+  reads.push_back((shards_.*read)(message.key, message.second_offset, message.second_length));
+  std::vector<Buffer> ranges;
+  for (Result<Buffer>& range : co_await runtime::join_all(env_.executor(), std::move(reads)))
+    ranges.push_back(co_await std::move(range));
+  co_return Buffer::join(ranges);
+}
+
 Handlers::Answer<ShardRead> Handlers::shard_read(ShardRead message, Request request) {
-  if (u64{message.offset} + message.length > kShardMax)
+  if (u64{message.offset} + message.length > kShardMax ||
+      u64{message.second_offset} + message.second_length > kShardMax)
     co_return fail(Errc::out_of_range, "read past the end of a shard");
   note_traffic(request);
-  Result<Buffer> bytes = co_await shards_.read(message.key, message.offset, message.length).result();
+  Result<Buffer> bytes = co_await read_ranges(message).result();
   if (!bytes && bytes.error().code == Errc::not_found) (void)co_await note_if_missing(message.key);
   const bool failed = !bytes && bytes.error().code == Errc::io_error;
   const bool damaged = !bytes && bytes.error().code == Errc::corrupt;

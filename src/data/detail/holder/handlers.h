@@ -47,6 +47,7 @@ class Handlers {
   Answer<JournalDrop> journal_drop(JournalDrop message, net::Request request);
   Answer<SealFromJournal> seal_from_journal(SealFromJournal message, net::Request request);
   Answer<ShardWrite> shard_write(ShardWrite message, net::Request request);
+  runtime::Task<Result<Buffer>> read_ranges(ShardRead message);
   Answer<ShardRead> shard_read(ShardRead message, net::Request request);
   Answer<ShardRemove> shard_remove(ShardRemove message, net::Request request);
   Answer<ShardHolds> shard_holds(ShardHolds message, net::Request request);

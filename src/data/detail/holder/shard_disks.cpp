@@ -76,10 +76,16 @@ class ShardDisksImpl final : public ShardDisks {
   }
 
   Task<Result<Buffer>> read(ShardKey key, u32 offset, u32 length) override {
+    return read_by(&ShardStore::read, key, offset, length);
+  }
+  Task<Result<Buffer>> read_unverified(ShardKey key, u32 offset, u32 length) override {
+    return read_by(&ShardStore::read_unverified, key, offset, length);
+  }
+  Task<Result<Buffer>> read_by(decltype(&ShardStore::read) method, ShardKey key, u32 offset, u32 length) {
     Error error{Errc::not_found, fmt::format("segment {}'s shard {} is not here", key.segment, key.index)};
     const Result<void> status = index_status();
     for (One* disk : holders(key)) {
-      Result<Buffer> bytes = co_await disk->shards->read(key, offset, length).result();
+      Result<Buffer> bytes = co_await (*disk->shards.*method)(key, offset, length).result();
       if (bytes) co_return bytes;
       disk->health.note_read(bytes.error());
       error = std::move(bytes.error());

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "data/detail/index/hooks.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/index/segment_index.h"
 #include "data/detail/index/wanted.h"
@@ -128,6 +129,7 @@ void IndexEffects::emit(meta::ApplyContext& context) const {
     context.emit(shard, op);
   }
   for (const SegmentId segment : shared) context.emit(shard_of(segment), ShareSegments{{segment}});
+  emit_hooks(context, added, removed);
   add_to_totals(context, totals);
 }
 

@@ -88,6 +88,7 @@ struct IndexEffects {
   VolumeId volume{};  // whose chunks build on these bases
   std::set<SegmentId>
       shared;  // what is in them goes to the object store, whatever the volume says that had it first
+  std::vector<codec::ChunkHash> added, removed;  // to and from the index
   TotalsDelta totals;
   // Sends each change to its segment's or base's shard, exactly once, and adds to this shard's totals.
   void emit(meta::ApplyContext& context) const;

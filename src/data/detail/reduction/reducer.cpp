@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "cluster/ask_shards.h"
+#include "codec/chunk_name.h"
 #include "data/detail/background/queues.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
@@ -202,7 +203,8 @@ Task<Reducer::BatchPtr> Reducer::take_unencrypted(BatchPtr batch) {
   auto encrypted = std::make_shared<std::vector<u8>>(batch->chunks.size());
   co_await runtime::compute(background_.env, batch->chunks.size(), bytes, [batch, encrypted](std::size_t i) {
     const ReductionBatch::Chunk& chunk = batch->chunks[i];
-    (*encrypted)[i] = codec::hash_chunk(batch->key.domain, chunk.plain.span()) == chunk.hash ? 1 : 0;
+    (*encrypted)[i] =
+        codec::is_name_of(chunk.hash, codec::hash_chunk(batch->key.domain, chunk.plain)) ? 1 : 0;
   });
   auto out = std::make_shared<ReductionBatch>();
   out->io = batch->io;

@@ -81,7 +81,8 @@ Task<Rebuilder::Outcome> Rebuilder::lay_out(SegmentRecord record, ShardMask lies
   Result<std::vector<Buffer>> shards =
       co_await encode_segment(background_.env, layout, std::move(*content)).result();
   if (!shards) co_return Outcome::failed;
-  ShardTarget target{record.id, background_.next_generation(record.generation), std::move(nodes)};
+  ShardTarget target{record.id, background_.next_generation(record.generation), std::move(nodes),
+                     record.encrypted};
   SealSegments op;
   op.segments.push_back({record.id, target.generation, layout, target.nodes, record.length});
   std::vector<HeldShard> old;
@@ -129,7 +130,8 @@ Task<Rebuilder::Outcome> Rebuilder::replace(SegmentRecord record, std::vector<No
               {log::kv("segment", record.id), log::kv("error", shards.error().to_string())});
     co_return Outcome::failed;
   }
-  const ShardTarget target{record.id, background_.next_generation(record.generation), std::move(nodes)};
+  const ShardTarget target{record.id, background_.next_generation(record.generation), std::move(nodes),
+                           record.encrypted};
   const ReplaceShards op{record.id, record.generation, target.generation, target.nodes};
   std::vector<HeldShard> old;
   for (std::size_t i = 0; i < target.nodes.size(); ++i)

@@ -4,6 +4,7 @@
 
 #include "data/detail/index/placement.h"
 #include "data/detail/index/wanted.h"
+#include "data/detail/segments/segment_content.h"
 
 namespace claudefs::data {
 
@@ -52,6 +53,7 @@ Task<Result<void>> PlaceSearch::next_round() {
 Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Redundancy wanted) {
   u32 length = 0;
   for (const Buffer& piece : pieces) length += static_cast<u32>(piece.size());
+  const bool encrypted = is_ciphertext(pieces);
   PlaceSearch search(env_, nodes_);
   std::optional<Granted> granted;
   Layout encoded_as{0, 0};
@@ -77,13 +79,14 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
     ++generation;
     ShardTarget target{
         granted->id, generation,
-        choose_nodes(granted->id, candidates, shards_of(*layout), nodes_.sizes(), nodes_.racks())};
+        choose_nodes(granted->id, candidates, shards_of(*layout), nodes_.sizes(), nodes_.racks()), encrypted};
     const std::vector<ShardFailure> failures =
         co_await write_shards(env_, nodes_, target, shards, search.timeout(kShardWriteTimeout));
     if (failures.empty()) {
       window_->note_arrived(length);
       WrittenSegment written;
       written.sealed = {granted->id, generation, *layout, std::move(target.nodes), length};
+      written.sealed.encrypted = encrypted;
       written.granted = granted->at;
       co_return written;
     }

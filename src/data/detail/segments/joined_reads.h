@@ -1,5 +1,6 @@
-// Joins reads of neighbouring bytes of a shard into one call. A stream asks for many chunks at once, and each
-// call costs a message, a request to the disk and wake-ups on both sides.
+// Joins reads of neighbouring bytes of a shard into one call, and also two small reads of any bytes. A stream
+// asks for many chunks at once, and each call costs a message, a request to the disk and wake-ups on both
+// sides.
 #pragma once
 
 #include <map>
@@ -11,8 +12,8 @@
 
 namespace claudefs::data {
 
-// Makes one call, and returns exactly the bytes that it asks for.
-runtime::Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead read,
+// Makes one call, and returns exactly the bytes that it asks for. `encrypted`: as in SegmentRecord.
+runtime::Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead read, bool encrypted,
                                                runtime::Duration timeout);
 
 class JoinedReads {
@@ -20,11 +21,11 @@ class JoinedReads {
   JoinedReads(Nodes& nodes, runtime::Scope& scope) : nodes_(nodes), scope_(scope) {}
   // Waits only for the tasks that are ready to run. All reads of a call share its error and its memory. So a
   // damaged block also fails its neighbours. When `patience` ends, the read fails and the holder is avoided.
-  runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, const Patience* patience);
+  runtime::Task<Result<Buffer>> read(NodeId holder, ShardRead read, bool encrypted, const Patience* patience);
 
  private:
   struct Call;
-  runtime::Task<void> send(std::shared_ptr<Call> call);
+  runtime::Task<void> send(std::shared_ptr<Call> call, bool encrypted);
 
   Nodes& nodes_;
   runtime::Scope& scope_;

@@ -21,15 +21,18 @@ class Nodes {
 
   template <class M>
   using Answer = runtime::Task<Result<net::TypedReply<typename M::Reply>>>;
+  // `least`: what the payload needs, unless the cluster keeps everything in TLS.
   template <class M>
-  Answer<M> call(NodeId node, M message, runtime::Duration timeout, Buffer payload = {}) {
-    return call_and_note(&avoided_, node, std::move(message), timeout, std::move(payload));
+  Answer<M> call(NodeId node, M message, runtime::Duration timeout, Buffer payload = {},
+                 net::Protection least = net::Protection::tls) {
+    return call_and_note(&avoided_, node, std::move(message), timeout, std::move(payload),
+                         map().strips_bypass_tls ? least : net::Protection::tls);
   }
   // Use this for calls that need the object store. A failure may be the store's, so the node stays usable for
   // all else.
   template <class M>
   Answer<M> call_for_store(NodeId node, M message, runtime::Duration timeout) {
-    return call_and_note(&avoided_for_store_, node, std::move(message), timeout, {});
+    return call_and_note(&avoided_for_store_, node, std::move(message), timeout, {}, net::Protection::tls);
   }
 
   void avoid(NodeId node);  // as after a call that has failed
@@ -54,14 +57,15 @@ class Nodes {
   using AvoidedUntil = std::map<NodeId, runtime::Instant>;
   template <class M>
   Answer<M> call_and_note(AvoidedUntil* avoided, NodeId node, M message, runtime::Duration timeout,
-                          Buffer payload) {
+                          Buffer payload, net::Protection protection) {
     if constexpr (requires { message.payer; }) message.payer = writer_;
     // The node may have been added since the last refresh.
     if (router_.address_of(node).empty()) co_await refresh();
     const std::string address = router_.address_of(node);
     if (address.empty()) co_return fail(Errc::unavailable, fmt::format("node {} has no known address", node));
     auto reply =
-        co_await net::transfer(client_, address, std::move(message), timeout, std::move(payload)).result();
+        co_await net::transfer(client_, address, std::move(message), timeout, std::move(payload), protection)
+            .result();
     if (!reply) note(*avoided, node, reply.error());
     co_return reply;
   }

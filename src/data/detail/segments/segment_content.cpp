@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "base/mutant.h"
 #include "codec/chunk_frame.h"
 #include "runtime/compute.h"
 
@@ -61,6 +62,19 @@ Result<void> check_chunks(const std::vector<Buffer>& pieces, u64 length) {
 }
 
 }  // namespace
+
+bool is_ciphertext(const std::vector<Buffer>& pieces) {
+  u64 length = 0;
+  for (const Buffer& piece : pieces) length += piece.size();
+  for (PieceWalk walk(pieces, length); walk.left() != 0;) {
+    const ByteSpan header = walk.peek(codec::kMaxChunkOverhead);
+    const Result<std::size_t> size = codec::stored_length(header);
+    if (!size || *size > walk.left()) return false;
+    if (!codec::is_encrypted(header) && !CFS_MUTANT(data_plaintext_bypasses_tls)) return false;
+    walk.skip(*size);
+  }
+  return true;
+}
 
 runtime::Task<Result<void>> check_segment_content(runtime::Env& env, std::vector<Buffer> pieces, u64 length) {
   auto checked = std::make_shared<Result<void>>();

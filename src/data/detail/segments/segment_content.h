@@ -13,4 +13,7 @@ namespace claudefs::data {
 // its data shards. Errors: corrupt, naming the offset.
 runtime::Task<Result<void>> check_segment_content(runtime::Env& env, std::vector<Buffer> pieces, u64 length);
 
+// True if `pieces` consist of encrypted chunks only. Reads just their headers.
+bool is_ciphertext(const std::vector<Buffer>& pieces);
+
 }  // namespace claudefs::data

@@ -1,4 +1,5 @@
 #include "data/detail/segments/segment_directory.h"
+#include "cluster/ask_shards.h"
 
 #include <algorithm>
 
@@ -53,6 +54,18 @@ runtime::Task<Result<meta::Nothing>> SegmentDirectory::prefetch(SegmentDirectory
   for (SegmentRecord& record : reply.records)
     if (record.state == SegmentState::sealed) self->put(std::move(record));
   co_return meta::Nothing();
+}
+
+runtime::Task<void> SegmentDirectory::fetch_missing(std::set<SegmentId> segments) {
+  std::map<ShardId, FindSegments> asks;
+  for (const SegmentId segment : segments)
+    if (known_.find(segment) == nullptr) asks[shard_of(segment)].segments.push_back(segment);
+  if (asks.empty()) co_return;
+  auto replies = co_await cluster::ask_shards(env_, router_, std::move(asks)).result();
+  if (!replies) co_return;
+  for (auto& [shard, reply] : *replies)
+    for (SegmentRecord& record : reply.records)
+      if (known_.find(record.id) == nullptr) put(std::move(record));
 }
 
 void SegmentDirectory::put(SegmentRecord record) {

@@ -52,12 +52,13 @@ static Result<std::vector<Buffer>> one_piece(Result<Buffer> bytes) {
   return std::vector(1, *bytes);
 }
 
-Task<Result<Buffer>> SegmentReader::read(SegmentPtr record, SegmentRange range, ShardMask without) {
-  co_return Buffer::join(co_await read_pieces(record, range, without));
+Task<Result<Buffer>> SegmentReader::read(SegmentPtr record, SegmentRange range, ShardMask without,
+                                         Verifier verifier) {
+  co_return Buffer::join(co_await read_pieces(record, range, without, verifier));
 }
 
 Task<Result<std::vector<Buffer>>> SegmentReader::read_pieces(SegmentPtr record, SegmentRange range,
-                                                             ShardMask without) {
+                                                             ShardMask without, Verifier verifier) {
   if (record->state == SegmentState::dead)
     co_return fail(Errc::stale, fmt::format("segment {} is gone", record->id));
   if (record->state == SegmentState::open)
@@ -68,7 +69,7 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_pieces(SegmentPtr record, 
         co_return std::vector(1, *direct);
     co_return one_piece(co_await read_stored(record->id, range, verify_stored_).result());
   }
-  Result<std::vector<Buffer>> got = co_await read_sealed(record, range, without).result();
+  Result<std::vector<Buffer>> got = co_await read_sealed(record, range, without, verifier).result();
   if (got || (got.error().code != Errc::corrupt && got.error().code != Errc::unavailable)) co_return got;
   Result<Buffer> stored = co_await read_stored(record->id, range, verify_stored_).result();
   if (!stored) co_return got;
@@ -77,17 +78,17 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_pieces(SegmentPtr record, 
 }
 
 Task<Result<std::vector<Buffer>>> SegmentReader::read_sealed(SegmentPtr record, SegmentRange range,
-                                                             ShardMask without) {
+                                                             ShardMask without, Verifier verifier) {
   const codec::StripeLayout layout =
       co_await codec::StripeLayout::create(record->layout.data_shards, record->length);
   const std::vector<Place> places = co_await layout.places(range.offset, range.length);
   const TransferWindow::Slot slot = co_await TransferWindow::enter(window_, range.length);
   std::vector<Buffer> pieces;
   if (places.size() == 1) {
-    pieces.push_back(co_await read_place(record, places.front(), without));
+    pieces.push_back(co_await read_place(record, places.front(), without, verifier));
   } else {
     std::vector<Task<Result<Buffer>>> reads;
-    for (const Place& place : places) reads.push_back(read_place(record, place, without));
+    for (const Place& place : places) reads.push_back(read_place(record, place, without, verifier));
     for (Result<Buffer>& part : co_await runtime::join_all(env_.executor(), std::move(reads)))
       pieces.push_back(co_await std::move(part));
   }
@@ -97,7 +98,7 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_sealed(SegmentPtr record, 
 
 Task<Result<Buffer>> SegmentReader::read_shard(SegmentPtr record, unsigned index) {
   const u64 length = codec::StripeLayout::shard_length(record->layout.data_shards, record->length);
-  co_return co_await read_place(record, {index, 0, length}, 0).result();
+  co_return co_await read_place(record, {index, 0, length}, 0, Verifier::holder).result();
 }
 
 Task<Result<std::vector<Buffer>>> SegmentReader::read_shards(SegmentPtr record, ShardMask wanted,
@@ -148,13 +149,14 @@ Task<Result<Buffer>> SegmentReader::read_journal(SegmentPtr record, SegmentRange
   co_return fail(std::move(last));
 }
 
-Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, ShardMask without) {
+Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, ShardMask without,
+                                               Verifier verifier) {
   const bool can_rebuild = record->layout.parity_shards != 0;
   const bool trusted = !has(without, place.shard);
-  if (trusted && !can_rebuild) co_return co_await ask_holder(record, place).result();
+  if (trusted && !can_rebuild) co_return co_await ask_holder(record, place, Try::last, verifier).result();
   if (trusted && nodes_.usable(record->nodes[place.shard])) {
     // Only this first try is joined with others, so that the damage of a neighbour cannot fail the read.
-    Result<Buffer> direct = co_await ask_holder(record, place, Try::first).result();
+    Result<Buffer> direct = co_await ask_holder(record, place, Try::first, verifier).result();
     if (direct) co_return direct;
   }
   CFS_PROBE(data_degraded_read, "bytes are rebuilt from other shards");
@@ -175,17 +177,18 @@ Task<Result<Buffer>> SegmentReader::read_place(SegmentPtr record, Place place, S
   co_return rebuilt;
 }
 
-Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Try which) {
+Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, Try which, Verifier verifier) {
   ShardRead message;
   message.key = record->key_of(place.shard);
   message.offset = static_cast<u32>(place.offset);
   message.length = static_cast<u32>(place.length);
+  message.skip_checksums = verifier == Verifier::caller;
   const NodeId node = record->nodes[place.shard];
   const runtime::Instant began = env_.now();
   const Duration timeout = which == Try::first ? patience_.limit() : kReadTimeout;
   Task<Result<Buffer>> call = which == Try::first && joined_ != nullptr
-                                  ? joined_->read(node, message, &patience_)
-                                  : read_from_holder(&nodes_, node, message, timeout);
+                                  ? joined_->read(node, message, record->encrypted, &patience_)
+                                  : read_from_holder(&nodes_, node, message, record->encrypted, timeout);
   Result<Buffer> reply = co_await std::move(call).result();
   if (!reply) {
     if (is_lost(reply.error()) && tell_)

@@ -22,6 +22,8 @@ struct SegmentRange {
 };
 // A bit for each shard, or each journal of an open segment, by its place in the record.
 using ShardMask = u32;
+// `caller`: it verifies all bytes against their hash, and reads again with `holder` if they are wrong.
+enum class Verifier : u8 { holder, caller };
 
 class SegmentReader {
  public:
@@ -40,10 +42,12 @@ class SegmentReader {
   // `without`: shards that must not be used, because their bytes are wrong. Errors: stale (the segment is
   // gone), unavailable (enough shards may come back), corrupt (too few good copies exist, or the record is
   // old), out_of_range.
-  runtime::Task<Result<Buffer>> read(SegmentPtr record, SegmentRange range, ShardMask without = 0);
+  runtime::Task<Result<Buffer>> read(SegmentPtr record, SegmentRange range, ShardMask without = 0,
+                                     Verifier verifier = Verifier::holder);
   // The same in several pieces, for long ranges: to join them costs a copy.
   runtime::Task<Result<std::vector<Buffer>>> read_pieces(SegmentPtr record, SegmentRange range,
-                                                         ShardMask without = 0);
+                                                         ShardMask without = 0,
+                                                         Verifier verifier = Verifier::holder);
   // Reads a whole shard of a sealed segment. If its holder does not give it, makes it from others. Errors: as
   // read().
   runtime::Task<Result<Buffer>> read_shard(SegmentPtr record, unsigned index);
@@ -58,10 +62,12 @@ class SegmentReader {
   struct Gathered;
   runtime::Task<Result<Buffer>> read_journal(SegmentPtr record, SegmentRange range, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> read_sealed(SegmentPtr record, SegmentRange range,
-                                                         ShardMask without);
-  runtime::Task<Result<Buffer>> read_place(SegmentPtr record, Place place, ShardMask without);
+                                                         ShardMask without, Verifier verifier);
+  runtime::Task<Result<Buffer>> read_place(SegmentPtr record, Place place, ShardMask without,
+                                           Verifier verifier);
   enum class Try : u8 { first, last };  // the first one gives up early, since other shards can help
-  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, Try which = Try::last);
+  runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, Try which = Try::last,
+                                           Verifier verifier = Verifier::holder);
   runtime::Task<Result<Buffer>> rebuild(SegmentPtr record, Place place, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> reconstruct(SegmentPtr record, Place stretch,
                                                          std::vector<unsigned> wanted, ShardMask without);

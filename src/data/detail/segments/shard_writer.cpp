@@ -27,11 +27,12 @@ Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layou
 }
 
 static Task<Result<void>> write_shard(Nodes& nodes, NodeId node, store::ShardKey key, Buffer shard,
-                                      runtime::Duration timeout) {
+                                      runtime::Duration timeout, bool encrypted) {
   ShardWrite message;
   message.key = key;
   message.writer = nodes.writer();
-  co_await nodes.call(node, message, timeout, std::move(shard));
+  co_await nodes.call(node, message, timeout, std::move(shard),
+                      encrypted ? net::Protection::mac : net::Protection::tls);
   co_return Result<void>();
 }
 
@@ -44,7 +45,7 @@ Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, Sh
     if (target.nodes[i] == NodeId{}) continue;
     const store::ShardKey key{target.segment, static_cast<u8>(i), target.generation};
     to.push_back(target.nodes[i]);
-    writes.push_back(write_shard(nodes, to.back(), key, std::move(shards[i]), timeout));
+    writes.push_back(write_shard(nodes, to.back(), key, std::move(shards[i]), timeout, target.encrypted));
   }
   std::vector<Result<void>> results = co_await runtime::join_all(env.executor(), std::move(writes));
   std::vector<ShardFailure> failures;

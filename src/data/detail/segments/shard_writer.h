@@ -19,6 +19,7 @@ struct ShardTarget {
   SegmentId segment{};
   u32 generation = 0;
   std::vector<NodeId> nodes;  // one for each shard; node 0: this one is not written
+  bool encrypted = false;     // as in SegmentRecord
 };
 // Writes all shards in parallel and returns those that failed. If none did, all are durable.
 runtime::Task<std::vector<ShardFailure>> write_shards(runtime::Env& env, Nodes& nodes, ShardTarget target,

@@ -1,0 +1,142 @@
+#include "data/detail/chunks/chunk_finder.h"
+
+#include "base/probe.h"
+#include "cluster/ask_shards.h"
+#include "data/detail/index/hooks.h"
+#include "data/detail/index/lost_chunks.h"
+#include "meta/data_path.h"
+
+namespace claudefs::data {
+
+using runtime::Task;
+
+constexpr u64 kBytesPerHome = 256_MiB;
+constexpr std::size_t kMaxHooksPerSearch = 3;
+constexpr std::size_t kMaxRecentHomes = 4;
+constexpr u32 kMaxHomeMisses = 16;
+// New chunks join a home that has one in so many of their neighbours, so that versions of a file share it.
+constexpr std::size_t kJoinShare = 4;
+
+static bool is_indexed(const ChunkPlace& place) { return place.found || is_marked_lost(place); }
+
+struct ChunkFinder::Search {
+  std::vector<codec::ChunkHash> hashes;
+  std::vector<std::optional<Chunk>> indexed;  // for each hash
+  std::map<Home, std::size_t> hits;           // has every home that was asked
+  Hlc valid_until{~u64{0}};
+};
+
+bool ChunkFinder::uses_homes() const { return router_.map().min_client_level >= meta::kDataPathLevel; }
+
+ChunkFinder::Home ChunkFinder::home_for(Source source) {
+  if (source != Source::large_file || !uses_homes()) return std::nullopt;
+  if (!own_) own_ = ShardId{static_cast<u16>(env_.random().next() % router_.shard_count())};
+  return own_;
+}
+
+codec::ChunkHash ChunkFinder::name_in(Home home, const codec::ChunkHash& hash) const {
+  return home ? codec::homed_name(hash, home->value, router_.shard_count()) : hash;
+}
+
+codec::ChunkHash ChunkFinder::name_unique(const codec::ChunkHash& hash, Source source) {
+  return name_in(home_for(source), hash);
+}
+
+void ChunkFinder::note_stored(u64 bytes) {
+  own_bytes_ += bytes;
+  if (own_ && own_bytes_ < kBytesPerHome) return;
+  // Its last hooks are still on their way.
+  if (own_) remember(std::exchange(own_, std::nullopt));
+  own_bytes_ = 0;
+}
+
+// There is no lookup before the pin: if no chunk is found, the pin costs no more.
+Task<Result<void>> ChunkFinder::pin_in(Home home, std::shared_ptr<Search> search) {
+  if (!search->hits.try_emplace(home, 0).second) co_return Result<void>();
+  std::map<ShardId, PinChunks> pins;
+  std::map<ShardId, std::vector<std::size_t>> members;
+  for (std::size_t i = 0; i < search->hashes.size(); ++i) {
+    if (search->indexed[i]) continue;
+    const codec::ChunkHash name = name_in(home, search->hashes[i]);
+    const ShardId shard = meta::shard_of_chunk(name, router_.shard_count());
+    pins[shard].hashes.push_back(name);
+    members[shard].push_back(i);
+  }
+  for (const auto& [shard, reply] : co_await cluster::ask_shards(env_, router_, std::move(pins))) {
+    const std::vector<std::size_t>& asked = members.at(shard);
+    if (reply.places.size() != asked.size())
+      co_return fail(Errc::corrupt, fmt::format("shard {} answered for another number of chunks", shard));
+    search->valid_until = std::min(search->valid_until, reply.valid_until);
+    for (std::size_t n = 0; n < asked.size(); ++n) {
+      if (!is_indexed(reply.places[n])) continue;
+      ++search->hits[home];
+      // A lost chunk comes first, because storing it again repairs the files that refer to it.
+      std::optional<Chunk>& chunk = search->indexed[asked[n]];
+      if (!chunk || is_marked_lost(reply.places[n]))
+        chunk = {name_in(home, search->hashes[asked[n]]), reply.places[n]};
+    }
+  }
+  co_return Result<void>();
+}
+
+Task<Result<void>> ChunkFinder::follow_hook(codec::ChunkHash hash, std::shared_ptr<Search> search) {
+  const ShardId shard = meta::shard_of_chunk(hash, router_.shard_count());
+  const FindHome::Reply reply = co_await router_.call(shard, FindHome{hash});
+  if (reply.home && reply.home->value < router_.shard_count()) {
+    CFS_PROBE(data_hook_followed, "a hook leads a writer to a home");
+    co_await pin_in(reply.home, search);
+  }
+  if (reply.is_named_by_hash) co_await pin_in(std::nullopt, search);
+  co_return Result<void>();
+}
+
+void ChunkFinder::remember(Home home) {
+  std::erase_if(recent_, [&](const Recent& each) { return each.home == home; });
+  recent_.insert(recent_.begin(), {home});
+  if (recent_.size() > kMaxRecentHomes) recent_.pop_back();
+}
+
+void ChunkFinder::remember_hits(const Search& search, Source source) {
+  for (Recent& each : recent_) ++each.misses;
+  for (const auto& [home, hits] : search.hits) {
+    // A search by hash costs a request per chunk, so small files or one common chunk must not keep it going.
+    const bool is_stream = source == Source::large_file && hits * kJoinShare >= search.hashes.size();
+    if (hits != 0 && (home || is_stream)) remember(home);
+  }
+  std::erase_if(recent_, [](const Recent& each) { return each.misses > kMaxHomeMisses; });
+}
+
+Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::ChunkHash> hashes,
+                                                           Source source) {
+  const auto search = std::make_shared<Search>();
+  search->indexed.resize(hashes.size());
+  search->hashes = std::move(hashes);
+  Home target = home_for(source);
+  std::vector<Task<Result<void>>> steps;
+  steps.push_back(pin_in(target, search));
+  if (uses_homes()) {
+    for (const Recent& each : recent_) steps.push_back(pin_in(each.home, search));
+    std::size_t hooks = 0;
+    for (const codec::ChunkHash& hash : search->hashes)
+      if (is_hook(hash) && ++hooks <= kMaxHooksPerSearch) steps.push_back(follow_hook(hash, search));
+  }
+  if (steps.size() == 1)
+    co_await std::move(steps.front());
+  else
+    for (Result<void>& step : co_await runtime::join_all(env_.executor(), std::move(steps)))
+      co_await std::move(step);
+  remember_hits(*search, source);
+
+  std::size_t most = 0;
+  for (const auto& [home, hits] : search->hits)
+    if (source == Source::large_file && home && hits > most && hits * kJoinShare >= search->hashes.size()) {
+      target = home;
+      most = hits;
+    }
+  Found found{{}, search->valid_until};
+  for (std::size_t i = 0; i < search->hashes.size(); ++i)
+    found.chunks.push_back(search->indexed[i].value_or(Chunk{name_in(target, search->hashes[i]), {}}));
+  co_return found;
+}
+
+}  // namespace claudefs::data

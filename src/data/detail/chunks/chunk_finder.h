@@ -1,0 +1,53 @@
+// Finds and pins the stored chunks that have given content, and names those that are new:
+// docs/architecture/chunk-index.md#homes.
+#pragma once
+
+#include "cluster/shard_call.h"
+#include "data/chunk_io.h"
+#include "data/operations.h"
+
+namespace claudefs::data {
+
+class ChunkFinder {
+ public:
+  ChunkFinder(runtime::Env& env, cluster::Router& router) : env_(env), router_(router) {}
+
+  struct Chunk {
+    codec::ChunkHash name;
+    ChunkPlace place;  // as PinChunks has answered for that name
+  };
+  struct Found {
+    std::vector<Chunk> chunks;  // in the order of the request
+    Hlc valid_until{};
+  };
+  // Each name of the result has been pinned, so a lost chunk is never mistaken for a
+  // new one. Errors: the router's.
+  runtime::Task<Result<Found>> find_and_pin(std::vector<codec::ChunkHash> hashes, Source source);
+  // For content that no other chunk has.
+  codec::ChunkHash name_unique(const codec::ChunkHash& hash, Source source);
+  void note_stored(u64 bytes);
+
+ private:
+  using Home = std::optional<ShardId>;  // none: each chunk is in the shard of its hash
+  struct Search;
+  struct Recent {
+    Home home;
+    u32 misses = 0;  // searches since its last hit
+  };
+
+  bool uses_homes() const;
+  Home home_for(Source source);
+  codec::ChunkHash name_in(Home home, const codec::ChunkHash& hash) const;
+  runtime::Task<Result<void>> pin_in(Home home, std::shared_ptr<Search> search);
+  runtime::Task<Result<void>> follow_hook(codec::ChunkHash hash, std::shared_ptr<Search> search);
+  void remember(Home home);
+  void remember_hits(const Search& search, Source source);
+
+  runtime::Env& env_;
+  cluster::Router& router_;
+  Home own_;  // for the new chunks of large files
+  u64 own_bytes_ = 0;
+  std::vector<Recent> recent_;  // the latest hit comes first
+};
+
+}  // namespace claudefs::data

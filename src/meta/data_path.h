@@ -1,0 +1,23 @@
+// Settings of the data path that an upgraded cluster gets only when its operator chooses them. They are in
+// the node map, and need level 4.
+#pragma once
+
+#include <optional>
+
+#include "meta/operations.h"
+
+namespace claudefs::meta {
+
+// From this level on, clients understand homed chunk names.
+inline constexpr u32 kDataPathLevel = 4;
+
+// To the leader of shard 0. A field without a value stays as it is.
+struct SetDataPath {
+  static constexpr u16 kKind = 0x01ce;
+  using Reply = Nothing;
+  std::optional<u32> min_client_level;  // the caller must know that no stored chunk needs more
+  std::optional<bool> strips_bypass_tls;
+  static auto fields(auto& self) { return field_list(self.min_client_level, self.strips_bypass_tls); }
+};
+
+}  // namespace claudefs::meta
