@@ -1,10 +1,10 @@
 #include "http/message.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include <openssl/crypto.h>
 
+#include "base/percent_encode.h"
 #include "net/certificates.h"
 
 namespace claudefs::http {
@@ -51,21 +51,10 @@ runtime::Task<Result<std::string>> read_all(BodyStream body) {
 }
 
 Result<std::string> percent_decode(std::string_view text, bool plus_is_space) {
-  std::string out;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      out += plus_is_space && text[i] == '+' ? ' ' : text[i];
-      continue;
-    }
-    const char* digits = text.data() + i + 1;
-    u8 value = 0;
-    if (i + 2 >= text.size() || std::from_chars(digits, digits + 2, value, 16).ptr != digits + 2 ||
-        value == 0)
-      return fail(Errc::invalid_argument, "the URL has an invalid escape: write % as %25");
-    out += static_cast<char>(value);
-    i += 2;
-  }
-  return out;
+  std::optional<std::string> decoded = try_percent_decode(text, plus_is_space);
+  if (!decoded || text.contains("%00"))
+    return fail(Errc::invalid_argument, "the URL has an invalid escape: write % as %25");
+  return std::move(*decoded);
 }
 
 bool is_same_secret(std::string_view a, std::string_view b) {

@@ -1,55 +1,41 @@
 #include "migrate/detail/bucket_replies.h"
 
-#include <expat.h>
-
 #include <charconv>
 #include <chrono>
 #include <functional>
 
 #include <fmt/format.h>
 
+#include "base/percent_encode.h"
+#include "objects/xml_reader.h"
+
 namespace claudefs::migrate {
 namespace {
 
 constexpr std::size_t kElementPathMax = 256;
 
-struct XmlWalk {
-  std::function<void(const std::string& path, std::string text)> on_end;
-  XML_Parser parser = nullptr;
+// Calls `visit` at the end of each element.
+Result<void> walk_xml(std::string_view xml,
+                      const std::function<void(const std::string& path, std::string text)>& visit) {
   std::string path, text;
-};
-
-Result<void> walk_xml(std::string_view xml, decltype(XmlWalk::on_end) on_end) {
-  const std::unique_ptr<XML_ParserStruct, decltype(&XML_ParserFree)> parser(XML_ParserCreate("UTF-8"),
-                                                                            XML_ParserFree);
-  XmlWalk walk{std::move(on_end), parser.get()};
-  XML_SetUserData(parser.get(), &walk);
-  XML_SetElementHandler(
-      parser.get(),
-      [](void* data, const char* name, const char**) {
-        auto& at = *static_cast<XmlWalk*>(data);
-        at.path.append("/").append(name);
-        at.text.clear();
-        if (at.path.size() > kElementPathMax) XML_StopParser(at.parser, XML_FALSE);
-      },
-      [](void* data, const char*) {
-        auto& at = *static_cast<XmlWalk*>(data);
-        at.on_end(at.path, std::exchange(at.text, {}));
-        at.path.resize(at.path.rfind('/'));
-      });
-  XML_SetCharacterDataHandler(parser.get(), [](void* data, const char* text, int length) {
-    static_cast<XmlWalk*>(data)->text.append(text, static_cast<std::size_t>(length));
-  });
-  XML_SetStartDoctypeDeclHandler(parser.get(), [](void* data, const char*, const char*, const char*, int) {
-    XML_StopParser(static_cast<XmlWalk*>(data)->parser, XML_FALSE);
-  });
-  if (XML_Parse(parser.get(), xml.data(), static_cast<int>(xml.size()), 1) == XML_STATUS_OK) return {};
+  const auto on_start = [&](std::string_view name) -> Result<void> {
+    path.append("/").append(name);
+    text.clear();
+    if (path.size() > kElementPathMax) return fail(Errc::too_big);
+    return {};
+  };
+  const auto on_text = [&](std::string_view piece) { text += piece; };
+  const auto on_end = [&] {
+    visit(path, std::exchange(text, {}));
+    path.resize(path.rfind('/'));
+  };
+  if (objects::read_xml(xml, {on_start, on_text, on_end})) return {};
   return fail(Errc::corrupt, "the reply is not the XML of an S3 server; check --endpoint");
 }
 
 template <class T>
-bool read_number(std::string_view text, T& number, int base = 10) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base);
+bool read_number(std::string_view text, T& number) {
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   return error == std::errc() && end == text.data() + text.size();
 }
 
@@ -68,18 +54,9 @@ bool read_time(std::string_view text, meta::Time& time) {
 }
 
 bool decode_key(std::string& key) {
-  std::string plain;
-  for (std::size_t at = 0; at < key.size(); ++at) {
-    u8 byte = key[at] == '+' ? ' ' : key[at];
-    if (key[at] == '%') {
-      if (at + 2 >= key.size() || !read_number(std::string_view(key).substr(at + 1, 2), byte, 16))
-        return false;
-      at += 2;
-    }
-    plain.push_back(static_cast<char>(byte));
-  }
-  key = std::move(plain);
-  return true;
+  std::optional<std::string> plain = try_percent_decode(key, true);
+  if (plain) key = std::move(*plain);
+  return plain.has_value();
 }
 
 }  // namespace

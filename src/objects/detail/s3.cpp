@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "base/percent_encode.h"
 #include "objects/detail/refusal.h"
 #include "objects/detail/signature.h"
 #include "objects/s3_client.h"
@@ -69,7 +70,7 @@ class S3Store final : public ObjectStore, public S3Client {
     co_return Result<void>();
   }
   Result<SignedGet> sign_get(std::string name, u64 offset, u64 length) override {
-    const std::string path = detail::escape_path(path_ + options_.prefix + name);
+    const std::string path = percent_encode(path_ + options_.prefix + name, "/");
     HttpRequest request = get_request(offset, length);
     detail::sign(request, host_, path, detail::hash_of({}), credentials_(), options_.region, env_.wall_now());
     SignedGet out{scheme_ + host_ + path, {}, options_.authorities};
@@ -84,10 +85,8 @@ class S3Store final : public ObjectStore, public S3Client {
  private:
   static std::string text_of(const S3Query& query) {
     std::string text;
-    for (const auto& [name, value] : query) {
-      text += (text.empty() ? "" : "&") + name + "=";
-      for (const char each : detail::escape_path(value)) text += each == '/' ? "%2F" : std::string(1, each);
-    }
+    for (const auto& [name, value] : query)
+      text += (text.empty() ? "" : "&") + name + "=" + percent_encode(value);
     return text;
   }
   static HttpRequest get_request(u64 offset, u64 length) {
@@ -99,7 +98,7 @@ class S3Store final : public ObjectStore, public S3Client {
   }
   // Makes the request again until it has a definite answer.
   Task<Result<HttpReply>> send(std::string name, HttpRequest request, std::string query = {}) {
-    const std::string path = detail::escape_path(path_ + options_.prefix + name);
+    const std::string path = percent_encode(path_ + options_.prefix + name, "/");
     request.url = scheme_ + host_ + path + (query.empty() ? "" : "?" + query);
     std::string hash = detail::hash_of({});
     if (!request.body.empty()) co_await env_.offload().run([&] { hash = detail::hash_of(request.body); });

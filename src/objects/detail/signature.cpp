@@ -5,12 +5,12 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <memory>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 
+#include "base/base64.h"
 #include "base/check.h"
 
 namespace claudefs::objects::detail {
@@ -52,19 +52,7 @@ std::string content_md5(const std::vector<Buffer>& content) {
     CFS_CHECK(EVP_DigestUpdate(context.get(), piece.data(), piece.size()) == 1);
   std::array<unsigned char, 16> digest{};
   CFS_CHECK(EVP_DigestFinal_ex(context.get(), digest.data(), nullptr) == 1);
-  std::array<unsigned char, 25> text{};
-  const int length = EVP_EncodeBlock(text.data(), digest.data(), digest.size());
-  return {text.begin(), text.begin() + length};
-}
-
-std::string escape_path(std::string_view path) {
-  std::string out;
-  for (const char each : path) {
-    const auto byte = static_cast<unsigned char>(each);
-    const bool stays = byte < 0x80 && (std::isalnum(byte) != 0 || std::string_view("-._~/").contains(each));
-    out += stays ? std::string(1, each) : fmt::format("%{:02X}", byte);
-  }
-  return out;
+  return to_base64({reinterpret_cast<const char*>(digest.data()), digest.size()});
 }
 
 void sign(runtime::HttpRequest& request, std::string_view host, std::string_view path,

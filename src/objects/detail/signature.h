@@ -13,8 +13,6 @@ namespace claudefs::objects::detail {
 
 std::string hash_of(const std::vector<Buffer>& content);      // SHA-256, in hexadecimal digits
 std::string content_md5(const std::vector<Buffer>& content);  // in base64; empty: OpenSSL forbids MD5
-// As paths and signatures have it: everything is escaped but letters, digits, "-._~" and "/".
-std::string escape_path(std::string_view path);
 
 // Adds the fields `x-amz-date`, `x-amz-content-sha256`, perhaps `x-amz-security-token`, and `authorization`,
 // which signs all fields and the host. `path` and `query` are escaped, and `query` is sorted.

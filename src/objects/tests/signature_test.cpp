@@ -1,5 +1,6 @@
 // Goal: signatures are those that S3 computes. Method: the examples of Amazon's documentation.
 #include "objects/detail/signature.h"
+#include "base/percent_encode.h"
 
 #include <gtest/gtest.h>
 
@@ -25,13 +26,8 @@ TEST(Signature, IsThatOfTheExamples) {
                           .fields = {{"date", "Fri, 24 May 2013 00:00:00 GMT"},
                                      {"x-amz-storage-class", "REDUCED_REDUNDANCY"}},
                           .body = {Buffer::copy_of("Welcome to "), Buffer::copy_of("Amazon S3.")}},
-                         escape_path("/test$file.text")),
+                         percent_encode("/test$file.text", "/")),
             "98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd");
-}
-
-TEST(Signature, PathsAreEscaped) {
-  EXPECT_EQ(escape_path("/a-b_c.d~e/F 9+%"), "/a-b_c.d~e/F%209%2B%25");
-  EXPECT_EQ(escape_path("ä"), "%C3%A4");
 }
 
 }  // namespace

@@ -10,6 +10,8 @@
 #include <openssl/pem.h>
 #include <jwt/jwt.hpp>
 
+#include "base/base64.h"
+
 namespace claudefs::web {
 namespace {
 
@@ -125,10 +127,8 @@ Result<void> check_claims(const Json& claims, const ExpectedClaims& expected) {
 
 }  // namespace
 
-std::string base64(std::string_view bytes) { return jwt::base64_encode(bytes.data(), bytes.size()); }
-
 std::string base64url(std::string_view bytes) {
-  std::string text = base64(bytes);
+  std::string text = to_base64(bytes);
   text.resize(jwt::base64_uri_encode(text.data(), text.size()));
   return text;
 }

@@ -15,7 +15,6 @@ struct ExpectedClaims {
 // `key_set` is the provider's JWK set. Returns the claims. Errors: access_denied.
 Result<Json> verify_id_token(std::string_view token, const Json& key_set, const ExpectedClaims& expected);
 
-std::string base64(std::string_view bytes);
 std::string base64url(std::string_view bytes);
 // Returns an empty string unless `object` has a string of this name.
 std::string string_member(const Json& object, const char* name);

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "base/base64.h"
 #include "base/percent_encode.h"
 #include "net/certificates.h"
 #include "web/detail/id_token.h"
@@ -190,7 +191,7 @@ Reply OidcClient::redeem(Json provider, std::string code, std::string secret) {
   if (!options_.client_secret.empty() && takes_basic_auth(provider)) {
     const std::string pair =
         percent_encode(options_.client_id) + ":" + percent_encode(options_.client_secret);
-    request.fields.push_back({"Authorization", "Basic " + base64(pair)});
+    request.fields.push_back({"Authorization", "Basic " + to_base64(pair)});
   } else {
     form["client_id"] = options_.client_id;
     if (!options_.client_secret.empty()) form["client_secret"] = options_.client_secret;

@@ -2,6 +2,7 @@
 
 #include "access/s3/detail/lifecycle.h"
 #include "access/s3/detail/text.h"
+#include "base/percent_encode.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -189,7 +190,7 @@ void add_expiration_header(Headers& headers, const Bucket& bucket, std::string_v
   if (const std::optional<Expiry> expiry = expiry_of(bucket, key, object))
     headers.emplace_back("x-amz-expiration",
                          fmt::format(R"(expiry-date="{}", rule-id="{}")", http_date(expiry->at),
-                                     uri_encode(expiry->rule, true)));
+                                     percent_encode(expiry->rule, "/")));
 }
 
 }  // namespace claudefs::access::s3

@@ -2,6 +2,7 @@
 
 #include "access/s3/detail/fault.h"
 #include "access/s3/detail/text.h"
+#include "base/base64.h"
 
 namespace claudefs::access::s3 {
 namespace {

@@ -5,6 +5,8 @@
 #include "access/s3/detail/digest.h"
 #include "access/s3/detail/fault.h"
 #include "access/s3/detail/text.h"
+#include "base/base64.h"
+#include "base/percent_encode.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -71,7 +73,7 @@ Result<Claim> claim_in_query(const http::Request& request) {
 std::string canonical_query(const http::Request& request) {
   std::map<std::string, std::string> encoded;
   for (const auto& [name, value] : request.query)
-    if (name != "X-Amz-Signature") encoded[uri_encode(name, false)] = uri_encode(value, false);
+    if (name != "X-Amz-Signature") encoded[percent_encode(name)] = percent_encode(value);
   std::string out;
   for (const auto& [name, value] : encoded)
     out += fmt::format("{}{}={}", out.empty() ? "" : "&", name, value);
@@ -202,7 +204,7 @@ Result<ChunkSigner> verify_claim(const Claim& claim, const http::Request& reques
   if (payload.empty()) payload = sha256_hex("");
   const ChunkSigner signer(claim, secret);
   // Some clients sign the path as they send it, not in its canonical encoding.
-  for (const std::string& uri : {uri_encode(request.path, true), request.raw_path}) {
+  for (const std::string& uri : {percent_encode(request.path, "/"), request.raw_path}) {
     const std::string canonical =
         fmt::format("{}\n{}\n{}\n{}\n{}\n{}", signed_method(request), uri, canonical_query(request), headers,
                     claim.signed_headers, payload);

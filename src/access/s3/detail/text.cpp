@@ -5,8 +5,6 @@
 #include <cctype>
 #include <charconv>
 
-#include <openssl/evp.h>
-
 #include "base/hex.h"
 
 namespace claudefs::access::s3 {
@@ -85,18 +83,6 @@ bool is_utf8(std::string_view text) {
   return true;
 }
 
-std::string uri_encode(std::string_view text, bool keep_slash) {
-  std::string out;
-  for (const char c : text) {
-    if (std::isalnum(static_cast<unsigned char>(c)) || std::string_view("-._~").contains(c) ||
-        (c == '/' && keep_slash))
-      out += c;
-    else
-      out += fmt::format("%{:02X}", static_cast<u8>(c));
-  }
-  return out;
-}
-
 std::string to_hex(std::string_view bytes) { return hex_text(as_bytes(bytes)); }
 
 std::optional<std::string> from_hex(std::string_view text) {
@@ -107,24 +93,6 @@ std::optional<std::string> from_hex(std::string_view text) {
     if (!value) return std::nullopt;
     out += static_cast<char>(*value);
   }
-  return out;
-}
-
-std::string to_base64(std::string_view bytes) {
-  std::string out((bytes.size() + 2) / 3 * 4, '\0');
-  EVP_EncodeBlock(reinterpret_cast<u8*>(out.data()), reinterpret_cast<const u8*>(bytes.data()),
-                  static_cast<int>(bytes.size()));
-  return out;
-}
-
-std::optional<std::string> from_base64(std::string_view text) {
-  std::string out(text.size() + 3, '\0');
-  if (text.empty() ||
-      EVP_DecodeBlock(reinterpret_cast<u8*>(out.data()), reinterpret_cast<const u8*>(text.data()),
-                      static_cast<int>(text.size())) < 0)
-    return std::nullopt;
-  out.resize(text.substr(0, text.find('=')).size() * 3 / 4);
-  if (to_base64(out) != text) return std::nullopt;
   return out;
 }
 

@@ -1,4 +1,4 @@
-// The text forms of the protocol: numbers, lists, URI and Base64 encoding, dates.
+// The text forms of the protocol: numbers, lists, hexadecimal digits, dates.
 #pragma once
 
 #include <optional>
@@ -19,11 +19,8 @@ std::string lower_case(std::string_view text);
 std::size_t utf8_length(std::string_view text);
 bool is_utf8(std::string_view text);
 
-std::string uri_encode(std::string_view text, bool keep_slash);
 std::string to_hex(std::string_view bytes);
 std::optional<std::string> from_hex(std::string_view text);
-std::string to_base64(std::string_view bytes);
-std::optional<std::string> from_base64(std::string_view text);
 std::string random_hex(runtime::Env& env, std::size_t bytes);
 
 // Times are seconds since 1970.

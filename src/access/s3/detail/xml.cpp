@@ -1,47 +1,12 @@
 #include "access/s3/detail/xml.h"
 
 #include <algorithm>
-#include <memory>
-
-#include <expat.h>
 
 #include "access/s3/detail/fault.h"
 #include "access/s3/detail/text.h"
+#include "objects/xml_reader.h"
 
 namespace claudefs::access::s3 {
-namespace {
-
-struct XmlBuilder {
-  XML_Parser parser;
-  std::vector<XmlElement> open = std::vector<XmlElement>(1);  // the first receives the root
-  std::size_t elements = 0;
-  std::string refusal;
-
-  void stop(std::string reason) {
-    refusal = std::move(reason);
-    XML_StopParser(parser, XML_FALSE);
-  }
-  static void on_start(void* data, const char* qualified, const char**) {
-    auto& self = *static_cast<XmlBuilder*>(data);
-    const std::string_view name = qualified;
-    self.open.push_back({.name = std::string(name.substr(name.rfind(':') + 1))});
-    if (self.open.size() > kMaxXmlDepth + 1 || ++self.elements > kMaxXmlElements)
-      self.stop(fmt::format("it has over {} levels or {} elements", kMaxXmlDepth, kMaxXmlElements));
-  }
-  static void on_end(void* data, const char*) {
-    auto& open = static_cast<XmlBuilder*>(data)->open;
-    open[open.size() - 2].children.push_back(std::move(open.back()));
-    open.pop_back();
-  }
-  static void on_text(void* data, const char* text, int length) {
-    static_cast<XmlBuilder*>(data)->open.back().text.append(text, static_cast<std::size_t>(length));
-  }
-  static void on_doctype(void* data, const char*, const char*, const char*, int) {
-    static_cast<XmlBuilder*>(data)->stop("a DOCTYPE is not allowed");
-  }
-};
-
-}  // namespace
 
 const XmlElement* XmlElement::find(std::string_view child) const {
   const auto found = std::ranges::find(children, child, &XmlElement::name);
@@ -61,18 +26,22 @@ std::vector<const XmlElement*> XmlElement::all(std::string_view child) const {
 }
 
 Result<XmlElement> parse_xml(std::string_view document, std::string_view root) {
-  const std::unique_ptr<XML_ParserStruct, decltype(&XML_ParserFree)> parser(XML_ParserCreate(nullptr),
-                                                                            XML_ParserFree);
-  XmlBuilder builder{parser.get()};
-  XML_SetUserData(parser.get(), &builder);
-  XML_SetElementHandler(parser.get(), XmlBuilder::on_start, XmlBuilder::on_end);
-  XML_SetCharacterDataHandler(parser.get(), XmlBuilder::on_text);
-  XML_SetStartDoctypeDeclHandler(parser.get(), XmlBuilder::on_doctype);
-  if (XML_Parse(parser.get(), document.data(), static_cast<int>(document.size()), XML_TRUE) != XML_STATUS_OK)
-    return malformed_xml(
-        "the body is not valid XML: " +
-        (builder.refusal.empty() ? XML_ErrorString(XML_GetErrorCode(parser.get())) : builder.refusal));
-  XmlElement& top = builder.open.front().children.front();
+  std::vector<XmlElement> open(1);  // the first receives the root
+  std::size_t elements = 0;
+  const auto on_start = [&](std::string_view name) -> Result<void> {
+    open.push_back({.name = std::string(name.substr(name.rfind(':') + 1))});
+    if (open.size() <= kMaxXmlDepth + 1 && ++elements <= kMaxXmlElements) return {};
+    return fail(Errc::too_big,
+                fmt::format("it has over {} levels or {} elements", kMaxXmlDepth, kMaxXmlElements));
+  };
+  const auto on_text = [&](std::string_view text) { open.back().text += text; };
+  const auto on_end = [&] {
+    open[open.size() - 2].children.push_back(std::move(open.back()));
+    open.pop_back();
+  };
+  if (const Result<void> read = objects::read_xml(document, {on_start, on_text, on_end}); !read)
+    return malformed_xml("the body is not valid XML: " + read.error().text);
+  XmlElement& top = open.front().children.front();
   if (top.name != root) return malformed_xml(fmt::format("the root element must be {}", root));
   return std::move(top);
 }

@@ -4,6 +4,7 @@
 
 #include "access/s3/detail/routes.h"
 #include "access/s3/detail/text.h"
+#include "base/base64.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace claudefs;

@@ -8,6 +8,7 @@
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/xml.h"
 #include "access/s3/gateway.h"
+#include "base/percent_encode.h"
 #include "client/tests/fake_cluster.h"
 #include "meta/level.h"
 #include "sim/run.h"
@@ -57,12 +58,12 @@ class S3Gateway : public ::testing::Test, public Volumes {
                                       std::string name, http::Fields query, std::string body,
                                       http::Fields headers = {}) {
     http::Request request{.method = method, .path = "/data/" + name, .query = query};
-    request.raw_path = uri_encode(request.path, true);
+    request.raw_path = percent_encode(request.path, "/");
     Claim claim{.signed_at = seconds_of(node.wall_now())};
     claim.scope = amz_date(claim.signed_at).substr(0, 8) + "/r/s3/aws4_request";
     std::string parameters;
     for (const auto& [parameter, value] : query)
-      parameters += (parameters.empty() ? "" : "&") + parameter + "=" + uri_encode(value, false);
+      parameters += (parameters.empty() ? "" : "&") + parameter + "=" + percent_encode(value);
     headers["host"] = "h";
     std::string lines, names;
     for (const auto& [header, value] : headers) {

@@ -5,6 +5,7 @@
 
 #include "access/s3/detail/records.h"
 #include "access/s3/tests/gateway_fixture.h"
+#include "base/base64.h"
 
 namespace claudefs::access::s3 {
 namespace {

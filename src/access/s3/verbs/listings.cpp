@@ -6,6 +6,7 @@
 #include "access/s3/detail/text.h"
 #include "access/s3/detail/uploads.h"
 #include "access/s3/verbs/verbs.h"
+#include "base/percent_encode.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -33,12 +34,12 @@ struct ListQuery {
   Freshness freshness;
 
   std::string encoded(std::string_view key) const {
-    return is_url_encoded ? uri_encode(key, true) : std::string(key);
+    return is_url_encoded ? percent_encode(key, "/") : std::string(key);
   }
   // Tells a request that continues a listing from one that only begins at the same key.
   std::string cursor(const Call& call, std::string_view last) const {
     return fmt::format("{} {} {} {} {}", call.access_key.name, call.bucket_name, with_history,
-                       uri_encode(filter.prefix + '\0' + filter.delimiter, true), last);
+                       percent_encode(filter.prefix + '\0' + filter.delimiter, "/"), last);
   }
 };
 

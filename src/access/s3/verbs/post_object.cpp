@@ -4,6 +4,8 @@
 #include "access/s3/detail/form.h"
 #include "access/s3/detail/text.h"
 #include "access/s3/verbs/verbs.h"
+#include "base/base64.h"
+#include "base/percent_encode.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -69,7 +71,7 @@ Result<http::Fields> headers_of_form(const Pairs& fields) {
   if (fields.contains("tagging")) {
     TRY_ASSIGN(const Pairs tags, tags_from_xml(fields.at("tagging"), kMaxObjectTags));
     for (const auto& [key, value] : tags)
-      headers["x-amz-tagging"] += fmt::format("&{}={}", uri_encode(key, false), uri_encode(value, false));
+      headers["x-amz-tagging"] += fmt::format("&{}={}", percent_encode(key), percent_encode(value));
   }
   return headers;
 }
@@ -102,14 +104,14 @@ Reply post_object(Call& call) {
   const std::string etag = std::ranges::find(stored.headers, "ETag", &Headers::value_type::first)->second;
   const std::string_view redirect = call.request.header("success_action_redirect");
   const std::string_view status = call.request.header("success_action_status");
-  const std::string key = uri_encode(call.key, true);
+  const std::string key = percent_encode(call.key, "/");
   std::string location =
       fmt::format("{}/{}", trim(call.request.raw_path, "/").empty() ? "" : "/" + call.bucket_name, key);
   http::Response response{.status = status == "200" ? 200u : 204u};
   if (!redirect.empty()) {
     response.status = 303;
     location = fmt::format("{}{}bucket={}&key={}&etag={}", redirect, redirect.contains('?') ? '&' : '?',
-                           call.bucket_name, key, uri_encode(etag, false));
+                           call.bucket_name, key, percent_encode(etag));
   } else if (status == "201") {
     XmlWriter xml("PostResponse", false);
     response = xml.add("Location", location)
