@@ -8,6 +8,7 @@
 #include "base/probe.h"
 #include "cluster/detail/node_health.h"
 #include "cluster/shard_call.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::cluster {
 namespace {
@@ -17,8 +18,6 @@ using runtime::Instant;
 using runtime::Task;
 using namespace std::chrono_literals;
 
-constexpr Duration kBackOffMin = 5ms;
-constexpr Duration kBackOffMax = 500ms;
 constexpr Duration kMapTimeout = 1s;
 constexpr Duration kMapAgeMin = 250ms;   // after a failed round, the map is not fetched again before this
 constexpr Duration kTimePerByte = 16us;  // of a request, on a link that gives it 0.5 Mbit/s
@@ -28,7 +27,7 @@ constexpr Duration kTransferTimeMax = 6s;
 struct Attempts {
   std::set<NodeId> asked;  // in this round; a round ends when there is nobody left to ask
   std::multiset<NodeId> timed_out;
-  Duration back_off = kBackOffMin;
+  runtime::Backoff backoff{5ms, 500ms, 150};
   bool maybe_applied = false;
   Error last{Errc::unavailable, "nobody was asked"};
 };
@@ -208,10 +207,8 @@ class RouterImpl final : public Router {
   // Waits between rounds. The time grows by half each round. So when an election ends, the wait that is still
   // running is short compared with the election.
   Task<void> pause(Attempts& attempts, Instant deadline) {
-    const u64 ns = static_cast<u64>(attempts.back_off.count());
-    const Duration jittered{static_cast<std::int64_t>(env_.random().between(ns * 3 / 4, ns * 5 / 4))};
-    co_await env_.executor().sleep_until(std::min(deadline, env_.now() + jittered));
-    attempts.back_off = std::min(attempts.back_off * 3 / 2, kBackOffMax);
+    const Duration delay = attempts.backoff.next(env_.random());
+    co_await env_.executor().sleep_until(std::min(deadline, env_.now() + delay));
     attempts.asked.clear();
   }
 

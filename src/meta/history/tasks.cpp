@@ -11,6 +11,7 @@
 #include "meta/hlc.h"
 #include "meta/recovery_points.h"
 #include "meta/retention/checks.h"
+#include "runtime/backoff.h"
 #include "runtime/rounds.h"
 #include "runtime/scope.h"
 
@@ -74,11 +75,9 @@ class CatalogWorker {
  private:
   struct Timers {
     runtime::Instant schedule{}, expiry{};
-    runtime::Duration retry = kScheduleRetryMin;
+    runtime::Backoff retry{kScheduleRetryMin, kScheduleRetryMax};
     // Most failures are brief, such as an election. But each attempt slows the volume's clients down.
-    void back_off(runtime::Instant now) {
-      schedule = now + std::exchange(retry, std::min(2 * retry, kScheduleRetryMax));
-    }
+    void back_off(runtime::Instant now) { schedule = now + retry.next(); }
   };
   runtime::Instant now() const { return service_.env().now(); }
   // As commands see the time.
@@ -115,7 +114,7 @@ class CatalogWorker {
         timers.back_off(now());
         co_return taken;
       }
-      timers.retry = kScheduleRetryMin;
+      timers.retry.reset();
     }
     if (!deleted && now() < timers.expiry) co_return Result<void>();
     DeleteSnapshots expire{volume, expired_snapshots(state_, volume, seconds())};

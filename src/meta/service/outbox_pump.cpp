@@ -6,6 +6,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/outbox.h"
 #include "meta/service/service.h"
+#include "runtime/backoff.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -76,7 +77,7 @@ class Pump {
   }
 
   runtime::Task<void> send(ShardId to) {
-    runtime::Duration pause = 20ms;
+    runtime::Backoff backoff(20ms, 2s);
     for (;;) {
       const Deliver batch = read(to);
       if (batch.messages.empty()) break;
@@ -84,11 +85,10 @@ class Pump {
       if (!got) {
         CFS_PROBE(meta_outbox_sent_again, "messages to another shard are sent again");
         sent_.erase(to);
-        co_await executor().sleep(pause);
-        pause = std::min<runtime::Duration>(pause * 2, 2s);
+        co_await executor().sleep(backoff.next());
         continue;
       }
-      pause = 20ms;
+      backoff.reset();
       sent_[to] = batch.first + batch.messages.size() - 1;
       unacknowledged_[to] = sent_[to];
       delivered_.notify_all();

@@ -19,6 +19,7 @@
 #include "meta/service/refused_mount.h"
 #include "meta/session_volume.h"
 #include "meta/steps.h"
+#include "runtime/backoff.h"
 #include "runtime/trace.h"
 
 namespace claudefs::meta {
@@ -239,7 +240,7 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
     co_return reply_of(fail(known ? decoded.error() : known.error()));
   }
   const runtime::Instant give_up = parts_.env.now() + kBusyPatience;
-  runtime::Duration pause = kFirstPause;
+  runtime::Backoff backoff(kFirstPause, 50ms);
   const ShardId shard = request.shard;
   HostedShard& hosted = *shards_.at(shard);
   if (hosted.machine->may_have_feed())
@@ -265,6 +266,7 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
     }
     if (parts_.env.now() >= give_up)
       co_return cluster::ShardReply{Errc::unavailable, std::move(result.error().text), {}, {}};
+    const runtime::Duration pause = backoff.next();
     const runtime::Instant again =
         parts_.env.now() + pause + runtime::Duration(parts_.env.random().between(0, 2'000'000));
     // Mostly a client meets the locks of its own last request, whose commit is on its way. Requests that are
@@ -273,7 +275,6 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
       co_await parts_.env.executor().sleep_until(again);
     else if (deliveries == hosted.deliveries)
       co_await hosted.delivered.wait_until(again);
-    pause = std::min<runtime::Duration>(pause * 2, 50ms);
   }
 }
 

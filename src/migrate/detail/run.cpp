@@ -85,10 +85,8 @@ Task<void> Run::note_error(std::string path, Error error) {
 
 Task<void> Run::pace(u64 bytes) {
   using namespace std::chrono_literals;
-  if (options.bytes_per_second == 0) co_return;
-  const runtime::Duration cost(static_cast<i64>(bytes * 1'000'000'000 / options.bytes_per_second));
-  next_transfer = std::max(next_transfer, env.now() - 100ms) + cost;
-  for (const runtime::Instant due = next_transfer; env.now() < due && !progress.abort;)
+  const runtime::Instant due = pacer.reserve(env.now(), bytes, options.bytes_per_second).end;
+  while (env.now() < due && !progress.abort)
     co_await env.executor().sleep_until(std::min(due, env.now() + 200ms));
 }
 

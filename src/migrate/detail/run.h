@@ -2,6 +2,7 @@
 #pragma once
 
 #include "migrate/sync.h"
+#include "runtime/pacer.h"
 #include "runtime/scope.h"
 
 namespace claudefs::migrate {
@@ -75,7 +76,7 @@ struct Run {
   Folder* destination_folder = nullptr;                // what Endpoint::open has returned
   bool has_copied = false;                             // the copy pass has ended
   std::optional<Entry> source_root, destination_root;  // one may lie in the other
-  runtime::Instant next_transfer{};
+  runtime::Pacer pacer{std::chrono::milliseconds(100)};
   runtime::Instant space_expected_until{};  // from --delete-before
 };
 

@@ -1,6 +1,7 @@
 #include "net/detail/fabric_dialer.h"
 
 #include "base/log.h"
+#include "runtime/backoff.h"
 #include "runtime/deadline.h"
 #include "runtime/trace.h"
 
@@ -12,6 +13,7 @@ using runtime::Task;
 constexpr runtime::Duration kFabricDialTimeout = 10s;
 constexpr runtime::Duration kMinFabricBackoff = 1s;
 constexpr runtime::Duration kMaxFabricBackoff = 60s;
+constexpr runtime::Jitter kFabricJitter{.low = 75, .high = 100};
 constexpr runtime::Duration kStableFabricLink = 10s;
 constexpr u64 kFabricProbeBytes = 16_KiB;  // several packets, which shows a wrong MTU
 
@@ -68,7 +70,7 @@ Task<void> FabricDialer::follow(std::shared_ptr<Connection> connection) {
 Task<void> FabricDialer::maintain(Path* path) {
   const std::string peer = path->connection->peer_address();
   std::string warned;  // the last logged cause
-  for (runtime::Duration backoff = kMinFabricBackoff;; backoff = std::min(2 * backoff, kMaxFabricBackoff)) {
+  for (runtime::Backoff backoff(kMinFabricBackoff, kMaxFabricBackoff);;) {
     auto session = co_await dial(path->connection);
     CloseFabric report;
     if (session) {
@@ -79,7 +81,7 @@ Task<void> FabricDialer::maintain(Path* path) {
       path->session = std::move(*session);
       co_await path->session->link().closed();
       report.cause = std::exchange(path->session, nullptr)->link().reason();
-      if (env_.now() - opened > kStableFabricLink) backoff = kMinFabricBackoff;
+      if (env_.now() - opened > kStableFabricLink) backoff.reset();
     } else if (session.error().code == Errc::unsupported) {  // until the peer restarts
       if (transport_.options.mode == "rdma")
         log::warn("rdma", "the peer offers no RDMA, using TCP: " + session.error().text,
@@ -97,7 +99,7 @@ Task<void> FabricDialer::maintain(Path* path) {
     transport_.note_failure(env_.now(), peer + ": " + report.cause);
     if (std::exchange(warned, report.cause) != report.cause)
       log::warn("rdma", "RDMA failed, using TCP for now: " + report.cause, {log::kv("peer", peer)});
-    co_await env_.executor().sleep(backoff * static_cast<i64>(env_.random().between(75, 100)) / 100);
+    co_await env_.executor().sleep(backoff.next(env_.random(), kFabricJitter));
     co_await path->demand.wait();
   }
 }

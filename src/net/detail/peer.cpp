@@ -15,8 +15,6 @@ using runtime::Task;
 using namespace std::chrono_literals;
 
 namespace {
-constexpr Duration kBackOffMin = 50ms;
-constexpr Duration kBackOffMax = 1s;
 // A host that is down does not refuse but stays silent. Then it is better to try another host than to wait.
 constexpr Duration kPatience = 1s;
 // Long enough for one lost packet. To wait longer would delay calls to a host that has come back meanwhile.
@@ -116,7 +114,7 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self) {
     // Hold this connection and not the peer's current one: the peer may have connected again before this one
     // has ended.
     const std::shared_ptr<Connection> connection = std::move(*done);
-    self->back_off_ = {};
+    self->backoff_.reset();
     // For callers that wake only after it has closed again.
     self->last_error_ = {Errc::unavailable, self->address_ + ": the new connection has ended"};
     self->dialled_.notify_all();
@@ -138,8 +136,7 @@ Task<void> Peer::dial(std::shared_ptr<Peer> self) {
   if (error.code == Errc::wrong_node && text != self->last_error_.text)
     log::warn("net", "the wrong node answers", {log::kv("error", text)});
   self->last_error_ = {refused ? error.code : Errc::unavailable, text};
-  self->back_off_ = std::clamp(2 * self->back_off_, kBackOffMin, kBackOffMax);
-  self->retry_at_ = self->executor_.now() + self->back_off_;
+  self->retry_at_ = self->executor_.now() + self->backoff_.next();
   log::debug("net", "dial failed", {log::kv("address", self->address_), log::kv("error", error.to_string())});
   self->dialled_.notify_all();
 }

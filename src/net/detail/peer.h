@@ -5,6 +5,7 @@
 #pragma once
 
 #include "net/detail/connection.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::net::detail {
 
@@ -52,7 +53,7 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   bool dialling_ = false;
   runtime::Instant dial_began_{};
   runtime::Instant retry_at_{};
-  runtime::Duration back_off_{};
+  runtime::Backoff backoff_{std::chrono::milliseconds(50), std::chrono::seconds(1)};
   Error last_error_;
   runtime::Condition dialled_;  // notified when an attempt to connect has ended, whether it succeeded or not
 };

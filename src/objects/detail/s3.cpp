@@ -10,6 +10,7 @@
 #include "objects/detail/refusal.h"
 #include "objects/detail/signature.h"
 #include "objects/s3_client.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::objects {
 namespace {
@@ -22,6 +23,7 @@ using namespace std::chrono_literals;
 
 constexpr Duration kFirstWait = 200ms;
 constexpr Duration kLongestWait = 20s;
+constexpr runtime::Jitter kWaitJitter{.low = 50, .high = 100};
 
 // Without a default port: libcurl leaves that out of the Host header, which is signed.
 std::string host_of(std::string_view endpoint) {
@@ -103,7 +105,7 @@ class S3Store final : public ObjectStore, public S3Client {
     std::string hash = detail::hash_of({});
     if (!request.body.empty()) co_await env_.offload().run([&] { hash = detail::hash_of(request.body); });
     const runtime::Instant end = env_.now() + options_.try_for;
-    Duration wait = kFirstWait;
+    runtime::Backoff backoff(kFirstWait, kLongestWait);
     bool lacks_md5 = request.method == "PUT";
     for (;;) {
       if (needs_md5_ && std::exchange(lacks_md5, false)) co_await add_md5(request);
@@ -118,12 +120,12 @@ class S3Store final : public ObjectStore, public S3Client {
       const Error why = reply ? detail::error_of(*reply, request, options_) : reply.error();
       const bool again =
           why.code == Errc::unavailable || why.code == Errc::timed_out || why.code == Errc::connection_lost;
-      const Duration next = std::max(reply ? detail::wait_of(*reply) : Duration(), drawn(wait));
+      const Duration next =
+          std::max(reply ? detail::wait_of(*reply) : Duration(), backoff.next(env_.random(), kWaitJitter));
       if (!again) co_return fail(why);
       if (env_.now() + next >= end) co_return fail(Errc::unavailable, why.text);
       log::debug("objects", "a request is made again", {log::kv("error", why.text)});
       co_await env_.executor().sleep(next);
-      wait = std::min(2 * wait, kLongestWait);
     }
   }
 
@@ -134,11 +136,6 @@ class S3Store final : public ObjectStore, public S3Client {
   }
 
   // So that many who were refused at once do not come back at once.
-  Duration drawn(Duration wait) {
-    return Duration(static_cast<i64>(
-        env_.random().between(static_cast<u64>(wait.count() / 2), static_cast<u64>(wait.count()))));
-  }
-
   runtime::Env& env_;
   runtime::Http& http_;
   const S3Options options_;

@@ -1,6 +1,7 @@
 #include "search/detail/indexer.h"
 
 #include "base/log.h"
+#include "runtime/backoff.h"
 #include "search/detail/database.h"
 
 namespace claudefs::search {
@@ -74,7 +75,7 @@ runtime::Task<void> Indexer::run() {
   if (const Result<Manifest> stored = co_await load_manifest(env, directory_))
     current_ = {std::make_shared<Manifest>(*stored), stored->as_of_ns};
   changed_.notify_all();
-  for (runtime::Duration pause = kUpdateInterval;;) {
+  for (runtime::Backoff backoff(2 * kUpdateInterval, kMaxBackoff);;) {
     ++begun_;
     outcome_ = co_await update();
     ++ended_;
@@ -83,7 +84,8 @@ runtime::Task<void> Indexer::run() {
     changed_.notify_all();
     // An outage has its own alerts, and the index must resume right after it.
     const bool is_broken = !outcome_ && !is_retryable(outcome_.error().code);
-    pause = is_broken ? std::min(pause * 2, kMaxBackoff) : kUpdateInterval;
+    if (!is_broken) backoff.reset();
+    const runtime::Duration pause = is_broken ? backoff.next() : kUpdateInterval;
     if (is_broken) {
       const meta::FeedConsumer state{{}, fmt::format("node {}: {}", options_.self, outcome_.error().text)};
       log::warn("search", "the index is not updated",

@@ -1,6 +1,4 @@
 // Makes the kernel apply a file's attributes: docs/architecture/kernel.md#size-and-pages.
-#include <algorithm>
-
 #include "access/fuse/detail/session.h"
 
 namespace claudefs::access::fuse::detail {
@@ -10,7 +8,6 @@ constexpr runtime::Duration kPollRefreshEvery = std::chrono::microseconds(100);
 // The thread may wait for the root directory's attributes. Or its request bears an id of another PID
 // namespace, is not recognised, and waits for this refresh.
 constexpr runtime::Duration kRefreshRequestTimeout = std::chrono::seconds(1);
-constexpr runtime::Duration kRefreshBackoffMax = std::chrono::minutes(10);
 
 }  // namespace
 
@@ -29,10 +26,9 @@ Task<client::Refresh> Session::refresh(InodeId inode, u32 generation) {
   const bool has_ended = run.caller->has_ended();
   const client::Refresh outcome = has_ended ? run.caller->outcome() : client::Refresh::unavailable;
   if (has_ended) {
-    refresh_backoff_ = {};
+    refresh_backoff_.reset();
   } else if (env_.now() >= run.deadline) {
-    refresh_backoff_ = std::clamp(2 * refresh_backoff_, kRefreshRequestTimeout, kRefreshBackoffMax);
-    refresh_resumes_ = env_.now() + refresh_backoff_;
+    refresh_resumes_ = env_.now() + refresh_backoff_.next();
   }
   refreshes_.erase(inode);
   co_return outcome;

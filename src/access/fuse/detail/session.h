@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "access/fuse/detail/context.h"
+#include "runtime/backoff.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
 
@@ -88,7 +89,7 @@ class Session final : public FuseSession, public client::KernelCaches {
     runtime::Instant deadline;
   };
   std::map<InodeId, Refreshing> refreshes_;
-  runtime::Duration refresh_backoff_{};
+  runtime::Backoff refresh_backoff_{std::chrono::seconds(1), std::chrono::minutes(10)};
   runtime::Instant refresh_resumes_{};
   SessionStats stats_;
   unsigned readers_left_ = 0;

@@ -2,6 +2,7 @@
 #include "access/nfs/detail/byte_range.h"
 #include "access/nfs/v4/compound.h"
 #include "base/mutant.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::access::nfs::v4 {
 namespace {
@@ -87,9 +88,8 @@ Task<void> notify_when_free(Server* server, ClientPtr client, std::shared_ptr<Lo
   runtime::Env& env = server->context.env;
   const Open& open = *locks->open;
   bool is_free = false;
-  for (runtime::Duration pause = std::chrono::milliseconds(20); !is_free;
-       pause = std::min(pause * 2, kLockPollMax)) {
-    co_await env.executor().sleep(pause);
+  for (runtime::Backoff backoff(std::chrono::milliseconds(20), kLockPollMax); !is_free;) {
+    co_await env.executor().sleep(backoff.next());
     if (server->ends || open.closed || env.now() >= locks->awaited_until) break;
     const auto other = co_await open.share->files->test_lock(open.use.handle(), *locks->awaited).result();
     is_free = !other || !*other;

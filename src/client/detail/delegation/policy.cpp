@@ -11,8 +11,6 @@ constexpr u64 kEntriesPerChange = 256;
 constexpr u32 kMaxChanges = 1 << 20;    // changes: enough for any directory
 constexpr u64 kCheapToReread = 64_KiB;  // to read it again takes less than a commit
 constexpr runtime::Duration kBackoffAfterRead = 100ms;
-constexpr runtime::Duration kMinBackoff = 2s;  // twice as long each time
-constexpr runtime::Duration kMaxBackoff = 60s;
 constexpr u32 kInodesPerShard = 16'384;  // created within kSpreadInterval; then new directories go elsewhere
 constexpr runtime::Duration kSpreadInterval = 10min;
 // A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
@@ -148,9 +146,8 @@ void DelegationPolicy::on_remote_read(InodeId inode) {
 void DelegationPolicy::on_remote_write(InodeId inode) {
   History& known = history(inode);
   known.changes = 1;
-  if (env_.now() > known.not_before + kMaxBackoff) known.backoff = {};
-  known.backoff = std::clamp(known.backoff * 2, kMinBackoff, kMaxBackoff);
-  known.not_before = env_.now() + known.backoff;
+  if (env_.now() > known.not_before + kMaxBackoff) known.backoff.reset();
+  known.not_before = env_.now() + known.backoff.next();
 }
 
 }  // namespace claudefs::client

@@ -7,6 +7,7 @@
 #include "base/lru.h"
 #include "client/detail/prefetch/scan_detector.h"
 #include "client/detail/session/operation.h"
+#include "runtime/backoff.h"
 #include "runtime/env.h"
 
 namespace claudefs::client {
@@ -66,12 +67,14 @@ class DelegationPolicy {
   runtime::Env& env_;
 
  private:
+  static constexpr runtime::Duration kMinBackoff = std::chrono::seconds(2);
+  static constexpr runtime::Duration kMaxBackoff = std::chrono::seconds(60);
   struct History {
     u32 changes = 0;
     u32 recall_at = 256;  // changes
     u64 entries = 0;
     runtime::Instant not_before{};
-    runtime::Duration backoff{};
+    runtime::Backoff backoff{kMinBackoff, kMaxBackoff};
   };
   struct Created {
     u32 inodes = 0;

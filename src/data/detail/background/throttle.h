@@ -3,6 +3,7 @@
 #pragma once
 
 #include "runtime/env.h"
+#include "runtime/pacer.h"
 #include "runtime/scope.h"
 
 namespace claudefs::data {
@@ -26,9 +27,7 @@ class Throttle {
   runtime::Task<void> pay(u64 bytes) {
     if (admit_) co_await admit_(bytes);
     const u64 rate = busy() ? busy_rate_ : std::max(busy_rate_, kIdleRate);
-    const runtime::Duration cost(static_cast<i64>(bytes * 1'000'000'000 / rate));
-    const runtime::Instant begin = std::max(env_.now(), next_);
-    next_ = begin + cost;
+    const runtime::Instant begin = pacer_.reserve(env_.now(), bytes, rate).begin;
     if (begin > env_.now()) co_await env_.executor().sleep(begin - env_.now());
   }
 
@@ -37,7 +36,7 @@ class Throttle {
   Admit admit_;
   u64 busy_rate_ = kBusyRate;
   runtime::Instant foreground_at_{INT64_MIN / 2};
-  runtime::Instant next_{INT64_MIN / 2};
+  runtime::Pacer pacer_;
 };
 
 // Bytes a second over the last while.

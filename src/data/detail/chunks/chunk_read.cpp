@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/probe.h"
 #include "data/detail/chunks/chunk_io_impl.h"
+#include "runtime/backoff.h"
 #include "runtime/compute.h"
 
 namespace claudefs::data {
@@ -32,6 +33,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
     if (plain) co_return *plain;
   }
   const bool has_hint = ref.hint.segment != SegmentId{};
+  runtime::Backoff backoff(20ms, 1s);
   for (u32 round = 0;; ++round) {
     Error last{Errc::corrupt,
                fmt::format("chunk {} is not stored anywhere; its file may have changed meanwhile",
@@ -56,7 +58,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
       co_return fail(is_retryable(last.code) ? Errc::unavailable : Errc::corrupt,
                      fmt::format("chunk {}: {}", ref.hash.to_hex(), last.to_string()));
     co_await self->nodes_.refresh();
-    co_await self->env_.executor().sleep(std::min<runtime::Duration>(20ms * (1 << std::min(round, 6u)), 1s));
+    co_await self->env_.executor().sleep(backoff.next());
   }
 }
 

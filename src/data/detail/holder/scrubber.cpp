@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/pacer.h"
 
 namespace claudefs::data {
 
@@ -106,7 +107,7 @@ Task<bool> Scrubber::turn(u64 bytes) {
   if (hurry_)
     co_await background_.throttle.pay(bytes);
   else
-    co_await wait(runtime::Duration(static_cast<i64>(bytes * 1'000'000'000 / rate)));
+    co_await wait(runtime::Pacer::time_for(bytes, rate));
   co_return !background_.stopping && !is_asked();
 }
 

@@ -8,6 +8,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
+#include "runtime/pacer.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -89,8 +90,7 @@ Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes
 
 Task<void> Reducer::wait_for_turn(u64 bytes) {
   const u64 rate = background_.throttle.busy() ? kReduceBusyRate : kReduceIdleRate;
-  co_await background_.env.executor().sleep(
-      runtime::Duration(static_cast<i64>(bytes * 1'000'000'000 / rate)));
+  co_await background_.env.executor().sleep(runtime::Pacer::time_for(bytes, rate));
   co_await background_.throttle.pay(bytes * 2);
 }
 

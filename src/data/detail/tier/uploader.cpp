@@ -9,6 +9,7 @@
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/detail/tier/flash_rules.h"
+#include "runtime/backoff.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -25,11 +26,11 @@ constexpr runtime::Duration kUnreadableFor = 10min;
 Task<void> Uploader::run(ShardId shard) {
   store_.backups.erase(shard);  // another leader may have reclaimed content meanwhile
   runtime::Duration wait = kStoreRound;
+  runtime::Backoff backoff(10s, kWaitMost);
   runtime::Instant tiered_at = background_.env.now();
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), wait);
-    const runtime::Duration longer =
-        std::min<runtime::Duration>(std::max<runtime::Duration>(wait, 5s) * 2, kWaitMost);
+    if (wait == kStoreRound) backoff.reset();  // the last round did not fail
     wait = kStoreRound;
     if (store_.of(background_, shard) == nullptr) {
       figures_.erase(shard);
@@ -44,7 +45,7 @@ Task<void> Uploader::run(ShardId shard) {
                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
       // Deleting files must free space while the store fails, so the backup is abandoned.
       if (store_.is_room_short(background_)) store_.backups.erase(shard);
-      wait = longer;
+      wait = backoff.next();
       break;
     }
   }
