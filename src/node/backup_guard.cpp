@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "data/backup.h"
 #include "node/wrapped_keys.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::node {
@@ -49,7 +50,9 @@ Task<void> BackupGuard::lead(ShardId shard) {
     found_.next_heartbeat = parts_.env.now() + kStoreHeartbeatEvery;
     if (!co_await confirm_owner().result()) continue;
     const CopyStore objects(parts_.env, *store, parts_.cluster, parts_.secret);
-    (void)co_await objects.put(heartbeat_of(generation_of(copies().begun)), std::vector<Buffer>()).result();
+    runtime::report_outcome(
+        "backup_heartbeat",
+        co_await objects.put(heartbeat_of(generation_of(copies().begun)), std::vector<Buffer>()).result());
   }
 }
 

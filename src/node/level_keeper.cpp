@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::node {
@@ -71,7 +72,7 @@ bool LevelKeeper::is_due(const cluster::Formats& formats) const {
 Task<void> LevelKeeper::lead(ShardId shard) {
   if (shard != ShardId{0}) co_return;
   for (;;) {
-    (void)co_await lead_once(shard).result();
+    runtime::report_outcome("cluster_level", co_await lead_once(shard).result());
     co_await runtime::sleep_until_round(parts_.env.executor(), kFollowEvery);
   }
 }

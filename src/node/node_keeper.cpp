@@ -17,6 +17,7 @@
 #include "meta/remove_node.h"
 #include "meta/rights.h"
 #include "node/replica_count.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::node {
@@ -63,9 +64,9 @@ Task<void> NodeKeeper::keep(ShardId shard) {
   runtime::Instant look_at = service_.env().now();
   empty_since_.clear();
   for (;;) {
-    (void)co_await keep_once(shard).result();
+    runtime::report_outcome("node_list", co_await keep_once(shard).result());
     if (service_.env().now() >= look_at) {
-      (void)co_await take_off_empty(shard).result();
+      runtime::report_outcome("node_removal", co_await take_off_empty(shard).result());
       look_at = service_.env().now() + kLookAtEmptyEvery;
     }
     co_await runtime::sleep_until_round(service_.env().executor(), kKeepEvery);

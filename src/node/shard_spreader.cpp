@@ -9,7 +9,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "node/replica_count.h"
-#include "runtime/rounds.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::node {
 
@@ -72,13 +72,8 @@ bool ShardSpreader::is_given_up(NodeId node) const {
 }
 
 Task<void> ShardSpreader::run(ShardId shard) {
-  for (;;) {
-    co_await runtime::sleep_until_round(parts_.env.executor(), kSpreadEvery);
-    const Result<void> done = co_await step(shard).result();
-    if (!done)
-      log::debug("cluster", "a metadata shard cannot move now; it will be tried again",
-                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
-  }
+  return runtime::run_periodically(
+      parts_.env.executor(), "shard_move", kSpreadEvery, [this, shard] { return step(shard); }, shard);
 }
 
 // Changes members only while all nodes concerned are up: a shard that already lacks a member must not lose

@@ -6,6 +6,7 @@
 
 #include "admin/histogram.h"
 #include "runtime/kernel_tls.h"
+#include "runtime/periodic.h"
 #include "runtime/zero_copy.h"
 
 namespace claudefs::admin {
@@ -77,6 +78,9 @@ void add_process_metrics(MetricSet& set, const std::string& role, u64 resident_b
           static_cast<double>(zero_copy.bytes));
   set.add(MetricKind::counter, "claudefs_zero_copy_fallbacks_total",
           "Connections that stopped using zero-copy send.", static_cast<double>(zero_copy.fallbacks));
+  for (const auto& [task, failures] : runtime::task_failures())
+    set.add(MetricKind::counter, "claudefs_task_failures_total", "Failed steps of background tasks.",
+            static_cast<double>(failures), {{"task", task}});
 }
 
 }  // namespace claudefs::admin

@@ -4,6 +4,7 @@
 
 #include "admin/metrics.h"
 #include "base/log.h"
+#include "runtime/periodic.h"
 #include "sim/run.h"
 
 namespace claudefs::admin {
@@ -23,6 +24,16 @@ runtime::Task<Result<std::string>> get(runtime::Env* env, std::string path, std:
     if (got == 0) co_return answer;
     answer.append(as_text(piece.span().first(got)));
   }
+}
+
+TEST(ProcessMetrics, CountFailuresByBackgroundTask) {
+  log::set_sink([](log::Level, std::string_view) {});
+  runtime::report_outcome("working", Result<void>());
+  runtime::report_outcome("failing", Result<void>(fail(Errc::io_error)));
+  MetricSet set;
+  add_process_metrics(set, "server", 0, 0);
+  EXPECT_TRUE(set.to_text().contains("claudefs_task_failures_total{task=\"working\"} 0\n"));
+  EXPECT_TRUE(set.to_text().contains("claudefs_task_failures_total{task=\"failing\"} 1\n"));
 }
 
 TEST(MetricSet, WritesTheTextFormat) {

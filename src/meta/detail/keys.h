@@ -11,6 +11,9 @@
 namespace claudefs::meta {
 
 // Stored: never renumber.
+// The rows of data/ share this key space. Its other tables are letters, so these numbers are taken too:
+// 0x42 to 0x44, 0x47, 0x4b, 0x4c, 0x50, 0x51, 0x54, 0x56, 0x57, 0x62 to 0x64, 0x66, 0x67, 0x6b, 0x6c, 0x73,
+// 0x77.
 enum class Table : u8 {
   machine = 0x01,
   counter = 0x02,
@@ -56,6 +59,7 @@ enum class Table : u8 {
   feed = 0x34,
   link = 0x36,
   replica = 0x37,
+  data_keys = 0x38,  // data/detail/keys/records.h
   retention = 0x39,
   audit_log = 0x3a,
   tenant = 0x3d,

@@ -4,6 +4,7 @@
 #include "meta/feed/catalog.h"
 #include "meta/feed/log.h"
 #include "meta/hlc.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta::feed {
@@ -31,7 +32,7 @@ Task<void> trim_feeds(ShardService* service, ShardId shard, Term) {
       const TrimFeed trim{history::volume_in(head.key), kRowsPerTrim};
       while (machine.reader().get(head.key) && needs_trim(machine.reader(), trim.volume, now)) {
         const runtime::Instant began = env.now();
-        if (!co_await service->propose_op(shard, trim)) break;
+        if (!runtime::report_outcome("feed_trim", co_await service->propose_op(shard, trim), shard)) break;
         co_await env.executor().sleep(env.now() - began + 1ms);  // clients come first
       }
     }
@@ -57,9 +58,10 @@ Task<void> watch_consumers(ShardService* service, ShardId shard, Term) {
     if (!machine.may_have_feed()) continue;
     for (const Feed& feed : all_feeds(machine.reader())) {
       if (is_deleted(machine.reader(), feed.volume))
-        (void)co_await service->propose_op(shard, SetFeed(feed.volume, 0));
+        runtime::report_outcome("feed_removal", co_await service->propose_op(shard, SetFeed(feed.volume, 0)),
+                                shard);
       else if (feed.start != Hlc{})  // until then its consumers have no cursors
-        (void)co_await measure_consumers(service, feed);
+        runtime::report_outcome("feed_lag", co_await measure_consumers(service, feed), shard);
     }
   }
 }

@@ -11,6 +11,7 @@
 #include "meta/history/commands.h"
 #include "meta/history/versions.h"
 #include "meta/lease_operations.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 #include "runtime/scope.h"
 
@@ -136,10 +137,12 @@ Task<void> StubFiller::flatten(ShardId shard, Term) {
       fills.push_back(fill({InodeId{number_in(row.key, 2)}}));
       cursor = row.key + '\0';
     }
-    (void)co_await runtime::join_all(env.executor(), std::move(fills));
+    for (const Result<void>& filled : co_await runtime::join_all(env.executor(), std::move(fills)))
+      runtime::report_outcome("clone_flatten", filled, shard);
     for (const KeyValue& row : read_rows(state, clones_key(), kAllRows))
       if (decode_row<CloneState>(row.value).ended)
-        (void)co_await service_.propose_op(shard, EndClone(volume_in(row.key)));
+        runtime::report_outcome("clone_flatten",
+                                co_await service_.propose_op(shard, EndClone(volume_in(row.key))), shard);
     // Clients get at least half of the time.
     co_await env.executor().sleep(cursor.empty() ? 100ms
                                                  : std::min<runtime::Duration>(env.now() - began + 1ms, 1s));

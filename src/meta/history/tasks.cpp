@@ -12,6 +12,7 @@
 #include "meta/recovery_points.h"
 #include "meta/retention/checks.h"
 #include "runtime/backoff.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 #include "runtime/scope.h"
 
@@ -94,13 +95,16 @@ class CatalogWorker {
   Task<void> measure_space() {
     const runtime::Instant began = now();
     next_measure_ = runtime::Instant::never();
-    (void)co_await measure_tenants(&service_);  // it fails only while a shard is unavailable
+    runtime::report_outcome("snapshot_space", co_await measure_tenants(&service_));
     next_measure_ = now() + std::max(kMeasureIntervalMin, kMeasurePauseFactor * (now() - began));
   }
 
   Task<void> run(VolumeId volume) {
     const bool is_flattening = state_.get(row_key(Section::flattening, volume)).has_value();
-    (void)co_await (is_flattening ? try_finish_clone(&service_, volume) : work(volume));
+    if (is_flattening)
+      runtime::report_outcome("clone_flatten", co_await try_finish_clone(&service_, volume));
+    else
+      runtime::report_outcome("snapshot_catalog", co_await work(volume));
     running_.erase(volume);
   }
 
@@ -194,7 +198,8 @@ Task<void> maintain_shard(ShardService* service, ShardId shard, std::shared_ptr<
       const SnapshotRef ref{volume_in(row.key), SnapshotId{decode_row<NumberRecord>(row.value).value}};
       frozen_since[ref] = before.try_emplace(ref, began).first->second;
       if (began - frozen_since[ref] >= kFreezeTimeout)
-        (void)co_await service->propose_op(shard, ThawVolume(ref, true));
+        runtime::report_outcome("snapshot_thaw", co_await service->propose_op(shard, ThawVolume(ref, true)),
+                                shard);
     }
     if (!first_row(state, row_key(Section::dropped)) && !first_row(state, row_key(Section::indexing)))
       continue;
@@ -202,9 +207,11 @@ Task<void> maintain_shard(ShardService* service, ShardId shard, std::shared_ptr<
     const runtime::Instant admitted = env.now();
     bool worked = false;
     if (first_row(state, row_key(Section::dropped)))
-      worked |= (co_await service->propose_op(shard, PurgeSnapshots())).has_value();
+      worked |= runtime::report_outcome("snapshot_purge",
+                                        co_await service->propose_op(shard, PurgeSnapshots()), shard);
     if (first_row(state, row_key(Section::indexing)))
-      worked |= (co_await service->propose_op(shard, IndexLinks())).has_value();
+      worked |=
+          runtime::report_outcome("link_index", co_await service->propose_op(shard, IndexLinks()), shard);
     if (!worked) continue;
     co_await env.executor().sleep(
         std::min<runtime::Duration>(env.now() - admitted + 1ms, 100ms));  // clients come first

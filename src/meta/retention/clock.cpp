@@ -3,6 +3,7 @@
 #include "meta/replica/open_files.h"
 #include "meta/retention/rows.h"
 #include "meta/service/namespace_service.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta::retention {
@@ -54,7 +55,11 @@ runtime::Task<void> run_clock(NamespaceService* leader, ShardId shard) {
   for (;;) {
     if (!has_deadlines(leader->state(shard))) co_await stored->wait();
     co_await runtime::sleep_until_round(executor, 1s);
-    while ((co_await advance_shard(*leader, shard)).value_or(false)) co_await executor.sleep(5ms);
+    for (;;) {
+      const Result<bool> more = co_await advance_shard(*leader, shard);
+      if (!runtime::report_outcome("retention", more, shard) || !*more) break;
+      co_await executor.sleep(5ms);
+    }
   }
 }
 

@@ -10,6 +10,7 @@
 #include "meta/hlc.h"
 #include "meta/service/cache_counters.h"
 #include "runtime/deadline.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -120,7 +121,8 @@ class CacheTrimmer {
         else
           remote.push_back(evict_remote(std::move(name)));
       }
-    if (!local.names.empty()) (void)co_await service_.call_op(shard_, local);
+    if (!local.names.empty())
+      runtime::report_outcome("cache_eviction", co_await service_.call_op(shard_, local), shard_);
     u64& evictions = CacheCounterTable::of(service_, volume_).evictions;
     for (const CachedName& name : local.names) evictions += !find_dentry(state(), name.parent, name.name);
     for (const auto& unlinked : co_await runtime::join_all(env_.executor(), std::move(remote)))
@@ -188,7 +190,8 @@ class CacheTrimmer {
       if (victims != 0) calls.push_back(ask(shard, op));
     }
     listed_ = std::max(kListedMin, std::min(4 * victims_max, kListedTotalMax / shards.size()));
-    (void)co_await runtime::join_all(env_.executor(), std::move(calls));
+    for (const Result<Nothing>& done : co_await runtime::join_all(env_.executor(), std::move(calls)))
+      runtime::report_outcome("cache_eviction", done, shard_);
   }
 
   ShardService& service_;

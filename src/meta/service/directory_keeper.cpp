@@ -13,6 +13,7 @@
 #include "meta/level.h"
 #include "meta/names.h"
 #include "meta/replay.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -113,6 +114,11 @@ bool DirectoryKeeper::is_too_large(ShardId shard, const Inode& range, u64 change
   return waited > range.size / kEntriesPerChange;
 }
 
+// Clients lock, change and remove a directory while it is split.
+static bool is_race_with_client(Errc code) {
+  return code == Errc::busy || code == Errc::conflict || code == Errc::stale || code == Errc::not_found;
+}
+
 Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
   u64 all = 0;
   for (const auto& [inode, count] : changes) all += count;
@@ -126,7 +132,9 @@ Task<void> DirectoryKeeper::split_some(ShardId shard, Changes changes) {
     if (!hot && !is_too_large(shard, *inode, count)) continue;
     waited_.erase(id);
     if (hot) CFS_PROBE(meta_directory_hot, "a directory is split because it is hot");
-    (void)co_await split(shard, id).result();
+    const Result<void> done = co_await split(shard, id).result();
+    if (done || !is_race_with_client(done.error().code))
+      runtime::report_outcome("directory_split", done, shard);
     changed_[shard].try_emplace(id, 0);  // look again: the split may have failed, or may not be enough
   }
 }

@@ -8,6 +8,7 @@
 #include "meta/detail/trash.h"
 #include "meta/level.h"
 #include "meta/service/namespace_service.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -35,6 +36,10 @@ bool has_sessions(const ReadContext& state) {
     return false;
   });
   return any;
+}
+
+bool has_more_work(std::string_view task, const Result<bool>& more, ShardId shard) {
+  return runtime::report_outcome(task, more, shard) && *more;
 }
 
 }  // namespace
@@ -66,15 +71,16 @@ runtime::Task<void> NamespaceService::clean_up(ShardId shard, Term) {
     bool orphans = true, trash = true;
     while (env.now() < next) {
       const runtime::Instant began = env.now();
-      if (orphans) orphans = (co_await purge(shard, &search).result()).value_or(false);
-      if (trash) trash = (co_await expire_trash(shard).result()).value_or(false);
+      if (orphans) orphans = has_more_work("orphan_purge", co_await purge(shard, &search).result(), shard);
+      if (trash) trash = has_more_work("trash_expiry", co_await expire_trash(shard).result(), shard);
       if (!orphans && !trash) break;
       co_await env.executor().sleep(1ms + (env.now() - began) / 2);
     }
     // The files that wait for the purge may free enough space. So the trash loses only one batch meanwhile.
     const bool purge_is_behind = orphans || env.now() < search.not_before;
-    if (round % kSpaceEvery == 0) (void)co_await shrink_trash(shard, purge_is_behind).result();
-    if (round % 60 == 0) (void)co_await expire(shard).result();
+    if (round % kSpaceEvery == 0)
+      runtime::report_outcome("trash_shrink", co_await shrink_trash(shard, purge_is_behind).result(), shard);
+    if (round % 60 == 0) runtime::report_outcome("session_expiry", co_await expire(shard).result(), shard);
   }
 }
 
@@ -231,7 +237,9 @@ runtime::Task<void> NamespaceService::resolve_prepared(ShardId shard, Term) {
       return waiting.size() < 64;
     });
     seen = std::move(still);
-    for (Prepare& prepared : waiting) (void)co_await resolve(shard, std::move(prepared)).result();
+    for (Prepare& prepared : waiting)
+      runtime::report_outcome("transaction_recovery", co_await resolve(shard, std::move(prepared)).result(),
+                              shard);
   }
 }
 

@@ -6,7 +6,7 @@
 #include "meta/detail/keys.h"
 #include "meta/detail/records.h"
 #include "meta/service/namespace_service.h"
-#include "runtime/rounds.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::meta {
 
@@ -83,10 +83,8 @@ bool removed_directories_of(const ReadContext& state, std::string& from, PurgeVo
 
 // Not a part of clean_up(), because a large volume takes minutes.
 runtime::Task<void> NamespaceService::empty_volumes(ShardId shard, Term) {
-  for (;;) {
-    co_await runtime::sleep_until_round(service_.env().executor(), 1s);
-    (void)co_await purge_volumes(shard).result();
-  }
+  return runtime::run_periodically(
+      service_.env().executor(), "volume_purge", 1s, [this, shard] { return purge_volumes(shard); }, shard);
 }
 
 runtime::Task<Result<void>> NamespaceService::purge_volumes(ShardId shard) {

@@ -9,6 +9,7 @@
 #include "meta/ops/ops.h"
 #include "meta/service/trash_eviction.h"
 #include "meta/tenants.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::meta {
@@ -185,7 +186,8 @@ Task<void> QuotaService::go_on_charging(ShardId shard, Term) {
   for (;;) {
     co_await runtime::sleep_until_round(service_.env().executor(), 1s);
     while (load_charging(service_.machine(shard)->reader()).waiting != 0) {
-      (void)co_await service_.propose_op(shard, ChargeTrees()).result();
+      runtime::report_outcome("quota_charge", co_await service_.propose_op(shard, ChargeTrees()).result(),
+                              shard);
       co_await service_.env().executor().sleep(5ms);  // gives other requests their turn
     }
   }
@@ -288,7 +290,8 @@ Task<void> QuotaService::watch_soft_limits(ShardId shard, Term) {
     co_await runtime::sleep_until_round(service_.env().executor(), kQuotaWatchEvery);
     const ListLimitsReply limits = *read_limits(service_.machine(shard)->reader(), ListLimits{});
     for (const ListLimitsReply::Row& row : limits.rows)
-      if (!row.limits.soft.is_nothing()) (void)co_await watch(shard, row).result();
+      if (!row.limits.soft.is_nothing())
+        runtime::report_outcome("soft_quota", co_await watch(shard, row).result(), shard);
   }
 }
 

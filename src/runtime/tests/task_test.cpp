@@ -7,6 +7,7 @@
 #include <map>
 
 #include "base/ids.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::runtime {
 namespace {
@@ -67,6 +68,37 @@ Task<Result<std::string>> outer(bool bad, int& reached) {
   co_return std::to_string(total);
 }
 Task<void> drive(bool bad, int& reached, Result<std::string>& out) { out = co_await outer(bad, reached); }
+
+Task<Result<void>> end_with(Errc code) {
+  if (code == Errc::ok) co_return Result<void>();
+  co_return fail(code, "why");
+}
+
+Task<Result<void>> end_after(Event* event) {
+  co_await event->wait();
+  co_return Result<void>();
+}
+
+TEST(Periodic, GoesOnAfterFailuresAndReportsOnlyRealOnes) {
+  std::vector<std::string> lines;
+  log::set_sink([&](log::Level, std::string_view line) { lines.emplace_back(line); });
+  const u64 before = task_failures()["example"];
+  const std::vector codes{Errc::ok, Errc::io_error, Errc::not_leader, Errc::cancelled, Errc::unavailable};
+  ManualExecutor executor;
+  Event never(executor);
+  std::size_t rounds = 0;
+  const auto round = [&] { return rounds < codes.size() ? end_with(codes[rounds++]) : end_after(&never); };
+  Scope scope(executor);
+  scope.spawn(run_periodically(executor, "example", 1s, round, ShardId{7}));
+  executor.run();
+  log::set_sink([](log::Level, std::string_view) {});
+  EXPECT_EQ(executor.now(), Instant{} + 6s);
+  EXPECT_EQ(task_failures().at("example"), before + 2);
+  ASSERT_EQ(lines.size(), 2u);
+  EXPECT_TRUE(lines[0].contains("task example failed") && lines[0].contains("shard=7") &&
+              lines[0].contains("io_error: why"))
+      << lines[0];
+}
 
 TEST(Task, ValuesPass) {
   ManualExecutor executor;

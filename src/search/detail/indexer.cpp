@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "runtime/backoff.h"
+#include "runtime/periodic.h"
 #include "search/detail/database.h"
 
 namespace claudefs::search {
@@ -90,9 +91,10 @@ runtime::Task<void> Indexer::run() {
       const meta::FeedConsumer state{{}, fmt::format("node {}: {}", options_.self, outcome_.error().text)};
       log::warn("search", "the index is not updated",
                 {log::kv("volume", source_.volume.name), log::kv("error", outcome_.error().text)});
-      (void)co_await source_.update_consumer(meta::kIndexConsumer, Action::advance, state);
+      runtime::report_outcome("index_status",
+                              co_await source_.update_consumer(meta::kIndexConsumer, Action::advance, state));
     }
-    (void)co_await remove_old_generations();
+    runtime::report_outcome("index_cleanup", co_await remove_old_generations());
     for (const runtime::Instant next = env.now() + pause; wanted_ <= ended_ && env.now() < next;)
       co_await changed_.wait_until(next);
   }
@@ -162,7 +164,9 @@ Task<void> Indexer::remove_old_generations() {
     return each.second.manifest.use_count() <= 1 && env.now() - each.second.at > kGenerationGrace;
   });
   const std::string newest = current_.manifest ? std::to_string(current_.manifest->generation) : "";
-  for (const std::string& name : co_await env.disk().list(directory_))
+  Result<std::vector<std::string>> names = co_await env.disk().list(directory_).result();
+  if (!names && names.error().code == Errc::not_found) co_return Result<void>();  // nothing was indexed yet
+  for (const std::string& name : co_await std::move(names))
     if (name != "current" && name != newest && !retired_.contains(name))
       co_await remove_tree(env, directory_ + "/" + name);
   co_return Result<void>();

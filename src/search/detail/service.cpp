@@ -4,6 +4,7 @@
 
 #include "meta/rights.h"
 #include "meta/squash.h"
+#include "runtime/periodic.h"
 #include "search/detail/indexer.h"
 
 namespace claudefs::search {
@@ -72,7 +73,8 @@ class NodeService final : public Service {
   }
 
   runtime::Task<void> follow_policies() {
-    for (;; co_await env_.executor().sleep(kPolicyInterval)) (void)co_await assign_indexers(VolumeId());
+    for (;; co_await env_.executor().sleep(kPolicyInterval))
+      runtime::report_outcome("index_assignment", co_await assign_indexers(VolumeId()));
   }
 
   // `queried` is taken over without delay. Returns whether it has index=on.
@@ -102,7 +104,7 @@ class NodeService final : public Service {
       if (!ours.contains(volume)) indexer->stop();
     std::erase_if(indexers_, [&](const auto& each) { return !ours.contains(each.first); });
     ours_since_ = std::move(ours);
-    (void)co_await remove_unused("volume-").result();
+    runtime::report_outcome("index_cleanup", co_await remove_unused("volume-").result());
     co_return indexed.contains(queried);
   }
 
@@ -112,12 +114,14 @@ class NodeService final : public Service {
         return env_.now() - each.second->polled >
                (each.second->done.is_set() ? kAbandonedResult : kAbandonedWhileRunning);
       });
-      (void)co_await remove_unused("query-");
+      runtime::report_outcome("index_cleanup", co_await remove_unused("query-"));
     }
   }
 
   Task<void> remove_unused(std::string prefix) {
-    for (const std::string& name : co_await env_.disk().list(options_.directory)) {
+    Result<std::vector<std::string>> names = co_await env_.disk().list(options_.directory).result();
+    if (!names && names.error().code == Errc::not_found) co_return Result<void>();  // nothing was indexed yet
+    for (const std::string& name : co_await std::move(names)) {
       const bool is_ours =
           name.starts_with(prefix) && name.find_first_not_of("0123456789", prefix.size()) == name.npos;
       const bool in_use =

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "runtime/pacer.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -211,7 +212,7 @@ Task<void> Scrubber::report() {
     CFS_PROBE(data_scrub_removed_leftover, "scrubbing finds damage in a shard that nothing refers to");
     log::info("data", "nothing refers to the damaged shard: it is removed",
               {log::kv("segment", key.segment), log::kv("shard", key.index)});
-    (void)co_await handlers_.remove(key).result();
+    runtime::report_outcome("scrub", co_await handlers_.remove(key).result());
   }
 }
 

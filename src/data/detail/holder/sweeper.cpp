@@ -1,6 +1,7 @@
 #include "data/detail/holder/sweeper.h"
 
 #include "base/log.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -18,7 +19,8 @@ Task<void> Sweeper::sweep_journal() {
     for (std::size_t i = at; i < std::min(held.size(), at + kBatch); ++i) batch.insert(held[i].segment);
     const std::map<SegmentId, SegmentRecord> records = co_await records_of(std::move(batch));
     for (const auto& [id, record] : records)
-      if (record.state != SegmentState::open) (void)co_await journal_.drop(id).result();
+      if (record.state != SegmentState::open)
+        runtime::report_outcome("sweep", co_await journal_.drop(id).result());
   }
 }
 
@@ -92,7 +94,7 @@ Task<void> Sweeper::sweep_batch(std::vector<store::ShardKey> keys, Suspects& sus
       suspects.emplace(key, since);
       continue;
     }
-    (void)co_await shards_.remove(key).result();
+    runtime::report_outcome("sweep", co_await shards_.remove(key).result());
     ++removed;
   }
   if (removed != 0) log::info("data", "removed shards that nothing refers to", {log::kv("shards", removed)});

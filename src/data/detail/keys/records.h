@@ -8,6 +8,7 @@ namespace claudefs::data {
 
 using codec::KeyEpoch;
 
+// In meta::Table::data_keys.
 inline constexpr std::string_view kEpochSecretPrefix = "\x38s";
 inline constexpr std::string_view kEpochsKey = "\x38n";
 inline constexpr std::string_view kReencryptionKey = "\x38r";

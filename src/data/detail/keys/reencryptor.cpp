@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "data/detail/tier/cold_store.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -41,11 +42,13 @@ Task<void> Reencryptor::run(ShardId shard) {
     const Reencryption row = request(shard);
     if (row.done >= row.wanted) continue;
     if (!co_await count(shard, row.cutoff)) continue;
+    const Reencryption finished{.done = row.wanted};
     Result<void> done;
     if (progress_[shard].segments != 0)
       done = co_await rewrite(shard, row.cutoff).result();
     else
-      (void)co_await background_.router.call(shard, Reencryption{.done = row.wanted}).result();
+      runtime::report_outcome("reencrypt", co_await background_.router.call(shard, finished).result(), shard);
+    runtime::report_outcome("reencrypt", done, shard);
     progress_[shard].problem = done ? "" : done.error().text;
     if (!done) co_await background_.env.executor().sleep(15s);
   }

@@ -10,6 +10,7 @@
 #include "meta/inline_content.h"
 #include "meta/redundancy.h"
 #include "meta/tier_policy.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -47,9 +48,7 @@ Task<void> Consolidator::run(ShardId shard) {
     const Result<std::size_t> moved = co_await round(shard, skips).result();
     if (moved && *moved < kInodesAtOnce / 2) caught_up = env.now();
     if (moved && env.now() - caught_up >= kBacklogAfter) pause = std::min(pause, (env.now() - began) / 2);
-    if (!moved)
-      log::debug("data", "inline content stays for now",
-                 {log::kv("shard", shard), log::kv("error", moved.error().to_string())});
+    runtime::report_outcome("consolidate", moved, shard);
   }
 }
 

@@ -9,6 +9,7 @@
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
 #include "runtime/pacer.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -44,10 +45,7 @@ Task<void> Reducer::run(ShardId shard) {
       co_await wait_for_turn(batch.live_bytes);
       look_for_pins(background_.state(shard), batch, background_.wall());
       const Result<void> done = co_await reduce(shard, std::move(segments), batch.kept).result();
-      if (done) continue;
-      log::debug("data", "segments stay as they are for now; they will be tried again",
-                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
-      break;
+      if (!runtime::report_outcome("reduce", done, shard)) break;
     }
   }
 }

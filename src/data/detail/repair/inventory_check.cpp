@@ -10,6 +10,7 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/index/wanted.h"
 #include "data/messages.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -195,7 +196,9 @@ Task<void> InventoryCheck::audit() {
   if (std::ranges::any_of(records,
                           [state](const SegmentRecord& record) { return index_misses(*state, record); })) {
     log::error("data", "the segment index is wrong, and is built again", {log::kv("shard", shard_)});
-    (void)co_await background_.router.call(shard_, IndexSegments{.discard = true}).result();
+    const IndexSegments discard{.discard = true};
+    runtime::report_outcome("segment_index", co_await background_.router.call(shard_, discard).result(),
+                            shard_);
   }
   std::erase_if(records, std::not_fn(needs_protection));
   co_await check(std::move(records));

@@ -9,6 +9,7 @@
 #include "codec/chunk_proof.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -56,9 +57,7 @@ Task<void> Compactor::run(ShardId shard) {
       for (const SegmentRecord& record : batch.segments)
         retry[record.id] = background_.env.now() + kRetryAfter;
       const Result<u64> moved = co_await rewrite(shard, std::move(batch)).result();
-      if (!moved) {
-        log::debug("data", "segments cannot be compacted now; they will be tried again",
-                   {log::kv("shard", shard), log::kv("error", moved.error().to_string())});
+      if (!runtime::report_outcome("compact", moved, shard)) {
         if (moved.error().code == Errc::corrupt) continue;
         break;
       }

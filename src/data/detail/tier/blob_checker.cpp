@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/level.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -36,14 +36,12 @@ Task<void> BlobChecker::run(ShardId shard) {
     if (round == done && progress.checked_in.lock() == objects && progress.suspects.empty()) continue;
     const Result<void> checked =
         co_await check(shard, round == done ? std::nullopt : std::optional(round)).result();
-    if (checked) {
+    if (runtime::report_outcome("tier_check", checked, shard)) {
       done = round;
       progress.checked_in = objects;
       progress.checked_at = background_.env.now();
       continue;
     }
-    log::debug("tier", "objects cannot be checked now; it will be tried again",
-               {log::kv("shard", shard), log::kv("error", checked.error().to_string())});
     co_await background_.env.executor().sleep(kCheckRetry);
   }
 }

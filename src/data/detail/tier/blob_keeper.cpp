@@ -1,10 +1,10 @@
 #include "data/detail/tier/blob_keeper.h"
 
-#include "base/log.h"
 #include "base/probe.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/blob_format.h"
 #include "meta/restore.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -20,10 +20,7 @@ Task<void> BlobKeeper::run(ShardId shard) {
   while (!background_.stopping) {
     co_await runtime::sleep_until_round(background_.env.executor(), kTidyRound);
     if (store_.of(background_, shard) == nullptr) continue;
-    const Result<void> done = co_await tidy(shard).result();
-    if (!done)
-      log::debug("tier", "objects in which nothing lives cannot be deleted now; it will be tried again",
-                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
+    runtime::report_outcome("tier_delete", co_await tidy(shard).result(), shard);
   }
 }
 

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 
-#include "base/log.h"
 #include "data/detail/tier/blob_contents.h"
 #include "data/detail/tier/blob_format.h"
 #include "data/restore.h"
 #include "meta/hlc.h"
 #include "meta/restore.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -59,10 +59,7 @@ Task<void> BlobRewriter::run(ShardId shard) {
         std::min(store_.pace.rewrite_after / kRewriteLooks, store_.pace.check_round));
     // While room is short, new content needs all that the store takes.
     if (store_.of(background_, shard) == nullptr || uploader_.lags(shard)) continue;
-    const Result<void> done = co_await rewrite(shard, &cursor).result();
-    if (!done)
-      log::debug("tier", "objects that are mostly dead stay for now; it will be tried again",
-                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
+    runtime::report_outcome("tier_rewrite", co_await rewrite(shard, &cursor).result(), shard);
   }
 }
 

@@ -6,6 +6,7 @@
 #include "data/residence.h"
 #include "meta/pin.h"
 #include "meta/tier_policy.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -75,7 +76,8 @@ Task<void> FlashKeeper::keep_used(ShardId shard) {
     if (state == nullptr || background_.stopping || !meta::any_volume_tiers(*state)) co_return;
     page = meta::list_used_files(*state, page.last, kFilesAtOnce, background_.wall());
     for (const meta::UsedFiles::File& file : page.files)
-      (void)co_await keep(shard, file.inode, file.until, false).result();
+      runtime::report_outcome("tier_keep", co_await keep(shard, file.inode, file.until, false).result(),
+                              shard);
     co_await background_.env.executor().sleep(kBetweenPages);
   } while (page.more);
 }
