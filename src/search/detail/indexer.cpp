@@ -1,6 +1,8 @@
 #include "search/detail/indexer.h"
 
 #include "base/log.h"
+#include "runtime/backoff.h"
+#include "runtime/periodic.h"
 #include "search/detail/database.h"
 
 namespace claudefs::search {
@@ -74,7 +76,7 @@ runtime::Task<void> Indexer::run() {
   if (const Result<Manifest> stored = co_await load_manifest(env, directory_))
     current_ = {std::make_shared<Manifest>(*stored), stored->as_of_ns};
   changed_.notify_all();
-  for (runtime::Duration pause = kUpdateInterval;;) {
+  for (runtime::Backoff backoff(2 * kUpdateInterval, kMaxBackoff);;) {
     ++begun_;
     outcome_ = co_await update();
     ++ended_;
@@ -83,14 +85,16 @@ runtime::Task<void> Indexer::run() {
     changed_.notify_all();
     // An outage has its own alerts, and the index must resume right after it.
     const bool is_broken = !outcome_ && !is_retryable(outcome_.error().code);
-    pause = is_broken ? std::min(pause * 2, kMaxBackoff) : kUpdateInterval;
+    if (!is_broken) backoff.reset();
+    const runtime::Duration pause = is_broken ? backoff.next() : kUpdateInterval;
     if (is_broken) {
       const meta::FeedConsumer state{{}, fmt::format("node {}: {}", options_.self, outcome_.error().text)};
       log::warn("search", "the index is not updated",
                 {log::kv("volume", source_.volume.name), log::kv("error", outcome_.error().text)});
-      (void)co_await source_.update_consumer(meta::kIndexConsumer, Action::advance, state);
+      runtime::report_outcome("index_status",
+                              co_await source_.update_consumer(meta::kIndexConsumer, Action::advance, state));
     }
-    (void)co_await remove_old_generations();
+    runtime::report_outcome("index_cleanup", co_await remove_old_generations());
     for (const runtime::Instant next = env.now() + pause; wanted_ <= ended_ && env.now() < next;)
       co_await changed_.wait_until(next);
   }
@@ -160,7 +164,9 @@ Task<void> Indexer::remove_old_generations() {
     return each.second.manifest.use_count() <= 1 && env.now() - each.second.at > kGenerationGrace;
   });
   const std::string newest = current_.manifest ? std::to_string(current_.manifest->generation) : "";
-  for (const std::string& name : co_await env.disk().list(directory_))
+  Result<std::vector<std::string>> names = co_await env.disk().list(directory_).result();
+  if (!names && names.error().code == Errc::not_found) co_return Result<void>();  // nothing was indexed yet
+  for (const std::string& name : co_await std::move(names))
     if (name != "current" && name != newest && !retired_.contains(name))
       co_await remove_tree(env, directory_ + "/" + name);
   co_return Result<void>();

@@ -5,6 +5,8 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "runtime/pacer.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::data {
 
@@ -106,7 +108,7 @@ Task<bool> Scrubber::turn(u64 bytes) {
   if (hurry_)
     co_await background_.throttle.pay(bytes);
   else
-    co_await wait(runtime::Duration(static_cast<i64>(bytes * 1'000'000'000 / rate)));
+    co_await wait(runtime::Pacer::time_for(bytes, rate));
   co_return !background_.stopping && !is_asked();
 }
 
@@ -210,7 +212,7 @@ Task<void> Scrubber::report() {
     CFS_PROBE(data_scrub_removed_leftover, "scrubbing finds damage in a shard that nothing refers to");
     log::info("data", "nothing refers to the damaged shard: it is removed",
               {log::kv("segment", key.segment), log::kv("shard", key.index)});
-    (void)co_await handlers_.remove(key).result();
+    runtime::report_outcome("scrub", co_await handlers_.remove(key).result());
   }
 }
 

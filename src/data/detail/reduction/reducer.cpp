@@ -9,6 +9,8 @@
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "runtime/compute.h"
+#include "runtime/pacer.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::data {
@@ -44,10 +46,7 @@ Task<void> Reducer::run(ShardId shard) {
       co_await wait_for_turn(batch.live_bytes);
       look_for_pins(background_.state(shard), batch, background_.wall());
       const Result<void> done = co_await reduce(shard, std::move(segments), batch.kept).result();
-      if (done) continue;
-      log::debug("data", "segments stay as they are for now; they will be tried again",
-                 {log::kv("shard", shard), log::kv("error", done.error().to_string())});
-      break;
+      if (!runtime::report_outcome("reduce", done, shard)) break;
     }
   }
 }
@@ -90,8 +89,7 @@ Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes
 
 Task<void> Reducer::wait_for_turn(u64 bytes) {
   const u64 rate = background_.throttle.busy() ? kReduceBusyRate : kReduceIdleRate;
-  co_await background_.env.executor().sleep(
-      runtime::Duration(static_cast<i64>(bytes * 1'000'000'000 / rate)));
+  co_await background_.env.executor().sleep(runtime::Pacer::time_for(bytes, rate));
   co_await background_.throttle.pay(bytes * 2);
 }
 
