@@ -395,6 +395,15 @@ class Playground:
         host, port = self.address(node).split(":")
         return metrics("%s:%d" % (host, int(port) + self.nodes))
 
+    def raft_entries(self):
+        """Committed so far, in all shards. Each replica counts them, so the one that is ahead counts."""
+        entries = {}
+        for node in range(1, self.nodes + 1):
+            for name, value in self.node_metrics(node).items():
+                if name.startswith("claudefs_raft_commit_index_total"):
+                    entries[name] = max(value, entries.get(name, 0))
+        return sum(entries.values())
+
     def client_metrics(self):
         return mount_metrics(os.path.join(self.directory, "client.log"))
 
@@ -456,6 +465,12 @@ class Playground:
         """Until the cluster knows that no older release is there, and may use all that this one can."""
         argv = [claudefs(), "status", "--cluster", self.cluster_file]
         wait_for(lambda: is_at_newest_level(call(argv, env=clean_environment(self.work)).out), 60, "the newest level", 0.5)
+
+    def admit_older_clients(self):
+        """As an upgraded cluster does. It must store no data yet."""
+        self.wait_level()
+        must([claudefs(), "cluster", "min-client", "any", "--cluster", self.cluster_file], env=clean_environment(self.work))
+        return self
 
     def wait_settled(self, limit=60):
         """Until what is stored has stopped moving: packing and reclaiming are done. Gives the status."""

@@ -163,7 +163,7 @@ def run(context: Any) -> None:
     pg = Playground(context.work, size="2GiB").up()
     pg.wait_level()
     if previous := os.environ.get("CLAUDEFS_PREVIOUS"):
-        released_client(pg, previous)
+        released_client(pg.admit_older_clients(), previous)
     for name in ("a", "b"):
         admin(pg, f"tenant create {name}")
     for name in ("a1", "a2", "b1"):

@@ -65,7 +65,7 @@ def du_asks_for_few_names(pg):
 
 def run(context):
     pg = Playground(context.work).up()
-    pg.wait_level()
+    pg.admit_older_clients()
     pg.remount()  # the new mount knows the level at once
     for place in (pg.mount, context.work):
         make_files(place, MEBIBYTES)

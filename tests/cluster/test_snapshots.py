@@ -157,6 +157,7 @@ def older_client(pg):
     """A mount of the last release cannot write through, so its leases are recalled."""
     if not os.environ.get("CLAUDEFS_PREVIOUS"):
         raise Skip("needs CLAUDEFS_PREVIOUS")
+    pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
     top, older = Path(new_volume(pg, "mixed")), Path(pg.work, "older.mnt")
     older.mkdir()
     must([os.environ["CLAUDEFS_PREVIOUS"], "mount", pg.address(1) + "/mixed", older, "--cluster", pg.cluster_file,
@@ -167,6 +168,7 @@ def older_client(pg):
     check((top / ".snapshots/s/f").read_text() == "buffered", "the snapshot lacks what an older mount buffered")
     refused(pg, "upgrade it first", "keys", "rotate")
     pg.umount(older)
+    pg.destroy()
 
 
 def dead_client(pg):

@@ -147,6 +147,7 @@ def previous_release(pg):
     previous = os.environ.get("CLAUDEFS_PREVIOUS")
     if not previous:
         raise Skip("CLAUDEFS_PREVIOUS is not set")
+    pg = Playground(pg.work, "admitting", nodes=1, size="1GiB").up().admit_older_clients()
     where = pg.mount_again("mapped", options="uring=off")
     replaced = call([previous, "mount", "--replace", where])
     if replaced.code != 0:  # from Linux 6.12 on
@@ -159,6 +160,7 @@ def previous_release(pg):
     pg.umount(job.mount)
     job.kill()
     job.verify()
+    pg.destroy()
 
 
 def conflict(pg):

@@ -10,6 +10,7 @@
 #include "meta/cache.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
+#include "meta/data_path.h"
 #include "meta/deleted_content.h"
 #include "meta/detail/change_log.h"
 #include "meta/detail/lock_table.h"
@@ -92,7 +93,7 @@
   X(FenceSession) X(FreeLeftLocks) X(AcquireLease) X(AcquireFree) X(AcquireRanges) X(ReclaimLeases) X(SetLock) X(TestLock) X(WaitForLock) X(KeepAlive) \
   X(Recall) X(LockReleased) X(LeaderChanged) X(ListVolumes) X(FindVolume) X(CreateVolume) X(SetVolume) \
   X(DeleteVolume) X(VolumeGone) X(TellVolume) X(PurgeVolume) X(AddNode) X(RemoveNode) X(DrainNode) X(MaintainNode) X(PutNodes) \
-  X(SetMetadataReplicas) \
+  X(SetMetadataReplicas) X(SetDataPath) \
   X(MakeToken) X(UseToken) X(ListClients) X(RevokeClient) X(RequireTls) X(AskSessions) X(SetTier) X(SwitchTier) X(SetTierPrices) X(FindTier) X(OpenTier) X(SetExport) X(RemoveExport) X(ListExports) X(MeetGateways) X(AskForAddresses) X(ListAddresses) X(NoteAddressUsers) X(ListAddressUsers) \
   X(Tick) X(NoteCopies) X(FindCopies) X(KeepCopies) X(BeginRestore) X(PutRows) X(EndRestore) X(SetLevel) X(TellLevel) X(FinishUpgrade) X(ApplySteps) X(PrepareSteps) X(CommitSteps) X(SpanningStep) X(StepShare) X(MoveDirectory) X(FindParent) X(GrantInodes) \
   X(SetCachePolicy) X(ReadCachePolicies) X(PutFiles) X(FindFiles) X(TellCachePolicy) X(CountCachedName) \
