@@ -12,7 +12,7 @@ claudefs_bench(rpc net)
 claudefs_bench(raft raft)
 claudefs_bench(data codec)
 target_link_libraries(bench_data PRIVATE PkgConfig::jemalloc)  # as the program: large buffers come and go
-claudefs_bench(directory app)
+claudefs_bench(directory manage)
 claudefs_bench(shards store)
 
 # The load of bench/nfs, where libnfs-dev is installed.

@@ -7,7 +7,7 @@
 
 #include <cstdlib>
 
-#include "app/manage/cluster_access.h"
+#include "manage/core/cluster_access.h"
 
 using namespace claudefs;
 using runtime::Task;
@@ -76,7 +76,7 @@ int main(int count, char** arguments) {
     return at < count ? std::strtoull(arguments[at], nullptr, 10) : otherwise;
   };
   const Work work{arguments[2], number(3, 0), number(4, 0), std::max<u64>(number(5, 128), 1), number(6, 1)};
-  const Result<void> done = app::run_on_files(
+  const Result<void> done = manage::run_on_files(
       arguments[1], {},
       [&](runtime::Env& env, client::FileSystem& files) { return create_all(env, files, work); });
   if (done) return 0;

@@ -1,4 +1,5 @@
-# Ninja compiles targets in the order in which they are declared. This large one would else be compiled last and alone.
+# Ninja compiles targets in the order in which they are declared. These large ones would else be compiled last.
+add_library(cfs_manage STATIC)
 add_library(cfs_app STATIC)
 
 # In reading order. A folder uses only folders above it: DEPS says which.
@@ -34,7 +35,8 @@ claudefs_module(migrate DEPS bootstrap access/path LIBS PkgConfig::expat TEST_DE
 claudefs_module(search DEPS bootstrap feed)
 claudefs_module(trace DEPS runtime wire LIBS nlohmann_json::nlohmann_json)
 claudefs_module(web DEPS http LIBS nlohmann_json::nlohmann_json cpp_jwt TEST_DEPS sim)
-claudefs_module(app DEPS migrate feed access/fuse access/nfs access/s3 admin search trace web node objects LIBS CLI11::CLI11 nlohmann_json::nlohmann_json TEST_DEPS simulator)
+claudefs_module(manage DEPS access/fuse access/nfs access/s3 search web node LIBS nlohmann_json::nlohmann_json TEST_DEPS simulator)
+claudefs_module(app DEPS manage migrate trace LIBS CLI11::CLI11 nlohmann_json::nlohmann_json TEST_DEPS simulator)
 
 add_executable(claudefs app/main.cpp)
 target_link_libraries(claudefs PRIVATE cfs_app portable)

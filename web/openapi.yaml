@@ -1,3 +1,5 @@
+# The gateway's own routes, and the schemas of results. /api/v1/openapi.json also has the routes of the table in
+# src/manage/, with their arguments.
 openapi: 3.0.3
 info:
   title: ClaudeFS management API
@@ -65,877 +67,15 @@ paths:
       responses:
         "303": {description: A redirect}
         default: {description: The reason, content: {text/plain: {}}}
-  /health:
-    get:
-      operationId: getHealth
-      summary: State and problems, also while the cluster is down
-      x-role: viewer
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /status:
-    get:
-      operationId: getStatus
-      summary: Space, redundancy and alerts, refreshed every 5 seconds
-      x-role: viewer
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /load:
-    get:
-      operationId: getLoad
-      summary: The 50 busiest volumes, clients and users
-      x-role: viewer
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Load"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /load/history:
-    get:
-      operationId: getLoadHistory
-      summary: The total load of the last 10 minutes
-      x-role: viewer
-      responses:
-        "200":
-          description: OK
-          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/LoadSample"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes:
-    get:
-      operationId: listNodes
-      summary: Nodes
-      x-role: viewer
-      parameters: &paging
-        - &q {name: q, in: query, description: Only items with this text in any string; ignores case, schema: {type: string}}
-        - &offset {name: offset, in: query, schema: {type: integer, minimum: 0, default: 0}}
-        - &limit {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NodePage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes/{node}/drain:
-    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
-    post:
-      operationId: drainNode
-      summary: Start moving all data off a node
-      x-role: operator
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes/{node}/maintenance:
-    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
-    post:
-      operationId: maintainNode
-      summary: Postpone rebuilds for a node, by default for 4 hours
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Maintenance"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes/{node}/use:
-    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
-    post:
-      operationId: useNode
-      summary: End draining or maintenance
-      x-role: operator
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes/{node}/remove:
-    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
-    post:
-      operationId: removeNode
-      summary: Start draining a node, also a dead one, and then remove it
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /nodes/{node}/rack:
-    parameters: [{name: node, in: path, required: true, schema: {type: integer}}]
-    put:
-      operationId: setRack
-      summary: Set a node's failure domain
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Rack"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /disks:
-    get:
-      operationId: listDisks
-      summary: Disks of the nodes that answer
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/DiskPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tier:
-    get:
-      operationId: getTier
-      summary: The object store
-      x-role: viewer
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Tier"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    put:
-      operationId: connectTier
-      summary: Test a store and start using it
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TierConnection"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TierConnected"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    delete:
-      operationId: disconnectTier
-      summary: Stop using the store, unless some data is only there
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tier/test:
-    post:
-      operationId: testTier
-      summary: Write, read and delete an object of 4 MiB from the gateway
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Store"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/StoreSteps"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tier/credentials:
-    put:
-      operationId: renewTier
-      summary: Replace the store's credentials
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/StoreKeys"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tier/prices:
-    put:
-      operationId: setTierPrices
-      summary: Replace the store's prices
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Prices"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tier/retention:
-    put:
-      operationId: setRetention
-      summary: Set how long metadata backups are kept
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Retention"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /scrub:
-    post:
-      operationId: startScrub
-      summary: Start a scrub on every node. /status shows its progress
-      x-role: operator
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ScrubStarted"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /fsck:
-    get:
-      operationId: getFsck
-      summary: This gateway's latest consistency check
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Fsck"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: startFsck
-      summary: Start a consistency check
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/FsckOptions"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Fsck"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /upgrade/finish:
-    post:
-      operationId: finishUpgrade
-      summary: Enable the newest formats now, which rules out a downgrade
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Upgrade"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /keys/nodes:
-    get:
-      operationId: listNodeKeys
-      summary: The state of each node's key, also while nodes are locked
-      x-role: admin
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NodeKeyPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /keys/data:
-    get:
-      operationId: getDataKeys
-      summary: The key epochs of file data, and the progress of re-encryption
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/DataKeys"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /keys/rotate:
-    post:
-      operationId: rotateKeys
-      summary: Use new keys for the metadata and for new file data. All nodes must be up
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /keys/reencrypt:
-    post:
-      operationId: reencryptData
-      summary: Start rewriting file data under the newest key. All nodes must be up
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tls:
-    put:
-      operationId: setTls
-      summary: Require TLS on all connections, or allow releases without it
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Tls"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /mounts:
-    get:
-      operationId: listMounts
-      summary: Sessions of mounts and gateways
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/MountPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /mounts/{session}/evict:
-    parameters: [{name: session, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: evictMount
-      summary: End a session, which frees its locks and leases
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /clients:
-    get:
-      operationId: listClients
-      summary: Enrolled clients
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ClientPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /clients/{client}/rights:
-    parameters: [{name: client, in: path, required: true, schema: {type: string}}]
-    put:
-      operationId: setClientRights
-      summary: Replace all rights of a client
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Rights"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Client"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /clients/{client}/revoke:
-    parameters: [{name: client, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: revokeClient
-      summary: Revoke a client's certificate and end its sessions
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /client-tokens:
-    post:
-      operationId: createClientToken
-      summary: Create a single-use token for a new client
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ClientTokenRequest"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/client-tokens:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: createVolumeToken
-      summary: Create a single-use token for a client of only this volume
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/VolumeTokenRequest"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NewVolumeToken"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/clients/revoke:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: revokeVolumeClients
-      summary: Cancel this volume's tokens of one name, and revoke their clients
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/VolumeRevocation"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /node-tokens:
-    post:
-      operationId: createNodeToken
-      summary: Create a single-use token for a new node. Its user gets the cluster secret
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TokenRequest"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tokens:
-    get:
-      operationId: listTokens
-      summary: Unused join tokens
-      x-role: admin
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TokenPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tokens/{id}:
-    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
-    delete:
-      operationId: cancelToken
-      summary: Cancel an unused join token
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/search:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: search
-      summary: Query the volume's index
-      x-role: admin
-      parameters:
-        - {name: kind, in: query, required: true, schema: {enum: [sql, find, du, users, directories, stale, growth]}}
-        - {name: sql, in: query, description: One SELECT, schema: {type: string}}
-        - {name: path, in: query, description: A directory, schema: {type: string}}
-        - {name: name, in: query, description: A glob for find, schema: {type: string}}
-        - {name: type, in: query, description: For find, schema: {type: string}}
-        - {name: uid, in: query, description: For find, schema: {type: integer}}
-        - {name: min_size, in: query, description: For find, schema: {type: integer}}
-        - {name: days, in: query, description: A minimum age or the period of growth, schema: {type: integer}}
-        - {name: depth, in: query, description: For du, schema: {type: integer}}
-        - {name: limit, in: query, description: Up to 10000 rows; default 100, schema: {type: integer}}
-        - {name: fresh, in: query, description: Wait for all committed changes, schema: {type: boolean}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SearchResult"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/changes:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listChanges
-      summary: Up to 100 changes in order, and none at the end
-      x-role: admin
-      parameters:
-        - {name: since, in: query, description: A cursor; default is the oldest change, schema: {type: string}}
-        - {name: seconds, in: query, description: Or begin so long ago, schema: {type: integer}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/FeedPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/consumers:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listConsumers
-      summary: Consumers of the change feed
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ConsumerPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/consumers/delete:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: deleteConsumer
-      summary: Forget a consumer's cursor
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ConsumerName"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /s3/buckets:
-    get:
-      operationId: listBuckets
-      summary: S3 buckets
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/BucketPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: addBucket
-      summary: Serve a volume or a directory as a bucket
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewBucket"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Bucket"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /s3/buckets/{bucket}:
-    parameters: [{name: bucket, in: path, required: true, schema: {type: string}}]
-    delete:
-      operationId: removeBucket
-      summary: Stop serving a bucket; its files stay
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /s3/keys:
-    get:
-      operationId: listAccessKeys
-      summary: S3 access keys, without secrets
-      x-role: admin
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AccessKeyPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: createAccessKey
-      summary: Create an access key, and return its secret once
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewAccessKey"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AccessKey"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /s3/keys/{key}:
-    parameters: [{name: key, in: path, required: true, schema: {type: string}}]
-    delete:
-      operationId: revokeAccessKey
-      summary: Revoke an access key
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /exports:
-    get:
-      operationId: listExports
-      summary: NFS exports
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ExportPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    put:
-      operationId: putExport
-      summary: Add or replace an NFS export
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Export"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-    delete:
-      operationId: deleteExport
-      summary: Remove an NFS export
-      x-role: admin
-      parameters: [{name: path, in: query, required: true, schema: {type: string}}]
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /addresses:
-    get:
-      operationId: listAddresses
-      summary: Floating addresses, and the nodes that hold them
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AddressPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes:
-    get:
-      operationId: listVolumes
-      summary: Volumes with their usage
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/VolumeUsagePage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: createVolume
-      summary: Create a volume
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewVolume"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Volume"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    patch:
-      operationId: changeVolume
-      summary: Change a volume's policy
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Volume"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    delete:
-      operationId: deleteVolume
-      summary: Delete a volume
-      x-role: admin
-      parameters: [{name: purge, in: query, description: Also if it is not empty, schema: {type: boolean}}]
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/quota:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    patch:
-      operationId: changeQuota
-      summary: Limit a volume, or a user, group or directory in it
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QuotaChange"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/directories:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listDirectoryQuotas
-      summary: Directories with a quota, largest first, with their paths
-      x-role: operator
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QuotaPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/trash:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listTrash
-      summary: Deleted files of all users
-      x-role: admin
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TrashEntryPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/trash/restore:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: restore
-      summary: Restore a file, or a directory with its contents
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Restore"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Restored"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/trash/empty:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: emptyTrash
-      summary: Permanently delete the volume's trash
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/EmptyTrash"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Message"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/snapshots:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listSnapshots
-      summary: Snapshots, newest first
-      x-role: viewer
-      parameters: [*q, *offset, *limit, {name: space, in: query, description: Measure, schema: {type: boolean}}]
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: createSnapshot
-      summary: Take a snapshot
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewSnapshot"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Snapshot"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/snapshots/delete:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: deleteSnapshots
-      summary: Delete snapshots, or tell what that would free
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/DeleteSnapshots"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotsDeleted"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/snapshots/hold:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: holdSnapshot
-      summary: Protect a snapshot from deletion, or release it
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/HoldSnapshot"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Snapshot"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/snapshots/diff:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: diffSnapshot
-      summary: Changes up to another snapshot or the present
-      x-role: admin
-      parameters: *paging
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/DiffSnapshot"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ChangePage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/snapshots/restore:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: restoreSnapshot
-      summary: Restore a file, tree or volume
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/RestoreSnapshot"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotRestored"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tenants:
-    get:
-      operationId: listTenants
-      summary: Tenants, with their usage by volume
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/TenantPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: createTenant
-      summary: Create a tenant
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewTenant"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /tenants/{tenant}:
-    parameters: [{name: tenant, in: path, required: true, schema: {type: string}}]
-    patch:
-      operationId: changeTenant
-      summary: Change a tenant's quota. 0 removes a limit
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/TenantQuota"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-    delete:
-      operationId: deleteTenant
-      summary: Delete a tenant that has no volumes
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /qos:
-    get:
-      operationId: listQosRules
-      summary: QoS rules, with current rates and attainment
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QosStatusPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    patch:
-      operationId: changeQosRule
-      summary: Add or change a QoS rule. 0 removes a setting
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QosRule"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/qos:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    patch:
-      operationId: changeVolumeQos
-      summary: Change a volume's QoS rule. A tenant can set the weight, and add or lower caps
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QosSettings"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /retention:
-    get:
-      operationId: listRetention
-      summary: Volumes that have retention, and how much they retain
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/VolumeRetentionPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/retention:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: getProtection
-      summary: The period, hold and flags of a file or snapshot
-      x-role: admin
-      parameters:
-        - {name: path, in: query, schema: {type: string}}
-        - {name: snapshot, in: query, schema: {type: string}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Protection"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    post:
-      operationId: setRetention
-      summary: Set or end the period or the legal hold of a file or snapshot
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/SetRetention"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Protection"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /sites:
-    get:
-      operationId: listPairs
-      summary: Volumes that are paired with other sites
-      x-role: viewer
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /site-tokens:
-    post:
-      operationId: createPairToken
-      summary: Create a token with which another site can pair once
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewSiteToken"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SiteToken"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /site-verification:
-    get:
-      operationId: getPairVerification
-      summary: This gateway's latest comparison of two sites
-      x-role: admin
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Verification"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: createPair
-      summary: Pair the volume with the site that made the token; one side must be new or empty
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewPair"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Paired"}}}}
-        default: {$ref: "#/components/responses/Error"}
-    patch:
-      operationId: changePair
-      summary: Change a pair's bandwidth limit or address
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/PairChange"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites/unpair:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: deletePair
-      summary: End a pair for good; both sites keep their files
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Unpair"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Unpaired"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites/verify:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: verifyPair
-      summary: Start to compare both sites; /site-verification has the result
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/VerifyPair"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Verification"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites/pause:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: pausePair
-      summary: Pause replication
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites/resume:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: resumePair
-      summary: Resume replication
-      x-role: operator
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/sites/promote:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: promotePair
-      summary: Make a read-only replica writable
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ChooseSite"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SitePairPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/conflicts:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    get:
-      operationId: listConflicts
-      summary: Open conflicts between sites
-      x-role: admin
-      parameters: *paging
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ConflictPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/conflicts/resolve:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: resolveConflict
-      summary: Keep the winner, the loser or both
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ResolveConflict"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Conflict"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /snapshots:
-    get:
-      operationId: listAllSnapshots
-      summary: Snapshots of all volumes
-      x-role: viewer
-      parameters:
-        - *q
-        - *offset
-        - *limit
-        - {name: volume, in: query, description: Only those of this volume, schema: {type: string}}
-        - {name: name, in: query, description: Only those of this name, schema: {type: string}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SnapshotPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /volumes/{volume}/clones:
-    parameters: [{name: volume, in: path, required: true, schema: {type: string}}]
-    post:
-      operationId: cloneVolume
-      summary: Clone a snapshot or the present state
-      x-role: admin
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewClone"}}}}
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Clone"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /space:
-    get:
-      operationId: getSpace
-      summary: The 100 largest volumes, each with its 30 largest users and groups
-      x-role: viewer
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/SpaceMap"}}}}
-        default: {$ref: "#/components/responses/Error"}
-  /quotas:
-    get:
-      operationId: listQuotas
-      summary: Usage and limits, largest first
-      x-role: viewer
-      parameters: [*q, *offset, *limit, {name: kind, in: query, description: Only this kind, schema: {type: string}}]
-      responses:
-        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/QuotaPage"}}}}
-        default: {$ref: "#/components/responses/Error"}
   /users:
     get:
       operationId: listUsers
       summary: Users of this gateway
       x-role: admin
-      parameters: *paging
+      parameters: &paging
+        - $ref: "#/components/parameters/q"
+        - $ref: "#/components/parameters/offset"
+        - $ref: "#/components/parameters/limit"
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/UserPage"}}}}
         default: {$ref: "#/components/responses/Error"}
@@ -985,6 +125,10 @@ components:
   securitySchemes:
     token: {type: http, scheme: bearer}
     cookie: {type: apiKey, in: cookie, name: __Host-claudefs}
+  parameters:
+    q: {name: q, in: query, description: Only items with this text in any string; ignores case, schema: {type: string}}
+    offset: {name: offset, in: query, schema: {type: integer, minimum: 0, default: 0}}
+    limit: {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 1000, default: 100}}
   responses:
     Error:
       description: >-
@@ -1038,6 +182,55 @@ components:
       properties:
         old_password: {type: string}
         password: {type: string}
+    Operations:
+      type: object
+      required: [operations, policies]
+      properties:
+        operations: {type: array, items: {$ref: "#/components/schemas/Operation"}}
+        policies: {type: array, items: {$ref: "#/components/schemas/PolicyKey"}}
+    Operation:
+      type: object
+      required: [id, command, method, path, summary, role, tenants, allowed, audited, warning, arguments]
+      properties:
+        id: {type: string, description: Its operationId}
+        command: {type: string, description: Empty if it has none}
+        method: {type: string}
+        path: {type: string}
+        summary: {type: string}
+        role: {$ref: "#/components/schemas/Role"}
+        tenants: {type: boolean, description: A tenant's users may call it}
+        allowed: {type: boolean, description: For the signed-in user}
+        audited: {type: boolean}
+        warning: {type: string, description: "What cannot be undone, or empty"}
+        arguments: {type: array, items: {$ref: "#/components/schemas/OperationArgument"}}
+    OperationArgument:
+      type: object
+      required: [name, in, type, help, required, tenants]
+      properties:
+        name: {type: string}
+        in: {type: string, enum: [body, query]}
+        type: {type: string, enum: [text, secret, texts, flag, integer, decimal]}
+        help: {type: string}
+        required: {type: boolean}
+        tenants: {type: boolean}
+        choices: {type: array, items: {type: string}}
+        default: {}
+        unit: {type: string, enum: [bytes, bytes/s, 1/s, microseconds, seconds, minutes, hours, days]}
+        min: {type: integer}
+        max: {type: integer}
+        policy: {type: boolean, description: It is the volume policy of this name}
+    PolicyKey:
+      type: object
+      required: [key, help, syntax, choices, patterns, fixed, tenants, inherited]
+      properties:
+        key: {type: string}
+        help: {type: string}
+        syntax: {type: string}
+        choices: {type: array, items: {type: string}}
+        patterns: {type: array, items: {type: string}, description: Further forms of the value}
+        fixed: {type: boolean, description: At creation}
+        tenants: {type: boolean}
+        inherited: {type: boolean, description: By clones}
     Problem:
       type: object
       required: [kind, cause, evidence, fix]
@@ -1106,6 +299,7 @@ components:
           required: [name]
           properties:
             name: {type: string}
+    LoadSamples: {type: array, items: {$ref: "#/components/schemas/LoadSample"}}
     LoadSample:
       allOf:
         - {$ref: "#/components/schemas/Rates"}
@@ -1151,10 +345,6 @@ components:
         fault: {type: string}
         read_seconds: {type: number, description: "Recent median latency, if the disk is in use"}
         flush_seconds: {type: number, description: Likewise}
-    Maintenance:
-      type: object
-      properties:
-        hours: {type: integer}
     Tier:
       type: object
       description: The output of `claudefs tier status --json`. Only the main fields are listed here.
@@ -1199,13 +389,6 @@ components:
         retention: {type: string, description: "off, on, governance:PERIOD or compliance:PERIOD; needs the role admin"}
         retention-after: {type: string}
         retention-max: {type: string}
-    NewVolume:
-      allOf:
-        - {$ref: "#/components/schemas/Policy"}
-        - type: object
-          required: [name]
-          properties:
-            name: {type: string}
     Volume:
       allOf:
         - {$ref: "#/components/schemas/Policy"}
@@ -1239,19 +422,6 @@ components:
         limit_inodes: {type: integer}
         soft_bytes: {type: integer}
         soft_inodes: {type: integer}
-    QuotaChange:
-      type: object
-      description: Omitted limits stay as they are, and 0 removes one. `id` is a numeric uid or gid.
-      required: [kind]
-      properties:
-        kind: {type: string, enum: [volume, user, group, directory]}
-        path: {type: string, description: Of a directory. Its first quota waits until its contents are counted}
-        grace_seconds: {type: integer}
-        id: {type: string}
-        limit_bytes: {type: integer}
-        limit_inodes: {type: integer}
-        soft_bytes: {type: integer}
-        soft_inodes: {type: integer}
     TrashEntry:
       type: object
       required: [id, path, directory, bytes, uid, removed]
@@ -1262,12 +432,6 @@ components:
         bytes: {type: integer}
         uid: {type: integer}
         removed: {type: integer}
-    Restore:
-      type: object
-      required: [id]
-      properties:
-        id: {type: string}
-        to: {type: string}
     Restored:
       type: object
       required: [files, directories]
@@ -1358,11 +522,6 @@ components:
         gap: {type: boolean}
         oldest: {type: string}
         error: {type: string}
-    ConsumerName:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string}
     Bucket:
       type: object
       required: [name, volume, directory, versioning]
@@ -1371,13 +530,6 @@ components:
         volume: {type: string}
         directory: {type: string}
         versioning: {type: string}
-    NewBucket:
-      type: object
-      required: [name, place]
-      properties:
-        name: {type: string}
-        place: {type: string}
-        owner: {type: string}
     AccessKey:
       type: object
       required: [access_key, user, uid, gid, read_only, buckets, new_buckets, created]
@@ -1391,14 +543,6 @@ components:
         new_buckets: {type: string}
         created: {type: integer}
         secret_key: {type: string}
-    NewAccessKey:
-      type: object
-      required: [user]
-      properties:
-        user: {type: string}
-        buckets: {type: array, items: {type: string}}
-        read_only: {type: boolean}
-        new_buckets: {type: string}
     ConsumerPage:
       type: object
       required: [items, total]
@@ -1423,17 +567,6 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/Snapshot"}}
         total: {type: integer}
-    NewSnapshot:
-      type: object
-      properties:
-        name: {type: string}
-        path: {type: string}
-    DeleteSnapshots:
-      type: object
-      required: [names]
-      properties:
-        names: {type: array, items: {type: string}}
-        dry_run: {type: boolean}
     SnapshotsDeleted:
       type: object
       required: [snapshots, dry_run]
@@ -1481,17 +614,18 @@ components:
             age_seconds: {type: number}
         incoming: {$ref: "#/components/schemas/SiteDirection"}
         outgoing: {$ref: "#/components/schemas/SiteDirection"}
+    PromotedPairs:
+      allOf:
+        - {$ref: "#/components/schemas/SitePairPage"}
+        - type: object
+          properties:
+            restore: {$ref: "#/components/schemas/SnapshotRestored"}
     SitePairPage:
       type: object
       required: [items, total]
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/SitePair"}}
         total: {type: integer}
-    NewSiteToken:
-      type: object
-      properties:
-        volume: {type: string, description: "Without it, the token's holder chooses the volume"}
-        conduit: {type: string, description: "HOST:PORT of a relay that both sites dial"}
     SiteToken:
       type: object
       required: [token, valid_seconds, address]
@@ -1499,16 +633,6 @@ components:
         token: {type: string}
         valid_seconds: {type: integer}
         address: {type: string, description: For the other site to dial}
-    NewPair:
-      type: object
-      required: [address, token]
-      properties:
-        address: {type: string, description: "HOST:PORT of a node there, or of the token's conduit"}
-        token: {type: string}
-        read_only: {type: boolean, description: The new or empty side refuses changes until it is promoted}
-        bandwidth: {type: integer, description: Bytes a second in each direction; 0 is no limit}
-        uid_map: {type: string, description: "LOCAL:REMOTE[:COUNT],..."}
-        gid_map: {type: string}
     Paired:
       type: object
       required: [volume, site, is_replica]
@@ -1516,17 +640,6 @@ components:
         volume: {type: string}
         site: {type: string}
         is_replica: {type: boolean, description: The files are copied to this site}
-    PairChange:
-      type: object
-      properties:
-        site: {type: string}
-        bandwidth: {type: integer, description: Bytes a second in each direction; 0 is no limit}
-        address: {type: string}
-    Unpair:
-      type: object
-      properties:
-        site: {type: string}
-        dry_run: {type: boolean}
     Unpaired:
       type: object
       required: [volume, site, was_in_sync, other_site_told]
@@ -1535,11 +648,6 @@ components:
         site: {type: string}
         was_in_sync: {type: boolean}
         other_site_told: {type: boolean, description: "If not, unpair there too"}
-    VerifyPair:
-      type: object
-      properties:
-        site: {type: string}
-        quick: {type: boolean, description: Do not read content}
     Verification:
       type: object
       required: [state]
@@ -1569,10 +677,6 @@ components:
                 properties:
                   path: {type: string}
                   difference: {type: string}
-    ChooseSite:
-      type: object
-      properties:
-        site: {type: string}
     ConflictSide:
       type: object
       required: [site, time, change]
@@ -1599,30 +703,6 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/Conflict"}}
         total: {type: integer}
-    ResolveConflict:
-      type: object
-      required: [id, keep]
-      properties:
-        id: {type: string}
-        keep: {type: string}
-    HoldSnapshot:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string}
-        release: {type: boolean}
-    SetRetention:
-      type: object
-      description: Either `path` or `snapshot`. The rest is as in `claudefs retention`.
-      properties:
-        path: {type: string}
-        snapshot: {type: string}
-        for: {type: string}
-        until: {type: string}
-        mode: {type: string, enum: [governance, compliance]}
-        clear: {type: boolean}
-        legal_hold: {type: boolean}
-        bypass_governance: {type: boolean}
     Protection:
       type: object
       required: [mode, legal_hold, immutable, append_only]
@@ -1717,13 +797,6 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/VolumeRetention"}}
         total: {type: integer}
-    DiffSnapshot:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string}
-        to: {type: string}
-        path: {type: string}
     SnapshotChange:
       type: object
       required: [change, type, path]
@@ -1740,12 +813,6 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/SnapshotChange"}}
         total: {type: integer}
-    RestoreSnapshot:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string}
-        path: {type: string}
     SnapshotRestored:
       type: object
       required: [previous_state, restored, removed, unchanged, failed, failures]
@@ -1756,12 +823,6 @@ components:
         unchanged: {type: integer}
         failed: {type: integer}
         failures: {type: array, items: {type: string}}
-    NewClone:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string}
-        snapshot: {type: string}
     Clone:
       type: object
       required: [name, id]
@@ -1785,16 +846,6 @@ components:
       required: [oidc]
       properties:
         oidc: {type: boolean}
-    Rack:
-      type: object
-      required: [rack]
-      properties:
-        rack: {type: string}
-    Tls:
-      type: object
-      required: [required]
-      properties:
-        required: {type: boolean}
     Message:
       type: object
       required: [message]
@@ -1828,11 +879,6 @@ components:
       required: [missed_nodes]
       properties:
         missed_nodes: {type: array, items: {type: integer}}
-    FsckOptions:
-      type: object
-      properties:
-        repair: {type: boolean}
-        store: {type: boolean}
     Finding:
       type: object
       required: [kind, text, repaired]
@@ -1862,32 +908,6 @@ components:
         total: {type: integer}
         error: {type: string}
         report: {$ref: "#/components/schemas/FsckReport"}
-    StoreKeys:
-      type: object
-      required: [access_key, secret_key]
-      properties:
-        access_key: {type: string}
-        secret_key: {type: string}
-        session_token: {type: string}
-    Store:
-      allOf:
-        - {$ref: "#/components/schemas/StoreKeys"}
-        - type: object
-          required: [endpoint, bucket]
-          properties:
-            endpoint: {type: string}
-            bucket: {type: string}
-            prefix: {type: string}
-            region: {type: string}
-            bucket_in: {type: string, enum: [any, path, host]}
-            ca_certificates: {type: string}
-    TierConnection:
-      allOf:
-        - {$ref: "#/components/schemas/Store"}
-        - type: object
-          properties:
-            passphrase: {type: string}
-            after_loss: {type: boolean}
     TierConnected:
       type: object
       required: [has_keys]
@@ -1912,12 +932,6 @@ components:
         read: {type: number}
         stored: {type: number}
         least_days: {type: integer}
-    Retention:
-      description: A duration such as 90m, 36h or 7d.
-      type: object
-      required: [keep]
-      properties:
-        keep: {type: string}
     Backup:
       type: object
       required: [seconds, bytes, complete]
@@ -1958,18 +972,6 @@ components:
         revoked: {type: boolean}
         may_use: {type: string}
         rights: {$ref: "#/components/schemas/Rights"}
-    TokenRequest:
-      type: object
-      properties:
-        minutes: {type: integer}
-    ClientTokenRequest:
-      allOf:
-        - {$ref: "#/components/schemas/Rights"}
-        - type: object
-          required: [name]
-          properties:
-            name: {type: string}
-            minutes: {type: integer}
     NewToken:
       type: object
       required: [token, minutes, address]
@@ -1977,25 +979,6 @@ components:
         token: {type: string}
         minutes: {type: integer}
         address: {type: string}
-    VolumeClient:
-      type: object
-      required: [name]
-      properties:
-        name: {type: string, description: The client is named volume-ID.NAME}
-    VolumeTokenRequest:
-      allOf:
-        - {$ref: "#/components/schemas/VolumeClient"}
-        - type: object
-          properties:
-            minutes: {type: integer}
-            read_only: {type: boolean}
-            root: {type: boolean, description: It cannot release holds or bypass governance}
-    VolumeRevocation:
-      allOf:
-        - {$ref: "#/components/schemas/VolumeClient"}
-        - type: object
-          properties:
-            deleted: {type: boolean, description: "The volume was deleted, so the name matches with any volume ID"}
     NewVolumeToken:
       allOf:
         - {$ref: "#/components/schemas/NewToken"}
@@ -2033,10 +1016,6 @@ components:
         address: {type: string}
         node: {type: string}
         since: {type: integer}
-    EmptyTrash:
-      type: object
-      properties:
-        older_than: {type: string}
     SpaceUse:
       type: object
       required: [name, bytes, inodes]

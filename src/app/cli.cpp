@@ -1,8 +1,9 @@
 #include "app/cli.h"
 
-#include "app/manage/cluster_access.h"
 #include "app/process/config_file.h"
 #include "app/process/transport.h"
+#include "manage/audit/commands.h"
+#include "manage/core/cluster_access.h"
 
 namespace claudefs::app {
 
@@ -17,6 +18,23 @@ CLI::App* add_command(Cli& cli, const std::string& name, const std::string& desc
     cli.run = run;
   });
   return command;
+}
+
+Result<void> run_recorded(const CLI::App& command, const std::string& cluster_file, const Run& run) {
+  audit::Act act{cluster_file, command.get_name()};
+  for (const CLI::Option* option : command.get_options()) {
+    const std::string name = option->get_single_name();
+    if (option->count() == 0 || name == "cluster") continue;
+    act.arguments[name] = name == "token" ? "(hidden)" : CLI::detail::join(option->results(), " ");
+    if (name == "token") act.secrets = option->results();
+  }
+  return audit::run_and_record(act, run);
+}
+
+std::string variable_of(const std::string& option) {
+  std::string name = "CLAUDEFS_" + option;
+  for (char& c : name) c = c == '-' ? '_' : static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  return name;
 }
 
 void read_environment_only_when_chosen(CLI::App& parent) {

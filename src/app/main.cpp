@@ -8,17 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "app/audit/commands.h"
 #include "app/cli.h"
-#include "app/commands/audit.h"
-#include "app/commands/keys.h"
-#include "app/commands/management.h"
-#include "app/commands/retention.h"
-#include "app/commands/s3.h"
-#include "app/commands/sites.h"
-#include "app/commands/smb.h"
-#include "app/commands/sync.h"
-#include "app/commands/tenants.h"
 #include "app/process/arguments.h"
 #include "app/process/daemonizer.h"
 #include "app/process/large_blocks.h"
@@ -67,46 +57,25 @@ int main(int argc, char** argv) {
   Cli cli{root, {}, 0, is_mount_helper(arguments, argv[0])};
   add_playground(cli);
   add_setup(cli);
+  add_enroll(cli);
+  add_server(cli);
   add_mount(cli);
   add_umount(cli);
-  add_status(cli);
-  add_top(cli);
-  add_trace(cli);
-  add_search(cli);
   add_web(cli);
-  add_bench(cli);
-  add_sync(cli);
-  add_server(cli);
-  add_cluster(cli);
-  add_node(cli);
-  add_client(cli);
-  add_enroll(cli);
-  add_keys(cli);
-  add_fsck(cli);
-  add_repair(cli);
-  add_scrub(cli);
-  add_volume(cli);
-  add_tenant(cli);
-  add_qos(cli);
-  add_snapshot(cli);
-  add_retention(cli);
-  add_audit(cli);
-  add_changes(cli);
-  add_site(cli);
-  add_conflict(cli);
-  add_conduit(cli);
-  add_trash(cli);
-  add_tier(cli);
-  add_flash(cli);
-  add_quota(cli);
-  add_export(cli);
   add_nfs(cli);
   add_s3(cli);
   add_smb(cli);
   add_address(cli);
+  add_conduit(cli);
+  add_sync(cli);
+  add_trace(cli);
+  add_bench(cli);
+  add_repair(cli);
+  add_tier_open(cli);
   add_completion(cli);
-  read_environment_only_when_chosen(root);
   accept_units(root);
+  add_operations(cli);
+  read_environment_only_when_chosen(root);
 
   // umount(8) calls `umount.fuse.claudefs DIRECTORY [-flnrv] [-N NAMESPACE] [-t TYPE]`.
   const std::string_view called = argv[0];
@@ -129,12 +98,12 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "claudefs: %s\n", explain_parse_error(root, arguments, error).c_str());
     return cli.for_mount8 ? 1 : 2;
   }
-  if (const claudefs::Result<void> given = check_no_empty_values(root); !given) {
+  if (const claudefs::Result<void> given = check_no_empty_values(root, cli.may_be_empty); !given) {
     std::fprintf(stderr, "claudefs: %s\n", given.error().text.c_str());
     return 2;
   }
   if (!cli.run) return 2;
-  if (const claudefs::Result<void> done = audit::run_and_record(cli); !done) {
+  if (const claudefs::Result<void> done = cli.run(); !done) {
     std::fprintf(stderr, "claudefs: %s\n", done.error().text.c_str());
     return cli.for_mount8 ? kMountFailed : 1;
   }

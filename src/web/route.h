@@ -1,4 +1,4 @@
-// One operation of the REST API. web/openapi.yaml in the repository's root describes them all.
+// One operation of the REST API.
 #pragma once
 
 #include <functional>
@@ -47,6 +47,7 @@ struct Route {
   std::function<Reply(Call)> handler;
   std::vector<Field> fields;
   bool for_tenants = false;  // the handler confines a user who belongs to a tenant
+  Json openapi{};            // its part of the description's `paths`, unless web/openapi.yaml has that
 };
 
 // Returns the segment that stands for {}, or an empty string, if the path is the route's.

@@ -1,13 +1,17 @@
 """No command lets a tenant's machine see or change another tenant, and each administrative one is in the audit log.
+One that is killed has done all or nothing.
 
 The commands come from --help, so a new one fails this test until it is in CASES or WITHOUT_CREDENTIALS.
 """
 import http.server
 import json
 import os
+import random
 import re
 import shlex
+import subprocess
 import threading
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,7 +21,7 @@ from lib import IS_ROOT, Done, Playground, Skip, call, check, claudefs, clean_en
 from snapshot_tools import admin, audit_records, new_volume, wait_for_audit
 from test_enrolment import Client
 
-SCENARIO = {"area": "admin", "limit": 900, "gate": False}
+SCENARIO = {"area": "admin", "limit": 1500, "gate": False}
 
 # Every name of the other tenant has this word, except those that the commands below are given.
 SECRET = "classified"
@@ -191,11 +195,16 @@ class Tenants:
     def admin(self, line: str) -> str:
         return admin(self.pg, *line.split()).out
 
-    def run(self, case: Case, file: str, directory: str) -> Done:
+    def launch(self, case: Case, file: str) -> tuple[list[str], dict[str, str]]:
+        """The command line and its environment."""
         variables = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test", "no_proxy": "*",
                      "CLAUDEFS_PASSPHRASE": "a long passphrase"} | ({"CLAUDEFS_CLUSTER": file} if file else {})
         words = [word.format(**self.values) for word in shlex.split(f"{case.command} {case.arguments}")]
-        return call([claudefs(), *words], 40, cwd=directory, env=clean_environment(self.pg.work) | variables)
+        return [claudefs(), *words], clean_environment(self.pg.work) | variables
+
+    def run(self, case: Case, file: str, directory: str) -> Done:
+        words, variables = self.launch(case, file)
+        return call(words, 40, cwd=directory, env=variables)
 
     def state(self) -> dict[str, object]:
         with self.pg.fresh_mount(volume="theirs") as top:
@@ -243,6 +252,44 @@ def audited(tenants: Tenants) -> None:
     check(not wrong, "\n".join(wrong))
 
 
+# What shows the effect of a noun's commands, where running one twice is the same as running it once.
+EFFECTS = {"volume": "volume list", "clone": "volume list", "tenant": "tenant list", "qos": "qos list",
+           "quota": "quota report", "export": "export list", "s3 bucket": "s3 bucket list",
+           "retention": "retention show --snapshot theirs@old", "cluster tls": "cluster tls"}
+VARYING = {"bytes", "inodes", "snapshot_bytes", "volumes", "granted", "attainment", "until", "shards_to_go"}
+
+
+def effect(tenants: Tenants, case: Case) -> Any:
+    line = next((line for noun, line in EFFECTS.items() if case.command.startswith(noun)), None)
+    found = json.loads(tenants.admin(f"{line} --json")) if line else []
+    return [{key: value for key, value in each.items() if key not in VARYING} for each in found
+            if each.get("state") != "deleting"] if isinstance(found, list) else found
+
+
+def killed(tenants: Tenants) -> str:
+    """Each act is killed at some time of a short command's duration, and then run again."""
+    pg, wrong, chance, interrupted = tenants.pg, [], random.Random(1), 0
+    for case in (each for each in CASES if each.record == each.command and each.command != "keys secret begin"):
+        began, seen = time.monotonic(), len(audit_records(pg))
+        duration, before = time.monotonic() - began, effect(tenants, case)
+        words, variables = tenants.launch(case, pg.cluster_file)
+        with subprocess.Popen(words, env=variables, cwd=pg.work, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+                              stderr=subprocess.DEVNULL) as process:
+            time.sleep(duration * chance.uniform(0.8, 2))
+            process.kill()
+        interrupted += process.returncode < 0
+        halfway, records = effect(tenants, case), audit_records(pg)[seen:]
+        again = tenants.run(case, pg.cluster_file, pg.work)
+        if halfway not in (before, effect(tenants, case)) or again.code not in (0, 1, 3):
+            wrong.append(f"{case.command} {case.arguments} has left {halfway}, and then says {again.err}")
+        if halfway != before and case.record not in [each["action"] for each in records]:
+            wrong.append(f"{case.command} {case.arguments} has had an effect without a record")
+    check(not wrong, "\n".join(wrong))
+    check(interrupted >= 10, f"only {interrupted} commands were still running")
+    pg.fsck()
+    return f"{interrupted} killed while running"
+
+
 def run(context: Any) -> None:
     if not context.only or "classification" in context.only:
         context.steps.run("classification", classification, limit=200)
@@ -250,9 +297,12 @@ def run(context: Any) -> None:
         raise Skip("needs root, and no /etc/claudefs/cluster.toml, on whose cluster the commands would act")
     with http.server.HTTPServer(("127.0.0.1", 0), RefusingStore) as store:
         threading.Thread(target=store.serve_forever, daemon=True).start()
-        tenants = Tenants(context.work, f"http://127.0.0.1:{store.server_port}")
-        for step in (wrong_tenant, audited):
-            if not context.only or step.__name__ in context.only:
-                context.steps.run(step.__name__, step, tenants, limit=400)
+        for group in ((wrong_tenant, audited), (killed,)):  # the acts use up a cluster
+            if steps := [step for step in group if not context.only or step.__name__ in context.only]:
+                work = Path(context.work, group[0].__name__)
+                work.mkdir()
+                tenants = Tenants(str(work), f"http://127.0.0.1:{store.server_port}")
+                for step in steps:
+                    context.steps.run(step.__name__, step, tenants, limit=400)
+                tenants.pg.destroy()
         store.shutdown()
-    tenants.pg.destroy()

@@ -114,7 +114,7 @@ def administrators(web: Gateway) -> None:
     for method, path, operation in web.operations():
         if method == "GET" and path in lists:
             check([item["name"] for item in web.api(method, path)["items"]] == lists[path], f"{path} shows others")
-        elif not path.startswith(("/session", "/oidc")) and path != "/volumes":
+        elif not path.startswith(("/session", "/oidc", "/operations")) and path != "/volumes":
             schema = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
             status, text = web.send(method, "/api/v1" + re.sub(r"{\w+}", "b1", path), sample_body(web, schema) or None)
             check(status in (403, 404) and b"tenant" in text, f"{method} {path} as another tenant: {status} {text!r}")

@@ -226,7 +226,7 @@ def run(context):
     for part in (roles, volumes_and_quotas, trash, load, throttling, nodes, *ADMIN_STEPS, search_and_changes, buckets,
                  snapshots, retention, keys, faults):
         part(web)
-    elsewhere = ("/tier", "/oidc", "/session/methods", "/tenants", "/qos")  # in web_tier, web_oidc and tenants
+    elsewhere = ("/tier", "/oidc", "/session/methods", "/tenants", "/qos", "/operations")  # in their own scenarios
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}
     untested -= web.succeeded | {name for name in untested if "Pair" in name or "Conflict" in name}  # in sites
     check(untested == {"exportAudit", "drainNode", "removeNode"}, f"not compared with the description: {untested}")

@@ -1,10 +1,11 @@
-"""The commands of the executable with their options, followed from main() through the functions that add them."""
+"""The commands of processes with their options, followed from main() through the functions that add them."""
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from manual.sources import ROOT, Call, Token, call_at, closing, relative, split, tokens_of
 
 APP = ROOT / "src/app"
+GENERATED = APP / "operation_commands.cpp"  # docs/commands.md has these
 ADDS = {"add_option", "add_flag", "add_flag_callback"}
 LINKS = ("->", ".")
 
@@ -101,7 +102,7 @@ class Registration:
         """Calls that add something and were not reached from main()."""
         return [f"{relative(file)}:{token.line}: tools/manual/commands.py does not see when this runs: "
                 "call it from a function add_...()"
-                for file in sorted(APP.rglob("*.cpp")) if "tests" not in file.parts
+                for file in sorted(APP.rglob("*.cpp")) if "tests" not in file.parts and file != GENERATED
                 for before, token in zip(tokens_of(file), tokens_of(file)[1:])
                 if token.text in ADDS | {"add_subcommand"} and before.text in LINKS
                 and (file, token.line) not in self.seen]

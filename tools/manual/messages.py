@@ -89,7 +89,7 @@ def logged() -> Iterator[Text]:
 def alerts() -> Iterator[Text]:
     """What goes to `alerts.push_back()`, and what functions format that have `alert` in their name."""
     for file in program_sources():
-        if "src/app/" not in relative(file) or "alert" not in text_of(file):
+        if not relative(file).startswith(("src/app/", "src/manage/")) or "alert" not in text_of(file):
             continue
         tokens = tokens_of(file)
         for name in sorted({token.text for token in tokens if token.kind == "name" and "alert" in token.text}):

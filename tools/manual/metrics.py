@@ -10,7 +10,7 @@ PAGE = "docs/metrics.md"
 NAME = re.compile(r"\b(?:claudefs|process)_[a-z0-9_]+\b")
 TABLES = {
     "src/app/server/server_metrics.cpp": "metric of a server",
-    "src/app/manage/qos_admin.cpp": "metric of a server",
+    "src/manage/core/qos_admin.cpp": "metric of a server",
     "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/admin/detail/device_features.cpp": "metric of a server",
     "src/app/server/cluster_metrics.cpp": "metric of the cluster",

@@ -8,8 +8,8 @@
 
 #include "app/cli.h"
 #include "app/playground/bench_run.h"
-#include "app/reports/json_text.h"
-#include "app/reports/text.h"
+#include "manage/reports/json_text.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -8,7 +8,8 @@ namespace {
 
 void words_of(const CLI::App* app, std::string path, std::string& cases) {
   std::string words;
-  for (const CLI::App* sub : app->get_subcommands(nullptr)) words += sub->get_name() + " ";
+  for (const CLI::App* sub : app->get_subcommands(nullptr))
+    if (!sub->get_group().empty()) words += sub->get_name() + " ";
   for (const CLI::Option* option : app->get_options())
     for (const std::string& name : option->get_lnames()) words += "--" + name + " ";
   cases += fmt::format("    '{}') words='{}' ;;\n", path, words);

@@ -1,10 +1,10 @@
 // `claudefs conduit`: docs/sites.md#conduit.
 #include "site/conduit.h"
 
-#include "app/commands/sites.h"
-#include "app/manage/cluster_access.h"
+#include "app/cli.h"
 #include "app/process/log_output.h"
 #include "app/process/metrics_page.h"
+#include "manage/core/cluster_access.h"
 
 namespace claudefs::app {
 namespace {

@@ -4,11 +4,11 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/enrolment.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
 #include "base/log.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -10,8 +10,6 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/volume_policy.h"
 #include "app/mount/mount_daemon.h"
 #include "app/mount/mount_options.h"
 #include "app/mount/passthrough_directory.h"
@@ -19,9 +17,11 @@
 #include "app/process/log_output.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
-#include "app/reports/text.h"
 #include "app/server/server_budgets.h"
 #include "base/log.h"
+#include "manage/core/cluster_access.h"
+#include "manage/reports/text.h"
+#include "manage/volume_policy.h"
 #include "meta/rights.h"
 
 namespace claudefs::app {

@@ -3,11 +3,11 @@
 
 #include "app/cli.h"
 #include "app/gateways/nfs_gateway.h"
-#include "app/manage/cluster_access.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
-#include "app/reports/text.h"
 #include "app/server/server_budgets.h"
+#include "manage/core/cluster_access.h"
+#include "manage/reports/text.h"
 #include "runtime/kerberos.h"
 
 namespace claudefs::app {

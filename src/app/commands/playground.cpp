@@ -7,11 +7,11 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/commands/sites.h"
 #include "app/playground/playground_web.h"
-#include "app/reports/show_status.h"
-#include "app/reports/text.h"
 #include "base/log.h"
+#include "manage/ops/nouns.h"
+#include "manage/reports/show_status.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

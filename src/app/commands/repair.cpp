@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/manage/admin_access.h"
-#include "app/manage/cluster_access.h"
 #include "app/process/process.h"
 #include "app/server/restore.h"
 #include "base/log.h"
+#include "manage/core/admin_access.h"
+#include "manage/core/cluster_access.h"
 
 namespace claudefs::app {
 namespace {
@@ -45,6 +45,19 @@ Result<void> run_repair(const RestoreFlags& options) {
 
 }  // namespace
 
+void add_store_options(CLI::App* command, StoreFlags& flags) {
+  command->add_option("--endpoint", flags.store.endpoint, "https://HOST[:PORT] of the store")->required();
+  command->add_option("--bucket", flags.store.bucket, "a bucket that exists")->required();
+  command->add_option("--prefix", flags.store.prefix, "what the names of all objects begin with");
+  command->add_option("--region", flags.store.region, "the bucket's region")->capture_default_str();
+  command
+      ->add_option("--bucket-in", flags.bucket_in,
+                   "where the bucket's name stands: path, host, or any for what the endpoint is used to")
+      ->check(CLI::IsMember({"any", "path", "host"}))
+      ->capture_default_str();
+  command->add_option("--ca-file", flags.authorities, "PEM file with the certificates to trust");
+}
+
 void add_restore_options(CLI::App* command, RestoreFlags& flags) {
   add_store_options(command, flags.store);
   command->add_option("--copy", flags.copy, "restore the newest backup up to this time: 2026-12-21T16:40");
@@ -69,8 +82,11 @@ void add_setup_restore(CLI::App* setup, RestoreFlags& flags) {
 void add_repair(Cli& cli) {
   const auto options = std::make_shared<RestoreFlags>();
   options->cluster_file = kClusterFile;
-  CLI::App* command = add_command(cli, "repair", "restore a lost cluster into empty servers that run already",
-                                  [options]() -> Result<void> { return run_repair(*options); });
+  CLI::App* command = add_command(
+      cli, "repair", "restore a lost cluster into empty servers that run already", [&cli, options] {
+        return run_recorded(*cli.root.get_subcommand("repair"), options->cluster_file,
+                            [&] { return run_repair(*options); });
+      });
   command->add_flag("--from-s3", options->wanted, "into this new cluster, which has the lost one's file");
   add_option(command, "cluster", options->cluster_file, "the lost cluster's file")->capture_default_str();
   add_restore_options(command, *options);

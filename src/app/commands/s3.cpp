@@ -1,12 +1,13 @@
 // `claudefs s3 serve`. docs/s3.md
-#include "app/commands/s3.h"
+#include "app/cli.h"
 
 #include "app/gateways/s3_gateway.h"
-#include "app/manage/admin_access.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
-#include "app/reports/text.h"
 #include "app/server/server_budgets.h"
+#include "manage/core/admin_access.h"
+#include "manage/ops/nouns.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {
@@ -48,7 +49,6 @@ void add_s3(Cli& cli) {
   CLI::App* group =
       cli.root.add_subcommand("s3", "serve files as S3 objects; manage buckets and access keys");
   group->require_subcommand(1);
-  add_s3_catalog_commands(cli, group);
 
   const auto flags = std::make_shared<S3ServeFlags>();
   S3Options& s3 = flags->s3;

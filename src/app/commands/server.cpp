@@ -12,20 +12,20 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include "app/audit/commands.h"
 #include "app/cli.h"
-#include "app/manage/admin_access.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/enrolment.h"
-#include "app/mount/mount_table.h"
 #include "app/process/locks.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
-#include "app/reports/text.h"
 #include "app/server/node_owner.h"
 #include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "cluster/address.h"
+#include "manage/audit/commands.h"
+#include "manage/core/admin_access.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
+#include "manage/local/mount_table.h"
+#include "manage/reports/text.h"
 #include "meta/nodes.h"
 #include "runtime/block_device.h"
 

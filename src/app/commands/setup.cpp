@@ -10,13 +10,13 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/enrolment.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
 #include "app/server/restore.h"
 #include "base/log.h"
 #include "cluster/address.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 using namespace std::chrono_literals;
@@ -210,7 +210,10 @@ void add_setup(Cli& cli) {
   auto options = std::make_shared<SetupFlags>();
   CLI::App* command = add_command(
       cli, "setup", "make this machine a node of a new cluster, or of one that runs, and start it",
-      [options] { return set_up(*options); });
+      [&cli, options] {
+        return run_recorded(*cli.root.get_subcommand("setup"), options->cluster_file(),
+                            [&] { return set_up(*options); });
+      });
   command->add_option("--name", options->name, "the new cluster's name")->capture_default_str();
   command
       ->add_option("--machines", options->machines,

@@ -1,4 +1,4 @@
-#include "app/commands/smb.h"
+#include "app/cli.h"
 
 #include <dirent.h>
 #include <glob.h>
@@ -15,7 +15,7 @@
 #include "access/fuse/mount.h"
 #include "app/gateways/smb_config.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -1,14 +1,15 @@
 // `claudefs sync`: docs/migration.md.
-#include "app/commands/sync.h"
+#include "app/cli.h"
 
 #include <unistd.h>
 
 #include <fmt/format.h>
 
-#include "app/manage/cluster_access.h"
-#include "app/manage/object_access.h"
+#include "app/commands/sync_report.h"
 #include "app/process/process.h"
-#include "app/reports/sync_report.h"
+#include "manage/context.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/object_access.h"
 #include "runtime/scope.h"
 
 namespace claudefs::app {

@@ -8,17 +8,17 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/copy_list.h"
 #include "app/mount/mount_daemon.h"
 #include "app/process/daemonizer.h"
 #include "app/process/log_output.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
 #include "app/server/copy_server.h"
 #include "app/server/restore.h"
 #include "base/log.h"
 #include "base/progress_line.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/copy_list.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {
@@ -115,7 +115,9 @@ Result<void> run_open(OpenFlags options) {
 
 }  // namespace
 
-void add_tier_open(Cli& cli, CLI::App* group) {
+void add_tier_open(Cli& cli) {
+  CLI::App* group = cli.root.add_subcommand("tier", "the object store that takes cold data");
+  group->require_subcommand(1);
   const auto options = std::make_shared<OpenFlags>();
   CLI::App* command = group->add_subcommand(
       "open", "mount the files as they were, read-only: beside the cluster, or without it");

@@ -9,10 +9,10 @@
 
 #include <fmt/format.h>
 
-#include "app/commands/management.h"
-#include "app/mount/mount_socket.h"
-#include "app/mount/mount_table.h"
+#include "app/cli.h"
 #include "app/process/process.h"
+#include "manage/local/mount_socket.h"
+#include "manage/local/mount_table.h"
 #include "trace/format.h"
 
 namespace claudefs::app {

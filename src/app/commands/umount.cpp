@@ -14,7 +14,7 @@
 #include "app/mount/mount_users.h"
 #include "app/mount/unmount_sync.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

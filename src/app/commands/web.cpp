@@ -1,11 +1,11 @@
 // `claudefs web` runs the management gateway. docs/web.md
 #include <fmt/format.h>
 
-#include "app/commands/management.h"
+#include "app/cli.h"
 #include "app/gateways/web_gateway.h"
-#include "app/manage/cluster_access.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
+#include "manage/core/cluster_access.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {
@@ -63,8 +63,12 @@ void add_oidc_options(CLI::App* command, WebOptions& web) {
 void add_web(Cli& cli) {
   const auto flags = std::make_shared<WebFlags>();
   WebOptions& web = flags->web;
-  CLI::App* command = add_command(cli, "web", "serve the web UI, the REST API and the cluster's metrics",
-                                  [flags] { return run_web(*flags); });
+  CLI::App* command =
+      add_command(cli, "web", "serve the web UI, the REST API and the cluster's metrics", [&cli, flags] {
+        const Run run = [&] { return run_web(*flags); };
+        return flags->reset_admin ? run_recorded(*cli.root.get_subcommand("web"), flags->cluster, run)
+                                  : run();
+      });
   add_option(command, "cluster", flags->cluster, "the cluster's file")->capture_default_str();
   add_option(command, "listen", web.listen, "HOST:PORT for HTTPS")->capture_default_str();
   add_option(command, "state", web.state, "directory for users and the audit log")->capture_default_str();

@@ -6,14 +6,14 @@
 
 #include "access/nfs/gateway.h"
 #include "app/gateways/gateway_load.h"
-#include "app/manage/client_address.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/enrolment.h"
 #include "app/process/process.h"
 #include "app/process/transport.h"
 #include "base/cluster_secrets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
+#include "manage/core/client_address.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
 #include "meta/exports.h"
 #include "meta/volumes.h"
 

@@ -5,13 +5,15 @@
 
 #include <fmt/format.h>
 
-#include "app/api/api.h"
-#include "app/audit/gateway.h"
-#include "app/manage/enrolment.h"
+#include "app/operation_routes.h"
 #include "app/process/process.h"
 #include "app/server/cluster_metrics.h"
 #include "base/log.h"
 #include "http/server.h"
+#include "manage/audit/gateway.h"
+#include "manage/cluster_monitor.h"
+#include "manage/core/enrolment.h"
+#include "manage/tenancy.h"
 #include "net/self_signed.h"
 #include "web/site.h"
 
@@ -69,13 +71,13 @@ Result<std::unique_ptr<web::OidcClient>> make_oidc_client(runtime::Env& env, con
   return std::make_unique<web::OidcClient>(env, std::move(http), std::move(oidc));
 }
 
-runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptions& options,
-                                       api::Context& context, MetricsPage& metrics) {
+runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptions& options, Context& context,
+                                       MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
   http::ServerOptions http_options{.address = options.listen};
   http_options.tls = co_await load_web_tls(options);
   web::Users users(env, options.state);
-  users.set_tenant_lookup(std::bind_front(api::find_tenant_id, &context));
+  users.set_tenant_lookup(std::bind_front(find_tenant_id, &context));
   if ((co_await users.list()).empty()) {
     co_await reset_web_admin(env, options.state);
     log::info("web", "sign in as admin", {log::kv("password_file", options.state + kInitialPasswordFile)});
@@ -83,7 +85,7 @@ runtime::Task<Result<void>> serve_site(runtime::Reactor& reactor, const WebOptio
   std::unique_ptr<web::OidcClient> oidc = co_await make_oidc_client(env, options);
   audit::GatewayLog audit_log(env, context.router);
   const auto site =
-      web::Site::create(env, users, options.state, api::all_routes(&context), std::move(oidc), &audit_log);
+      web::Site::create(env, users, options.state, operation_routes(&context), std::move(oidc), &audit_log);
   co_await metrics.apply(options.metrics);
   const auto server =
       co_await http::Server::start(env, http_options, std::bind_front(&web::Site::handle, site.get()));
@@ -114,7 +116,8 @@ runtime::Task<Result<void>> serve_web(runtime::Reactor& reactor, WebOptions opti
   ClusterMonitor monitor(env, options.spec);
   const ClusterClient cluster = connect_cluster(env, options.spec, {}, std::chrono::seconds(10));
   runtime::Scope jobs(env.executor());
-  api::Context context{env, options.spec, *cluster.rpc, *cluster.router, monitor.view(), jobs};
+  Gateway gateway{monitor.view(), jobs};
+  Context context{env, options.spec, *cluster.rpc, *cluster.router, &gateway};
   const auto issue = [&options] {
     return net::Authority::of(options.spec.id, options.spec.secret)
         .issue_for_hosts(certificate_hosts(options.metrics.address));

@@ -13,7 +13,7 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
-#include "app/reports/text.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

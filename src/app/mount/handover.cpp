@@ -7,7 +7,8 @@
 #include <cerrno>
 #include <climits>
 
-#include "app/mount/mount_socket.h"
+#include "app/manage.h"
+#include "manage/local/mount_socket.h"
 #include "wire/codec.h"
 
 namespace claudefs::app {

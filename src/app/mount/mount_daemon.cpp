@@ -6,13 +6,10 @@
 #include <fmt/format.h>
 
 #include "admin/activity.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/enrolment.h"
 #include "app/mount/client_metrics.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_failover.h"
-#include "app/mount/mount_socket.h"
-#include "app/mount/mount_table.h"
+#include "app/mount/mount_tracer.h"
 #include "app/mount/mount_watchdog.h"
 #include "app/mount/passthrough_directory.h"
 #include "app/mount/thread_states.h"
@@ -24,6 +21,10 @@
 #include "base/log.h"
 #include "client/cluster_mount.h"
 #include "data/disk_cache.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/enrolment.h"
+#include "manage/local/mount_socket.h"
+#include "manage/local/mount_table.h"
 #include "meta/squash.h"
 #include "runtime/isolated_file.h"
 

@@ -5,19 +5,11 @@
 #include <map>
 
 #include "admin/metrics.h"
-#include "base/fields.h"
+#include "app/manage.h"
+#include "manage/local/mount_socket.h"
 #include "trace/exporter.h"
 
 namespace claudefs::app {
-
-enum class TraceRequest : u8 { none = 0, poll = 1, finish = 2 };
-
-struct TraceAnswer {
-  bool supported = false;                    // an older release ignores the request
-  std::vector<runtime::TraceRecord> traces;  // completed since the last poll
-  u64 open = 0, dropped = 0;                 // traces
-  static auto fields(auto& self) { return field_list(self.supported, self.traces, self.open, self.dropped); }
-};
 
 class MountTracer {  // must outlive its traces
  public:

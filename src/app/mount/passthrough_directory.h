@@ -2,7 +2,8 @@
 #pragma once
 
 #include "access/fuse/passthrough.h"
-#include "app/mount/passthrough_status.h"
+#include "app/manage.h"
+#include "manage/local/passthrough_status.h"
 #include "runtime/env.h"
 
 namespace claudefs::app {

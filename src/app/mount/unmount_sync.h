@@ -4,8 +4,9 @@
 // the result of a sync and, after it has unmounted and shut down its side, the result of a second sync.
 #pragma once
 
-#include "app/mount/mount_socket.h"
+#include "app/manage.h"
 #include "client/file_system.h"
+#include "manage/local/mount_socket.h"
 
 namespace claudefs::app {
 

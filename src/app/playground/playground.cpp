@@ -11,17 +11,17 @@
 #include <nlohmann/json.hpp>
 
 #include "access/fuse/mount.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/key_admin.h"
-#include "app/mount/mount_table.h"
 #include "app/mount/unmount_sync.h"
 #include "app/playground/playground_web.h"
 #include "app/process/process.h"
-#include "app/reports/json_text.h"
-#include "app/reports/text.h"
-#include "app/reports/upgrade_report.h"
 #include "base/crc32c.h"
 #include "cluster/formats.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/key_admin.h"
+#include "manage/local/mount_table.h"
+#include "manage/reports/json_text.h"
+#include "manage/reports/text.h"
+#include "manage/reports/upgrade_report.h"
 #include "meta/operations.h"
 #include "store/superblock.h"
 
@@ -39,11 +39,6 @@ int first_port(const std::string& directory) {
 constexpr double kStopSeconds = 20;
 constexpr unsigned kCommitSeconds = 30;
 constexpr double kServingSeconds = 60;
-
-std::string home() {
-  const char* value = std::getenv("HOME");
-  return value != nullptr && *value != '\0' ? value : "/root";
-}
 
 Result<void> save(const PlaygroundOptions& options) {
   const nlohmann::json state = {{"version", 1},
@@ -108,8 +103,7 @@ Result<void> commit_playground_writes(const std::string& mount) {
 }
 }  // namespace
 
-std::string default_playground_directory() { return home() + "/.local/share/claudefs/playground"; }
-std::string default_playground_mount() { return home() + "/claudefs"; }
+std::string default_playground_mount() { return home_directory() + "/claudefs"; }
 
 Result<Playground> Playground::open(const std::string& directory) {
   const Result<std::string> text = read_file(directory + "/playground.json");

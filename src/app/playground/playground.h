@@ -9,10 +9,11 @@
 #include <optional>
 #include <string>
 
-#include "app/manage/cluster_access.h"
+#include "app/process/process.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "cluster/spec.h"
+#include "manage/core/cluster_access.h"
 
 namespace claudefs::app {
 
@@ -73,7 +74,6 @@ class Playground {
   bool is_new_ = false;  // this process has made it
 };
 
-std::string default_playground_directory();
 std::string default_playground_mount();
 
 }  // namespace claudefs::app

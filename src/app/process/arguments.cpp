@@ -13,12 +13,11 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::pair<std::string_view, std::chrono::microseconds> kOptionTimeUnits[] = {
-    {"days", 24h}, {"hours", 1h}, {"older-than", 1h}, {"minutes", 1min}, {"timeout", 1s}, {"-ms", 1ms}};
+    {"days", 24h}, {"hours", 1h}, {"minutes", 1min}, {"timeout", 1s}, {"-ms", 1ms}};
 
-// For these, an empty value selects nothing: it is the default, or means "none".
-constexpr std::string_view kMayBeEmpty[] = {
-    "address",  "bucket-in",       "ca-file", "conduit", "currency", "endpoint", "gid-map", "key-file",
-    "log-file", "passphrase-file", "prefix",  "rack",    "region",   "since",    "uid-map"};
+// For these options of processes, an empty value selects nothing: it is the default, or means "none".
+constexpr std::string_view kMayBeEmpty[] = {"address",  "ca-file", "endpoint", "gid-map", "key-file",
+                                            "log-file", "prefix",  "region",   "uid-map"};
 // Services often get their options from templates, which leave the unused ones empty.
 bool may_be_empty(const CLI::App& command, const std::string& option) {
   return command.get_option_no_throw("--config") != nullptr ||
@@ -93,14 +92,15 @@ void accept_units(CLI::App& parent) {
   }
 }
 
-Result<void> check_no_empty_values(const CLI::App& root) {
+Result<void> check_no_empty_values(const CLI::App& root, const std::map<const CLI::Option*, bool>& declared) {
   for (const CLI::App* command : root.get_subcommands()) {
     for (const CLI::Option* option : command->get_options())
       if (std::ranges::count(option->results(), "") != 0 &&
-          !may_be_empty(*command, option->get_single_name()))
+          !(declared.contains(option) ? declared.at(option)
+                                      : may_be_empty(*command, option->get_single_name())))
         return fail(Errc::invalid_argument,
                     fmt::format("{}: the value is empty; give one, or leave it out", option->get_name()));
-    TRY(check_no_empty_values(*command));
+    TRY(check_no_empty_values(*command, declared));
   }
   return {};
 }

@@ -1,6 +1,7 @@
 // Rules for the arguments of all commands, so that no command can forget them.
 #pragma once
 
+#include <map>
 #include <span>
 #include <string>
 
@@ -16,7 +17,9 @@ void accept_units(CLI::App& parent);
 
 // After parsing. Refuses an empty value that the chosen command would take for "not given", because an unset
 // shell variable must not widen a command to another volume or to all users.
-Result<void> check_no_empty_values(const CLI::App& root);
+// `declared` says for the options of operations whether they may be empty.
+Result<void> check_no_empty_values(const CLI::App& root,
+                                   const std::map<const CLI::Option*, bool>& declared = {});
 
 // Says what is wrong with the command line: for a missing or unknown verb, which ones there are.
 std::string explain_parse_error(const CLI::App& root, std::span<const std::string> arguments,

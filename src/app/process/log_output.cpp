@@ -15,8 +15,8 @@
 #include <fmt/format.h>
 
 #include "app/process/process.h"
-#include "app/reports/text.h"
 #include "base/log_repeats.h"
+#include "manage/reports/text.h"
 
 namespace claudefs::app {
 namespace {

@@ -5,7 +5,8 @@
 
 #include <set>
 
-#include "app/manage/cluster_access.h"
+#include "app/manage.h"
+#include "manage/core/cluster_access.h"
 #include "runtime/kernel_tls.h"
 
 namespace claudefs::app {

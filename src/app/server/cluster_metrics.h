@@ -2,7 +2,8 @@
 #pragma once
 
 #include "admin/metrics.h"
-#include "app/server/cluster_monitor.h"
+#include "app/manage.h"
+#include "manage/cluster_monitor.h"
 
 namespace claudefs::app {
 

@@ -1,7 +1,7 @@
 #include "app/server/copy_server.h"
 
-#include "app/manage/cluster_access.h"
 #include "app/process/process.h"
+#include "manage/core/cluster_access.h"
 #include "store/kv.h"
 
 namespace claudefs::app {

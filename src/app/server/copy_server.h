@@ -7,7 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "app/manage/object_access.h"
+#include "app/manage.h"
+#include "manage/core/object_access.h"
 #include "node/metadata_restore.h"
 #include "node/node.h"
 

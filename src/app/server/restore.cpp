@@ -6,15 +6,15 @@
 
 #include <fmt/format.h>
 
-#include "app/manage/admin_access.h"
-#include "app/manage/cluster_access.h"
-#include "app/manage/copy_list.h"
-#include "app/process/ask.h"
 #include "app/process/process.h"
-#include "app/reports/text.h"
 #include "base/hex.h"
 #include "base/progress_line.h"
 #include "cluster/formats.h"
+#include "manage/core/admin_access.h"
+#include "manage/core/cluster_access.h"
+#include "manage/core/copy_list.h"
+#include "manage/local/ask.h"
+#include "manage/reports/text.h"
 #include "node/metadata_restore.h"
 #include "node/node.h"
 #include "node/store_claim.h"
@@ -26,52 +26,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using runtime::Task;
-
-struct FoundKeys {
-  Buffer object;
-  std::optional<node::StoreClaim> claim;
-};
-
-runtime::Task<Result<void>> find_keys(runtime::Reactor& reactor, StoreAccess access, FoundKeys& out) {
-  const OpenedStore opened = co_await open_store(reactor.env(), access);
-  const Result<Buffer> found =
-      co_await opened.store->get(node::kWrappedKeysName, 0, node::kWrappedKeysMost).result();
-  if (!found) co_return fail(found.error());
-  out.object = *found;
-  out.claim = co_await node::find_claim(opened.store.get());
-  co_return Result<void>();
-}
-
-// The keys of a cluster may have been copied to the place of another one.
-Result<void> check_owner(const cluster::ClusterSpec& spec, const std::optional<node::StoreClaim>& claim) {
-  if (!claim || claim->cluster == hex_text(spec.id)) return {};
-  return fail(
-      Errc::wrong_cluster,
-      fmt::format("the keys there are those of the cluster \"{}\" ({}), and the data those of \"{}\" ({}): "
-                  "bring back the right object {}, or take the lost cluster's file",
-                  spec.name, hex_text(spec.id), claim->name, claim->cluster, node::kWrappedKeysName));
-}
-
-Result<cluster::ClusterSpec> unwrap_from_store(const std::string& key_file, const StoreAccess& access) {
-  FoundKeys keys;
-  const Result<void> found =
-      run_on_reactor([&](runtime::Reactor& reactor) { return find_keys(reactor, access, keys); });
-  if (!found && found.error().code == Errc::not_found)
-    return fail(Errc::not_configured,
-                "the store has no keys under a passphrase: check the bucket and the prefix, or name the lost "
-                "cluster's file with --cluster");
-  TRY(found);
-  TRY(node::owner_of_wrapped_keys(keys.object));  // before somebody types for nothing
-  TRY_ASSIGN(const std::string passphrase, find_passphrase(key_file, "Passphrase of the cluster's keys"));
-  if (passphrase.empty())
-    return fail(Errc::not_configured,
-                "without the cluster file (--cluster), give the passphrase: --key-file, CLAUDEFS_PASSPHRASE, "
-                "or at a terminal");
-  TRY_ASSIGN(cluster::ClusterSpec spec, node::unwrap_cluster_file(keys.object, passphrase));
-  spec.others.clear();  // these nodes are lost, and new servers would wait for them
-  TRY(check_owner(spec, keys.claim));
-  return spec;
-}
 
 void print_restore_report(const node::RestoreReport& report) {
   if (report.damaged_backups != 0)
@@ -165,14 +119,6 @@ Result<std::vector<std::filesystem::path>> data_directory_entries(const std::str
 }
 
 }  // namespace
-
-Result<cluster::ClusterSpec> find_backup_cluster(const std::string& cluster_file, const std::string& key_file,
-                                                 const StoreAccess& access) {
-  const Result<std::string> file = read_file(cluster_file);
-  if (!key_file.empty() || (!file && file.error().code == Errc::not_found))
-    return unwrap_from_store(key_file, access);
-  return load_admin_file(cluster_file);
-}
 
 Result<void> restore_into_servers(const RestoreFlags& flags, const StoreAccess& access,
                                   const cluster::ClusterSpec& spec) {

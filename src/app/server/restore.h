@@ -4,8 +4,9 @@
 
 #include <string>
 
-#include "app/manage/object_access.h"
+#include "app/cli.h"
 #include "cluster/spec.h"
+#include "manage/core/backup_cluster.h"
 
 namespace claudefs::app {
 
@@ -18,12 +19,9 @@ struct RestoreFlags {
   bool take_over = false;
 };
 // In commands/repair.cpp.
+void add_store_options(CLI::App* command, StoreFlags& flags);
 void add_restore_options(CLI::App* command, RestoreFlags& flags);  // all but `wanted` and `cluster_file`
 void add_setup_restore(CLI::App* setup, RestoreFlags& flags);      // --restore, and all that goes with it
-
-// Reads the cluster file. If that is missing or `key_file` is given, unwraps the one in the store instead.
-Result<cluster::ClusterSpec> find_backup_cluster(const std::string& cluster_file, const std::string& key_file,
-                                                 const StoreAccess& access);
 
 // Both print what came back. The servers of `spec` run, are empty, and must be restarted afterwards.
 Result<void> restore_into_servers(const RestoreFlags& flags, const StoreAccess& access,

@@ -1,7 +1,7 @@
 #include "app/server/server_metrics.h"
 
-#include "app/manage/qos_admin.h"
 #include "app/process/process.h"
+#include "manage/core/qos_admin.h"
 #include "meta/cache_metrics.h"
 #include "runtime/disk_stats.h"
 #include "store/inspect.h"

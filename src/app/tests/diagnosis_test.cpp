@@ -1,5 +1,6 @@
 // Goal: each fault gives its own kind of problem, and the metrics never look better than the cluster is.
-#include "app/reports/diagnosis.h"
+#include "manage/reports/diagnosis.h"
+#include "app/manage.h"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,8 @@
 // Goal: a mount can go to a process of a later release.
 #include "wire/tests/golden.h"
+#include "app/manage.h"
 #include "app/mount/handover.h"
-#include "app/mount/mount_socket.h"
+#include "manage/local/mount_socket.h"
 
 namespace claudefs::app {
 namespace {

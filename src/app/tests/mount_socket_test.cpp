@@ -1,5 +1,6 @@
 // Goal: programs reach the process behind a mount. Method: real sockets, the answers are not looked at.
-#include "app/mount/mount_socket.h"
+#include "manage/local/mount_socket.h"
+#include "app/manage.h"
 
 #include <gtest/gtest.h>
 #include <sys/socket.h>

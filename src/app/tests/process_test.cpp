@@ -17,11 +17,11 @@
 #include <functional>
 #include <thread>
 
-#include "app/manage/cluster_access.h"
 #include "app/process/daemonizer.h"
 #include "app/process/locks.h"
 #include "app/process/log_output.h"
 #include "base/log.h"
+#include "manage/core/cluster_access.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::app {

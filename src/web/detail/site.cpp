@@ -14,6 +14,7 @@ using runtime::Task;
 namespace {
 
 constexpr std::string_view kApiPrefix = "/api/v1";
+constexpr std::string_view kDescriptionPath = "/api/v1/openapi.json";
 constexpr std::string_view kSessionCookie = "__Host-claudefs";
 constexpr std::string_view kLoginCookie = "__Host-claudefs-login";
 constexpr std::chrono::seconds kLoginLifetime = std::chrono::minutes(10);
@@ -119,14 +120,15 @@ class SiteImpl final : public Site {
   }
 
   Task<Response> handle(Request request) override {
-    const bool is_api = request.path.starts_with(kApiPrefix) && request.path != "/api/v1/openapi.json";
+    const bool is_api = request.path.starts_with(kApiPrefix) && request.path != kDescriptionPath;
     Response response;
     if (is_api) {
       request.path.erase(0, kApiPrefix.size());
       Result<Response> result = co_await handle_api(request);
       response = result ? std::move(*result) : error_response(result.error(), status_of(result.error().code));
     } else {
-      response = serve_asset(request);
+      response =
+          request.path == kDescriptionPath && request.method == "GET" ? describe() : serve_asset(request);
     }
     response.headers.emplace_back("Cache-Control", is_api ? "no-store" : "no-cache");
     response.headers.emplace_back("Content-Security-Policy", kContentPolicy);
@@ -135,6 +137,19 @@ class SiteImpl final : public Site {
   }
 
  private:
+  // The embedded description has the schemas and the site's own routes.
+  Response describe() {
+    if (description_.empty()) {
+      Response embedded = serve_asset({.method = "GET", .path = std::string(kDescriptionPath)});
+      if (embedded.status != 200) return embedded;
+      Json all = Json::parse(embedded.body.text());
+      for (const Route& route : routes_)
+        if (route.openapi.is_object()) all["paths"].update(route.openapi, true);
+      description_ = to_text(all);
+    }
+    return http::make_response(200, description_, "application/json; charset=utf-8");
+  }
+
   Task<Result<Response>> handle_api(const Request& request) {
     // The state parameter protects these two, which browsers reach from other sites.
     if (request.method == "GET" && (request.path == kOidcLoginPath || request.path == kOidcCallbackPath))
@@ -293,6 +308,7 @@ class SiteImpl final : public Site {
   Sessions sessions_;
   AuditLog audit_;
   std::vector<Route> routes_;
+  std::string description_;
   const std::unique_ptr<OidcClient> oidc_;  // may be nullptr
   unsigned failures_ = 0;
   runtime::Instant failures_reset_{};

@@ -1,0 +1,48 @@
+// The administration of pairs, for `claudefs site` and the REST API.
+#pragma once
+
+#include "site/admin.h"
+
+namespace claudefs::manage {
+
+struct PairFilter {  // an empty name matches all
+  std::string volume, peer;
+};
+
+struct PairChange {
+  std::optional<u64> bandwidth;  // 0: no limit
+  std::optional<std::string> address;
+  std::optional<u64> recovery_seconds;  // 0: off
+};
+
+struct Unpaired {
+  PairFilter pair;
+  bool was_in_sync = false, other_site_told = false;
+  std::string recovery_point{};  // that stays; may be empty
+};
+
+using SiteProgress = std::function<void(const std::string& what, u64 done, u64 total)>;
+
+site::Task<std::vector<site::PairStatus>> pair_statuses(site::Admin admin, PairFilter filter);
+// Errors: not_found; invalid_argument, if several match.
+site::Task<std::pair<u64, site::Pair>> select_pair(site::Admin admin, PairFilter filter);
+
+site::Task<std::string> create_site_token(site::Admin admin, std::string volume, std::string conduit);
+// Waits some seconds for the sites to connect.
+site::Task<site::Paired> pair_volume(site::Admin admin, site::PairRequest request);
+site::Task<void> change_pair(site::Admin admin, PairFilter filter, PairChange change);
+// Pauses the pair, so that no later change mixes with the point, and makes the volume writable. Returns the
+// newest recovery point, as VOLUME@NAME, for the caller to restore. not_found: nothing was changed.
+site::Task<std::string> promote_for_recovery(site::Admin admin, PairFilter filter);
+site::Task<Unpaired> unpair_volume(site::Admin admin, PairFilter filter, bool dry_run);
+
+// False after the timeout; 0: no limit.
+site::Task<bool> wait_for_sync(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                               SiteProgress progress);
+// The same, but it does not wait for a paused pair, and 0 is a default timeout.
+site::Task<bool> wait_before_verify(site::Admin admin, PairFilter filter, unsigned timeout_seconds,
+                                    SiteProgress progress);
+site::Task<site::Verified> verify_pair(site::Admin admin, u64 link, VolumeId volume, bool with_content,
+                                       SiteProgress progress);
+
+}  // namespace claudefs::manage

@@ -1,0 +1,23 @@
+// The memory and cores that this process may use.
+#pragma once
+
+#include <string>
+
+#include "base/ids.h"
+
+namespace claudefs::manage {
+
+struct Hardware {
+  u64 memory = 0;  // that this process may use
+  unsigned cores = 1;
+  u64 metadata_disk = 0;  // that the node may use of the disk with its metadata
+};
+
+// The least limit of this process's cgroup (version 2) and its ancestors. A quota is divided by its period.
+// `root` is the directory that holds /proc and /sys.
+u64 cgroup_limit(const std::string& file, const std::string& root = "");
+
+// Memory and cores, within the limits of this process's cgroup and CPU set.
+Hardware probe_hardware();
+
+}  // namespace claudefs::manage

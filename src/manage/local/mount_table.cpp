@@ -1,0 +1,88 @@
+#include "manage/local/mount_table.h"
+
+#include <mntent.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <sstream>
+#include <string_view>
+
+#include "bootstrap/host.h"
+#include "manage/reports/text.h"
+
+namespace claudefs::manage {
+
+bool is_claudefs_mount(const std::string& path) {
+  std::FILE* table = ::setmntent("/proc/self/mounts", "r");
+  if (table == nullptr) return false;
+  bool found = false;
+  while (const mntent* entry = ::getmntent(table))
+    if (path == entry->mnt_dir) found = std::string_view(entry->mnt_type) == "fuse.claudefs";
+  ::endmntent(table);
+  return found;
+}
+
+bool admits_others(const std::string& device) {
+  const std::string table = bootstrap::read_file("/proc/self/mountinfo").value_or("");
+  const std::size_t at = table.find(" " + device + " /");
+  if (at == table.npos) return false;
+  const std::string line = table.substr(at, table.find('\n', at) - at);
+  return line.substr(line.rfind(' ')).contains(",allow_other");
+}
+
+// In mountinfo, spaces and some other characters are octal escapes.
+static std::string read_mountinfo_field(std::istream& fields) {
+  std::string text;
+  fields >> text;
+  for (std::size_t at = 0; (at = text.find('\\', at)) != text.npos; ++at)
+    text.replace(at, 4, 1, static_cast<char>(std::strtol(text.substr(at + 1, 3).c_str(), nullptr, 8)));
+  return text;
+}
+
+std::optional<MountedPath> path_in_mount(const std::string& path) {
+  std::istringstream table(bootstrap::read_file("/proc/self/mountinfo").value_or(""));
+  std::string longest, type, source, directory;
+  for (std::string line, skipped; std::getline(table, line);) {
+    std::istringstream fields(line);
+    fields >> skipped >> skipped >> skipped;
+    const std::string root = read_mountinfo_field(fields), mount = read_mountinfo_field(fields);
+    const bool above = mount == "/" || path == mount || path.starts_with(mount + "/");
+    if (!above || mount.size() < longest.size()) continue;
+    longest = mount;
+    directory = root == "/" ? "" : root;  // a bind mount may show only this
+    while (fields >> skipped && skipped != "-") {
+    }
+    type = read_mountinfo_field(fields);
+    source = read_mountinfo_field(fields);
+  }
+  if (type != "fuse.claudefs") return std::nullopt;
+  MountedPath out;
+  if (const Result<MountSource> parts = parse_mount_source(source)) out.volume = parts->volume;
+  out.path = directory + path.substr(longest == "/" ? 0 : longest.size());
+  out.mount_point = longest;
+  if (out.path.empty()) out.path = "/";
+  return out;
+}
+
+// The longest mount point of `table` that contains `path`.
+static std::string mount_point_of(const std::string& path, const std::string& table) {
+  std::FILE* file = ::setmntent(table.c_str(), "r");
+  if (file == nullptr) return {};
+  std::string longest;
+  while (const mntent* entry = ::getmntent(file)) {
+    const std::string at = entry->mnt_dir;
+    const bool above = path == at || path.starts_with(at + "/");
+    if (above && at.size() > longest.size()) longest = at;
+  }
+  ::endmntent(file);
+  return longest;
+}
+
+std::optional<std::string> missing_mount_of(const std::string& path, const std::string& fstab,
+                                            const std::string& mounted) {
+  std::string wanted = mount_point_of(path, fstab);
+  if (mount_point_of(path, mounted).size() >= wanted.size()) return std::nullopt;
+  return wanted;
+}
+
+}  // namespace claudefs::manage

@@ -1,0 +1,129 @@
+#include "manage/operation.h"
+
+#include <algorithm>
+#include <cstdio>
+
+#include <fmt/format.h>
+
+#include "base/check.h"
+#include "manage/audit/commands.h"
+#include "manage/local/ask.h"
+#include "manage/tenancy.h"
+
+namespace claudefs::manage {
+namespace {
+
+void add_defaults(const Operation& operation, bool Argument::* applies, Json& body) {
+  for (const Argument& argument : operation.arguments)
+    if (argument.*applies && !argument.fallback.empty() && !body.contains(argument.field()))
+      body[argument.field()] = parse_argument(argument, argument.fallback).value();
+}
+
+Result<void> execute_command(const Operation& operation, Console& console, Call call) {
+  if (operation.prepare != nullptr) TRY(operation.prepare(console, call));
+  // Before there is a session, which would expire while the question waits.
+  if (operation.confirm != nullptr) {
+    TRY_ASSIGN(const std::string consequence, operation.confirm(call));
+    if (!consequence.empty() && !call.flag("yes") && !confirm_on_terminal(consequence))
+      return fail(Errc::cancelled, "nothing was changed");
+  }
+  if (operation.local != nullptr) return operation.local(console, call);
+  TRY_ASSIGN(const Json result, perform(console, operation.run, call, operation.accepts));
+  console.print(result);
+  if (!console.json && operation.text != nullptr) std::fputs(operation.text(result, call).c_str(), stdout);
+  return {};
+}
+
+// Moves query parameters into the body, and checks all values. An empty text stands for none.
+Result<void> complete_request(const Operation& operation, Call& call) {
+  for (const Argument& argument : operation.arguments) {
+    if (!argument.in_request || argument.is_subject) continue;
+    const std::string field = argument.field();
+    const auto named = [&field](const Error& error) {
+      const char* const format = error.text.starts_with("must") ? "'{}' {}" : "'{}': {}";
+      return fail(error.code, fmt::format(fmt::runtime(format), field, error.text));
+    };
+    if (const auto given = call.query.find(field); given != call.query.end() && !given->second.empty()) {
+      Result<Json> value = parse_argument(argument, given->second);
+      if (!value) return named(value.error());
+      call.body[field] = std::move(*value);
+    }
+    if (!call.body.contains(field)) {
+      if (argument.is_required) return fail(Errc::invalid_argument, fmt::format("'{}' is missing", field));
+      continue;
+    }
+    if (!argument.for_tenants && !call.user.tenant.empty())
+      return fail(Errc::access_denied, fmt::format("only the cluster's administrators can set '{}'", field));
+    if (call.body[field] == "") continue;
+    if (const Result<void> valid = check_argument(argument, call.body[field]); !valid)
+      return named(valid.error());
+  }
+  add_defaults(operation, &Argument::in_request, call.body);
+  return {};
+}
+
+}  // namespace
+
+void Table::add(Operation operation) {
+  const Endpoint& route = operation.route;
+  for (const Operation& other : operations) {
+    CFS_CHECK(operation.command.empty() || other.command != operation.command);
+    CFS_CHECK(route.line.empty() || (other.route.line != route.line && other.route.id != route.id));
+  }
+  if (!route.line.empty()) {
+    CFS_CHECK(operation.run != nullptr && !route.id.empty());
+    CFS_CHECK(route.method() != "GET" || !operation.access.audit.is_recorded);
+  }
+  CFS_CHECK(operation.run != nullptr || operation.local != nullptr);
+  CFS_CHECK(operation.access.tenants != Tenants::own_volume || route.line.contains("{volume}"));
+  Arguments& arguments = operation.arguments;
+  if (operation.confirm != nullptr) arguments.push_back(arg::flag("--yes", "do not ask").command_only());
+  if (operation.output != Operation::Output::only_text)
+    arguments.push_back(arg::flag("--json", "for scripts").command_only());
+  if (operation.has_cluster_option)
+    arguments.push_back(
+        arg::text("--cluster", "the cluster's file").by_default(kClusterFile).environment().command_only());
+  for (Argument& argument : arguments) {
+    argument.in_command &= !operation.command.empty();
+    argument.in_request &= !route.line.empty();
+    argument.allows_empty |= operation.has_config_option;
+  }
+  std::erase_if(arguments, [](const Argument& each) { return !each.in_command && !each.in_request; });
+  operations.push_back(std::move(operation));
+}
+
+Result<void> run_command(const Operation& operation, Console& console, Call call, Json typed) {
+  const Audit audited = operation.access.audit;
+  const bool is_recorded =
+      audited.is_recorded && (audited.only_with == nullptr || call.body.contains(audited.only_with));
+  add_defaults(operation, &Argument::in_command, call.body);
+  call.user.role = Role::admin;
+  console.cluster_file = call.text("cluster").value_or(kClusterFile);
+  console.noun = operation.command.substr(0, operation.command.find(' '));
+  console.json = call.flag("json");
+  console.one_line = operation.output == Operation::Output::json_line;
+  const auto execute = [&] { return execute_command(operation, console, std::move(call)); };
+  if (!is_recorded) return execute();
+  typed.erase("cluster");
+  audit::Act act{console.cluster_file, std::string(operation.command), std::move(typed)};
+  for (const Argument& argument : operation.arguments)
+    if (const std::string name(argument.name());
+        argument.type == Argument::Type::secret && act.arguments.contains(name))
+      act.secrets.push_back(std::exchange(act.arguments[name], "(hidden)"));
+  return audit::run_and_record(act, execute, console.exit_code);
+}
+
+Reply run_request(const Operation* operation, Context* context, Call call) {
+  if (!call.user.tenant.empty()) {
+    CFS_CHECK(operation->access.tenants != Tenants::refused);  // web::Site has checked it, and the role
+    co_await check_tenant_exists(context, call.user);
+    if (operation->access.tenants == Tenants::own_volume)
+      co_await check_own_volume(context, call.user, call.id);
+  }
+  co_await complete_request(*operation, call);
+  Json result = co_await operation->run(context, call);
+  if (result.is_array() && operation->route.is_paged()) co_return web::page_of(call, std::move(result));
+  co_return result;
+}
+
+}  // namespace claudefs::manage

@@ -1,0 +1,11 @@
+// Finds the problems of a cluster and their remedies: a part of `claudefs status`.
+#pragma once
+
+#include "manage/reports/status_report.h"
+
+namespace claudefs::manage {
+
+// Fills in the state, the alerts and the disk space, from the answers of the nodes.
+void judge(StatusReport& report);
+
+}  // namespace claudefs::manage
