@@ -12,6 +12,7 @@ Table make_operation_table() {
   add_load_operations(table);
   add_search_operations(table);
   add_cluster_operations(table);
+  add_data_path_operations(table);
   add_node_operations(table);
   add_client_operations(table);
   add_key_operations(table);

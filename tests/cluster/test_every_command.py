@@ -79,7 +79,8 @@ CASES = [
         "find", "du", "report", "trash list", "quota show", "conflict list", "site status", "site verify")),
     *map(read, ("volume list", "tenant list", "qos list", "quota report", "export list", "client list", "client tokens",
                 "node tokens", "keys status", "retention status", "s3 bucket list", "s3 key list", "snapshot list",
-                "tier status", "tier advise", "tier copies", "audit show", "cluster tls", "cluster replicas")),
+                "tier status", "tier advise", "tier copies", "audit show", "cluster tls", "cluster replicas",
+                "cluster min-client", "cluster strip-transport")),
     Case("cluster upgrade", refused=False),
     *(read(verb, "theirs") for verb in ("snapshot list", "changes", "audit show", "audit verify", "audit export")),
     read("changes", "theirs --list-consumers"), read("snapshot diff", "theirs@old"),
@@ -113,6 +114,7 @@ CASES = [
     act("node drain", "1 --no-wait"), act("node remove", "1 --no-wait"), act("node use", "1"), act("node replace", "9"),
     act("tier set", STORE), act("tier renew"), act("tier off"), act("tier prices", "--currency EUR --puts 1"),
     act("tier copies", "--keep 1d"), act("repair", STORE + " --from-s3"), act("fsck", "--repair"), act("scrub"),
+    act("cluster min-client", "0.4.0"), act("cluster strip-transport", "tls"),
     act("cluster tls", "offered"), act("cluster replicas", "5"), act("cluster upgrade", "--finish"),
     act("unlock"), act("keys encrypt", "--no-wait"), act("keys rewrap"), act("keys rotate", "--no-wait"),
     act("keys reencrypt", "--no-wait"), act("cluster add-node", "--address {listen}"),
@@ -121,7 +123,8 @@ CASES = [
 STATE = ("volume list", "tenant list", "quota report", "export list", "client tokens", "node tokens", "keys status",
          "retention status", "retention show --snapshot theirs@old", "s3 bucket list", "s3 key list", "cluster tls",
          "snapshot list theirs", "trash list --volume theirs", "changes theirs", "site status", "qos list",
-         "changes theirs --list-consumers", "cluster replicas", "audit show", "audit show theirs")
+         "changes theirs --list-consumers", "cluster replicas", "audit show", "audit show theirs",
+         "cluster min-client", "cluster strip-transport")
 
 
 class RefusingStore(http.server.BaseHTTPRequestHandler):

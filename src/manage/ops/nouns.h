@@ -9,6 +9,7 @@ void add_status_operations(Table& table);
 void add_load_operations(Table& table);
 void add_search_operations(Table& table);
 void add_cluster_operations(Table& table);
+void add_data_path_operations(Table& table);
 void add_node_operations(Table& table);
 void add_client_operations(Table& table);
 void add_key_operations(Table& table);

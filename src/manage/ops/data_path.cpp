@@ -1,0 +1,109 @@
+// The settings of the data path that an upgraded cluster must choose. docs/upgrade.md#finalize
+#include "meta/data_path.h"
+
+#include <fmt/format.h>
+
+#include "cluster/ask_shards.h"
+#include "data/operations.h"
+#include "manage/operation.h"
+#include "net/server_control.h"
+
+namespace claudefs::manage {
+namespace {
+
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr runtime::Duration kMapsFollowWithin = 4s;  // nodes and active clients have a changed map by then
+
+Task<Result<void>> check_no_older_client(Context* context) {
+  const std::vector<cluster::NodeView> nodes = context->router.map().nodes;
+  for (const cluster::NodeView& node : nodes) {
+    const auto reply = co_await net::call(context->rpc, node.address, net::ListConnections(), 5s).result();
+    if (!reply)
+      co_return fail(Errc::unavailable,
+                     fmt::format("node {} cannot list its clients, so nothing was changed: {}", node.id,
+                                 reply.error().text));
+    for (const net::ConnectionInfo& peer : reply->message.connections)
+      if (peer.release.empty() || peer.release.starts_with("0.3."))
+        co_return fail(Errc::unsupported, fmt::format("{} runs a release before 0.4.0: upgrade it first. "
+                                                      "`claudefs client list` shows all",
+                                                      peer.address));
+  }
+  co_return Result<void>();
+}
+
+Task<Result<void>> check_stores_nothing(Context* context) {
+  for (const auto& [shard, summary] :
+       co_await cluster::ask_all_shards(context->env, context->router, data::StorageSummary()))
+    if (summary.segments != 0 || summary.chunks != 0)
+      co_return fail(Errc::invalid_argument,
+                     "the cluster already stores data, which older clients may not be "
+                     "able to read: upgrade them instead");
+  co_return Result<void>();
+}
+
+Task<Result<void>> change_data_path(Context* context, meta::SetDataPath change) {
+  co_await context->router.call(ShardId{0}, change);
+  co_await context->env.executor().sleep(kMapsFollowWithin);
+  co_return Result<void>();
+}
+
+// A writer may use the old setting for a few seconds more, so the cluster must be empty before and after.
+Task<Result<void>> admit_older_clients(Context* context) {
+  co_await check_stores_nothing(context);
+  co_await change_data_path(context, {.min_client_level = 1});
+  const Result<void> still_empty = co_await check_stores_nothing(context).result();
+  if (!still_empty) co_await change_data_path(context, {.min_client_level = meta::kDataPathLevel});
+  co_return still_empty;
+}
+
+Reply set_min_client(Context* context, Call call) {
+  co_await with_fresh_map(context);
+  const std::string before = context->router.map().min_client_level >= meta::kDataPathLevel ? "0.4.0" : "any";
+  const std::string wanted = call.text("release").value_or(before);
+  if (wanted != before && wanted == "any") co_await admit_older_clients(context);
+  if (wanted != before && wanted != "any") {
+    co_await check_no_older_client(context);
+    co_await change_data_path(context, {.min_client_level = meta::kDataPathLevel});
+  }
+  context->show(fmt::format("oldest client: {}\n", wanted));
+  co_return Json{{"min_client", wanted}};
+}
+
+Result<std::string> consequence_of_min_client(const Call& call) {
+  return call.text("release") == "0.4.0" ? "Clients before 0.4.0 can never use this cluster again." : "";
+}
+
+Reply set_strip_transport(Context* context, Call call) {
+  co_await with_fresh_map(context);
+  const std::optional<std::string> wanted = call.text("transport");
+  if (wanted) co_await change_data_path(context, {.strips_bypass_tls = wanted == "authenticated"});
+  const std::string now = wanted.value_or(context->router.map().strips_bypass_tls ? "authenticated" : "tls");
+  context->show(fmt::format("strip transport: {}\n", now));
+  co_return Json{{"strip_transport", now}};
+}
+
+}  // namespace
+
+void add_data_path_operations(Table& table) {
+  table.add({.command = "cluster min-client",
+             .summary = "show or set the oldest release that may connect",
+             .access = {Role::admin, Tenants::refused, Audit::with("release")},
+             .arguments = {arg::text("release",
+                                     "0.4.0 makes large files cheaper to write (default: show the setting)")
+                               .one_of("any|0.4.0")},
+             .warning = "Once the cluster stores data, older clients cannot be admitted again.",
+             .run = set_min_client,
+             .confirm = consequence_of_min_client,
+             .output = Operation::Output::json_line});
+  table.add({.command = "cluster strip-transport",
+             .summary = "show or set whether encrypted file data is encrypted again by TLS",
+             .access = {Role::admin, Tenants::refused, Audit::with("transport")},
+             .arguments = {arg::text("transport", "authenticated saves CPU time (default: show the setting)")
+                               .one_of("tls|authenticated")},
+             .run = set_strip_transport,
+             .output = Operation::Output::json_line});
+}
+
+}  // namespace claudefs::manage
