@@ -45,11 +45,13 @@ struct SegmentRecord {
   i64 indexed_bytes = 0;         // of all chunks that the index has ever had here, and of all proofs
   bool reduced = false;          // the second tier has looked at its chunks and made them as short as it can
   std::vector<u32> generations;  // of each shard, once some were replaced; before that all have `generation`
-  bool encrypted = false;        // all its chunks are known to be, so its strips may bypass TLS
+  // All its chunks are known to be encrypted, so its strips may bypass TLS. It is a row of its own, and no
+  // field, because lists of records cannot grow: see SegmentsReply::encrypted.
+  bool encrypted = false;
   static auto fields(auto& self) {
     return field_list(self.id, self.state, self.owner, self.journals, self.layout, self.generation,
                       self.nodes, self.length, self.live_bytes, self.ever_live, self.granted, self.changed,
-                      self.indexed_bytes, self.reduced, self.generations, self.encrypted);
+                      self.indexed_bytes, self.reduced, self.generations);
   }
   // True if its content can never change again, wherever it lies.
   bool is_final() const { return state == SegmentState::sealed || state == SegmentState::away; }
@@ -97,7 +99,13 @@ struct PinChunks {  // command: chunks that are found stay until `valid_until`; 
 // --- segment table: to shard_of(segment) ---
 struct SegmentsReply {
   std::vector<SegmentRecord> records;  // as asked or granted; segments that are not known have the state dead
-  static auto fields(auto& self) { return field_list(self.records); }
+  std::vector<u8> encrypted;           // SegmentRecord::encrypted of each; only FindSegments fills it
+  static auto fields(auto& self) { return field_list(self.records, self.encrypted); }
+  std::vector<SegmentRecord> take_records() {
+    for (std::size_t i = 0; i < std::min(records.size(), encrypted.size()); ++i)
+      records[i].encrypted = encrypted[i] != 0;
+    return std::move(records);
+  }
 };
 struct GrantSegments {  // command, to any shard: makes new open segments in that shard's table
   static constexpr u16 kKind = 0x0203;
@@ -118,17 +126,16 @@ struct SealSegments {
     Layout layout;
     std::vector<NodeId> nodes;
     u32 length = 0;
-    bool reduced = false;    // as in SegmentRecord; once true, it stays true
-    bool encrypted = false;  // the same
+    bool reduced = false;  // as in SegmentRecord; once true, it stays true
     static auto fields(auto& self) {
-      return field_list(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced,
-                        self.encrypted);
+      return field_list(self.id, self.generation, self.layout, self.nodes, self.length, self.reduced);
     }
   };
   std::vector<Sealed> segments;
   // For each of `segments`, what the proofs of its chunks take. Empty: nothing. It counts from level 2 on.
   std::vector<u32> proof_bytes;
-  static auto fields(auto& self) { return field_list(self.segments, self.proof_bytes); }
+  std::vector<u8> encrypted;  // SegmentRecord::encrypted of each, or empty. It counts from level 4 on
+  static auto fields(auto& self) { return field_list(self.segments, self.proof_bytes, self.encrypted); }
 };
 // Command: new shards are durable that replace some shards of a sealed segment. Refused (conflict) if any
 // shard was replaced since `before`, (stale) if the segment is gone.

@@ -3,7 +3,7 @@ import os
 import time
 from pathlib import Path
 
-from lib import Playground, Skip, Steps, call, check, claudefs, clean_environment, mount_metrics, must, noise, wait_for
+from lib import Playground, Skip, call, check, claudefs, clean_environment, mount_metrics, must, noise, wait_for
 
 SCENARIO = {"area": "client", "limit": 400, "gate": True}
 
@@ -105,8 +105,6 @@ def run(context):
     pg = Playground(context.work, size="1GiB", mount=False)
     pg.variables = {"CLAUDEFS_PLAYGROUND_SHARDS": "256"}
     pg.up().wait_level()
-    steps = Steps()
-    steps.run("stream", stream, pg, limit=300)
-    steps.run("full_tls", full_tls, pg, limit=120)
-    steps.run("older_client", older_client, context.work, limit=120)
-    return steps
+    context.steps.run("stream", stream, pg, limit=300)
+    context.steps.run("full_tls", full_tls, pg, limit=120)
+    context.steps.run("older_client", older_client, context.work, limit=120)

@@ -12,6 +12,7 @@ Result<SegmentsReply> read_find_segments(const meta::ReadContext& context, const
       record->id = segment;
       record->state = SegmentState::dead;
     }
+    reply.encrypted.push_back(record->is_final() && context.get(encrypted_segment_key(segment)) ? 1 : 0);
     reply.records.push_back(std::move(*record));
   }
   return reply;

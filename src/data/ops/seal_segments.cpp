@@ -45,7 +45,6 @@ Result<void> seal(meta::ApplyContext& context, const SealSegments::Sealed& seale
   record->generations.clear();
   record->length = sealed.length;
   record->reduced = record->reduced || sealed.reduced;
-  if (sealed.encrypted && meta::level_of(context) >= meta::kDataPathLevel) record->encrypted = true;
   record->journals.clear();
   record->changed = context.hlc();
   put_segment(context, *record);
@@ -59,6 +58,9 @@ Result<meta::Nothing> apply_seal_segments(meta::ApplyContext& context, const Sea
   const std::size_t counted = meta::level_of(context) >= 2 ? op.proof_bytes.size() : 0;
   for (std::size_t i = 0; i < op.segments.size(); ++i)
     TRY(seal(context, op.segments[i], i < counted ? op.proof_bytes[i] : 0));
+  if (meta::level_of(context) < meta::kDataPathLevel) return meta::Nothing{};
+  for (std::size_t i = 0; i < std::min(op.segments.size(), op.encrypted.size()); ++i)
+    if (op.encrypted[i] != 0) context.put(encrypted_segment_key(op.segments[i].id), {});
   return meta::Nothing{};
 }
 

@@ -146,7 +146,7 @@ class MiniShards {
   SegmentRecord segment(SegmentId id) {
     FindSegments op;
     op.segments = {id};
-    return read_find_segments(shard(shard_of(id)), op)->records.front();
+    return read_find_segments(shard(shard_of(id)), op)->take_records().front();
   }
   std::optional<ChunkRecord> chunk(const codec::ChunkHash& hash) {
     return shard(meta::shard_of_chunk(hash, count())).load<ChunkRecord>(chunk_key(hash));

@@ -65,7 +65,8 @@ Result<void> check_format(NodeId node, u32 reads, const Identity& self) {
 
 Result<void> check_client_level(NodeId node, u32 level, const Identity& self) {
   if (node != NodeId{} || !self.min_client_level || level >= self.min_client_level()) return {};
-  return fail(Errc::wrong_version,
+  // A released mount would retry after wrong_version, and never show the text.
+  return fail(Errc::access_denied,
               "this cluster stores data that only ClaudeFS 0.4.0 and later can read; upgrade this client");
 }
 

@@ -52,7 +52,7 @@ bool same_proof(const Proof& a, const Proof& b);  // in constant time
 Result<void> check_hello(const Hello& theirs, const Identity& self, std::string_view peer);
 // Errors: wrong_version, if `node` is too old to share data with this one.
 Result<void> check_format(NodeId node, u32 reads, const Identity& self);
-// Errors: wrong_version, if the peer is a client that could not read what the cluster stores.
+// Errors: access_denied, if the peer is a client that could not read what the cluster stores.
 Result<void> check_client_level(NodeId node, u32 level, const Identity& self);
 std::unexpected<Error> wrong_secret(std::string_view peer);
 // `node` answers at an address where `expected` should.

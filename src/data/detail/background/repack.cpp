@@ -82,6 +82,7 @@ runtime::Task<Result<PackedChunks>> ChunkPacker::write(DirectWriter& writer, std
     }
     SealSegments seal;
     seal.proof_bytes.push_back(proof_bytes);
+    seal.encrypted.push_back(written.encrypted ? 1 : 0);
     seal.segments.push_back(written.sealed);
     seal.segments.back().reduced = reduced;
     co_await background_.router.call(shard_of(written.sealed.id), std::move(seal));

@@ -11,7 +11,7 @@ namespace claudefs::data {
 using runtime::Task;
 
 constexpr u64 kBytesPerHome = 256_MiB;
-constexpr std::size_t kMaxHooksPerSearch = 3;
+constexpr std::size_t kMaxHooksPerSearch = 2;
 constexpr std::size_t kMaxRecentHomes = 4;
 constexpr u32 kMaxHomeMisses = 16;
 // New chunks join a home that has one in so many of their neighbours, so that versions of a file share it.

@@ -247,6 +247,7 @@ Task<Result<void>> ChunkIoImpl::seal_segments(std::vector<WrittenSegment> writte
     SealSegments& op = by_shard[shard_of(segment.sealed.id)];
     op.segments.push_back(segment.sealed);
     op.proof_bytes.push_back(segment.proof_bytes);
+    op.encrypted.push_back(segment.encrypted ? 1 : 0);
   }
   co_await cluster::ask_shards(env_, router_, std::move(by_shard));
   for (WrittenSegment& segment : written) {
@@ -257,7 +258,7 @@ Task<Result<void>> ChunkIoImpl::seal_segments(std::vector<WrittenSegment> writte
     record.generation = segment.sealed.generation;
     record.nodes = std::move(segment.sealed.nodes);
     record.length = segment.sealed.length;
-    record.encrypted = segment.sealed.encrypted;
+    record.encrypted = segment.encrypted;
     record.granted = segment.granted;
     directory_.put(std::move(record));
   }

@@ -96,12 +96,15 @@ void put_segment(meta::ApplyContext& context, const SegmentRecord& record) {
        record.state == SegmentState::open);
   mark(dead_segment_key(record.id), before && is_dead(*before), is_dead(record));
 }
+std::string encrypted_segment_key(SegmentId segment) { return "e" + big_endian(segment.value); }
+
 void remove_segment(meta::ApplyContext& context, SegmentId segment) {
   SegmentChange change(context, segment);
   context.remove(segment_key(segment));
   change.commit();
   context.remove(open_segment_key(segment));
   context.remove(dead_segment_key(segment));
+  if (context.get(encrypted_segment_key(segment))) context.remove(encrypted_segment_key(segment));
   forget_want(context, segment);
   forget_stored(context, segment);
   forget_kept(context, segment);

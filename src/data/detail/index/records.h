@@ -55,6 +55,7 @@ std::string chunk_key(const codec::ChunkHash& hash);
 std::string segment_key(SegmentId segment);
 std::string open_segment_key(SegmentId segment);
 std::string dead_segment_key(SegmentId segment);
+std::string encrypted_segment_key(SegmentId segment);  // an empty row: SegmentRecord::encrypted
 std::string place_key(SegmentId segment, u32 offset);  // of the chunk that begins there
 std::string zero_key(Hlc zero_since, const codec::ChunkHash& hash);
 inline constexpr u64 kSketchSlots = 1 << 20;           // in each shard

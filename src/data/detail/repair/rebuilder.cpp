@@ -15,6 +15,11 @@ using runtime::Task;
 
 constexpr runtime::Duration kWriteTimeout = 10s;
 
+static bool is_encrypted_segment(Background& background, SegmentId segment) {
+  const meta::ReadContext* const state = background.state(shard_of(segment));
+  return state != nullptr && state->get(encrypted_segment_key(segment));
+}
+
 template <class Op>
 Task<Rebuilder::Outcome> Rebuilder::put(ShardTarget target, std::vector<Buffer> shards, Op op,
                                         std::vector<HeldShard> old) {
@@ -70,6 +75,7 @@ Task<Result<std::vector<Buffer>>> Rebuilder::read_all(SegmentPtr record, ShardMa
 
 Task<Rebuilder::Outcome> Rebuilder::lay_out(SegmentRecord record, ShardMask lies, Layout layout,
                                             std::vector<NodeId> nodes) {
+  record.encrypted = is_encrypted_segment(background_, record.id);
   co_await background_.throttle.pay(u64{record.length} * 2);
   Result<std::vector<Buffer>> content =
       co_await read_all(std::make_shared<const SegmentRecord>(record), lies).result();
@@ -120,6 +126,7 @@ Task<Result<std::vector<Buffer>>> Rebuilder::make_shards(SegmentPtr record, std:
 }
 
 Task<Rebuilder::Outcome> Rebuilder::replace(SegmentRecord record, std::vector<NodeId> nodes, ShardMask lost) {
+  record.encrypted = is_encrypted_segment(background_, record.id);
   const auto count = nodes.size() - static_cast<std::size_t>(std::ranges::count(nodes, NodeId{}));
   const u64 written = count * codec::StripeLayout::shard_length(record.layout.data_shards, record.length);
   co_await background_.throttle.pay(written + (lost == 0 ? written : record.length));

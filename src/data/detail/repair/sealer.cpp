@@ -113,7 +113,7 @@ Task<bool> Sealer::seal(SegmentRecord record) {
     }
     SealSegments op;
     op.segments.push_back({record.id, message.generation, *layout, message.nodes, length});
-    op.segments.back().encrypted = reply->message.encrypted;
+    op.encrypted.push_back(reply->message.encrypted ? 1 : 0);
     const auto sealed = co_await background_.router.call(shard_of(record.id), std::move(op)).result();
     if (!sealed) co_return false;
     co_await drop_journals(std::move(record));

@@ -86,7 +86,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
       window_->note_arrived(length);
       WrittenSegment written;
       written.sealed = {granted->id, generation, *layout, std::move(target.nodes), length};
-      written.sealed.encrypted = encrypted;
+      written.encrypted = encrypted;
       written.granted = granted->at;
       co_return written;
     }

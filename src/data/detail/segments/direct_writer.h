@@ -16,7 +16,8 @@ inline constexpr runtime::Duration kWriteTimeLimit{60'000'000'000};
 struct WrittenSegment {
   SealSegments::Sealed sealed;  // its shards are durable, but it is not in the table as sealed yet
   Hlc granted{};
-  u32 proof_bytes = 0;  // set by the caller, who knows what the pieces are
+  bool encrypted = false;  // as in SegmentRecord
+  u32 proof_bytes = 0;     // set by the caller, who knows what the pieces are
 };
 
 class DirectWriter {

@@ -41,7 +41,7 @@ runtime::Task<Result<SegmentPtr>> SegmentDirectory::ask(SegmentDirectory* self, 
   if (reply.records.size() != 1 || reply.records.front().id != segment)
     co_return fail(Errc::corrupt,
                    fmt::format("the segment table answered for another segment than {}", segment));
-  auto record = std::make_shared<const SegmentRecord>(std::move(reply.records.front()));
+  auto record = std::make_shared<const SegmentRecord>(std::move(reply.take_records().front()));
   self->known_.put(segment, {record, self->env_.now()}, 1);
   co_return SegmentPtr(std::move(record));
 }
@@ -51,7 +51,7 @@ runtime::Task<Result<meta::Nothing>> SegmentDirectory::prefetch(SegmentDirectory
   FindSegments op;
   for (u64 i = 0; i < kPrefetchedRecords; ++i) op.segments.push_back(SegmentId{first.value + i});
   SegmentsReply reply = co_await self->router_.call(shard_of(first), std::move(op));
-  for (SegmentRecord& record : reply.records)
+  for (SegmentRecord& record : reply.take_records())
     if (record.state == SegmentState::sealed) self->put(std::move(record));
   co_return meta::Nothing();
 }
@@ -64,7 +64,7 @@ runtime::Task<void> SegmentDirectory::fetch_missing(std::set<SegmentId> segments
   auto replies = co_await cluster::ask_shards(env_, router_, std::move(asks)).result();
   if (!replies) co_return;
   for (auto& [shard, reply] : *replies)
-    for (SegmentRecord& record : reply.records)
+    for (SegmentRecord& record : reply.take_records())
       if (known_.find(record.id) == nullptr) put(std::move(record));
 }
 
