@@ -34,7 +34,7 @@ Result<void> execute_command(const Operation& operation, Console& console, Call 
   return {};
 }
 
-// Moves query parameters into the body, and checks all values. An empty text stands for none.
+// Moves query parameters into the body, and checks all values. An empty optional text stands for none.
 Result<void> complete_request(const Operation& operation, Call& call) {
   for (const Argument& argument : operation.arguments) {
     if (!argument.in_request || argument.is_subject) continue;
@@ -54,6 +54,8 @@ Result<void> complete_request(const Operation& operation, Call& call) {
     }
     if (!argument.for_tenants && !call.user.tenant.empty())
       return fail(Errc::access_denied, fmt::format("only the cluster's administrators can set '{}'", field));
+    if (call.body[field] == "" && argument.is_required && !argument.allows_empty)
+      return fail(Errc::invalid_argument, fmt::format("'{}' is empty", field));
     if (call.body[field] == "") continue;
     if (const Result<void> valid = check_argument(argument, call.body[field]); !valid)
       return named(valid.error());

@@ -37,6 +37,7 @@ std::string usage_word(const Argument& argument) {
 std::string argument_meaning(const Argument& argument) {
   std::string out = table_cell(argument.help);
   if (out.ends_with(':')) out.pop_back();
+  if (out.contains("][")) out.insert(out.find("][") + 1, "\\");  // Markdown would see a link
   if (!argument.choices.empty())
     out += fmt::format("; one of {}", fmt::join(split_words(argument.choices), ", "));
   if (argument.max < UINT32_MAX) out += fmt::format("; {} to {}", argument.min, argument.max);

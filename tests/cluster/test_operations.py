@@ -143,9 +143,10 @@ def syntax(program: str, words: list[str]) -> tuple[Json, list[str]]:
     """Each option and operand with what --help says of its value, and the subcommands."""
     text, _, children = must([program, *words, "--help"]).out.partition("Subcommands:")
     found: Json = {"operands": re.search(r"Usage: .*\[OPTIONS\](.*)", text)[1].split()}
-    for name, value in re.findall(r"^  (-[\w,-]+|[a-z][\w-]*)((?: \S+)*)", text, re.M):
+    for name, value, rest in re.findall(r"^  (-[\w,-]+|[a-z][\w-]*)((?: \S+)*)(.*)", text, re.M):
         value = re.sub(r" in \[.*?\]", "", value)
-        default, choices = re.search(r"=(\S+)", value), re.search(r"{([a-z,-]+)}", value)
+        default = re.search(r"=(\S+)", value) or re.search(r"default: (\d+),", rest)
+        choices = re.search(r"{([a-z,-]+)}", value)
         found[name] = {"value": bool(re.match(r" (?!Excludes|Needs|\(Env)", value)), "many": "..." in value,
                        "required": "REQUIRED" in value, "variable": re.findall(r"Env:(\w+)", value)}
         found[name] |= {"default": default[1]} if default else {}

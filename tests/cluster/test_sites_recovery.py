@@ -97,6 +97,12 @@ def promote(a, b, wan):
     for every in (f"default@{own}%", "default@%"):
         check(snapshot(b, "delete", "--dry-run", every)["snapshots"] == [own], f"{every} has a recovery point")
     refused(b, "either recovery points", "snapshot", "delete", f"default@{own}%{point}")
+    Path(b.mount, "stray").write_text("stray")
+    must(["sync", f"{b.mount}/stray", b.mount])
+    again = web.api("POST", "/volumes/default/sites/promote", from_recovery_point=True)
+    check(again["restore"]["failed"] == 0 and not Path(b.mount, "stray").exists(), f"the API's promote says {again}")
+    changed = web.api("PATCH", "/volumes/default/sites", recovery_seconds=7200)["items"][0]
+    wait_for(lambda: pair_status(b)["recovery_point"]["interval_seconds"] == 7200, 60, f"the interval of {changed}")
 
 
 def cuts(work, moments, with_postgres):

@@ -128,7 +128,7 @@ Result<void> show_addresses(const AddressFlags& flags) {
 
 void add_address(Cli& cli) {
   const auto flags = std::make_shared<AddressFlags>();
-  CLI::App* command = add_command(cli, "address", "keep addresses for NFS clients on nodes that serve them",
+  CLI::App* command = add_command(cli, "address", "hold floating IP addresses for NFS failover",
                                   [flags] { return flags->show ? show_addresses(*flags) : hold(*flags); });
   command->add_option("--addresses,addresses", flags->addresses,
                       "ADDRESS/PREFIX, as 10.0.0.100/24: the same ones on each node that may have them");

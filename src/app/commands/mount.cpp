@@ -415,7 +415,7 @@ Result<void> run(MountFlags options, bool for_mount8) {
 void add_helper_flags(CLI::App* command, MountFlags& options) {
   command->add_flag("--read-only,-r", options.read_only, "as -o ro");
   command->add_flag("--fake,-f", options.fake, "check the options and the cluster's file, and mount nothing");
-  command->add_flag("--sloppy,-s", options.sloppy, "pass over options that are not known");
+  command->add_flag("--sloppy,-s", options.sloppy, "ignore unknown options");
   command->add_flag("--verbose,-v", options.verbose, "say what is mounted where");
   command->add_flag("--no-mtab,-n")->description("taken for mount(8); there is no mtab to write");
   command->add_option("--namespace,-N", options.mount_namespace,
@@ -479,9 +479,9 @@ void add_mount(Cli& cli) {
       ->capture_default_str();
   add_option(command, "pid-file", options->pid_file, "write the process id here");
   command->add_flag("--foreground", options->foreground, "do not go to the background");
-  command->add_flag("--root-squash", options->squash_root, "root here is nobody (65534) to the servers");
+  command->add_flag("--root-squash", options->squash_root, "map root to the anonymous user (65534)");
   command->add_flag_callback(
-      "--no-trash", [options] { options->keep_removed = false; }, "what is removed here goes for good");
+      "--no-trash", [options] { options->keep_removed = false; }, "files removed here bypass the trash");
   add_helper_flags(command, *options);
 }
 

@@ -52,7 +52,7 @@ void add_store_options(CLI::App* command, StoreFlags& flags) {
   command->add_option("--region", flags.store.region, "the bucket's region")->capture_default_str();
   command
       ->add_option("--bucket-in", flags.bucket_in,
-                   "where the bucket's name stands: path, host, or any for what the endpoint is used to")
+                   "where requests name the bucket; any: as is usual for the endpoint")
       ->check(CLI::IsMember({"any", "path", "host"}))
       ->capture_default_str();
   command->add_option("--ca-file", flags.authorities, "PEM file with the certificates to trust");

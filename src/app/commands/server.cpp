@@ -380,7 +380,7 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
   add_option(command, "token", options->token, "what `claudefs node token` has shown");
   add_option(command, "address", options->address,
              "with --join: HOST:PORT at which others reach this node (default: this host's name, port 7700)");
-  add_option(command, "rack", options->rack, "with --join: a label of what it may fail together with");
+  add_option(command, "rack", options->rack, "with --join: this node's failure domain");
   add_option(
       command, "listen", options->listen,
       "HOST:PORT to listen on where that is not the node's address in the cluster file, as 0.0.0.0:7700 "

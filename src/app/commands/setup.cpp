@@ -224,7 +224,7 @@ void add_setup(Cli& cli) {
   add_option(command, "token", options->token, "with --join: what `setup` or `node token` has shown");
   add_option(command, "address", options->address,
              "HOST:PORT at which others reach this node (default: this host's name, port 7700)");
-  add_option(command, "rack", options->rack, "a label of what it may fail together with");
+  add_option(command, "rack", options->rack, "its failure domain");
   add_option(command, "data", options->data, "directory of the node's data, on a disk for ClaudeFS")
       ->capture_default_str();
   add_option(command, "size", options->size, "how much that may hold, as 500GiB (default: its disk)");

@@ -119,17 +119,17 @@ void add_tier_open(Cli& cli) {
   CLI::App* group = cli.root.add_subcommand("tier", "the object store that takes cold data");
   group->require_subcommand(1);
   const auto options = std::make_shared<OpenFlags>();
-  CLI::App* command = group->add_subcommand(
-      "open", "mount the files as they were, read-only: beside the cluster, or without it");
+  CLI::App* command =
+      group->add_subcommand("open", "mount a metadata backup read-only, with or without the cluster");
   command->final_callback([&cli, options] { cli.run = [options] { return run_open(*options); }; });
   command->add_option("mountpoint", options->mount_point, "an empty directory")->required();
   command->add_option("--copy", options->copy,
-                      "the newest copy up to this time, such as 2026-12-21T16:40; without it the newest");
+                      "the newest backup up to this time, such as 2026-12-21T16:40; without it the newest");
   add_option(command, "cluster", options->file, "the cluster's file")->capture_default_str();
   command->add_option("--volume", options->volume, "which volume")->capture_default_str();
   command
       ->add_option("--directory", options->directory,
-                   "where names and attributes lie meanwhile: they need as much room as on a node")
+                   "scratch space for the metadata, which is as large as on a node")
       ->capture_default_str();
   command->add_option("--log-file", options->log_file, "append the log to this file");
   command->add_flag("--foreground", options->foreground, "do not go to the background");

@@ -223,7 +223,6 @@ Reply post_volume_revoke(Context* context, Call call) {
   if (!is_deleted) co_await check_own_volume(context, call.user, call.id);
   const std::string route_volume = call.id;
   std::string wanted = *call.text("name");
-  if (wanted.empty()) co_return fail(Errc::invalid_argument, "'name' is empty");
   if (!is_deleted) wanted = (co_await rights_to_volume(context, std::move(call))).name;
   // Another tenant may have chosen the same NAME.
   std::set<std::string> of_other_volumes;

@@ -358,7 +358,7 @@ void add_feed_operations(Table& table) {
              .summary = "forget a consumer's cursor",
              .access = {Role::admin, Tenants::refused, Audit::always},
              .arguments = {arg::text("name", "the consumer").required()},
-             .warning = "It loses its position in the feed.",
+             .warning = "It loses its position in the feed. Deleting claudefs.audit turns auditing off.",
              .run = on_feed<post_consumer_delete>});
 }
 

@@ -163,7 +163,6 @@ Reply put_rack(Context* context, Call call) {
   const cluster::NodeView* const node = map.find(id);
   if (node == nullptr) co_return fail(Errc::not_found, "there is no such node");
   const meta::AddNode op{node->address, *call.text("rack")};
-  if (op.rack.empty()) co_return fail(Errc::invalid_argument, "a rack label can be changed, but not removed");
   co_await context->router.call(ShardId{0}, op);
   co_return Json::object();
 }

@@ -44,7 +44,7 @@ Result<void> clear_qos_settings(Console& console, Call& call) {
 Reply set_qos(Context* context, Call call) {
   const auto& scopes = meta::kQosScopeNames;
   const auto scope = std::find(scopes.begin(), scopes.end(), text_of(call, "scope"));
-  if (scope == scopes.end()) co_return fail(Errc::invalid_argument, "'scope' is empty");
+  CFS_CHECK(scope != scopes.end());
   meta::SetQos op{static_cast<meta::QosScope>(scope - scopes.begin()), text_of(call, "name"), {}};
   for (const QosOption& option : kQosOptions)
     if (const auto value = call.number(option.field)) op.changes[option.setting] = static_cast<u64>(*value);
