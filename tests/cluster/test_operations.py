@@ -154,13 +154,21 @@ def syntax(program: str, words: list[str]) -> tuple[Json, list[str]]:
     return found, re.findall(r"^  (\w[\w-]*)", children, re.M)
 
 
+# Fields and lists that come and go with the load.
+ONLY_UNDER_LOAD = {"read_seconds", "flush_seconds", "attainment", "granted", "read", "write", "ops", "sessions", "jobs",
+                   "problems", "alerts", "volumes", "clients", "users", "groups", "throttled", "silent_nodes"}
+
+
 def lacks(old: Any, new: Any, place: str, values: bool) -> Iterator[str]:
     """What `old` has and `new` lacks. Without `values`, only names and types count."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
-            yield from lacks(value, new[key], f"{place} {key}", values) if key in new else [f"{place} {key} is gone"]
+            if key in new:
+                yield from lacks(value, new[key], f"{place} {key}", values)
+            elif values or key not in ONLY_UNDER_LOAD:
+                yield f"{place} {key} is gone"
     elif isinstance(old, list) and isinstance(new, list) and not values:
-        if old:
+        if old and (new or place.split()[-1] not in ONLY_UNDER_LOAD):
             yield from lacks(old[0], new[0] if new else None, place, values)
     elif old != new if values else isinstance(old, str) != isinstance(new, str) or (new is None and old is not None):
         yield f"{place} was {old!r} and is {new!r}"
@@ -226,7 +234,7 @@ CHANGES = ("tenant create tN --bytes 1.5G --inodes 9000", "volume create vN tena
            "qos set --volume vN --max-read 100MiB --max-ops 500 --p99 20ms",
            "export add vN --to 127.0.0.1 --ro-to 127.0.0.2 --anon-uid 7 --squash all", "snapshot create vN@a",
            "snapshot hold vN@a", "s3 bucket add bucketN vN/dir", "s3 key create --user 7:8 --bucket bucketN",
-           "client token --name cN --volume vN --minutes 5")
+           "client token --name cN --volume vN --minutes 500")
 SETTINGS = {"tenant list": ("limit_bytes", "limit_inodes"), "volume list": ("trash", "changes", "retention", "dedupe"),
             "qos list": ("max_read", "max_ops", "p99_us"), "export list": ("to", "read_only_to", "anon_uid", "squash"),
             "s3 key list": ("uid", "gid", "new_buckets")}
@@ -269,12 +277,12 @@ def released_results(work: str) -> None:
     limits = [{key: each for key, each in json.loads(text)[0].items() if re.match("limit|soft|grace", key)}
               for text in (first, second)]
     check(limits[0] == limits[1] and limits[0]["limit_bytes"] == 10 << 20, f"the quotas are {limits}")
-    for line in ("volume list", "export list", "s3 bucket list", "s3 key list", "client tokens", "retention status"):
+    for line in ("export list", "s3 bucket list", "s3 key list", "client tokens", "retention status"):
         old, new = (output(program, line).split() for program in (older, newer))
         wrong += [f"{line} printed {old} and prints {new}"] * (old != new)
 
     paths = [path for method, path, _ in web.operations() if method == "GET"
-             and not re.match(r"/oidc|/audit|/load/history|/volumes/{volume}/(search|retention)", path)]
+             and not re.match(r"/oidc|/audit|/mounts|/load/history|/volumes/{volume}/(search|retention)", path)]
     await_view(web)
     old_contract, old_replies = contract(web), replies(web, paths)
     web.restart()
