@@ -49,6 +49,7 @@ class Users {
 
   using TenantLookup = std::function<runtime::Task<Result<u32>>(std::string name)>;
   void set_tenant_lookup(TenantLookup lookup) { find_tenant_ = std::move(lookup); }
+  runtime::Task<Result<u32>> find_tenant(std::string name);  // returns its ID
 
   runtime::Task<Result<std::vector<User>>> list();
   runtime::Task<Result<User>> find(std::string name);

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "web/detail/assets.h"
 #include "web/detail/audit_log.h"
+#include "web/detail/tokens.h"
 #include "web/detail/user_routes.h"
 
 namespace claudefs::web {
@@ -95,6 +96,21 @@ Result<void> check_role(const User& user, Role needed, bool for_tenants = false)
               fmt::format("this needs the role {}, and yours is {}", name_of(needed), name_of(user.role)));
 }
 
+// With accounts and tokens, an API token could obtain access that survives its revocation.
+Result<void> check_token_use(const Request& request) {
+  const bool changes_account =
+      request.method != "GET" && (request.path.starts_with("/users") || request.path.starts_with("/session"));
+  if (Tokens::id_of(request.bearer_token()).empty() ||
+      !(changes_account || request.path.starts_with("/tokens")))
+    return {};
+  return fail(Errc::access_denied, "an API token cannot manage tokens or accounts: sign in with a password");
+}
+
+Result<void> check_access(const Request& request, const User& user, const Route& route) {
+  TRY(check_token_use(request));
+  return check_role(user, route.role, route.for_tenants);
+}
+
 Reply read_json(const Request& request, const std::vector<Field>& fields) {
   const std::string text = co_await http::read_all(request.body);
   if (!text.empty() && !request.header("content-type").starts_with("application/json"))
@@ -111,10 +127,12 @@ class SiteImpl final : public Site {
       : env_(env),
         users_(users),
         sessions_(env, users),
+        tokens_(env, users, directory),
         audit_(env, directory, shared),
         routes_(std::move(routes)),
         oidc_(std::move(oidc)) {
     for (Route& route : user_routes(users, sessions_)) routes_.push_back(std::move(route));
+    for (Route& route : tokens_.routes()) routes_.push_back(std::move(route));
     routes_.push_back({"GET", "/audit", Role::admin, std::bind_front(&SiteImpl::list_audit, this)});
   }
 
@@ -145,9 +163,14 @@ class SiteImpl final : public Site {
     if (operation == "POST /session") co_return co_await sign_in(request);
     const std::string token(request.bearer_token().empty() ? request.cookie(kSessionCookie)
                                                            : request.bearer_token());
-    const std::optional<User> user = co_await sessions_.user_of(token);
+    const bool is_api_token = request.bearer_token().starts_with(kTokenPrefix);
+    const std::optional<User> user =
+        co_await (is_api_token ? tokens_.user_of(token) : sessions_.user_of(token));
+    if (!user && is_api_token)
+      co_return error_response({Errc::access_denied, "the API token is unknown, revoked or expired"}, 401);
     if (!user) co_return error_response({Errc::access_denied, "sign in first: POST /api/v1/session"}, 401);
     if (operation == "DELETE /session") {
+      co_await check_token_use(request);
       sessions_.end(token);
       co_return with_cookie(json_response(Json::object()), "", std::chrono::seconds(0));
     }
@@ -160,7 +183,7 @@ class SiteImpl final : public Site {
       Call call{*user, *id, request.query, Json::object()};
       if (route.method != "GET")
         co_return json_response(co_await run_change(route, request, std::move(call)));
-      co_await check_role(*user, route.role, route.for_tenants);
+      co_await check_access(request, *user, route);
       co_return json_response(co_await route.handler(std::move(call)));
     }
     co_return error_response({Errc::not_found, "no such operation: see /api/v1/openapi.json"},
@@ -170,7 +193,7 @@ class SiteImpl final : public Site {
   // The record is written before the change, so that neither a crash nor a full disk can hide one.
   Reply run_change(const Route& route, const Request& request, Call call) {
     Json record = record_of(request, call.user);
-    if (const Result<void> allowed = check_role(call.user, route.role, route.for_tenants); !allowed) {
+    if (const Result<void> allowed = check_access(request, call.user, route); !allowed) {
       co_await record_outcome(std::move(record), "denied", allowed.error().text);
       co_return fail(allowed.error());
     }
@@ -188,6 +211,7 @@ class SiteImpl final : public Site {
                      "nothing was changed, because the audit log cannot be written: " + written.error().text);
     Result<Json> result = co_await route.handler(std::move(call)).result();
     std::string error = result ? "" : result.error().text;
+    if (result && route.path == "/tokens") arguments["id"] = (*result)["id"];
     co_await record_outcome(std::move(record), result ? "done" : "failed", std::move(error));
     co_return result;
   }
@@ -260,14 +284,17 @@ class SiteImpl final : public Site {
   }
 
   Json record_of(const Request& request, const User& user) {
-    return {{"id", random_secret(env_, 8)},
-            {"time", env_.wall_now().ns / 1'000'000'000},
-            {"user", user.name},
-            {"from", source_of(request)},
-            {"action", request.method + " " + request.path.substr(0, 256)},
-            {"arguments", Json::object()},
-            {"outcome", "started"},
-            {"error", ""}};
+    Json record = {{"id", random_secret(env_, 8)},
+                   {"time", env_.wall_now().ns / 1'000'000'000},
+                   {"user", user.name},
+                   {"from", source_of(request)},
+                   {"action", request.method + " " + request.path.substr(0, 256)},
+                   {"arguments", Json::object()},
+                   {"outcome", "started"},
+                   {"error", ""}};
+    const std::string token = Tokens::id_of(request.bearer_token());
+    if (!token.empty() && request.path != "/session") record["token"] = token;  // a sign-in does not check it
+    return record;
   }
 
   Task<void> record_outcome(Json record, const char* outcome, std::string error) {
@@ -291,6 +318,7 @@ class SiteImpl final : public Site {
   runtime::Env& env_;
   Users& users_;
   Sessions sessions_;
+  Tokens tokens_;
   AuditLog audit_;
   std::vector<Route> routes_;
   const std::unique_ptr<OidcClient> oidc_;  // may be nullptr

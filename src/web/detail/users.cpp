@@ -43,6 +43,11 @@ Result<std::string> Users::path_of(const std::string& name) const {
   return fmt::format("{}/{}{}", directory_, name, kUserSuffix);
 }
 
+Task<Result<u32>> Users::find_tenant(std::string name) {
+  if (!find_tenant_) co_return fail(Errc::unsupported, "this gateway knows no tenants");
+  co_return co_await find_tenant_(std::move(name));
+}
+
 Task<Result<std::vector<User>>> Users::list() {
   std::vector<User> all;
   const std::vector<std::string> files = co_await env_.disk().list(directory_);
@@ -81,10 +86,7 @@ Task<Result<User>> Users::save(std::string name, std::optional<Role> role,
     co_return fail(Errc::invalid_argument,
                    fmt::format("a password needs at least {} characters", kMinPasswordBytes));
   User user{.name = name, .tenant = tenant.value_or("")};
-  if (!user.tenant.empty()) {
-    if (!find_tenant_) co_return fail(Errc::unsupported, "this gateway knows no tenants");
-    user.tenant_id = co_await find_tenant_(user.tenant);
-  }
+  if (!user.tenant.empty()) user.tenant_id = co_await find_tenant(user.tenant);
   const auto lock = co_await changing_.lock();
   if (!role || !password || !tenant) user = co_await find(name);
   user.role = role.value_or(user.role);

@@ -99,6 +99,107 @@ TEST_F(WebSite, ANewRoleAppliesToOpenSessions) {
   EXPECT_EQ(changes, 0);
 }
 
+struct WebTokens : WebSite {
+  // Leaves `token` as the new one.
+  unsigned create(const char* user, Json body) {
+    sign_in(user);
+    body["name"] = "job";
+    const unsigned status = send("POST", "/tokens", to_text(body));
+    token = reply.value("token", "");
+    id = reply.value("id", "");
+    return status;
+  }
+  unsigned as(const char* user, const char* method, const std::string& path, std::string body = "") {
+    const std::string kept = token;
+    sign_in(user);
+    const unsigned status = send(method, path, std::move(body));
+    token = kept;
+    return status;
+  }
+  std::string file(const std::string& name) {
+    const auto opened =
+        sim::run(world, node, node.disk().open("/state/" + name, runtime::OpenMode::read_only));
+    Buffer content = Buffer::allocate(1 << 16);
+    const auto size = sim::run(world, node, opened.value().value()->read_at(0, content.mutable_span()));
+    return std::string(content.slice(0, size.value().value()).text());
+  }
+  std::string id;
+};
+
+TEST_F(WebTokens, EndWithRevocationExpiryPasswordOrAccount) {
+  const auto renew = [&] { (void)sim::run(world, node, users.save("operator", Role::operator_, kPassword)); };
+  const std::function<void()> spoilers[] = {
+      [&] { token.back() ^= 1; },
+      [&] { world.run_for(48h); },
+      [&] { EXPECT_EQ(as("operator", "DELETE", "/tokens/" + id), 200u); },
+      [&] { EXPECT_EQ(as("admin", "DELETE", "/tokens/" + id), 200u); },
+      renew,
+      [&] {
+        (void)sim::run(world, node, users.erase("operator"));
+        EXPECT_EQ(change(), 401u);
+        renew();
+      },
+  };
+  for (const auto& spoil : spoilers) {
+    ASSERT_EQ(create("operator", {{"role", "operator"}, {"lifetime", "2d"}}), 200u);
+    world.run_for(13h);
+    restart("/state");
+    EXPECT_EQ(as("viewer", "DELETE", "/tokens/" + id), 404u);
+    EXPECT_EQ(change(), 200u);
+    spoil();
+    EXPECT_EQ(change(), 401u);
+  }
+  as("admin", "GET", "/tokens");
+  EXPECT_EQ(reply["total"], 0);
+}
+
+TEST_F(WebTokens, NeverOutrankTheirAccount) {
+  EXPECT_EQ(create("operator", {{"role", "admin"}}), 403u);
+  EXPECT_EQ(create("admin", {{"role", "admin"}, {"lifetime", "0s"}}), 400u);
+  EXPECT_EQ(create("admin", {{"role", "admin"}, {"tenant", ""}}), 400u);
+  create("admin", {{"role", "viewer"}});
+  EXPECT_EQ(change(), 403u);
+  create("operator", {{"role", "operator"}});
+  as("admin", "PATCH", "/users/operator", R"({"role":"viewer"})");
+  EXPECT_EQ(change(), 403u);
+  create("admin", {{"role", "admin"}});
+  EXPECT_EQ(send("POST", "/tokens", R"({"name":"next","role":"admin"})"), 403u);
+  EXPECT_EQ(send("POST", "/users", to_text({{"name", "x"}, {"role", "admin"}, {"password", kPassword}})),
+            403u);
+  EXPECT_EQ(send("GET", "/tokens"), 403u);
+  EXPECT_EQ(changes, 0);
+  as("operator", "GET", "/tokens");
+  EXPECT_EQ(reply["total"], 1);
+}
+
+runtime::Task<Result<u32>> tenant_seven(std::string) { co_return 7; }
+Reply show_tenant(Call call) { co_return Json{{"id", call.user.tenant_id}}; }
+
+TEST_F(WebTokens, StayWithinTheirTenant) {
+  users.set_tenant_lookup(tenant_seven);
+  site = Site::create(node, users, "/state", {{"GET", "/mine", Role::viewer, show_tenant, {}, true}});
+  ASSERT_TRUE(sim::run(world, node, users.save("ann", Role::admin, kPassword, "physics")).value());
+  EXPECT_EQ(create("ann", {{"role", "admin"}, {"tenant", "clinic"}}), 403u);
+  for (const auto& [user, body] : {std::pair("admin", Json{{"role", "admin"}, {"tenant", "physics"}}),
+                                   std::pair("ann", Json{{"role", "admin"}})}) {
+    ASSERT_EQ(create(user, body), 200u);
+    EXPECT_EQ(send("GET", "/users"), 403u);
+    send("GET", "/mine");
+    EXPECT_EQ(reply["id"], 7);
+  }
+  as("ann", "GET", "/tokens");
+  EXPECT_EQ(reply["total"], 1);
+}
+
+TEST_F(WebTokens, AreAuditedAndNotStored) {
+  create("operator", {{"role", "operator"}});
+  change();
+  const std::string secret = token.substr(token.rfind('_') + 1), log = file("audit.jsonl");
+  EXPECT_TRUE(log.contains(R"("arguments":{"id":")" + id)) << log;
+  EXPECT_TRUE(log.contains(R"("token":")" + id + R"(","user":"operator")")) << log;
+  EXPECT_FALSE((log + file(id + ".token")).contains(secret));
+}
+
 TEST_F(WebSite, RefusesCrossSiteRequests) {
   sign_in("admin");
   EXPECT_EQ(change({{"sec-fetch-site", "cross-site"}}), 403u);
