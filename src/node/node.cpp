@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "cluster/address.h"
+#include "events/operations.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "net/server_control.h"
@@ -63,6 +64,7 @@ void use_encrypted_rocks(Options& options) {
 void register_operations(meta::OperationTable& table) {
   meta::register_namespace(table);
   data::register_data(table);
+  events::register_events(table);
 }
 
 Node::Node(runtime::Env& env, Options options)

@@ -104,6 +104,7 @@ class Node {
   const cluster::Membership& membership() const { return *membership_; }
   KeyService& keys() { return keys_; }
   cluster::Router& router() { return *router_; }  // after start()
+  net::Client& rpc() { return *client_; }         // after start()
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
   data::NodeService& data() { return *data_; }

@@ -41,6 +41,7 @@ constexpr UnitTest kUnitTests[] = {
     {"qos_node_blocks_recall", "test_qos", "Enforcement.writes*", true},
     {"qos_node_charges_", "test_qos", "Enforcement.a_cooperative*", true},
     {"qos_", "test_qos", "Qos.*", true},
+    {"events_", "test_events", "History.*", true},
     {"tenant_", "test_qos", "Tenants.*", true},
     {"site_", "test_simulator", "TwoSites.never_mix*:SiteRuns.*", true},
     {"meta_quota_queue_grows", "test_simulator", "QuotaQueue.*", true},
