@@ -101,7 +101,7 @@ Result<void> check_token_use(const Request& request) {
   const bool changes_account =
       request.method != "GET" && (request.path.starts_with("/users") || request.path.starts_with("/session"));
   if (Tokens::id_of(request.bearer_token()).empty() ||
-      !(changes_account || request.path.starts_with("/tokens")))
+      !(changes_account || request.path.starts_with("/api-tokens")))
     return {};
   return fail(Errc::access_denied, "an API token cannot manage tokens or accounts: sign in with a password");
 }
@@ -211,7 +211,7 @@ class SiteImpl final : public Site {
                      "nothing was changed, because the audit log cannot be written: " + written.error().text);
     Result<Json> result = co_await route.handler(std::move(call)).result();
     std::string error = result ? "" : result.error().text;
-    if (result && route.path == "/tokens") arguments["id"] = (*result)["id"];
+    if (result && route.path == "/api-tokens") arguments["id"] = (*result)["id"];
     co_await record_outcome(std::move(record), result ? "done" : "failed", std::move(error));
     co_return result;
   }

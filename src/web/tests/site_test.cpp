@@ -104,7 +104,7 @@ struct WebTokens : WebSite {
   unsigned create(const char* user, Json body) {
     sign_in(user);
     body["name"] = "job";
-    const unsigned status = send("POST", "/tokens", to_text(body));
+    const unsigned status = send("POST", "/api-tokens", to_text(body));
     token = reply.value("token", "");
     id = reply.value("id", "");
     return status;
@@ -131,8 +131,8 @@ TEST_F(WebTokens, EndWithRevocationExpiryPasswordOrAccount) {
   const std::function<void()> spoilers[] = {
       [&] { token.back() ^= 1; },
       [&] { world.run_for(48h); },
-      [&] { EXPECT_EQ(as("operator", "DELETE", "/tokens/" + id), 200u); },
-      [&] { EXPECT_EQ(as("admin", "DELETE", "/tokens/" + id), 200u); },
+      [&] { EXPECT_EQ(as("operator", "DELETE", "/api-tokens/" + id), 200u); },
+      [&] { EXPECT_EQ(as("admin", "DELETE", "/api-tokens/" + id), 200u); },
       renew,
       [&] {
         (void)sim::run(world, node, users.erase("operator"));
@@ -144,12 +144,12 @@ TEST_F(WebTokens, EndWithRevocationExpiryPasswordOrAccount) {
     ASSERT_EQ(create("operator", {{"role", "operator"}, {"lifetime", "2d"}}), 200u);
     world.run_for(13h);
     restart("/state");
-    EXPECT_EQ(as("viewer", "DELETE", "/tokens/" + id), 404u);
+    EXPECT_EQ(as("viewer", "DELETE", "/api-tokens/" + id), 404u);
     EXPECT_EQ(change(), 200u);
     spoil();
     EXPECT_EQ(change(), 401u);
   }
-  as("admin", "GET", "/tokens");
+  as("admin", "GET", "/api-tokens");
   EXPECT_EQ(reply["total"], 0);
 }
 
@@ -163,12 +163,12 @@ TEST_F(WebTokens, NeverOutrankTheirAccount) {
   as("admin", "PATCH", "/users/operator", R"({"role":"viewer"})");
   EXPECT_EQ(change(), 403u);
   create("admin", {{"role", "admin"}});
-  EXPECT_EQ(send("POST", "/tokens", R"({"name":"next","role":"admin"})"), 403u);
+  EXPECT_EQ(send("POST", "/api-tokens", R"({"name":"next","role":"admin"})"), 403u);
   EXPECT_EQ(send("POST", "/users", to_text({{"name", "x"}, {"role", "admin"}, {"password", kPassword}})),
             403u);
-  EXPECT_EQ(send("GET", "/tokens"), 403u);
+  EXPECT_EQ(send("GET", "/api-tokens"), 403u);
   EXPECT_EQ(changes, 0);
-  as("operator", "GET", "/tokens");
+  as("operator", "GET", "/api-tokens");
   EXPECT_EQ(reply["total"], 1);
 }
 
@@ -187,7 +187,7 @@ TEST_F(WebTokens, StayWithinTheirTenant) {
     send("GET", "/mine");
     EXPECT_EQ(reply["id"], 7);
   }
-  as("ann", "GET", "/tokens");
+  as("ann", "GET", "/api-tokens");
   EXPECT_EQ(reply["total"], 1);
 }
 
