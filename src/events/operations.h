@@ -88,6 +88,12 @@ struct RemoveSilence {
   static auto fields(auto& self) { return field_list(self.id); }
 };
 
+struct AddTestEvent {  // which no silence covers; a repeated request adds another
+  static constexpr u16 kKind = 0x0309;
+  using Reply = EventsHead;
+  static auto fields(auto&) { return field_list(); }
+};
+
 // Stored: never renumber.
 enum class Channel : u8 { webhook = 0, command = 1 };
 inline constexpr i64 kClaimSeconds = 60;

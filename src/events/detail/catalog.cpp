@@ -66,6 +66,12 @@ Result<EventsHead> apply_record_events(ApplyContext& context, const RecordEvents
   return head;
 }
 
+Result<EventsHead> apply_add_test_event(ApplyContext& context, const AddTestEvent&) {
+  TRY_ASSIGN(const EventsHead head, load_head(context));
+  const Event event{.topic = {"test", Severity::critical, "this is a test; nothing is wrong"}};
+  return apply_record_events(context, {head.version, context.now().seconds, {event}});
+}
+
 Result<ReadEvents::Reply> read_event_page(const ReadContext& state, const ReadEvents& op) {
   TRY_ASSIGN(const EventsHead head, read_head(state));
   ReadEvents::Reply reply;
@@ -185,6 +191,7 @@ void add_gated_command(meta::OperationTable& table, meta::OperationTable::Apply<
 
 void register_events(meta::OperationTable& table) {
   add_gated_command<RecordEvents>(table, apply_record_events);
+  add_gated_command<AddTestEvent>(table, apply_add_test_event);
   add_gated_command<AddSilence>(table, apply_add_silence);
   add_gated_command<RemoveSilence>(table, apply_remove_silence);
   add_gated_command<UpdateChannel>(table, apply_update_channel);
