@@ -104,12 +104,44 @@ paths:
       responses:
         "200": {description: OK, content: {application/json: {schema: {type: object}}}}
         default: {$ref: "#/components/responses/Error"}
+  /api-tokens:
+    get:
+      operationId: listApiTokens
+      summary: Your API tokens; for the cluster's admins, everybody's
+      x-role: viewer
+      parameters: *paging
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ApiTokenPage"}}}}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: createApiToken
+      summary: Create an API token, which ends with your account or password. Only this reply shows it
+      x-role: viewer
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/NewApiToken"}}}}
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/ApiToken"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /api-tokens/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    delete:
+      operationId: revokeApiToken
+      summary: Revoke an API token
+      x-role: viewer
+      responses:
+        "200": {description: OK, content: {application/json: {schema: {type: object}}}}
+        default: {$ref: "#/components/responses/Error"}
   /audit:
     get:
       operationId: listAudit
       summary: Recent administrative acts, from any gateway or command, newest first
       x-role: admin
-      parameters: *paging
+      parameters:
+        - $ref: "#/components/parameters/q"
+        - $ref: "#/components/parameters/offset"
+        - $ref: "#/components/parameters/limit"
+        - {name: since, in: query, description: "An age such as 12h, a day or an ISO 8601 time", schema: {type: string}}
+        - {name: user, in: query, schema: {type: string}}
+        - {name: outcome, in: query, schema: {type: string, enum: [started, done, failed, denied]}}
       responses:
         "200": {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/AuditRecordPage"}}}}
         default: {$ref: "#/components/responses/Error"}
@@ -269,6 +301,10 @@ components:
         raw_total: {type: integer}
         reduction: {type: number}
         trashed: {type: integer}
+        usable_total: {type: integer}
+        usable_free: {type: integer}
+        growth_per_day: {type: integer, nullable: true}
+        days_until_full: {type: number, nullable: true}
     Redundancy:
       type: object
       required: [full, degraded, at_risk]
@@ -299,6 +335,7 @@ components:
           required: [name]
           properties:
             name: {type: string}
+            user_name: {type: string}
     LoadSamples: {type: array, items: {$ref: "#/components/schemas/LoadSample"}}
     LoadSample:
       allOf:
@@ -422,6 +459,8 @@ components:
         limit_inodes: {type: integer}
         soft_bytes: {type: integer}
         soft_inodes: {type: integer}
+        user_name: {type: string}
+        group_name: {type: string}
     TrashEntry:
       type: object
       required: [id, path, directory, bytes, uid, removed]
@@ -432,6 +471,8 @@ components:
         bytes: {type: integer}
         uid: {type: integer}
         removed: {type: integer}
+        user_name: {type: string}
+        group_name: {type: string}
     Restored:
       type: object
       required: [files, directories]
@@ -506,6 +547,7 @@ components:
         uid: {type: integer}
         size: {type: integer}
         replaced: {type: boolean}
+        user_name: {type: string}
     FeedPage:
       type: object
       required: [items, cursor]
@@ -543,6 +585,8 @@ components:
         new_buckets: {type: string}
         created: {type: integer}
         secret_key: {type: string}
+        user_name: {type: string}
+        group_name: {type: string}
     ConsumerPage:
       type: object
       required: [items, total]
@@ -686,6 +730,7 @@ components:
         change: {type: string}
         uid: {type: integer}
         kept_as: {type: string}
+        user_name: {type: string}
     Conflict:
       type: object
       required: [id, volume, path, kind, winner, loser]
@@ -829,6 +874,127 @@ components:
       properties:
         name: {type: string}
         id: {type: integer}
+    Event:
+      type: object
+      required: [id, time, type, kind, severity, text, node, volume, since, silenced]
+      properties:
+        id: {type: integer}
+        time: {type: integer}
+        type: {type: string, enum: [event, raised, cleared]}
+        kind: {type: string}
+        severity: {type: string, enum: [info, warning, critical]}
+        text: {type: string}
+        node: {type: integer, nullable: true}
+        volume: {type: string, nullable: true}
+        since: {type: integer, nullable: true}
+        silenced: {type: boolean}
+    EventPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Event"}}
+        total: {type: integer}
+    Alert:
+      type: object
+      required: [kind, severity, text, node, volume, since, silenced_until]
+      properties:
+        kind: {type: string}
+        severity: {type: string, enum: [info, warning, critical]}
+        text: {type: string}
+        node: {type: integer, nullable: true}
+        volume: {type: string, nullable: true}
+        since: {type: integer}
+        silenced_until: {type: integer, nullable: true}
+    AlertPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Alert"}}
+        total: {type: integer}
+    Silence:
+      type: object
+      required: [id, kind, node, until, reason, user]
+      properties:
+        id: {type: string}
+        kind: {type: string, nullable: true}
+        node: {type: integer, nullable: true}
+        until: {type: integer}
+        reason: {type: string}
+        user: {type: string}
+    SilencePage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Silence"}}
+        total: {type: integer}
+    HistorySample:
+      type: object
+      required: [time, usable_total, usable_free, raw_total, raw_used, logical, stored, inodes,
+        nodes_up, read_bytes, written_bytes, operations, latency_seconds]
+      properties:
+        time: {type: integer}
+        usable_total: {type: integer}
+        usable_free: {type: integer}
+        raw_total: {type: integer}
+        raw_used: {type: integer}
+        logical: {type: integer}
+        stored: {type: integer}
+        inodes: {type: integer}
+        nodes_up: {type: integer}
+        read_bytes: {type: integer, description: Per second}
+        written_bytes: {type: integer, description: Per second}
+        operations: {type: number, description: Per second}
+        latency_seconds: {type: number}
+    History:
+      type: object
+      required: [step_seconds, samples]
+      properties:
+        step_seconds: {type: integer}
+        samples: {type: array, items: {$ref: "#/components/schemas/HistorySample"}}
+    NewApiToken:
+      type: object
+      required: [name, role]
+      properties:
+        name: {type: string}
+        role: {$ref: "#/components/schemas/Role"}
+        tenant: {type: string}
+        lifetime: {type: string, description: "Such as 90d; without it, the token does not expire"}
+    ApiToken:
+      type: object
+      required: [id, name, user, role, tenant, created, expires]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        user: {type: string}
+        role: {$ref: "#/components/schemas/Role"}
+        tenant: {type: string, nullable: true}
+        created: {type: integer}
+        expires: {type: integer, nullable: true}
+        token: {type: string, description: Only when it is created}
+    ApiTokenPage:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/ApiToken"}}
+        total: {type: integer}
+    FileAudit:
+      type: object
+      required: [seq]
+      properties:
+        seq: {type: integer}
+        change: {type: string}
+        time: {type: string}
+        path: {type: string}
+        old_path: {type: string}
+        uid: {type: integer}
+        user_name: {type: string}
+    FileAuditPage:
+      type: object
+      required: [items, total, complete]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/FileAudit"}}
+        total: {type: integer}
+        complete: {type: boolean, description: False if older records may match too}
     AuditRecord:
       type: object
       required: [id, time, user, from, action, arguments, outcome, error]
@@ -841,6 +1007,7 @@ components:
         arguments: {$ref: "#/components/schemas/Object"}
         outcome: {type: string, enum: [started, done, failed, denied]}
         error: {type: string}
+        token: {type: string, description: The ID of the API token that was used}
     SignInMethods:
       type: object
       required: [oidc]
@@ -1023,6 +1190,8 @@ components:
         name: {type: string}
         bytes: {type: integer}
         inodes: {type: integer}
+        user_name: {type: string}
+        group_name: {type: string}
     VolumeSpace:
       allOf:
         - {$ref: "#/components/schemas/SpaceUse"}

@@ -16,7 +16,10 @@ class SharedAuditLog {
  public:
   virtual ~SharedAuditLog() = default;
   virtual void send(Json record) = 0;  // does not wait
-  virtual Reply recent() = 0;          // oldest first
+  // The newest records that the query's `since`, `user` and `outcome` select, oldest first. Fails with
+  // invalid_argument for a wrong query.
+  virtual Reply recent(http::Fields query) = 0;
+  virtual bool selects(const http::Fields& query, const Json& record) const = 0;
 };
 
 class Site {

@@ -16,6 +16,15 @@ import jsonschema
 from lib import ROOT, Skip, call, check, claudefs, clean_environment, living, metrics, must, noise, wait_for
 
 
+def type_or_null(validator, types, value, schema):
+    """OpenAPI adds `nullable` to JSON Schema."""
+    if value is not None or not schema.get("nullable"):
+        yield from jsonschema.Draft4Validator.VALIDATORS["type"](validator, types, value, schema)
+
+
+Validator = jsonschema.validators.extend(jsonschema.Draft4Validator, {"type": type_or_null})
+
+
 class Gateway:
     def __init__(self, pg):
         self.pg, self.state = pg, os.path.join(pg.directory, "web")
@@ -57,7 +66,7 @@ class Gateway:
 
     def validate(self, value, described):
         schema = described["content"]["application/json"]["schema"]
-        jsonschema.Draft4Validator({**schema, "components": self.description["components"]}).validate(value)
+        Validator({**schema, "components": self.description["components"]}).validate(value)
 
     def api(self, method, target, expect=200, **body):
         status, text = self.send(method, "/api/v1" + target, body or None)

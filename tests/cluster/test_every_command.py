@@ -106,6 +106,8 @@ CASES = [
     act("conflict take", "all loser --volume theirs"), act("conflict both", "all --volume theirs"),
     act("volume create", "more tenant=rival"), act("volume set", "theirs compression=off"),
     act("volume set", "theirs audit=off"), act("volume delete", "--purge spare"),
+    read("events"), read("alert list"), read("alert silences"), act("alert silence", "--all --for 1h"),
+    act("alert unsilence", "0"), act("alert test"),
     act("tenant create", "third"), act("tenant set", "rival --inodes 999"), act("tenant delete", "idle"),
     act("client token", "--name more --volume theirs"), act("client cancel-token", "{client_token}"),
     act("client set-rights", "intruder --volume theirs"), act("client evict", "1"), act("client revoke", "1"),

@@ -2,6 +2,7 @@
 import errno
 import json
 import os
+import pwd
 import re
 import shutil
 from pathlib import Path
@@ -156,6 +157,7 @@ def nodes(web):
     web.pg.wait_whole()
     web.api("POST", "/nodes/3/maintenance", hours=1)
     wait_for(lambda: web.api("GET", "/nodes?offset=2")["items"][0]["mode"] == "maintenance", 60, "maintenance", 0.5)
+    wait_for(lambda: web.api("GET", "/events?node=3&kind=maintenance_started&since=1h")["total"], 60, "its event", 0.5)
     web.api("POST", "/nodes/3/use")
 
 
@@ -201,6 +203,50 @@ def keys(web: Gateway) -> None:
         check(Path(mount, "under-old-key").read_bytes() == content, "the file differs")
 
 
+def history(web: Gateway) -> None:
+    check(web.api("GET", "/events?kind=history_started")["total"] == 1, "the history has no beginning")
+    sample = wait_for(lambda: web.api("GET", "/history?range=month")["samples"], 120, "a sample", 1)[-1]
+    space = web.api("GET", "/status")["space"]
+    check(0 < space["usable_free"] <= space["usable_total"] < space["raw_total"], f"the space is {space}")
+    check(0 < sample["usable_free"] <= sample["usable_total"] < sample["raw_total"], f"the sample is {sample}")
+    check(web.metrics()["claudefs_cluster_usable_total_bytes"] > 0, "no usable space in the metrics")
+    web.api("GET", "/alerts")
+    check("alert-webhook" in web.api("POST", "/alerts/test", 409), "a test without a destination")
+    web.api("POST", "/silences", 400, duration="1h")
+    silence = web.api("POST", "/silences", duration="1h", node=2, reason="<b>")
+    check(web.api("GET", "/silences")["items"] == [silence] and silence["user"] == "admin", f"{silence}")
+    web.api("DELETE", f"/silences/{silence['id']}")
+    web.api("DELETE", f"/silences/{silence['id']}", 404)
+
+
+def tokens_names_and_audit(web: Gateway) -> None:
+    made = web.api("POST", "/api-tokens", name="job", role="operator", lifetime="1d")
+    session, web.token = web.token, made["token"]
+    web.api("PATCH", "/volumes/default/quota", kind="user", id="daemon", limit_inodes=77)
+    web.api("PATCH", "/volumes/default/quota", 400, kind="group", id="no such group", limit_inodes=77)
+    check([each["limit_inodes"] for each in web.api("GET", "/quotas?q=daemon")["items"]] == [77], "no quota by name")
+    web.api("GET", "/users", 403)
+    web.token = session
+    check(web.api("GET", "/api-tokens")["total"] == 1, "the token is not listed")
+    web.api("DELETE", f"/api-tokens/{made['id']}")
+    failed = web.api("GET", "/audit?since=1h&user=admin&outcome=failed")["items"]
+    check({each["outcome"] for each in failed} == {"failed"} and failed[0]["token"] == made["id"], f"{failed}")
+    check(web.api("GET", "/audit?user=nobody")["total"] == web.api("GET", "/audit?since=2999-01-01")["total"] == 0,
+          "a filter is ignored")
+    web.api("GET", "/audit?since=yesterday", 400)
+    web.api("POST", "/volumes", name="watched", audit="on")
+    with web.pg.fresh_mount(volume="watched") as mount:
+        for name in ("seen", "other"):
+            Path(mount, name).mkdir()
+    user = pwd.getpwuid(os.geteuid()).pw_name
+    found = wait_for(lambda: web.api("GET", f"/volumes/watched/audit?path=/seen&user={user}")["items"], 60, "a record", 1)
+    check({(each["path"], each["user_name"]) for each in found} == {("/seen", user)}, f"{found}")
+    check(web.api("GET", "/volumes/watched/audit?user=4242") == {"items": [], "total": 0, "complete": True}, "by uid")
+    web.token = made["token"]
+    web.api("GET", "/health", 401)
+    web.token = session
+
+
 def faults(web):
     web.pg.umount(web.pg.mount)
     for node, kind, state in ((3, "node_down", "degraded"), (2, "no_quorum", "unavailable"),
@@ -224,12 +270,12 @@ def run(context):
     wait_for(lambda: web.api("GET", "/health")["state"] == "healthy", 90, "a healthy cluster", 0.5)
     wait_for(lambda: web.command("why").code == 0, 30, "no problem in `why`", 1)
     for part in (roles, volumes_and_quotas, trash, load, throttling, nodes, *ADMIN_STEPS, search_and_changes, buckets,
-                 snapshots, retention, keys, faults):
+                 snapshots, retention, keys, history, tokens_names_and_audit, faults):
         part(web)
     elsewhere = ("/tier", "/oidc", "/session/methods", "/tenants", "/qos", "/operations")  # in their own scenarios
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}
     untested -= web.succeeded | {name for name in untested if "Pair" in name or "Conflict" in name}  # in sites
-    check(untested == {"exportAudit", "drainNode", "removeNode"}, f"not compared with the description: {untested}")
+    check(untested == {"exportAudit", "drainNode", "removeNode", "testAlerts"}, f"not compared with the description: {untested}")
     pg.down()
     check(not living(os.path.join(web.state, "pid")), "playground down leaves the gateway running")
     pg.destroy()

@@ -87,7 +87,7 @@ def logged() -> Iterator[Text]:
 
 
 def alerts() -> Iterator[Text]:
-    """What goes to `alerts.push_back()`, and what functions format that have `alert` in their name."""
+    """What goes to `alerts.push_back()` or `add_alert()`, and what functions format that have `alert` in their name."""
     for file in program_sources():
         if not relative(file).startswith(("src/app/", "src/manage/")) or "alert" not in text_of(file):
             continue
@@ -95,14 +95,15 @@ def alerts() -> Iterator[Text]:
         for name in sorted({token.text for token in tokens if token.kind == "name" and "alert" in token.text}):
             yield from (Text(relative(file), text) for text in texts_of_function(file, name)
                         if not is_exception(f"{relative(file)}: {text}"))
-        for call in calls(tokens, {"push_back"}):
-            if tokens[call.at - 2].text != "alerts":
+        for call in calls(tokens, {"push_back", "add_alert"}):
+            if call.name == "push_back" and tokens[call.at - 2].text != "alerts":
                 continue
             place = f"{relative(file)}:{tokens[call.at].line}"
-            texts = texts_in(call.arguments[0])
+            message = call.arguments[3 if call.name == "add_alert" else 0]
+            texts = texts_in(message)
             yield from (Text(place, text) for text in texts)
-            if not texts and not any("alert" in token.text for token in call.arguments[0]):
-                yield from unread(file, place, call.arguments[0])
+            if not texts and not any("alert" in token.text for token in message):
+                yield from unread(file, place, message)
 
 
 @cache

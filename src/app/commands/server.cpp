@@ -49,6 +49,7 @@ struct ServerFlags {
   std::string store_credentials;
   MetricsOptions metrics;
   OperatorKey key;
+  AlertOptions alerts;
   std::string size = "0";
   std::string fast_size = "0";
   bool pair_devices = false;
@@ -298,6 +299,7 @@ Result<void> read_values(const ServerFlags& options, ServerOptions& server) {
   if (!options.index_directory.empty()) server.index_directory = absolute_path(options.index_directory);
   server.store_credentials = options.store_credentials;
   server.key = options.key;
+  TRY_ASSIGN(server.alerts, load_alert_options(options.alerts));
   server.scrub_days = options.scrub_days;
   server.reduce_minutes = options.reduce_minutes;
   server.log_level = options.log_level;
@@ -395,6 +397,11 @@ void add_server_options(Cli& cli, const std::shared_ptr<ServerFlags>& options) {
              "secret)");
   add_option(command, "key-command", options->key.command,
              "a shell command that prints that key, as from a KMS");
+  add_option(command, "alert-webhook", options->alerts.webhook, "post alerts to this URL");
+  add_option(command, "alert-secret-file", options->alerts.secret_file,
+             "the key that signs the webhook's requests, in base64");
+  add_option(command, "alert-command", options->alerts.command,
+             "a shell command that gets alerts as a mail message on its standard input");
   add_option(command, "store-credentials", options->store_credentials,
              "an AWS credentials file whose default profile gives this node its own, renewed credentials for "
              "the object store (default: those of `tier set`)");

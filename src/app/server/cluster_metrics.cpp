@@ -1,6 +1,7 @@
 #include "app/server/cluster_metrics.h"
 
 #include "app/process/process.h"
+#include "data/capacity.h"
 
 namespace claudefs::app {
 namespace {
@@ -20,6 +21,13 @@ void collect_health(const StatusReport& status, admin::MetricSet& set) {
         status.shards_without_leader);
   gauge("claudefs_cluster_raw_total_bytes", "Capacity of the nodes that are up.", status.raw_total);
   gauge("claudefs_cluster_raw_used_bytes", "Space used on them, with redundancy.", status.raw_used);
+  const data::Capacity usable = data::capacity_of(status.map);
+  gauge("claudefs_cluster_usable_total_bytes", "Capacity for file data, in the default layout.",
+        usable.total_bytes);
+  gauge("claudefs_cluster_usable_free_bytes", "How much of that is free.", usable.free_bytes);
+  if (const std::optional<double> days = days_until_full(status))
+    gauge("claudefs_cluster_until_full_seconds",
+          "Time until none is, at last week's rate; absent without growth.", *days * 86'400);
 }
 
 void collect_pair(const site::PairStatus& pair, admin::MetricSet& set) {

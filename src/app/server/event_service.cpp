@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "admin/load_report.h"
+#include "app/manage.h"
 #include "app/process/process.h"
 #include "events/notifier.h"
 #include "events/recorder.h"
@@ -23,10 +24,12 @@ constexpr runtime::Duration kSendTimeout = std::chrono::seconds(25);
 runtime::Task<Result<void>> post_events(node::Node* node, const AlertOptions* options, EventBatch batch) {
   runtime::Env& env = node->env();
   const std::unique_ptr<runtime::Http> http = co_await runtime::Http::create(env);
-  runtime::HttpRequest request = feed::webhook_request(
-      options->webhook, options->secret, events_webhook_body(node->options().spec.name, batch), env.wall_now());
+  runtime::HttpRequest request =
+      feed::webhook_request(options->webhook, options->secret,
+                            events_webhook_body(node->options().spec.name, batch), env.wall_now());
   const Result<runtime::HttpReply> reply =
-      co_await runtime::with_deadline(env.executor(), env.now() + kSendTimeout, http->send(std::move(request)))
+      co_await runtime::with_deadline(env.executor(), env.now() + kSendTimeout,
+                                      http->send(std::move(request)))
           .result();
   if (!reply && reply.error().code == Errc::access_denied)
     co_return fail(Errc::unavailable, "the webhook's certificate is not trusted");
@@ -68,7 +71,8 @@ Result<AlertOptions> load_alert_options(AlertOptions options) {
   if (options.webhook.empty()) return options;
   if (!options.webhook.starts_with("https://") && !options.webhook.starts_with("http://"))
     return fail(Errc::invalid_argument, "alert-webhook needs a URL that begins with https:// or http://");
-  const Result<std::string> secret = read_file(options.secret_file).and_then(feed::parse_webhook_secret);
+  Result<std::string> secret = read_file(options.secret_file);
+  if (secret) secret = feed::parse_webhook_secret(*secret);
   if (!secret) return fail(Errc::invalid_argument, "alert-secret-file: " + secret.error().text);
   options.secret = *secret;
   return options;
@@ -80,21 +84,22 @@ runtime::Task<void> serve_events(node::Node& node, const AlertOptions& options) 
   for (const cluster::NodeEntry& peer : node.node_map().nodes)
     if (peer.id != self) seeds.push_back(peer.address);
   // The node's own router would wait a minute for a shard without a leader.
-  const std::unique_ptr<cluster::Router> router =
-      cluster::Router::create(node.env(), node.rpc(), std::move(seeds), {.give_up_after = std::chrono::seconds(5)});
+  const std::unique_ptr<cluster::Router> router = cluster::Router::create(
+      node.env(), node.rpc(), std::move(seeds), {.give_up_after = std::chrono::seconds(5)});
   runtime::Env& env = node.clock().env();
-  const events::Recorder recorder({env, *router, [&node] { return node.service().leads(events::kEventsShard); },
-                                   [&node] { return node.membership().map(); },
-                                   std::bind_front(observe_cluster, &node, router.get()),
-                                   std::bind_front(observe_load, &node, router.get())});
+  const events::Recorder recorder(
+      {env, *router, [&node] { return node.service().leads(events::kEventsShard); },
+       [&node] { return node.membership().map(); }, std::bind_front(observe_cluster, &node, router.get()),
+       std::bind_front(observe_load, &node, router.get())});
   const auto start_notifier = [&](events::Channel channel, const std::string& option, auto send) {
     auto notifier = std::make_shared<events::Notifier>(events::Notifier::Parts{
         env, *router, self, channel, [&option] { return !option.empty(); },
         [&node](NodeId id) { return node.membership().is_up(id); }, std::bind_front(send, &node, &options)});
-    node.service().add_alert_source([self, weak = std::weak_ptr(notifier)](std::vector<cluster::Alert>& alerts) {
-      if (const auto each = weak.lock(); each && !each->error().empty())
-        alerts.push_back({"delivery_failing", delivery_alert(self, each->error()), false});
-    });
+    node.service().add_alert_source(
+        [self, weak = std::weak_ptr(notifier)](std::vector<cluster::Alert>& alerts) {
+          if (const auto each = weak.lock(); each && !each->error().empty())
+            alerts.push_back({"delivery_failing", delivery_alert(self, each->error()), false});
+        });
     return notifier;
   };
   const auto webhook = start_notifier(events::Channel::webhook, options.webhook, post_events);

@@ -1,8 +1,8 @@
 // A server's part in the history of events and in sending alerts: docs/events.md.
 #pragma once
 
-#include "runtime/task.h"
 #include "base/result.h"
+#include "runtime/task.h"
 
 namespace claudefs::node {
 class Node;
@@ -10,7 +10,8 @@ class Node;
 
 namespace claudefs::app {
 
-// Only a server's own configuration has these, because the command runs there and the request comes from there.
+// Only a server's own configuration has these, because the command runs there and the request comes from
+// there.
 struct AlertOptions {
   std::string webhook, secret_file, command;
   std::string secret;  // from `secret_file`

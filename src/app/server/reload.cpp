@@ -10,9 +10,9 @@ namespace claudefs::app {
 namespace {
 
 const std::set<std::string> kTakenWhileRunning = {
-    "log-level",   "scrub-days",          "reduce-minutes", "metrics",
-    "metrics-tls", "metrics-certificate", "metrics-key",    "metrics-token-file",
-    "repair-rate", "operator-key-file",   "key-command"};
+    "log-level",           "scrub-days",    "reduce-minutes",     "metrics",      "metrics-tls",
+    "metrics-certificate", "metrics-key",   "metrics-token-file", "repair-rate",  "operator-key-file",
+    "key-command",         "alert-webhook", "alert-secret-file",  "alert-command"};
 // They serve to join a cluster, which this node has done.
 const std::set<std::string> kOnlyToJoin = {"join", "token", "address", "rack"};
 
@@ -25,6 +25,7 @@ runtime::Task<Result<void>> reload(runtime::Env& env, ServerOptions& options, no
   const ServerOptions now = co_await std::move(read);
   co_await page.apply(now.metrics);  // first, because only this can fail
   set_log_level(now.log_level);
+  options.alerts = now.alerts;
   node.data().set_pace(scrub_every(now), reduce_after(now));
   node.data().set_repair_rate(now.repair_rate);
   const OptionChanges changes = compare_options(options.texts, now.texts);

@@ -227,6 +227,7 @@ runtime::Task<Result<void>> run(runtime::Reactor& reactor, ServerOptions& option
   background.spawn(audit::record_all_changes(&node.service(), &node.router()));
   background.spawn(
       audit::flush_periodically({cluster_file_of(options), options.spec.id}, &reactor.env(), &node.router()));
+  background.spawn(serve_events(node, options.alerts));
   warn_if_alone(node, options);
   admin::log_device_features(block_devices(node), describe_state(node).devices);
   log::info("server", "serving",

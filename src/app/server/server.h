@@ -6,6 +6,7 @@
 
 #include "app/process/metrics_page.h"
 #include "app/process/options_again.h"
+#include "app/server/event_service.h"
 #include "app/server/operator_key.h"
 #include "cluster/spec.h"
 #include "runtime/reactor.h"
@@ -19,6 +20,7 @@ struct ServerOptions {
   NodeId node{};
   store::DeviceDirectories directories;
   OperatorKey key;
+  AlertOptions alerts;
   std::string index_directory;    // "": beside the metadata
   std::string store_credentials;  // a file with an AWS profile; "": use the cluster's
   std::string listen;             // "": the node's address in the cluster file

@@ -33,7 +33,8 @@ bool Filter::matches(const Line& line) const {
   if (since && line.time < *since) return false;
   if (text_member(line.record, "change") == "gap") return true;  // it may stand for matching changes
   return (user.empty() || is_by_user(line.record, *this)) &&
-         (path.empty() || touches_tree(line.record, path));
+         (path.empty() || touches_tree(line.record, path)) &&
+         (outcome.empty() || text_member(line.record, "outcome") == outcome);
 }
 
 Result<i64> parse_since(std::string_view text, i64 now) {
@@ -41,17 +42,17 @@ Result<i64> parse_since(std::string_view text, i64 now) {
   if (const auto time =
           access::s3::parse_iso_date(std::string(text) + (text.contains('T') ? "" : "T00:00:00Z")))
     return *time;
-  return fail(
-      Errc::invalid_argument,
-      fmt::format("--since {}: give an age such as 12h, or 2026-12-31 or 2026-12-31T12:00:00Z", text));
+  return fail(Errc::invalid_argument,
+              fmt::format("since {}: give an age such as 12h, or 2026-12-31 or 2026-12-31T12:00:00Z", text));
 }
 
 // Searches backwards page by page for the first line to show, so that memory does not grow with the log.
 Task<void> read_matching(Log log, Filter filter, u64 count, Log::Visit visit) {
   constexpr u64 kSearchedLines = 2048;
-  if (!filter.since && filter.user.empty() && filter.path.empty())
+  if (!filter.since && filter.user.empty() && filter.path.empty() && filter.outcome.empty())
     co_return co_await log.read_last(count, std::move(visit)).result();
   const meta::AuditHead head = co_await log.head();
+  const u64 first = std::max(head.first, filter.first);
   u64 from = head.next, found = 0;
   bool is_too_old = false;
   const Log::Visit count_line = [&](const std::string& text) -> Result<void> {
@@ -60,8 +61,8 @@ Task<void> read_matching(Log log, Filter filter, u64 count, Log::Visit visit) {
     found += filter.matches(line) ? 1 : 0;
     return {};
   };
-  while (from > head.first && found < count && !is_too_old) {
-    const u64 end = std::exchange(from, from - std::min(kSearchedLines, from - head.first));
+  while (from > first && found < count && !is_too_old) {
+    const u64 end = std::exchange(from, from - std::min(kSearchedLines, from - first));
     co_await log.read(from, end, count_line);
   }
   const Log::Visit show_line = [&](const std::string& text) -> Result<void> {

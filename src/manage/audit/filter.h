@@ -10,6 +10,8 @@ struct Filter {              // what is not set matches all
   std::string user;          // a name or a uid
   std::optional<u32> uid;    // of that name on this machine
   std::string path;
+  std::string outcome;
+  u64 first = 0;  // the lowest sequence number to search
   bool matches(const Line& line) const;
 };
 

@@ -15,7 +15,8 @@ class GatewayLog final : public web::SharedAuditLog {
   GatewayLog(runtime::Env& env, cluster::Router& router)
       : env_(env), log_{router, meta::kAdminLog}, scope_(env.executor()) {}
   void send(web::Json record) override;
-  web::Reply recent() override;
+  web::Reply recent(http::Fields query) override;
+  bool selects(const http::Fields& query, const web::Json& record) const override;
 
  private:
   runtime::Task<void> drain();

@@ -5,7 +5,8 @@
 
 namespace claudefs::manage {
 
-runtime::Task<bool> run_on_own_thread(runtime::Env& env, runtime::Duration timeout, std::function<void()> work) {
+runtime::Task<bool> run_on_own_thread(runtime::Env& env, runtime::Duration timeout,
+                                      std::function<void()> work) {
   const auto done = std::make_shared<std::atomic<bool>>(false);
   std::thread([done, work = std::move(work)] {
     work();

@@ -9,6 +9,7 @@ namespace claudefs::manage {
 
 // Returns false if `work` still runs after `timeout`. It continues then, and may outlive the caller and the
 // executor, so it must own all that it uses.
-runtime::Task<bool> run_on_own_thread(runtime::Env& env, runtime::Duration timeout, std::function<void()> work);
+runtime::Task<bool> run_on_own_thread(runtime::Env& env, runtime::Duration timeout,
+                                      std::function<void()> work);
 
 }  // namespace claudefs::manage

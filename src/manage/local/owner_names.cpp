@@ -91,7 +91,8 @@ void find_owner_places(nlohmann::json& value, std::string_view list, OwnerPlaces
   const nlohmann::json kind = value.value("kind", nlohmann::json());
   add(OwnerKind::user, kind == "user" ? "id" : list == "users" ? "name" : "uid");
   add(OwnerKind::group, kind == "group" ? "id" : list == "groups" ? "name" : "gid");
-  for (auto& [name, member] : value.get_ref<nlohmann::json::object_t&>()) find_owner_places(member, name, places);
+  for (auto& [name, member] : value.get_ref<nlohmann::json::object_t&>())
+    find_owner_places(member, name, places);
 }
 
 std::set<Owner> stale_owners(const OwnerPlaces& places, runtime::Instant now) {
@@ -100,7 +101,8 @@ std::set<Owner> stale_owners(const OwnerPlaces& places, runtime::Instant now) {
   if (known.names.size() > kMaxKnownOwners) known.names.clear();
   std::set<Owner> stale;
   for (const auto& [object, owner] : places)
-    if (const auto found = known.names.find(owner); found == known.names.end() || found->second.stale_at <= now)
+    if (const auto found = known.names.find(owner);
+        found == known.names.end() || found->second.stale_at <= now)
       stale.insert(owner);
   return stale;
 }
@@ -113,7 +115,8 @@ runtime::Task<Result<u32>> find_owner(runtime::Env& env, OwnerKind kind, std::st
   const auto found = std::make_shared<std::optional<u32>>();
   const auto lookup = [found, kind, name](std::string& space) { *found = id_of_owner(kind, name, space); };
   if (!name.contains('\0') && !co_await run_owner_lookup(env, lookup))
-    co_return fail(Errc::unavailable, fmt::format("the name service does not answer: give the {}'s ID", what));
+    co_return fail(Errc::unavailable,
+                   fmt::format("the name service does not answer: give the {}'s ID", what));
   if (const std::optional<u32> id = *found) co_return *id;
   co_return fail(Errc::invalid_argument,
                  fmt::format("this machine knows no {} '{}': check the name, or give the ID", what, name));

@@ -1,4 +1,5 @@
-// Names of users and groups, from this machine's name service, which may be a slow or absent directory server.
+// Names of users and groups, from this machine's name service, which may be a slow or absent directory
+// server.
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
@@ -12,8 +13,8 @@ enum class OwnerKind : u8 { user, group };
 // A number stands for itself. Errors: invalid_argument, unavailable.
 runtime::Task<Result<u32>> find_owner(runtime::Env& env, OwnerKind kind, std::string name);
 
-// Adds `user_name` or `group_name` to each object in `value` that has a `uid` or `gid`, is the quota of a user or
-// group, or is in a list `users` or `groups`. Leaves out names that are not found within two seconds.
+// Adds `user_name` or `group_name` to each object in `value` that has a `uid` or `gid`, is the quota of a
+// user or group, or is in a list `users` or `groups`. Leaves out names that are not found within two seconds.
 runtime::Task<void> add_owner_names(runtime::Env& env, nlohmann::json& value);
 
 }  // namespace claudefs::manage

@@ -104,13 +104,28 @@ Result<std::string> output_of(const std::string& line) {
   return out;
 }
 
-Result<std::string> unattended_output_of(const std::string& line) {
+static constexpr const char* kUnattendedFailure =
+    "it failed or took more than 20 s; the server's log has its messages";
+
+static std::string with_time_limit(const std::string& line) {
   std::string quoted;
   for (const char c : line) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
-  Result<std::string> output = output_of(fmt::format("timeout -s KILL 20 sh -c '{}' </dev/null", quoted));
-  if (!output)
-    return fail(Errc::not_configured, "it failed or took more than 20 s; the server's log has its messages");
+  return fmt::format("timeout -s KILL 20 sh -c '{}'", quoted);
+}
+
+Result<std::string> unattended_output_of(const std::string& line) {
+  Result<std::string> output = output_of(with_time_limit(line) + " </dev/null");
+  if (!output) return fail(Errc::not_configured, kUnattendedFailure);
   return output;
+}
+
+Result<void> pipe_to_unattended(const std::string& line, std::string_view input) {
+  FILE* const to = ::popen((with_time_limit(line) + " >&2").c_str(), "we");
+  if (to == nullptr) return fail_errno(errno, "start a shell");
+  (void)std::fwrite(input.data(), 1, input.size(), to);  // the command need not read it
+  (void)std::fflush(to);
+  if (::pclose(to) != 0) return fail(Errc::not_configured, kUnattendedFailure);
+  return {};
 }
 
 std::string variable_or(const char* name, std::string otherwise) {

@@ -34,6 +34,8 @@ Result<std::string> output_of(const std::string& line);
 // The same without standard input, and for at most 20 s. The line may contain a token, so errors leave it
 // out.
 Result<std::string> unattended_output_of(const std::string& line);
+// The same with `input` on its standard input. What it prints goes to standard error.
+Result<void> pipe_to_unattended(const std::string& line, std::string_view input);
 // An empty variable counts as unset.
 std::string variable_or(const char* name, std::string otherwise = "");
 // Returns the pid in `pid_file` if that process lives and its command line contains `marker`.

@@ -14,6 +14,7 @@
 #include "manage/reports/change_records.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
+#include "manage/with_owner_names.h"
 #include "meta/level.h"
 
 namespace claudefs::manage {
@@ -57,6 +58,7 @@ std::string describe_line(const audit::Line& line) {
   const auto text = [&record](const char* key) { return record.value(key, std::string()); };
   std::string out = fmt::format("{:%FT%TZ} {}@{} {}", fmt::gmtime(static_cast<std::time_t>(line.time)),
                                 text("user"), text("from"), text("action"));
+  if (record.contains("token")) out += fmt::format(" (API token {})", text("token"));
   const json arguments = record.value("arguments", json::object());
   for (const auto& [name, value] : arguments.items())
     out += fmt::format(" {}={}", name, value.is_string() ? value.get<std::string>() : value.dump());
@@ -206,6 +208,42 @@ Result<void> run_audit_verb(Console& console, const AuditFlags& flags, AuditWork
   return {};
 }
 
+// A request has bounds, because a log may have millions of records. `complete` says if they left out any.
+Reply search_volume_log(Context* context, Call call) {
+  constexpr u64 kMaxFound = 2000, kMaxSearched = 50'000;
+  audit::Filter filter{.user = text_of(call, "user"), .path = text_of(call, "path")};
+  if (const auto since = call.text("since"))
+    filter.since = co_await audit::parse_since(*since, context->env.wall_now().ns / 1'000'000'000);
+  if (!filter.path.empty() && !filter.path.starts_with('/'))
+    co_return fail(Errc::invalid_argument, "'path' begins at the volume's root, such as /results");
+  if (!filter.user.empty())
+    if (const Result<u32> uid = co_await find_owner(context->env, OwnerKind::user, filter.user).result();
+        uid || uid.error().code != Errc::invalid_argument)
+      filter.uid = co_await Result<u32>(uid);
+  const audit::Log log{context->router, call.id};
+  const meta::AuditHead head = co_await log.head();
+  if (head.next == 1) co_await context->router.call(ShardId{0}, meta::FindVolume(call.id));
+  filter.first = std::max(head.first, head.next - std::min(head.next, kMaxSearched));
+  Json items = Json::array();
+  const audit::Log::Visit collect = [&items](const std::string& text) -> Result<void> {
+    TRY_ASSIGN(audit::Line line, audit::parse_line(text));
+    items.emplace_back(std::move(line.record))["seq"] = line.seq;
+    return {};
+  };
+  co_await audit::read_matching(log, filter, kMaxFound, collect);
+  bool is_complete = items.size() < kMaxFound;
+  const audit::Log::Visit check_older = [&](const std::string& text) -> Result<void> {
+    TRY_ASSIGN(const audit::Line line, audit::parse_line(text));
+    is_complete = is_complete && line.time < filter.since;
+    return {};
+  };
+  if (filter.first > head.first) co_await log.read(filter.first - 1, filter.first, check_older);
+  std::ranges::reverse(items.get_ref<Json::array_t&>());
+  Json page = co_await web::page_of(call, std::move(items));
+  page["complete"] = is_complete;
+  co_return page;
+}
+
 // A log may be larger than memory, so these print as they read.
 template <AuditWork kWork>
 Result<void> on_audit_log(Console& console, const Call& call) {
@@ -239,6 +277,15 @@ void add_audit_operations(Table& table) {
                      arg::text("--user", "only those of this user: name or uid"),
                      arg::text("--path", "only changes at or below this path of the volume")},
        .local = on_audit_log<show_log>});
+  table.add({.route = {"GET /volumes/{volume}/audit", "listFileAudit", "FileAuditPage"},
+             .summary = "recorded file changes and opens, newest first",
+             .access = reads,
+             .arguments = {arg::subject("volume", "its name, also if it is deleted"),
+                           arg::text("--since",
+                                     "only newer records: an age such as 12h, a day or an ISO 8601 time"),
+                           arg::text("--user", "only those of this user: name or uid"),
+                           arg::text("--path", "only changes at or below this path of the volume")},
+             .run = with_owner_names<search_volume_log>});
   // It appends its own record, which ends the export.
   table.add({.command = "audit export",
              .summary = "print the whole log as JSON lines",

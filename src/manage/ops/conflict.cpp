@@ -7,6 +7,7 @@
 #include "manage/reports/json_text.h"
 #include "manage/reports/site_report.h"
 #include "manage/reports/text.h"
+#include "manage/with_owner_names.h"
 
 namespace claudefs::manage {
 namespace {
@@ -187,7 +188,7 @@ void add_conflict_operations(Table& table) {
              .summary = "list the open conflicts between sites",
              .access = reads,
              .arguments = {volume},
-             .run = in_volume<get_conflicts>,
+             .run = with_owner_names<in_volume<get_conflicts>>,
              .local = on_conflicts<Verb::list>});
   table.add({.command = "conflict show",
              .summary = "show both versions, with who, where and when",

@@ -37,12 +37,14 @@ Reply list_events(Context* context, Call call) {
   constexpr i64 kDefaultLast = 50;
   events::EventFilter filter{
       .kind = text_of(call, "kind"), .node = node_option(call), .volume = text_of(call, "volume")};
-  if (const auto severity = call.text("severity")) filter.severity = co_await events::parse_severity(*severity);
+  if (const auto severity = call.text("severity"))
+    filter.severity = co_await events::parse_severity(*severity);
   const std::optional<std::string> since = call.text("since");
   if (since) filter.since = co_await audit::parse_since(*since, events::seconds_now(context->env));
   const bool is_command = context->console != nullptr;
   const i64 count = call.number("last").value_or(is_command && !since ? kDefaultLast : INT64_MAX);
-  std::vector<events::Event> found = co_await events::read_events(context->router, filter, static_cast<u64>(count));
+  std::vector<events::Event> found =
+      co_await events::read_events(context->router, filter, static_cast<u64>(count));
   if (is_command) std::ranges::reverse(found);
   Json items = Json::array();
   for (const events::Event& event : found) items.push_back(event_json(event));
@@ -70,7 +72,9 @@ Reply list_raised(Context* context, Call) {
 }
 
 std::string event_cell(const Json& value, const char* absent) {
-  return value.is_null() ? absent : value.is_string() ? printable_path(value.get<std::string>()) : value.dump();
+  return value.is_null()     ? absent
+         : value.is_string() ? printable_path(value.get<std::string>())
+                             : value.dump();
 }
 
 std::string raised_text(const Json& items, const Call&) {
@@ -105,18 +109,20 @@ Reply list_silences(Context* context, Call) {
 std::string silences_text(const Json& items, const Call&) {
   std::vector<std::vector<std::string>> rows = {{"id", "kind", "node", "until", "user", "reason"}};
   for (const Json& item : items)
-    rows.push_back({event_cell(item["id"], ""), event_cell(item["kind"], "all"), event_cell(item["node"], "all"),
-                    utc_text(item["until"].get<i64>()), event_cell(item["user"], ""),
-                    event_cell(item["reason"], "")});
+    rows.push_back({event_cell(item["id"], ""), event_cell(item["kind"], "all"),
+                    event_cell(item["node"], "all"), utc_text(item["until"].get<i64>()),
+                    event_cell(item["user"], ""), event_cell(item["reason"], "")});
   return items.empty() ? "There is no silence.\n" : format_table(rows);
 }
 
 Reply add_silence(Context* context, Call call) {
-  events::AddSilence op{{.kind = text_of(call, "kind"), .node = node_option(call), .reason = text_of(call, "reason")}};
+  events::AddSilence op{
+      {.kind = text_of(call, "kind"), .node = node_option(call), .reason = text_of(call, "reason")}};
   events::Silence& silence = op.silence;
   if (call.text("kind") == "" ||
       silence.kind.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
-    co_return fail(Errc::invalid_argument, "a kind is a word such as node_down: `claudefs alert list` shows them");
+    co_return fail(Errc::invalid_argument,
+                   "a kind is a word such as node_down: `claudefs alert list` shows them");
   if (call.flag("all") == (!silence.kind.empty() || silence.node != NodeId{}))
     co_return fail(Errc::invalid_argument, "say what to silence: either a kind, a node or both, or else all");
   op.seconds = co_await parse_seconds(text_of(call, "duration"));
@@ -126,7 +132,8 @@ Reply add_silence(Context* context, Call call) {
       co_return fail(Errc::not_found, "there is no such node: `claudefs status` lists them");
   }
   silence.id = static_cast<u32>(context->env.random().next());
-  silence.user = context->console != nullptr ? audit::new_record("", Json())["user"].get<std::string>() : call.user.name;
+  silence.user =
+      context->console != nullptr ? audit::new_record("", Json())["user"].get<std::string>() : call.user.name;
   co_return silence_json(co_await context->router.call(events::kEventsShard, op));
 }
 
@@ -136,7 +143,8 @@ std::string silenced_text(const Json& silence, const Call&) {
 }
 
 Reply remove_silence(Context* context, Call call) {
-  const events::EventState state = co_await context->router.call(events::kEventsShard, events::ReadEventState());
+  const events::EventState state =
+      co_await context->router.call(events::kEventsShard, events::ReadEventState());
   const auto found = std::ranges::find(state.silences, call.id, silence_id);
   if (found == state.silences.end())
     co_return fail(Errc::not_found, "there is no such silence: `claudefs alert silences` lists them");
@@ -149,10 +157,12 @@ Reply record_test_event(Context* context, Call) {
   bool has_sender = false;
   for (const events::Channel channel : {events::Channel::webhook, events::Channel::command}) {
     const auto reply = co_await context->router.call(events::kEventsShard, events::ReadChannel(channel));
-    for (const auto& [node, updated] : reply.state.senders) has_sender |= updated > now - events::kSenderSeconds;
+    for (const auto& [node, updated] : reply.state.senders)
+      has_sender |= updated > now - events::kSenderSeconds;
   }
   if (!has_sender)
-    co_return fail(Errc::conflict, "no server sends alerts: set alert-webhook or alert-command in server.toml");
+    co_return fail(Errc::conflict,
+                   "no server sends alerts: set alert-webhook or alert-command in server.toml");
   co_await context->router.call(events::kEventsShard, events::AddTestEvent());
   co_return Json::object();
 }
@@ -198,16 +208,17 @@ void add_event_operations(Table& table) {
   const Access changes{Role::operator_, Tenants::refused, Audit::always};
   const Argument kind = arg::text("--kind", "only this kind, such as node_down");
   const Argument node = arg::number("--node", "only about this node").within(1, UINT16_MAX);
-  table.add({.command = "events",
-             .route = {"GET /events", "listEvents", "EventPage"},
-             .summary = "show the history of alerts and cluster events",
-             .access = reads,
-             .arguments = {arg::text("--since", "all since an age such as 2d, a day in UTC or an ISO 8601 time"),
-                           arg::number("--last", "only so many (default: 50)").within(1, INT64_MAX).command_only(),
-                           arg::text("--severity", "only this severity or worse").one_of("info|warning|critical"),
-                           kind, node, arg::text("--volume", "only about a volume of this name")},
-             .run = after_upgrade<list_events>,
-             .text = events_text});
+  table.add(
+      {.command = "events",
+       .route = {"GET /events", "listEvents", "EventPage"},
+       .summary = "show the history of alerts and cluster events",
+       .access = reads,
+       .arguments = {arg::text("--since", "all since an age such as 2d, a day in UTC or an ISO 8601 time"),
+                     arg::number("--last", "only so many (default: 50)").within(1, INT64_MAX).command_only(),
+                     arg::text("--severity", "only this severity or worse").one_of("info|warning|critical"),
+                     kind, node, arg::text("--volume", "only about a volume of this name")},
+       .run = after_upgrade<list_events>,
+       .text = events_text});
   table.add({.route = {"GET /history", "getHistory", "History"},
              .summary = "space and load over the last hour, day or month",
              .access = reads,
@@ -220,14 +231,16 @@ void add_event_operations(Table& table) {
              .access = reads,
              .run = after_upgrade<list_raised>,
              .text = raised_text});
-  table.add({.command = "alert silence",
-             .route = {"POST /silences", "createSilence", "Silence"},
-             .summary = "keep alerts from being sent for a period; status still shows them",
-             .access = changes,
-             .arguments = {arg::text("--for", "how long, such as 2h; at most 90d").named("duration").required(), kind,
-                           node, arg::flag("--all", "every alert"), arg::text("--reason", "a note for others")},
-             .run = after_upgrade<add_silence>,
-             .text = silenced_text});
+  table.add(
+      {.command = "alert silence",
+       .route = {"POST /silences", "createSilence", "Silence"},
+       .summary = "keep alerts from being sent for a period; status still shows them",
+       .access = changes,
+       .arguments = {arg::text("--for", "how long, such as 2h; at most 90d").named("duration").required(),
+                     kind, node, arg::flag("--all", "every alert"),
+                     arg::text("--reason", "a note for others")},
+       .run = after_upgrade<add_silence>,
+       .text = silenced_text});
   table.add({.command = "alert silences",
              .route = {"GET /silences", "listSilences", "SilencePage"},
              .summary = "list the silences",

@@ -15,6 +15,7 @@
 #include "manage/reports/change_records.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/text.h"
+#include "manage/with_owner_names.h"
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/recovery_points.h"
@@ -349,7 +350,7 @@ void add_feed_operations(Table& table) {
              .access = {Role::admin, Tenants::refused, Audit::never},
              .arguments = {arg::text("since", "a cursor; default: the oldest change"),
                            arg::number("seconds", "or begin so long ago").in("seconds")},
-             .run = on_feed<get_changes>});
+             .run = with_owner_names<on_feed<get_changes>>});
   table.add({.route = {"GET /volumes/{volume}/consumers", "listConsumers", "ConsumerPage"},
              .summary = "consumers of the change feed",
              .access = {Role::viewer, Tenants::refused, Audit::never},

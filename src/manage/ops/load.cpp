@@ -13,6 +13,7 @@
 #include "manage/reports/diagnosis.h"
 #include "manage/reports/json_text.h"
 #include "manage/reports/load_text.h"
+#include "manage/with_owner_names.h"
 #include "meta/remove_node.h"
 
 namespace claudefs::manage {
@@ -113,7 +114,7 @@ void add_load_operations(Table& table) {
        .arguments =
            {arg::number("--rows", "rows in each table").within(1, 100'000).by_default("10").command_only(),
             arg::flag("--once", "print once and exit, as when the output is not a terminal").command_only()},
-       .run = get_load,
+       .run = with_owner_names<get_load>,
        .local = watch_load<show_top>,
        .has_config_option = true});
   table.add({.command = "why",

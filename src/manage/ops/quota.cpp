@@ -23,6 +23,7 @@
 #include "manage/operation.h"
 #include "manage/reports/quota_report.h"
 #include "manage/reports/text.h"
+#include "manage/with_owner_names.h"
 #include "meta/hlc.h"
 #include "meta/volumes.h"
 
@@ -104,6 +105,12 @@ Result<meta::QuotaSubject> quota_subject_of(const Call& call, VolumeId volume) {
 
 runtime::Task<Result<QuotaSubject>> find_quota_subject(Context* context, Call call) {
   const meta::Volume volume = co_await context->router.call(ShardId{0}, meta::FindVolume(call.id));
+  if (const std::string kind = text_of(call, "kind");
+      (kind == "user" || kind == "group") && call.text("id")) {
+    const OwnerKind owner = kind == "user" ? OwnerKind::user : OwnerKind::group;
+    const u32 id = co_await find_owner(context->env, owner, text_of(call, "id"));
+    call.body["id"] = std::to_string(id);
+  }
   co_return quota_subject_of(call, volume.id);
 }
 
@@ -319,7 +326,7 @@ void add_quota_operations(Table& table) {
           .excludes("--user|--group")
           .command_only(),
       arg::text("kind", "what is limited").one_of("volume|user|group|directory").required().request_only(),
-      arg::text("id", "of a user or group, as a number").request_only(),
+      arg::text("id", "the name or number of a user or group").request_only(),
       arg::text("path", "of a directory; its first quota waits until its contents are counted")
           .request_only()};
   const Arguments limits = {
@@ -369,11 +376,11 @@ void add_quota_operations(Table& table) {
              .summary = "usage and limits, largest first",
              .access = reads,
              .arguments = {arg::text("kind", "only this kind")},
-             .run = list_quotas});
+             .run = with_owner_names<list_quotas>});
   table.add({.route = {"GET /space", "getSpace", "SpaceMap"},
              .summary = "the 100 largest volumes, each with its 30 largest users and groups",
              .access = reads,
-             .run = get_space});
+             .run = with_owner_names<get_space>});
   table.add({.route = {"GET /volumes/{volume}/directories", "listDirectoryQuotas", "QuotaPage"},
              .summary = "directories with a quota, largest first, with their paths",
              .access = {Role::operator_, Tenants::own_volume, Audit::never},

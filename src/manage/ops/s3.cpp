@@ -8,6 +8,7 @@
 #include "manage/operation.h"
 #include "manage/ops/nouns.h"
 #include "manage/reports/text.h"
+#include "manage/with_owner_names.h"
 
 namespace claudefs::manage {
 namespace {
@@ -246,7 +247,7 @@ void add_s3_operations(Table& table) {
              .route = {"GET /s3/keys", "listAccessKeys", "AccessKeyPage"},
              .summary = "list the access keys, without secrets",
              .access = {Role::admin, Tenants::refused, Audit::never},
-             .run = on_catalog<get_access_keys, true>,
+             .run = with_owner_names<on_catalog<get_access_keys, true>>,
              .text = access_keys_table});
   table.add({.command = "s3 key remove",
              .route = {"DELETE /s3/keys/{key}", "revokeAccessKey"},

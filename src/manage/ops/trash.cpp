@@ -16,6 +16,7 @@
 #include "manage/operation.h"
 #include "manage/reports/text.h"
 #include "manage/reports/trash_report.h"
+#include "manage/with_owner_names.h"
 #include "wire/codec.h"
 
 namespace claudefs::manage {
@@ -224,7 +225,7 @@ void add_trash_operations(Table& table) {
        .summary = "list removed files that can be restored",
        .access = {Role::admin, Tenants::own_volume, Audit::never},
        .arguments = {arg::text("path", "only what was there or below").command_only(), volume},
-       .run = in_volume<list_trash>,
+       .run = with_owner_names<in_volume<list_trash>>,
        .local = list_trash_here});
   table.add(
       {.command = "trash restore",

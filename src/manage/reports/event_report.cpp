@@ -29,12 +29,14 @@ nlohmann::json event_json(const events::Event& event) {
   return out;
 }
 
-std::string utc_text(i64 seconds) { return fmt::format("{:%FT%TZ}", fmt::gmtime(static_cast<std::time_t>(seconds))); }
+std::string utc_text(i64 seconds) {
+  return fmt::format("{:%FT%TZ}", fmt::gmtime(static_cast<std::time_t>(seconds)));
+}
 
 std::string event_line(const nlohmann::json& event) {
   const auto text = [&event](const char* member) { return event[member].get<std::string>(); };
-  return printable_path(fmt::format("{} {:<8} {:<7} {}: {}{}", utc_text(event["time"].get<i64>()), text("severity"),
-                                    text("type"), text("kind"), text("text"),
+  return printable_path(fmt::format("{} {:<8} {:<7} {}: {}{}", utc_text(event["time"].get<i64>()),
+                                    text("severity"), text("type"), text("kind"), text("text"),
                                     event["silenced"] == true ? " (silenced)" : ""));
 }
 
@@ -47,8 +49,8 @@ std::string events_mail(std::string_view cluster, const std::vector<events::Even
       fmt::format("ClaudeFS {}: {} {}{}", cluster, worst.topic.kind,
                   worst.type == events::EventType::event ? "recorded" : name_of(worst.type),
                   batch.size() == 1 ? "" : fmt::format(", and {} more", batch.size() - 1));
-  std::string mail = fmt::format("Subject: {}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n",
-                                 printable_path(subject));
+  std::string mail = fmt::format(
+      "Subject: {}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n", printable_path(subject));
   for (const events::Event& event : batch) mail += event_line(event_json(event)) + "\n";
   return mail;
 }

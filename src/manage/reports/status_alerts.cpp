@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "data/capacity.h"
 #include "manage/reports/clock_report.h"
 #include "manage/reports/text.h"
 #include "node/disk_watch.h"
@@ -12,8 +13,24 @@
 namespace claudefs::manage {
 namespace {
 
+using events::Severity;
+
+constexpr double kFillingUpDays = 7;
 // Nodes need a few seconds to find each other, to choose leaders and to check their data.
 constexpr u64 kStartSeconds = 20;
+
+// `object` tells apart the alerts of one kind and node.
+void add_alert(StatusReport& report, std::string kind, Severity severity, const std::string& alert,
+               std::string object = "") {
+  report.alerts.push_back(alert);
+  report.topics.push_back(events::topic_of(std::move(kind), severity, alert));
+  if (!object.empty()) report.topics.back().object = std::move(object);
+}
+
+Severity severity_of(const cluster::Alert& reported) {
+  constexpr std::string_view kCritical[] = {"cluster_full", "data_loss", "journal_data_lost", "object_lost"};
+  return std::ranges::count(kCritical, reported.kind) != 0 ? Severity::critical : Severity::warning;
+}
 
 // Shards can fill before the node does, because some space is reserved for the logs.
 bool is_nearly_full(u64 used, u64 total) { return total != 0 && used > total / 100 * 90; }
@@ -56,69 +73,90 @@ void judge_space(StatusReport& report, std::size_t at) {
   for (const admin::Device& device : devices) {
     if (!device.fault.empty() || !(device.is_nearly_full() || node_is_full)) continue;
     if (node::is_filled_by_others(device.free, {device.used, device.total}))
-      report.alerts.push_back(others_alert(node.id, device));
+      add_alert(report, "disk_full", Severity::warning, others_alert(node.id, device), device.directory);
     else if (devices.size() > 1)
-      report.alerts.push_back(fmt::format(
-          "node {}'s {} device is over 90 % full: {} of {} left in {}; delete data or give it more room",
-          node.id, device.name, format_size(device.available()), format_size(device.total),
-          device.directory));
+      add_alert(
+          report, "disk_full", Severity::warning,
+          fmt::format(
+              "node {}'s {} device is over 90 % full: {} of {} left in {}; delete data or give it more room",
+              node.id, device.name, format_size(device.available()), format_size(device.total),
+              device.directory),
+          device.directory);
   }
-  if (node_is_full && report.alerts.size() == before) report.alerts.push_back(full_node_alert(node));
+  if (node_is_full && report.alerts.size() == before)
+    add_alert(report, "disk_full", Severity::warning, full_node_alert(node));
 }
 
 void judge_node(StatusReport& report, std::size_t at) {
   const cluster::NodeView& node = report.map.nodes[at];
   if (std::ranges::count(report.locked, node.id) != 0) {
-    report.alerts.push_back(
-        fmt::format("node {} at {} is locked: run `claudefs unlock`", node.id, node.address));
+    add_alert(report, "node_locked", Severity::warning,
+              fmt::format("node {} at {} is locked: run `claudefs unlock`", node.id, node.address));
     return;
   }
   if (node.state != cluster::NodeState::up) {
     if (std::ranges::count(report.map.maintained, node.id) != 0)
-      report.alerts.push_back(
-          fmt::format("node {} at {} is away for maintenance: start it again when the work is done", node.id,
-                      node.address));
+      add_alert(report, "node_maintenance", Severity::info,
+                fmt::format("node {} at {} is away for maintenance: start it again when the work is done",
+                            node.id, node.address));
     else
-      report.alerts.push_back(fmt::format("node {} at {} does not answer: start it again, or see its log",
-                                          node.id, node.address));
+      add_alert(report, "node_down", Severity::warning,
+                fmt::format("node {} at {} does not answer: start it again, or see its log", node.id,
+                            node.address));
     return;
   }
   if (std::ranges::count(report.map.maintained, node.id) != 0)
-    report.alerts.push_back(fmt::format(
-        "node {0} is in maintenance and may be stopped: `claudefs node use {0}` ends that", node.id));
+    add_alert(report, "node_maintenance", Severity::info,
+              fmt::format("node {0} is in maintenance and may be stopped: `claudefs node use {0}` ends that",
+                          node.id));
   report.raw_used += node.stats.raw_used;
   report.raw_total += node.stats.raw_total;
   if (!node.stats.disk_fault.empty())
-    report.alerts.push_back(fmt::format(
-        "node {}'s disk is taken out: {}; fix the cause and restart the node, or replace the disk and start "
-        "the node with an empty directory{}",
-        node.id, node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
+    add_alert(report, "disk_failed", Severity::warning,
+              fmt::format("node {}'s disk is taken out: {}; fix the cause and restart the node, or replace "
+                          "the disk and start "
+                          "the node with an empty directory{}",
+                          node.id, node.stats.disk_fault,
+                          report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
   else
     for (const admin::Device& device : report.devices[at])
       if (!device.fault.empty())
-        report.alerts.push_back(fmt::format(
-            "node {} goes on without its disk {}: {}; replace it (--pair-devices), or take it off the "
-            "node's list",
-            node.id, device.directory, device.fault));
+        add_alert(
+            report, "disk_failed", Severity::warning,
+            fmt::format(
+                "node {} goes on without its disk {}: {}; replace it (--pair-devices), or take it off the "
+                "node's list",
+                node.id, device.directory, device.fault),
+            device.directory);
   judge_space(report, at);
 }
 
 void judge_data(StatusReport& report) {
   const data::StorageSummaryReply& storage = report.storage;
   if (storage.at_risk != 0)
-    report.alerts.push_back(
+    add_alert(
+        report, "data_at_risk", Severity::critical,
         fmt::format("{} would be lost or is unreadable with one more failure", format_size(storage.at_risk)));
   if (storage.missing_shards != 0)
-    report.alerts.push_back(
-        fmt::format("{} shards that nodes should hold are lost or damaged: {} are being laid out anew",
-                    storage.missing_shards, format_size(storage.missing_bytes)));
+    add_alert(report, "strips_missing", Severity::warning,
+              fmt::format("{} shards that nodes should hold are lost or damaged: {} are being laid out anew",
+                          storage.missing_shards, format_size(storage.missing_bytes)));
   if (storage.unreadable_segments != 0)
-    report.alerts.push_back(
+    add_alert(
+        report, "data_unreadable", Severity::critical,
         fmt::format("{} segments cannot be read: too few good shards are left; restore what was in them, or "
                     "bring back the disks that held them",
                     storage.unreadable_segments));
+  // With an object store, flash is a cache that is meant to fill.
+  if (const std::optional<double> days = days_until_full(report);
+      days && *days < kFillingUpDays && report.tier.state != meta::TierState::on)
+    add_alert(
+        report, "filling_up", Severity::warning,
+        fmt::format("the cluster will be full in {:.1f} days at last week's rate: delete data or add a node",
+                    *days));
   for (const RackReport& rack : report.racks)
-    if (std::string alert = rack.alert(); !alert.empty()) report.alerts.push_back(std::move(alert));
+    if (std::string alert = rack.alert(); !alert.empty())
+      add_alert(report, "rack_risk", Severity::warning, std::move(alert), rack.name);
 }
 
 // Metadata shards that are still on their way to new nodes. Of some the members may not be known yet.
@@ -135,26 +173,30 @@ std::size_t shards_on_few_nodes(const cluster::ClusterMap& map) {
 // Adds the alerts for problems that every start causes for a short time.
 void judge_order(StatusReport& report) {
   if (report.shards_without_leader != 0)
-    report.alerts.push_back(
+    add_alert(
+        report, "no_quorum", Severity::critical,
         fmt::format("{} of {} shards have no leader: operations on them wait for a majority of their nodes, "
                     "and what is in "
                     "them is not counted here",
                     report.shards_without_leader, report.map.shards.size()));
   if (const std::size_t few = shards_on_few_nodes(report.map); few != 0)
-    report.alerts.push_back(fmt::format(
-        "{} of {} metadata shards are on fewer nodes than they should be: they move by themselves. Stop no "
-        "node until then",
-        few, report.map.shards.size()));
+    add_alert(report, "replicas_moving", Severity::info,
+              fmt::format("{} of {} metadata shards are on fewer nodes than they should be: they move by "
+                          "themselves. Stop no "
+                          "node until then",
+                          few, report.map.shards.size()));
   std::ranges::sort(report.storage.unchecked);
   if (report.shards_without_leader == 0)
     for (const NodeId node : report.storage.unchecked)
-      report.alerts.push_back(
+      add_alert(
+          report, "node_checking", Severity::info,
           fmt::format("what node {} holds is being checked, after a start or a change of leader", node));
   std::ranges::sort(report.storage.behind);
   for (const NodeId node : report.storage.behind)
-    report.alerts.push_back(fmt::format(
-        "node {} is catching up with the metadata: stop no other node meanwhile. If this lasts, see its log",
-        node));
+    add_alert(report, "node_behind", Severity::info,
+              fmt::format("node {} is catching up with the metadata: stop no other node meanwhile. If this "
+                          "lasts, see its log",
+                          node));
 }
 
 bool any_node(const StatusReport& report, cluster::NodeState state) {
@@ -189,28 +231,57 @@ std::string state_of(const StatusReport& report, bool clocks_agree) {
 
 void judge(StatusReport& report) {
   const bool starting = is_starting(report);
-  if (!report.map.strangers.empty()) report.alerts.push_back(strangers_alert(report.map.strangers));
+  if (!report.map.strangers.empty())
+    add_alert(report, "begun_twice", Severity::critical, strangers_alert(report.map.strangers));
   for (std::size_t i = 0; i < report.map.nodes.size(); ++i)
     if (!starting || report.map.nodes[i].state == cluster::NodeState::up) judge_node(report, i);
   // A node that has not come yet is no problem, because nothing depends on it.
   for (const cluster::NodeView& node : report.map.awaited)
-    report.alerts.push_back(fmt::format(
-        "node {0} at {1} was added and has not come yet: there, `claudefs server --node {0} --data "
-        "DIRECTORY`",
-        node.id, node.address));
+    add_alert(report, "node_awaited", Severity::info,
+              fmt::format(
+                  "node {0} at {1} was added and has not come yet: there, `claudefs server --node {0} --data "
+                  "DIRECTORY`",
+                  node.id, node.address));
   const std::vector<std::string> clocks = clock_alerts(report.map);
-  report.alerts.insert(report.alerts.end(), clocks.begin(), clocks.end());
+  for (const std::string& alert : clocks) add_alert(report, "clock_skew", Severity::warning, alert);
   if (!starting) {
     judge_order(report);
     judge_data(report);
   }
   if (const std::string tls = tls_setting(report); tls == "offered" || tls == "off")
-    report.alerts.push_back(
+    add_alert(
+        report, "tls_optional", Severity::info,
         "TLS is not required: when all nodes are upgraded and `claudefs client list` shows no client without "
         "TLS, run `claudefs cluster tls required`");
   for (const cluster::Alert& alert : report.node_alerts)
-    if (std::ranges::count(report.alerts, alert.text) == 0) report.alerts.push_back(alert.text);
+    if (std::ranges::count(report.alerts, alert.text) == 0)
+      add_alert(report, alert.kind, severity_of(alert), alert.text);
   report.state = starting ? "starting" : state_of(report, clocks.empty());
+}
+
+events::Observation observation_of(const StatusReport& report) {
+  events::Observation seen{.alerts = report.topics,
+                           .is_healthy = report.state == "healthy",
+                           .is_complete = report.shards_without_leader == 0 && report.state != "starting"};
+  for (std::size_t i = 0; i < report.map.nodes.size(); ++i)
+    if (report.devices[i].empty()) seen.silent_nodes.push_back(report.map.nodes[i].id);
+  if (!seen.is_complete) return seen;
+  // `status` has this on its line `redundancy`.
+  if (report.storage.degraded != 0)
+    seen.alerts.push_back(
+        {"data_degraded", Severity::warning,
+         format_size(report.storage.degraded) + " have less than their configured redundancy"});
+  const data::Capacity usable = data::capacity_of(report.map);
+  seen.figures.resize(events::kFigureCount);
+  seen.figures[events::kUsableTotal] = usable.total_bytes;
+  seen.figures[events::kUsableFree] = usable.free_bytes;
+  seen.figures[events::kRawTotal] = report.raw_total;
+  seen.figures[events::kRawUsed] = report.raw_used;
+  seen.figures[events::kLogical] = report.usage.logical_bytes;
+  seen.figures[events::kStored] = report.stored_bytes();
+  seen.figures[events::kInodes] = report.usage.inodes;
+  seen.figures[events::kNodesUp] = report.map.up().size();
+  return seen;
 }
 
 }  // namespace claudefs::manage

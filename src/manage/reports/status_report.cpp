@@ -5,7 +5,9 @@
 
 #include <fmt/format.h>
 
+#include "data/capacity.h"
 #include "data/space_outlook.h"
+#include "events/operations.h"
 #include "manage/core/tenant_admin.h"
 #include "manage/local/passthrough_status.h"
 #include "manage/local/process.h"
@@ -133,6 +135,14 @@ void add_scrub_state(data::ScrubReply& sum, const data::ScrubReply& more, bool f
   sum.last_complete = first ? more.last_complete : std::min(sum.last_complete, more.last_complete);
 }
 
+// Fails for an enrolled client, and until an upgrade is finished.
+runtime::Task<Result<void>> ask_growth(runtime::Env& env, cluster::Router& router, StatusReport& report) {
+  const i64 now = events::seconds_now(env);
+  const events::ReadSamples ask{events::Series::hours, now - events::kGrowthWindow, now + 3600};
+  report.growth_per_day = events::growth_per_day((co_await router.call(events::kEventsShard, ask)).samples);
+  co_return Result<void>();
+}
+
 const char* tls_of_node(const admin::NodeDescription& node) {
   if (node.requires_tls) return *node.requires_tls ? "required" : "offered";
   const auto feature = std::ranges::find(node.features, "tls", &admin::Feature::name);
@@ -246,6 +256,7 @@ runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& r
   }
   (void)co_await ask_redundancy(router, report).result();
   if (report.shards_without_leader == 0) (void)co_await warn_of_full_tenants({router}, report).result();
+  if (report.shards_without_leader == 0) (void)co_await ask_growth(env, router, report).result();
   // An older release does not know the question.
   report.tier = (co_await router.call(ShardId{0}, meta::FindTier()).result()).value_or(meta::Tier());
   std::vector<runtime::Task<Result<data::ScrubReply>>> scrubs;
@@ -284,6 +295,12 @@ FailuresSurvived failures_survived(const StatusReport& report) {
   // Leaders of earlier releases report only bytes.
   if (storage.at_risk != 0) out.data = std::min<i64>(out.data.value_or(0), 0);
   return out;
+}
+
+std::optional<double> days_until_full(const StatusReport& report) {
+  const double growth = report.growth_per_day.value_or(0);
+  if (growth < 1) return std::nullopt;
+  return static_cast<double>(data::capacity_of(report.map).free_bytes) / growth;
 }
 
 std::string tls_setting(const StatusReport& report) {

@@ -13,6 +13,7 @@
 #include "cluster/shard_call.h"
 #include "data/operations.h"
 #include "data/scrub.h"
+#include "events/event.h"
 #include "manage/reports/drain_report.h"
 #include "manage/reports/rack_report.h"
 #include "meta/tier.h"
@@ -48,6 +49,10 @@ struct StatusReport {
   std::vector<NodeId> locked;               // they wait for their passphrase
   std::vector<cluster::Alert> node_alerts;  // as the nodes report them; judge() adds them to `alerts`
   std::vector<std::string> alerts;
+  std::vector<events::Topic> topics;     // the same alerts, with kind and severity
+  std::optional<double> growth_per_day;  // of the usable space in use; nothing without enough history
+
+  u64 stored_bytes() const { return storage.live_bytes + usage.inline_bytes; }
 };
 
 runtime::Task<Result<StatusReport>> ask_status(runtime::Env& env, net::Client& rpc, cluster::Router& router);
@@ -59,6 +64,7 @@ struct FailuresSurvived {
   i64 all() const { return std::min(metadata, data.value_or(metadata)); }
 };
 FailuresSurvived failures_survived(const StatusReport& report);
+std::optional<double> days_until_full(const StatusReport& report);  // nothing unless the usage grows
 std::string status_text(const StatusReport& report);
 nlohmann::json status_json(const StatusReport& report);
 

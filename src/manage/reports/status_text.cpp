@@ -1,11 +1,13 @@
 // Formats `claudefs status` as text for people and as JSON for scripts.
 #include <algorithm>
+#include <cmath>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <nlohmann/json.hpp>
 
+#include "data/capacity.h"
 #include "manage/reports/clock_report.h"
 #include "manage/reports/feature_report.h"
 #include "manage/reports/status_report.h"
@@ -33,7 +35,7 @@ std::string node_tls(const StatusReport& report, NodeId node) {
 }
 
 u64 logical_of(const StatusReport& r) { return r.usage.logical_bytes; }
-u64 stored_of(const StatusReport& r) { return r.storage.live_bytes + r.usage.inline_bytes; }
+u64 stored_of(const StatusReport& r) { return r.stored_bytes(); }
 // The difference between the fullest and the emptiest node, as shares of their space for data.
 double skew_of(const StatusReport& r) {
   double least = 1, most = 0;
@@ -107,6 +109,18 @@ nlohmann::json clock_json(const StatusReport& report, std::size_t node) {
   return static_cast<double>(*clocks[node]) / 1000;
 }
 
+std::string usable_text(const StatusReport& report) {
+  const data::Capacity usable = data::capacity_of(report.map);
+  const std::string out =
+      fmt::format("usable: {} free of {}", format_size(usable.free_bytes), format_size(usable.total_bytes));
+  if (!report.growth_per_day) return out + "\n";
+  const std::optional<double> days = days_until_full(report);
+  if (!days) return out + "; usage is not growing\n";
+  return out + fmt::format("; usage grows by {} a day, full in {}\n",
+                           format_size(static_cast<u64>(*report.growth_per_day)),
+                           *days > 3650 ? "over ten years" : fmt::format("{:.1f} days", *days));
+}
+
 std::string survival_text(const StatusReport& report) {
   const FailuresSurvived survived = failures_survived(report);
   if (survived.all() < 0) return "survives: no failure; some files are unavailable now\n";
@@ -156,7 +170,7 @@ std::string status_text(const StatusReport& report) {
         format_size(report.storage.balance_bytes), format_size(report.storage.balance_rate),
         eta_text(report.storage.balance_bytes, report.storage.balance_rate), 100 * skew_of(report));
   if (report.storage.reclaimable_bytes != 0)
-    out += fmt::format("reclaimable: {}, of it {} once what lives beside it is moved; {}/s\n",
+    out += fmt::format("reclaimable: {}, of it {} by compaction; {}/s\n",
                        format_size(report.storage.reclaimable_bytes),
                        format_size(report.storage.compaction_debt), format_size(report.storage.reclaim_rate));
   out += scrub_text(report.scrub);
@@ -165,15 +179,16 @@ std::string status_text(const StatusReport& report) {
       format_size(logical_of(report)), format_size(stored_of(report)), reduction_of(report),
       format_size(report.raw_used), format_size(report.raw_total), report.usage.inodes, report.storage.chunks,
       not_counted_text(report));
+  out += usable_text(report);
   if (report.storage.saved_bytes + report.storage.unreduced_bytes != 0)
-    out += fmt::format("second tier: {} saved by deltas and harder packing, {} not looked at yet\n",
+    out += fmt::format("second tier: {} saved by deltas and recompression, {} waiting\n",
                        format_size(report.storage.saved_bytes), format_size(report.storage.unreduced_bytes));
   if (report.tier.state == meta::TierState::on)
     out += fmt::format("object store: {} stored there, {} only there, {} waiting; {}\n",
                        format_size(report.storage.stored_bytes), format_size(report.storage.away_bytes),
                        format_size(report.storage.unstored_bytes), where_of(report.tier.place));
   if (report.usage.trashed_inodes != 0)
-    out += fmt::format("trash: {} files, {} of data; part of the above, and gives way where space is short\n",
+    out += fmt::format("trash: {} files, {} of data; included above, and purged when space is short\n",
                        report.usage.trashed_inodes, format_size(report.usage.trashed_bytes));
   out += features_text(report.features, report.node_features);
   for (const std::string& alert : report.alerts) out += "alert: " + alert + "\n";
@@ -216,6 +231,8 @@ nlohmann::json status_json(const StatusReport& report) {
     if (const auto at = report.node_features.find(node.id); at != report.node_features.end())
       nodes.back()["features"] = features_json(at->second);
   }
+  const data::Capacity usable = data::capacity_of(report.map);
+  const std::optional<double> days = days_until_full(report);
   json racks = json::array();
   for (const RackReport& rack : report.racks)
     racks.push_back({{"name", rack.name},
@@ -278,6 +295,10 @@ nlohmann::json status_json(const StatusReport& report) {
             {"stored", stored_of(report)},
             {"raw_used", report.raw_used},
             {"raw_total", report.raw_total},
+            {"usable_total", usable.total_bytes},
+            {"usable_free", usable.free_bytes},
+            {"growth_per_day", report.growth_per_day ? json(std::llround(*report.growth_per_day)) : json()},
+            {"days_until_full", days ? json(*days) : json()},
             {"reduction", reduction_of(report)},
             {"inline", report.usage.inline_bytes},
             {"second_tier_saved", report.storage.saved_bytes},

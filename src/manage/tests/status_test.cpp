@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "manage/reports/clock_report.h"
+#include "manage/reports/event_report.h"
 #include "manage/reports/status_alerts.h"
 
 namespace claudefs::manage {
@@ -44,6 +45,48 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   const StatusReport report = judged(healthy());
   EXPECT_EQ(report.state, "healthy");
   EXPECT_TRUE(report.alerts.empty());
+}
+
+TEST(Status, ForecastsWhenTheClusterIsFull) {
+  StatusReport report = healthy();
+  for (cluster::NodeView& node : report.map.nodes) {
+    node.stats.shard_bytes_max = 90_GiB + 68_MiB;  // with the servers' reserve
+    node.stats.shard_bytes = 30_GiB;
+  }
+  EXPECT_TRUE(status_text(report).contains("usable: 120.00 GiB free of 180.00 GiB\n")) << status_text(report);
+  report.growth_per_day = -5;
+  EXPECT_EQ(status_json(report)["space"]["days_until_full"], nullptr);
+  report.growth_per_day = 10_GiB;
+  EXPECT_EQ(status_json(report)["space"]["days_until_full"], 12);
+  EXPECT_TRUE(judged(report).alerts.empty());
+  report.growth_per_day = 40_GiB;
+  EXPECT_TRUE(has_alert(judged(report), "full in 3.0 days"));
+  report.tier.state = meta::TierState::on;
+  EXPECT_TRUE(judged(report).alerts.empty());
+}
+
+TEST(Status, GivesEachAlertAKindAndANode) {
+  StatusReport report = healthy();
+  report.map.nodes[1].state = NodeState::down;
+  report.devices[1].clear();
+  report.devices[2] = {{"data", "/a", 0, 1_GiB, 1_GiB, "EIO"}, {"data2", "/b", 0, 1_GiB, 1_GiB, "EIO"}};
+  report.storage.degraded = 1;
+  const events::Observation seen = observation_of(judged(report));
+  std::string all;
+  for (const events::Topic& topic : seen.alerts)
+    all += fmt::format("{} {}{}, ", topic.kind, topic.node, topic.object);
+  EXPECT_EQ(all, "node_down 2, disk_failed 3/a, disk_failed 3/b, data_degraded 0, ");
+  EXPECT_EQ(seen.silent_nodes, std::vector{NodeId{2}});
+  report.shards_without_leader = 1;
+  EXPECT_TRUE(observation_of(judged(report)).figures.empty());
+}
+
+TEST(Status, MailKeepsTheTextOfAnAlertOnItsLine) {
+  const events::Event event{.type = events::EventType::raised,
+                            .topic = {.kind = "k", .text = "a\n.\n~!b\xff"}};
+  const std::string mail = events_mail("c\r\nBcc: x", {event});
+  EXPECT_EQ(std::ranges::count(mail, '\n'), 5) << mail;
+  EXPECT_TRUE(nlohmann::json::accept(events_webhook_body("c", {event})));
 }
 
 TEST(Status, SaysHowManyFailuresTheClusterSurvives) {

@@ -34,7 +34,7 @@ Task<Result<void>> AuditLog::append(Json record) {
   co_return Result<void>();
 }
 
-Reply AuditLog::recent() {
+Reply AuditLog::recent(http::Fields query) {
   const std::shared_ptr<runtime::File> file = co_await env_.disk().open(path_, runtime::OpenMode::create);
   const u64 size = co_await file->size();
   const Buffer tail = co_await read_range(file, size - std::min(size, kRecentBytes), size);
@@ -48,13 +48,16 @@ Reply AuditLog::recent() {
   }
   if (shared_ == nullptr) co_return records;
   // During an outage the gateway's own records are still worth showing.
-  Json others = (co_await shared_->recent().result()).value_or(Json::array());
+  Result<Json> found = co_await shared_->recent(query).result();
+  if (!found && found.error().code == Errc::invalid_argument) co_return found;
+  Json others = std::move(found).value_or(Json::array());
   std::multimap<Json, Json, std::greater<>> by_time;
   for (const Json& record : records) by_time.emplace(record.value("time", Json()), record);
   for (auto record = others.rbegin(); record != others.rend(); ++record)
     if (seen.insert(to_text((*record)["id"])).second) by_time.emplace(record->value("time", Json()), *record);
   records.clear();
-  for (auto& [time, record] : by_time) records.push_back(std::move(record));
+  for (auto& [time, record] : by_time)
+    if (shared_->selects(query, record)) records.push_back(std::move(record));
   co_return records;
 }
 

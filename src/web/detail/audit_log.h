@@ -18,7 +18,8 @@ class AuditLog {
 
   // The record is durable when this succeeds. It supersedes an earlier one with the same "id".
   runtime::Task<Result<void>> append(Json record);
-  Reply recent();  // the records of the last mebibyte and the shared log's recent ones, newest first
+  // The records of the last mebibyte and the shared log's recent ones that `query` selects, newest first.
+  Reply recent(http::Fields query);
   runtime::Task<Result<http::BodyStream>> stream();
 
  private:

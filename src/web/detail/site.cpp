@@ -320,7 +320,7 @@ class SiteImpl final : public Site {
                  {log::kv("error", written.error().text), log::kv("record", to_text(record))});
   }
 
-  Reply list_audit(Call call) { co_return page_of(call, co_await audit_.recent()); }
+  Reply list_audit(Call call) { co_return page_of(call, co_await audit_.recent(call.query)); }
 
   Task<Result<Response>> export_audit(User user) {
     co_await check_role(user, Role::admin);

@@ -95,9 +95,10 @@ std::vector<Route> Tokens::routes() {
   constexpr bool kForTenants = true;
   const std::vector<Field> fields = {
       {"name", Field::text, true}, {"role", Field::text, true}, {"tenant"}, {"lifetime"}};
-  return {{"GET", "/api-tokens", Role::viewer, std::bind_front(&Tokens::list, this), {}, kForTenants},
-          {"POST", "/api-tokens", Role::viewer, std::bind_front(&Tokens::create, this), fields, kForTenants},
-          {"DELETE", "/api-tokens/{}", Role::viewer, std::bind_front(&Tokens::revoke, this), {}, kForTenants}};
+  return {
+      {"GET", "/api-tokens", Role::viewer, std::bind_front(&Tokens::list, this), {}, kForTenants},
+      {"POST", "/api-tokens", Role::viewer, std::bind_front(&Tokens::create, this), fields, kForTenants},
+      {"DELETE", "/api-tokens/{}", Role::viewer, std::bind_front(&Tokens::revoke, this), {}, kForTenants}};
 }
 
 Reply Tokens::list(Call call) {
