@@ -268,9 +268,9 @@ events::Observation observation_of(const StatusReport& report) {
   if (!seen.is_complete) return seen;
   // `status` has this on its line `redundancy`.
   if (report.storage.degraded != 0)
-    seen.alerts.push_back(
-        {"data_degraded", Severity::warning,
-         format_size(report.storage.degraded) + " have less than their configured redundancy"});
+    seen.alerts.emplace_back(
+        "data_degraded", Severity::warning,
+        format_size(report.storage.degraded) + " have less than their configured redundancy");
   const data::Capacity usable = data::capacity_of(report.map);
   seen.figures.resize(events::kFigureCount);
   seen.figures[events::kUsableTotal] = usable.total_bytes;

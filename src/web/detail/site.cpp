@@ -308,7 +308,8 @@ class SiteImpl final : public Site {
                    {"outcome", "started"},
                    {"error", ""}};
     const std::string token = Tokens::id_of(request.bearer_token());
-    if (!token.empty() && request.path != "/session") record["token"] = token;  // a sign-in does not check it
+    const bool is_sign_in = request.path == "/session" || request.path == kOidcCallbackPath;
+    if (!token.empty() && !is_sign_in) record["token"] = token;
     return record;
   }
 
