@@ -190,7 +190,8 @@ struct NameChange {
   }
 };
 
-// To the shard of the new name, or else of the old one. All or none; only a single one may span shards.
+// To the shard of the first item's new name, or else of its old one. In order, and all or none. A directory
+// goes alone, as does an item that spans shards before kSiteGuardsLevel.
 struct ChangeNames {
   static constexpr u16 kKind = 0x00c7;
   using Reply = Nothing;

@@ -84,9 +84,10 @@ struct Pull {
     std::vector<std::string> addresses;
     // The receiver asks for these again. An older sender omits this, and ignores `parked`.
     std::optional<std::map<ObjectId, WaitingChange>> too_large;
+    bool is_partial = false;  // the sender's own first copy, from a third site, is unfinished
     static auto fields(auto& self) {
       return field_list(self.birth, self.offers, self.unstable, self.unstable_places, self.next, self.rest,
-                        self.addresses, self.too_large);
+                        self.addresses, self.too_large, self.is_partial);
     }
   };
   u64 birth = 0;

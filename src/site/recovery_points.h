@@ -9,17 +9,20 @@
 namespace claudefs::site {
 
 // Names the snapshot from which the next point is made. The sender deletes those that are not named.
+// busy: it has nothing to offer yet
 struct OfferPoint {
   static constexpr u16 kMethod = 11;
   struct Reply {
-    bool is_replica = false;    // read-only, so it has nothing of its own
+    bool is_replica = false;    // read-only, as are all sites beyond it, so there is nothing to protect
     meta::SnapshotId base{};    // 0: `base` or `target` is gone, so the receiver starts over
     meta::SnapshotId target{};  // 0: nothing has changed since `base`
     u64 queues = 0;             // a digest of their ends before `target` was taken
     InodeId root{};
     u16 shards = 0;
+    u64 age_ms = 0;  // of a recovery point that a read-only replica passes on
     static auto fields(auto& self) {
-      return field_list(self.is_replica, self.base, self.target, self.queues, self.root, self.shards);
+      return field_list(self.is_replica, self.base, self.target, self.queues, self.root, self.shards,
+                        self.age_ms);
     }
   };
   meta::SnapshotId base{}, target{};  // the image has all of the first, and a part of the second

@@ -91,7 +91,7 @@ void AdjustLinks::perform(ApplyContext& context) const {
   context.note_renamed(inode);
   const Inode after = **check(context);
   store_inode(context, after);
-  if (delta > 0 && after.nlink == 1) {
+  if (delta > 0 && after.nlink == delta) {
     context.remove(orphan_key(after.id));
     retention::queue_for_default(context, after);
   }

@@ -20,7 +20,10 @@ constexpr char kAfterKey = '\xff';  // also after all versions of a row
 
 struct SnapshotPair {
   static Result<SnapshotPair> open(const ReadContext& state, SnapshotRef target, SnapshotId base) {
-    if (base >= target.id || target.id >= kFirstRecoveryPoint) return fail(Errc::invalid_argument);
+    if (base >= target.id ||
+        (base != SnapshotId{} &&
+         stored_ref({owning_volume(target.volume), base}).volume != stored_ref(target).volume))
+      return fail(Errc::invalid_argument);
     TRY_ASSIGN(const View newer, View::open(state, target));
     if (base == SnapshotId{}) return SnapshotPair{newer, std::nullopt};
     TRY_ASSIGN(const View older, View::open(state, {target.volume, base}));
@@ -36,7 +39,7 @@ struct SnapshotPair {
 class RowLister {
  public:
   RowLister(const ReadContext& state, const ListChangedRows& op, const SnapshotPair& views)
-      : state_(state), op_(op), volume_(op.target.volume), views_(views), cursor_(op.from.key) {}
+      : state_(state), op_(op), volume_(stored_ref(op.target).volume), views_(views), cursor_(op.from.key) {}
 
   ListChangedRows::Reply run() && {
     for (std::size_t seen = 0; seen < kChangedRowsPerPage && bytes_ < kChangedBytesPerPage; ++seen) {
@@ -70,7 +73,7 @@ class RowLister {
   // Goes from the newest snapshot to the oldest, because a concurrent purge moves rows in that direction.
   std::optional<std::string> next_changed_key() {
     SnapshotId id = cursor_.size() >= kIndexPrefixBytes ? SnapshotId{number_in(cursor_, 9)}
-                                                        : previous_with_rows(state_, op_.target);
+                                                        : previous_with_rows(state_, stored_ref(op_.target));
     for (; id >= op_.base; id = previous_with_rows(state_, {volume_, id}), cursor_.clear()) {
       const std::string prefix = changes_prefix({volume_, id});
       std::optional<KeyValue> row = first_row(state_, prefix + key_of_table(table()), cursor_);
@@ -84,11 +87,14 @@ class RowLister {
 
   void add_entry(const std::string& row) {
     const InodeId directory = inode_in(row);
-    const bool has_directory = views_.target.get(inode_key(directory)).has_value();
+    const std::optional<Inode> shown = views_.target.load<Inode>(inode_key(directory));
+    const bool has_directory = shown.has_value();
     if (!has_directory && !views_.base) cursor_ = dentry_key(directory, ~u64{0}) + kAfterKey;
     const Value now = has_directory ? views_.target.get(row) : std::nullopt;
     if (now == (views_.inode_in_base(directory) ? views_.base->get(row) : std::nullopt)) return;
-    DentryRow& entry = reply_.entries.emplace_back(DentryRow{directory, number_in(row, 9)});
+    // The root of an image is shown under another id.
+    DentryRow& entry =
+        reply_.entries.emplace_back(DentryRow{shown ? shown->id : directory, number_in(row, 9)});
     if (now) entry.dentry = decode_row<Dentry>(*now);
   }
 
@@ -187,7 +193,7 @@ ExtentPage read_extent_page(const View& view, const Inode& file, u64 from, std::
 std::array<ExtentPage, 2> read_versioned_extents(const ReadContext& state, const SnapshotPair& views,
                                                  const ListChangedWindows& op, u64 generation,
                                                  std::optional<u64>& next) {
-  const VolumeId volume = op.target.volume;
+  const VolumeId volume = stored_ref(op.target).volume;
   const std::string prefix = versions_prefix(volume, extents_key(op.inode, generation));
   std::array<ExtentPage, 2> pages;
   next = op.from;

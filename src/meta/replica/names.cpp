@@ -1,7 +1,10 @@
 // Changes names as another site did, but only those of the inodes that the agent has seen there.
 #include "meta/detail/charging.h"
 #include "meta/detail/locks.h"
+#include "meta/level.h"
+#include "meta/name_change.h"
 #include "meta/ops/ops.h"
+#include "meta/replica/net_change.h"
 #include "meta/replica/open_files.h"
 #include "meta/replica/tracker.h"
 #include "meta/service/namespace_service.h"
@@ -26,15 +29,16 @@ void plan_removal(std::vector<Part>& parts, const Inode& inode, const LocalName&
   if (is_directory) parts.emplace_back(RemoveDirInode{inode.id});
 }
 
-Result<void> plan_arrival(const ReadContext& state, const NameChange& change, Time now, Plan<Nothing>& plan) {
+Result<void> check_parent(const Inode& parent, const LocalName& entry) {
+  if (!is_fragment(parent) && parent.born != entry.directory.born) return fail(Errc::stale);
+  return {};
+}
+
+void plan_arrival(const NameChange& change, const Inode& parent, Time now, Plan<Nothing>& plan) {
   const Inode& inode = change.inode;
   const LocalName& to = *change.to;
   const bool is_directory = inode.type == FileType::directory;
   const InodeId replaced = change.replaced ? change.replaced->id : InodeId{};
-  TRY(check_name(to.name));
-  TRY(expect_entry(state, to, replaced));
-  TRY_ASSIGN(const Inode parent, load_directory(state, to.holder));
-  if (!is_fragment(parent) && parent.born != to.directory.born) return fail(Errc::stale);
   if (change.replaced) plan_removal(plan.parts, *change.replaced, to, false, now);
   plan.parts.emplace_back(ChangeDentry{to.holder, to.name, replaced, inode.id, inode.type});
   plan.parts.emplace_back(ExpectCharged{parent.id, parent.quota_directory});
@@ -51,7 +55,7 @@ Result<void> plan_arrival(const ReadContext& state, const NameChange& change, Ti
     made.inode.flags = parent.flags & kIsPinned;
     made.inode.accessed = made.inode.modified = made.inode.changed = now;
     plan.parts.emplace_back(MakeInode{made});
-    return {};
+    return;
   }
   plan.parts.emplace_back(ExpectReplica{inode.id, inode.born, std::nullopt, parent.quota_directory});
   if (is_directory && change.from->directory.inode != to.directory.inode) {
@@ -60,22 +64,31 @@ Result<void> plan_arrival(const ReadContext& state, const NameChange& change, Ti
   } else {
     plan.parts.emplace_back(AdjustLinks{inode.id, change.from ? 0 : 1, std::nullopt, {}, now});
   }
-  return {};
 }
 
-Result<Plan<Nothing>> plan_name_change(const ReadContext& state, const NameChange& change, Time now) {
+// `parent` holds the new name.
+Plan<Nothing> plan_in(const Inode& parent, const NameChange& change, Time now) {
   Plan<Nothing> plan{{},
                      [](const After&) { return Nothing{}; },
                      {},
                      inode_event(EventKind::removed, change.inode, std::nullopt)};
   if (change.from) {
-    TRY(expect_entry(state, *change.from, change.inode.id));
     plan.parts.emplace_back(ChangeDentry{change.from->holder, change.from->name, change.inode.id});
     plan.event->from = {change.from->directory.inode, change.from->name};
     if (!change.to) plan_removal(plan.parts, change.inode, *change.from, change.to_trash, now);
   }
-  if (change.to) TRY(plan_arrival(state, change, now, plan));
+  if (change.to) plan_arrival(change, parent, now, plan);
   return plan;
+}
+
+Result<Plan<Nothing>> plan_name_change(const ReadContext& state, const NameChange& change, Time now) {
+  if (change.from) TRY(expect_entry(state, *change.from, change.inode.id));
+  if (!change.to) return plan_in({}, change, now);
+  TRY(check_name(change.to->name));
+  TRY(expect_entry(state, *change.to, change.replaced ? change.replaced->id : InodeId{}));
+  TRY_ASSIGN(const Inode parent, load_directory(state, change.to->holder));
+  TRY(check_parent(parent, *change.to));
+  return plan_in(parent, change, now);
 }
 
 Result<Nothing> apply_change_names(ApplyContext& context, const ChangeNames& op) {
@@ -106,14 +119,72 @@ runtime::Task<Result<void>> check_origin(ShardService* service, NameChange chang
       "a directory cannot move across a directory quota of the receiving site; move it there with mv");
 }
 
+// As check_origin(). A name that cannot be read now is left to the transaction.
+runtime::Task<Result<void>> check_old_names(ShardService* service, VolumeId volume,
+                                            const std::vector<Part>* parts) {
+  std::map<ShardId, std::pair<ReadEntries, std::vector<InodeId>>> by_shard;
+  for (const Part& part : *parts)
+    if (const auto* entry = std::get_if<ChangeDentry>(&part)) {
+      auto& [read, expected] = by_shard[entry->shard()];
+      read.volume = volume;
+      read.keys.push_back({entry->parent, {}, entry->name});
+      expected.push_back(entry->expected);
+    }
+  for (const auto& [shard, its] : by_shard) {
+    const ReadEntries::Reply found = co_await service->call_op(shard, its.first);
+    for (std::size_t i = 0; i < found.values.size(); ++i)
+      if (found.values[i] && found.values[i] != its.second.at(i))
+        co_return fail(Errc::conflict, "its name is being changed at this site");
+  }
+  co_return Result<void>();
+}
+
+// Transactions on one file, or along a chain of renames, exclude each other. One for all is far faster.
+runtime::Task<Result<Buffer>> run_as_one_transaction(NamespaceService* leader, Asked<ChangeNames> asked) {
+  ShardService& service = leader->service();
+  const std::vector<NameChange>& items = asked.op.items;
+  const auto is_directory = [](const NameChange& change) { return change.inode.type == FileType::directory; };
+  if (level_of(leader->state(asked.shard)) < kSiteGuardsLevel || std::ranges::any_of(items, is_directory))
+    co_return fail(Errc::cross_device, "it spans shards");
+  NetChange net;
+  std::map<InodeId, Inode> parents;
+  for (const NameChange& change : items) {
+    if (!change.to) continue;
+    const InodeId holder = change.to->holder;
+    if (!parents.contains(holder)) {
+      const Inode parent =
+          (co_await service.call_op(holder.shard(), FindDentry(holder, change.to->name))).directory;
+      if (!is_fragment(parent)) co_await net.add(ExpectReplica(holder, parent.born));
+      parents[holder] = parent;
+    }
+    co_await check_parent(parents.at(holder), *change.to);
+  }
+  RecordEvents events{asked.shard, {}};
+  for (const NameChange& change : items) {
+    Plan<Nothing> plan = plan_in(change.to ? parents.at(change.to->holder) : Inode(), change, leader->now());
+    for (Part& part : plan.parts) co_await net.add(std::move(part));
+    events.events[0].push_back(std::move(*plan.event));
+  }
+  Coordinator::Work work{std::move(net.parts), {}, [](const After&) { return wire::encode(Nothing{}); }};
+  work.parts.emplace_back(std::move(events));
+  co_await check_old_names(&service, items.front().inode.volume, &work.parts);
+  co_await service.barrier(asked.shard);
+  co_return co_await leader->coordinator().run(asked.shard, asked.id, std::move(work)).result();
+}
+
 runtime::Task<Result<Buffer>> run_change_names(NamespaceService& leader, Asked<ChangeNames> asked) {
   std::vector<NameChange>& items = asked.op.items;
-  for (NameChange& change : items)
-    change.to_trash = change.from && !change.to && leader.keeps_what_leaves(asked.shard, change.from->holder);
+  for (NameChange& change : items) {
+    if (!change.from && !change.to) co_return fail(Errc::invalid_argument);
+    change.to_trash = !change.to && leader.keeps_what_leaves(asked.shard, change.from->holder);
+  }
   for (const NameChange& change : items) {
     if (change.replaced) co_await check_not_in_use(leader, asked.shard, *change.replaced);
     if (!change.to) co_await check_not_in_use(leader, asked.shard, change.inode);
   }
+  const auto is_here = [&](const NameChange& change) { return is_within(asked.shard, change); };
+  if (items.size() > 1 && !std::ranges::all_of(items, is_here))
+    co_return co_await run_as_one_transaction(&leader, std::move(asked)).result();
   if (items.size() != 1)
     co_return co_await leader.service()
         .propose(asked.shard, ChangeNames::kKind, asked.id, wire::encode(asked.op))

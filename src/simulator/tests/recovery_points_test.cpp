@@ -4,6 +4,9 @@
 #include "base/log.h"
 #include "client/snapshots.h"
 #include "meta/quota.h"
+#include "meta/snapshot_space.h"
+#include "meta/tenants.h"
+#include "simulator/lost_cluster.h"
 #include "simulator/site_users.h"
 #include "simulator/tests/file_rig.h"
 
@@ -13,9 +16,14 @@ namespace {
 using namespace std::chrono_literals;
 
 struct RecoveryPoints : ::testing::Test {
-  explicit RecoveryPoints(u64 server_bytes = 2_GiB)
-      : sites({{.servers = 1, .shards = 3, .trash = true, .split_at = 4, .server_bytes = server_bytes},
-               {.servers = 1, .shards = 2, .server_bytes = server_bytes}}) {
+  static std::vector<ClusterOptions> layout(u64 server_bytes, std::size_t count) {
+    std::vector<ClusterOptions> all(count, {.servers = 1, .shards = 2, .server_bytes = server_bytes});
+    all[0] = {.servers = 1, .shards = 3, .trash = true, .split_at = 4, .server_bytes = server_bytes};
+    if (count > 2) all[1].tier = data::TierPace{.store_after = 2s};  // for its backups
+    return all;
+  }
+  explicit RecoveryPoints(u64 server_bytes = 2_GiB, std::size_t count = 2)
+      : sites(layout(server_bytes, count)) {
     if (std::getenv("CFS_SITE_LOG") == nullptr) log::set_sink([](log::Level, std::string_view) {});
 #ifdef CLAUDEFS_MUTANTS
     if (const char* bug = std::getenv("CLAUDEFS_MUTANT")) Mutant::select(bug);
@@ -32,7 +40,9 @@ struct RecoveryPoints : ::testing::Test {
   static site::PairStatus status(Site& site) { return site.run(site.admin->status()).value().at(0); }
   static void set_interval(Site& site, u32 seconds) {
     const auto edit = [&](site::Pair& pair) { pair.recovery_seconds = seconds; };
-    ASSERT_TRUE(site.run(site.admin->change(status(site).link, edit)));
+    for (const auto& [link, pair] :
+         site.run(site.admin->select("", "")).value_or(std::map<u64, site::Pair>()))
+      ASSERT_TRUE(site.run(site.admin->change(link, edit)));
   }
   static void write(Site& site, const std::string& path, std::string content, u64 offset = 0) {
     const Result<void> written = site.run(write_file(&site.files(), path, offset, std::move(content)));
@@ -139,6 +149,7 @@ TEST_F(RecoveryPoints, keep_the_previous_point_until_the_next_is_whole) {
   sites.world().run_for(1min);
   EXPECT_TRUE(status(b).recovery.state == "old" && status(b).recovery.snapshot == first);
   EXPECT_GT(status(b).recovery.age_ms, 80'000U);
+  EXPECT_TRUE(status(b).problem.contains("--from-recovery-point")) << status(b).problem;
   EXPECT_TRUE(list(b).size() == 1 && tree(b, ".snapshots/" + first) == old);
   a.cluster.restart_server(*a.cluster.servers()[0]);
   sites.world().heal();
@@ -282,6 +293,141 @@ TEST_F(RecoveryPoints, arrive_with_a_window_full_of_database_pages) {
   EXPECT_NE(inode(b, "pages"), InodeId{}) << status(b).problem;
   EXPECT_EQ(status(b).recovery.state, "current") << status(b).recovery.problem;
   expect_equal_point();
+}
+
+TEST_F(RecoveryPoints, count_towards_no_limit_of_a_tenant) {
+  const auto call = [](Site& site, auto op) { return site.run(site.admin->router.call(ShardId{0}, op)); };
+  const auto space = [&](Site& site) {
+    return call(site, meta::ListSnapshotSpace{}).value().tenants.begin()->second;
+  };
+  std::vector<meta::Volume> volumes;
+  for (Site* site : {&a, &b}) {
+    ASSERT_TRUE(call(*site, meta::CreateTenant{"lab"}));
+    volumes.push_back(
+        call(*site, meta::CreateTenantVolume{{"data", {.dedupe = meta::Dedupe::volume}}, "lab"}).value());
+    ASSERT_TRUE(call(*site, meta::SetSnapshotLimit{"lab", 1}));
+  }
+  ExtraMachine writer;
+  writer.start(sites.world(), "writer");
+  const auto run = [&](auto task) { return sim::run(sites.world(), *writer.node, std::move(task)).value(); };
+  writer.mount = run(mount_at(writer.node, a.cluster.mount_settings("data", client::NameSync::sync)));
+  client::FileSystem& files = writer.mount->files();
+  const auto rewrite = [&](const std::string& seed) {
+    ASSERT_TRUE(run(write_file(&files, "file", 0, noise(seed, 200_KiB))));
+  };
+  const auto take_snapshot = [&](const char* name) {
+    return call(a, meta::CreateSnapshot{.volume = volumes[0].id, .name = name, .token = 1});
+  };
+  rewrite("first");
+  ASSERT_TRUE(
+      a.run(a.admin->pair({b.hosts()[0] + ":7000", b.run(b.admin->make_token("", "")).value(), "data"})));
+  set_interval(b, 5);
+  const std::string first = await_point();
+  ASSERT_TRUE(b.run(b.admin->set_paused(status(b).link, true)));
+  rewrite("second");
+  sites.world().run_for(3min);
+  EXPECT_EQ(space(a).bytes, 0U);  // although the point's source keeps the first version
+  ASSERT_TRUE(take_snapshot("own"));
+  sites.world().run_for(5s);
+  rewrite("third");
+  sites.world().run_for(3min);
+  EXPECT_EQ(space(a).bytes, 200_KiB);
+  EXPECT_FALSE(take_snapshot("refused"));
+  ASSERT_TRUE(b.run(b.admin->set_paused(status(b).link, false)));
+  EXPECT_NE(await_point(), first);
+  sites.world().run_for(3min);
+  EXPECT_EQ(space(b).bytes, 0U);
+  writer.crash();
+}
+
+struct RecoveryPointsInChains : RecoveryPoints {
+  RecoveryPointsInChains() : RecoveryPoints(2_GiB, 3) {}
+  static site::RecoveryStatus recovery(Site& keeper, Site& source) {
+    const std::vector<site::PairStatus> pairs = keeper.run(keeper.admin->status()).value();
+    return std::ranges::find(pairs, site::site_name(source.admin->router.map()), &site::PairStatus::peer)
+        ->recovery;
+  }
+  void expect_equal_point_at_end() {
+    ASSERT_TRUE(a.run(a.files().sync_all()));
+    const Result<std::string> name = sites.await_recovery_point(b, c);
+    ASSERT_TRUE(name) << name.error().to_string();
+    EXPECT_TRUE(tree(c, ".snapshots/" + *name) == tree(a));
+  }
+  Site& c = sites[2];
+};
+
+TEST_F(RecoveryPointsInChains, are_not_made_of_a_site_that_is_still_copying) {
+  write(a, "small", "x");
+  write(a, "large", noise("large", 3_MiB));
+  ASSERT_TRUE(sites.pair({.bandwidth = 64_KiB}));
+  for (Site* site : {&a, &b, &c}) set_interval(*site, 2);
+  sites.world().run_for(10s);
+  b.cluster.restart_server(*b.cluster.servers()[0]);
+  sites.world().run_for(25s);
+  ASSERT_TRUE(inode(c, "small") != InodeId{} && inode(b, "large") == InodeId{});
+  for (const auto& [keeper, source] : {std::pair(&a, &b), std::pair(&c, &b), std::pair(&b, &c)}) {
+    const site::RecoveryStatus waiting = recovery(*keeper, *source);
+    EXPECT_EQ(waiting.snapshot, "");
+    // The first site's request may still wait behind the large file.
+    EXPECT_TRUE(keeper == &a || waiting.problem.contains("has not finished copying")) << waiting.problem;
+  }
+  ASSERT_TRUE(sites.converge());
+  expect_equal_point_at_end();
+  // A site that is merely behind a lost one must stay protected.
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  b.cluster.restart_server(*b.cluster.servers()[0]);
+  expect_equal_point_at_end();
+  sites.world().heal();
+}
+
+TEST_F(RecoveryPointsInChains, are_not_made_of_a_restored_site_until_it_has_caught_up) {
+  ASSERT_TRUE(sites.pair({.bandwidth = 64_KiB}));
+  set_interval(c, 2);
+  sites.world().run_for(45s);  // until a backup has the pairs
+  ASSERT_TRUE(lose_all_now(b.cluster));
+  write(a, "small", "x");
+  write(a, "large", noise("large", 2_MiB));
+  b.mount();
+  sites.world().run_for(5s);
+  const std::string before = recovery(c, b).snapshot;
+  const auto pairs = b.run(b.admin->select("", "")).value();
+  for (const auto& [link, pair] : pairs) ASSERT_TRUE(b.run(b.admin->set_paused(link, false)));
+  sites.world().run_for(20s);
+  ASSERT_TRUE(inode(c, "small") != InodeId{} && inode(b, "large") == InodeId{});
+  EXPECT_TRUE(!before.empty() && recovery(c, b).snapshot == before);
+  ASSERT_TRUE(sites.converge());
+  expect_equal_point_at_end();
+}
+
+TEST_F(RecoveryPointsInChains, are_passed_on_by_a_read_only_replica) {
+  for (u64 seed = 0; seed < 4; ++seed) change_at_random(seed);
+  write(a, "sparse", noise("sparse", 100'000), 9_MiB);
+  ASSERT_TRUE(sites.pair({.read_only = true}));
+  for (Site* site : {&a, &b, &c}) set_interval(*site, 5);
+  expect_equal_point_at_end();
+  // The last site misses several points, and still gets only their changes.
+  ASSERT_TRUE(c.run(c.admin->set_paused(status(c).link, true)));
+  for (u64 seed = 4; seed < 7; ++seed) {
+    change_at_random(seed);
+    write(a, "sparse", "changed", seed * 1_MiB);
+    await_point();
+    if (seed == 5) b.cluster.restart_server(*b.cluster.servers()[0]);
+  }
+  const VolumeId image = meta::stored_ref(list(c).back().ref).volume;
+  ASSERT_TRUE(c.run(c.admin->set_paused(status(c).link, false)));
+  expect_equal_point_at_end();
+  EXPECT_EQ(meta::stored_ref(list(c).back().ref).volume, image);
+  sites.world().run_for(20s);
+  EXPECT_EQ(list(b).size(), 1U);
+  EXPECT_TRUE(recovery(a, b).state == "not_needed" && recovery(b, c).state == "not_needed");
+  // Its age is that of the first site's state.
+  sites.world().block(a.hosts()[0], b.hosts()[0]);
+  sites.world().run_for(1min);
+  EXPECT_TRUE(recovery(c, b).state == "old" && recovery(c, b).age_ms >= 60'000);
+  ASSERT_TRUE(b.run(b.admin->promote(meta::kDefaultVolume)));
+  write(b, "promoted", "x");
+  EXPECT_TRUE(tree(c, ".snapshots/" + sites.await_recovery_point(b, c).value_or("none")) == tree(b));
+  sites.world().heal();
 }
 
 struct RecoveryPointsOfFullSites : RecoveryPoints {

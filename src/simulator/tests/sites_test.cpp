@@ -56,6 +56,8 @@ TEST(SiteAgents, go_on_with_a_transfer_while_the_lead_moves) {
 }
 
 struct TwoSites : ::testing::Test {
+  explicit TwoSites(ClusterOptions second = {.servers = 1, .shards = 3})
+      : sites({{.servers = 1, .shards = 2}, std::move(second)}) {}
   static void write(Site& site, const std::string& path, const std::string& content, u64 offset = 0) {
     ASSERT_TRUE(site.run(write_file(&site.files(), path, offset, content)));
   }
@@ -69,6 +71,12 @@ struct TwoSites : ::testing::Test {
       site.cluster.machine(*site.cluster.servers()[0], ShardId{shard})
           ->reader()
           .scan("\x37", "\x37", [&](auto, auto) { return ++count != 0; });
+    return count;
+  }
+  static u64 commands(Site& site) {
+    u64 count = 0;
+    for (u16 shard = 0; shard < site.cluster.options().shards; ++shard)
+      count += site.cluster.machine(*site.cluster.servers()[0], ShardId{shard})->applied().value;
     return count;
   }
   std::string noise(std::size_t bytes) {
@@ -142,7 +150,7 @@ struct TwoSites : ::testing::Test {
 
   bool quiet = silence_site_logs();
   sim::RandomStream random{1, "noise"};
-  Sites sites{{{.servers = 1, .shards = 2}, {.servers = 1, .shards = 3}}};
+  Sites sites;
   Site &a = sites[0], &b = sites[1];
 };
 
@@ -490,19 +498,25 @@ TEST_F(TwoSites, let_other_changes_pass_thousands_of_hard_links) {
         a.run(a.files().link(file, inode(a, std::to_string(i % kDirectories)).id, std::to_string(i), {})));
   set_paused(false);
   // A client's read would wait for the transactions.
-  const auto links = [&] {
-    const meta::ShardMachine* shard = b.cluster.machine(*b.cluster.servers()[0], copy.shard());
+  const auto links_of = [&](u64 size) {
     u32 count = 0;
-    shard->reader().scan("\x08", "\x08", [&](auto, std::string_view row) {
-      if (const auto stored = site::parse_value<meta::Inode>(row); stored.id == copy) count = stored.nlink;
-      return count == 0;
-    });
+    b.cluster.machine(*b.cluster.servers()[0], copy.shard())
+        ->reader()
+        .scan("\x08", "\x08", [&](auto, std::string_view row) {
+          const auto stored = site::parse_value<meta::Inode>(row);
+          if (stored.type == meta::FileType::regular && stored.size == size) count = stored.nlink;
+          return count == 0;
+        });
     return count;
   };
+  const auto links = [&] { return links_of(1); };
   ASSERT_TRUE(sites.world().run_until([&] { return links() > 1; }, 1min));
   b.cluster.servers()[0]->machine->pause(4s);  // as if the links took long
-  write(a, "other", "x");
-  for (int poll = 0; poll < 6000 && inode(b, "other").size == 0; ++poll) sites.world().run_for(10ms);
+  write(a, "other", "xx");
+  for (u32 before = links(); before < kLinks && links_of(2) == 0; before = links()) {
+    ASSERT_TRUE(sites.world().run_until([&] { return links() > before; }, 1min));
+    b.cluster.servers()[0]->machine->pause(4s);
+  }
   EXPECT_LT(links(), kLinks);
   ASSERT_TRUE(sites.await_sync());
   for (Site* site : {&a, &b}) EXPECT_EQ(inode(*site, "file").nlink, kLinks);
@@ -587,6 +601,7 @@ TEST_F(TwoSites, follow_a_chain_of_renames_with_linear_traffic) {
   for (const bool reversed : {false, true}) {
     set_paused(true);
     const u64 top = count - (reversed ? 1 : 0), before = status(b).received_bytes;
+    const u64 commands_before = commands(b);
     const std::string shift = reversed ? "-1" : "0";
     for (u64 i = top + 1 - count; i <= top; ++i)
       rename(a, std::to_string(i), i == 0 ? shift : std::to_string(i - 1));
@@ -598,8 +613,79 @@ TEST_F(TwoSites, follow_a_chain_of_renames_with_linear_traffic) {
     ASSERT_TRUE(sites.await_sync());
     EXPECT_LT(status(b).received_bytes - before, count * 500);
     EXPECT_LT(sites.world().now() - began, 10s + count * 20ms);
+    EXPECT_LT(commands(b) - commands_before, 100 + count / 10);
     EXPECT_EQ(inode(b, std::to_string(top - 1)).id, last);
   }
+  EXPECT_EQ(status(a).conflicts, 0U);
+}
+
+struct TwoSitesWithSplits : TwoSites {
+  TwoSitesWithSplits() : TwoSites({.servers = 1, .shards = 3, .trash = true, .split_at = 64}) {}
+  // Makes the changes while the pair is paused, and returns the commands that they take at the second site.
+  u64 cost_of(const std::function<void()>& change) {
+    set_paused(true);
+    change();
+    const u64 before = commands(b);
+    set_paused(false);
+    EXPECT_TRUE(sites.await_sync());
+    return commands(b) - before;
+  }
+  void SetUp() override {
+    ASSERT_TRUE(sites.pair());
+    const auto turn_off = [](site::Pair& pair) { pair.recovery_seconds = 0; };
+    for (Site* site : {&a, &b}) ASSERT_TRUE(site->run(site->admin->change(status(*site).link, turn_off)));
+  }
+};
+
+TEST_F(TwoSitesWithSplits, make_replace_and_remove_hard_links_in_few_transactions) {
+  constexpr u32 kDirectories = 20, kLinks = 1000;
+  for (u32 i = 0; i < kDirectories; ++i) mkdir(a, std::to_string(i));
+  converge();
+  const auto relink = [&](const std::string& file) {
+    if (!file.empty()) write(a, file, file);
+    for (u32 i = 0; i < kLinks; ++i) {
+      const client::NewNode node = entry(a, fmt::format("{}/{}", i % kDirectories, i));
+      (void)a.run(a.files().unlink(node.parent, node.name, {}));
+      if (!file.empty()) ASSERT_TRUE(a.run(a.files().link(inode(a, file).id, node.parent, node.name, {})));
+    }
+    if (!file.empty()) unlink(a, file);
+  };
+  for (const std::string file : {"first", "second", ""}) {
+    EXPECT_LT(cost_of([&] { relink(file); }), kLinks / 4) << file;
+    sites.world().run_for(1min);  // a file that still counted as unnamed would be purged
+    EXPECT_EQ(inode(b, "7/7").nlink, file.empty() ? 0 : kLinks);
+    EXPECT_EQ(converge()["7/7"].content, file);
+  }
+}
+
+TEST_F(TwoSitesWithSplits, follow_a_chain_of_renames_across_shards_up_to_an_immutable_file) {
+  constexpr int kFiles = 300;
+  for (int i = 1; i <= kFiles; ++i) write(a, std::to_string(i), std::to_string(i));
+  converge();
+  sites.world().run_for(30s);
+  ASSERT_TRUE(is_split(inode(b, "")));
+  const auto shift = [&](int first) {
+    for (int i = first; i < first + kFiles; ++i) rename(a, std::to_string(i), std::to_string(i - 1));
+  };
+  EXPECT_LT(cost_of([&] { shift(1); }), kFiles / 4U);
+  EXPECT_EQ(converge()["0"].content, "1");
+  const InodeId stuck = inode(b, "20").id;
+  const auto protect = [&](bool immutable) {
+    const meta::SetRetention set{.inode = stuck, .change = {.immutable = immutable}};
+    ASSERT_TRUE(b.run(b.admin->router.call(stuck.shard(), set)));
+  };
+  protect(true);
+  set_paused(true);
+  shift(0);
+  const u64 before = status(b).received_bytes;
+  set_paused(false);
+  sites.world().run_for(8s);
+  EXPECT_LT(status(b).received_bytes - before,
+            kFiles * 1000U);  // the rest of the chain is retried with backoff
+  EXPECT_TRUE(read(b, "18") == "20" && inode(b, "19").size == 0 && read(b, "20") == "21");
+  expect_waiting("/19", "immutable", 5);
+  protect(false);
+  EXPECT_EQ(converge()["298"].content, "300");
   EXPECT_EQ(status(a).conflicts, 0U);
 }
 

@@ -1,6 +1,7 @@
 #include "site/detail/agent.h"
 
 #include "meta/hlc.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::site {
 namespace {
@@ -104,7 +105,7 @@ Task<void> Agent::run() {
   co_await remove_old_snapshots();
   for (const auto& [link, pair] : pairs_) peers_.try_emplace(link, replica_, link, pair);
   for (u64 round = 1;; ++round) {
-    (void)co_await replica_.count_conflicts().result();
+    runtime::report_outcome("site_conflict_count", co_await replica_.count_conflicts().result());
     co_await replica_.env.executor().sleep(2s);
     if (round % 5 != 0) continue;
     co_await replica_.follow_policy();

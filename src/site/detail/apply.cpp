@@ -5,6 +5,7 @@
 #include "meta/names.h"
 #include "meta/pin.h"
 #include "site/detail/move_order.h"
+#include "site/detail/name_changes.h"
 
 namespace claudefs::site {
 namespace {
@@ -44,34 +45,30 @@ class Applier {
   }
 
  private:
-  template <class Op>
   struct Command {
     ShardId shard;
-    Op op;
+    meta::WriteInodes op;
     std::vector<std::size_t> indexes;
     std::size_t bytes = 0;
   };
-  template <class Op>
   struct Commands {
-    void add(ShardId shard, const auto& item, bool alone) {
+    void add(ShardId shard, const meta::InodeWrite& item) {
       const std::size_t bytes = wire::encode(item).size();
-      Command<Op>* none = nullptr;
-      Command<Op>*& last = alone ? none : open[shard];
+      Command*& last = open[shard];
       if (last == nullptr || last->indexes.size() == kItemsPerCommand ||
           last->bytes + bytes > kBytesPerCommand)
-        last = &all.emplace_back(Command<Op>{shard});
+        last = &all.emplace_back(Command{shard});
       last->op.items.push_back(item);
       last->indexes.push_back(results.size());
       last->bytes += bytes;
       results.emplace_back();
     }
-    std::deque<Command<Op>> all;
-    std::map<ShardId, Command<Op>*> open;
+    std::deque<Command> all;
+    std::map<ShardId, Command*> open;
     std::vector<Result<meta::Inode>> results;
   };
 
-  template <class Op>
-  Task<void> send(Command<Op> command, Commands<Op>* of) {
+  Task<void> send(Command command, Commands* of) {
     auto turn = co_await commands_.acquire();
     const auto reply = co_await replica_.command(command.shard, command.op).result();
     turn.release();
@@ -79,20 +76,19 @@ class Applier {
     std::vector<Task<void>> singles;
     for (std::size_t i = 0; i < command.indexes.size(); ++i) {
       const std::size_t index = command.indexes[i];
-      if (!reply && command.indexes.size() > 1)
-        singles.push_back(send(Command<Op>{command.shard, {{command.op.items[i]}}, {index}}, of));
-      else if (!reply)
-        of->results[index] = fail(reply.error());
-      else if constexpr (requires { reply->inodes; })
+      if (reply)
         of->results[index] = reply->inodes.at(i);
+      else if (command.indexes.size() > 1)
+        singles.push_back(send(Command{command.shard, {{command.op.items[i]}}, {index}}, of));
+      else
+        of->results[index] = fail(reply.error());
     }
     co_return co_await run_all(&replica_.env, std::move(singles)).result();
   }
 
-  template <class Op>
-  Task<void> send_all(Commands<Op>* commands) {
+  Task<void> send_all(Commands* commands) {
     std::vector<Task<void>> calls;
-    for (Command<Op>& command : commands->all) calls.push_back(send(std::move(command), commands));
+    for (Command& command : commands->all) calls.push_back(send(std::move(command), commands));
     return run_all(&replica_.env, std::move(calls));
   }
 
@@ -195,13 +191,12 @@ class Applier {
   }
 
   Task<void> write_inodes(std::vector<ObjectId> ids) {
-    Commands<meta::WriteInodes> commands;
+    Commands commands;
     std::vector<ObjectId> sent;
     for (const ObjectId id : ids) {
       const std::optional<meta::InodeWrite> write = failures_.contains(id) ? std::nullopt : plan_write(id);
       if (!write) continue;
-      commands.add((write->inode.id != InodeId{} ? write->inode.id : parent_of(id)->id).shard(), *write,
-                   false);
+      commands.add((write->inode.id != InodeId{} ? write->inode.id : parent_of(id)->id).shard(), *write);
       sent.push_back(id);
     }
     co_await send_all(&commands);
@@ -232,9 +227,13 @@ class Applier {
         continue;
       }
       changes[replica_.shard_of(id)].records[id] = std::move(*row);
-      // Other sites must also hear of new stamps on the same values.
+      // Other sites must also hear of new stamps on the same values. Any other change queues itself when it
+      // succeeds. Queued after a refusal, the old version would make the other site send the new one at once.
+      const View::Node* const node = view_.find_linked(id);
+      const bool changes_inode =
+          node != nullptr && (places_of(node->record.object) != places_of(target.object) || plan_write(id));
       if (!is_new || is_directory(target.object) || !record.object.empty())
-        changes[record.local.inode.shard()].bindings.push_back({record.local, id, true});
+        changes[record.local.inode.shard()].bindings.push_back({record.local, id, !changes_inode});
     }
     return replica_.store(std::move(changes));
   }
@@ -255,52 +254,30 @@ class Applier {
     return order;
   }
 
-  // Transactions on one inode exclude each other, so they run in turn.
-  using Transactions = std::vector<Command<meta::ChangeNames>>;
-
-  Task<void> add_step(MoveOrder::Step step, Commands<meta::ChangeNames>* commands,
-                      std::map<ObjectId, Transactions>* transactions) {
+  Task<meta::NameChange> change_of(MoveOrder::Step step) {
     meta::NameChange change{inodes_.at(step.id)};
     if (step.from) change.from = co_await view_.locate(inodes_.at(step.from->parent), step.from->name);
     if (step.to) change.to = co_await view_.locate(inodes_.at(step.to->parent), step.to->name);
     if (step.replaces) change.replaced = inodes_.at(*step.replaces);
-    const ShardId shard = (change.to ? change.to : change.from)->holder.shard();
-    const bool spans = change.inode.type == FileType::directory || change.inode.id.shard() != shard ||
-                       (change.from && change.from->holder.shard() != shard) ||
-                       (change.replaced && change.replaced->id.shard() != shard);
-    commands->add(shard, change, spans);
-    if (!spans) co_return Result<void>();
-    (*transactions)[step.id].push_back(std::move(commands->all.back()));
-    commands->all.pop_back();
-    co_return Result<void>();
-  }
-
-  // A file with thousands of hard links gets the rest in later batches, so that other changes pass.
-  Task<void> send_in_turn(Transactions transactions, Commands<meta::ChangeNames>* of) {
-    constexpr std::size_t kMinLinksPerBatch = 256;
-    const runtime::Instant deadline = replica_.env.now() + 4s;
-    for (std::size_t i = 0; i < transactions.size(); ++i) {
-      if (i < kMinLinksPerBatch || replica_.env.now() < deadline)
-        co_await send(std::move(transactions[i]), of);
-      else
-        of->results[transactions[i].indexes.front()] = fail(Errc::busy, "its hard links are being changed");
-    }
-    co_return Result<void>();
+    co_return change;
   }
 
   Task<void> change_names() {
     MoveOrder order = order_moves();
-    for (std::vector<MoveOrder::Step> steps; !(steps = order.next()).empty();) {
-      Commands<meta::ChangeNames> commands;
-      std::map<ObjectId, Transactions> transactions;
-      for (const MoveOrder::Step& step : steps) co_await add_step(step, &commands, &transactions);
-      std::vector<Task<void>> calls;
-      calls.push_back(send_all(&commands));
-      for (auto& [id, its] : transactions) calls.push_back(send_in_turn(std::move(its), &commands));
-      co_await run_all(&replica_.env, std::move(calls));
+    std::size_t max_chain = kMaxNamesPerCommand;
+    for (std::vector<MoveOrder::Step> steps; !(steps = order.next(max_chain)).empty();) {
+      std::vector<NameStep> changes;
+      for (const MoveOrder::Step& step : steps) {
+        meta::NameChange change = co_await change_of(step);
+        changes.push_back({std::move(change), step.follows});
+      }
+      co_await send_name_changes(&replica_, &changes);
       for (std::size_t i = 0; i < steps.size(); ++i) {
-        order.report(steps[i], commands.results[i].has_value());
-        if (!commands.results[i]) failures_[steps[i].id] = commands.results[i].error();
+        const std::optional<Result<void>>& outcome = changes[i].outcome;
+        CFS_CHECK(outcome || steps[i].follows);
+        if (!outcome) max_chain = 1;  // each further attempt would repeat the failure
+        if (outcome) order.report(steps[i], outcome->has_value());
+        if (outcome && !*outcome) failures_[steps[i].id] = outcome->error();
       }
     }
     for (const ObjectId id : order.unfinished())

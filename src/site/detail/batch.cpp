@@ -9,7 +9,7 @@ namespace {
 constexpr int kMaxFruitlessRounds = 8;
 // In a chain of renames, each fetch reveals only the next link.
 constexpr int kSuccessorFetches = 2, kFetchesBeforeExtension = 3, kMaxFetches = 32;
-constexpr std::size_t kMaxExtendedBatch = 128 * kMaxBatch;
+constexpr std::size_t kMaxExtendedBatch = 128 * kMaxBatch, kExtensionFactor = 4;
 constexpr u32 kChildrenAtOnce = 128;
 constexpr u64 kMaxStampAhead = u64{120'000} << 16;
 
@@ -212,6 +212,7 @@ bool Batch::plan_fetch() {
   // What an object turns out to have left may have a successor.
   for (const ObjectId id : ids) places.merge(places_of(object_of(remote_, id)));
   request_ = {.ids = {ids.begin(), ids.end()}, .places = {places.begin(), places.end()}};
+  finds_new_parties_ = !merged_.disputes.empty() && !std::ranges::includes(confirmed_, ids);
   confirmed_.merge(ids);
   asked_places_.merge(places);
   return true;
@@ -518,11 +519,12 @@ Task<Batch::Next> Batch::step() {
   }
 }
 
-// The rest of a chain is somewhere in the queues. Doubling the batch keeps the time linear in its length.
+// The rest of a chain is somewhere in the queues. Each step goes over the whole batch, so it grows
+// geometrically, which keeps the time linear in the length of the chain.
 Task<bool> Batch::extend() {
   const std::size_t before = offers.size();
   const int fruitless = fruitless_;
-  while (offers.size() < std::min(2 * before, kMaxExtendedBatch)) {
+  while (offers.size() < std::min(kExtensionFactor * before, kMaxExtendedBatch)) {
     std::optional<Pull::Reply> page = co_await next_page_();
     if (!page) break;
     const std::size_t known = offers.size();
@@ -534,6 +536,7 @@ Task<bool> Batch::extend() {
   confirmed_.clear();
   asked_places_.clear();
   fetches_ = 0;
+  is_extended_ = true;
   co_return true;
 }
 
@@ -541,7 +544,8 @@ Task<void> Batch::run(bool urgent) {
   urgent_ = urgent;
   for (Next next{}; !offers.empty() && (next = co_await step()) != Next::done;) {
     if (next == Next::fetch) {
-      if (fetches_++ == kFetchesBeforeExtension && !merged_.disputes.empty() && co_await extend()) continue;
+      const bool is_chain = fetches_++ >= (is_extended_ ? 1 : kFetchesBeforeExtension) && finds_new_parties_;
+      if (is_chain && co_await extend()) continue;
       add(co_await fetch_(request_));
     }
     if (next != Next::wait) continue;

@@ -65,7 +65,8 @@ class Batch {
   Fetch fetch_;
   NextPage next_page_;
   const u64 source_;
-  bool urgent_ = false, waited_ = false;
+  bool urgent_ = false, waited_ = false, is_extended_ = false;
+  bool finds_new_parties_ = false;  // the planned fetch asks for an object for the first time
   int fruitless_ = 0, fetches_ = 0;
   Tree local_, remote_;
   Merged merged_;

@@ -12,7 +12,7 @@ void MoveOrder::add(ObjectId id, bool is_directory, const std::set<Place>& now, 
   for (const Place& place : now) occupants_[place] = {id};
   if (is_directory && !now.empty()) parents_[id] = now.begin()->parent;
   for (std::size_t i = 0; i < std::max(gone.size(), added.size()); ++i) {
-    Move& move = moves_.emplace_back(Move{id, is_directory, !ready});
+    Move& move = moves_.emplace_back(Move{id, is_directory, !ready, moves_.size()});
     if (i < gone.size()) occupants_[move.from.emplace(gone[i])].leaves = &move;
     if (i < added.size()) arrivals_[move.to.emplace(added[i])] = &move;
     if (is_directory) directory_moves_[id] = &move;
@@ -78,12 +78,22 @@ std::vector<MoveOrder::Step> MoveOrder::park() const {
   return steps;
 }
 
-void MoveOrder::consider(std::size_t index, std::vector<Step>& steps) {
+const MoveOrder::Move* MoveOrder::follower_of(const Move& move) const {
+  const auto arrival =
+      move.from && move.to && !move.is_directory ? arrivals_.find(*move.from) : arrivals_.end();
+  if (arrival == arrivals_.end()) return nullptr;
+  const Move& next = *arrival->second;
+  return !next.is_directory && !next.is_done() && blocker_of(next) == &move ? &next : nullptr;
+}
+
+void MoveOrder::consider(std::size_t index, std::size_t max_chain, std::vector<Step>& steps) {
   const Move& move = moves_[index];
   if (move.is_done()) return;
   if (const Move* blocker = blocker_of(move)) return waiters_[blocker].push_back(index);
   Step& step = steps.emplace_back(Step{move.id, move.from, move.to, {}, index});
   if (move.to && occupants_.contains(*move.to)) step.replaces = occupants_.at(*move.to).id;
+  for (const Move* next = &move; --max_chain != 0 && (next = follower_of(*next)) != nullptr;)
+    steps.push_back({next->id, next->from, next->to, {}, next->index, true});
 }
 
 void MoveOrder::wake_waiters_of(const Move* move) {
@@ -91,18 +101,20 @@ void MoveOrder::wake_waiters_of(const Move* move) {
     woken_.insert(waiting.mapped().begin(), waiting.mapped().end());
 }
 
-// A chain of renames takes one call for each, so all moves are scanned only when no woken one can run.
-std::vector<MoveOrder::Step> MoveOrder::next() {
+// A long chain of renames takes many calls, so all moves are scanned only when no woken one can run.
+std::vector<MoveOrder::Step> MoveOrder::next(std::size_t max_chain) {
+  CFS_CHECK(max_chain != 0);
   std::vector<Step> steps;
-  for (const std::size_t index : std::exchange(woken_, {})) consider(index, steps);
+  for (const std::size_t index : std::exchange(woken_, {})) consider(index, max_chain, steps);
   if (!steps.empty()) return steps;
   waiters_.clear();
-  for (std::size_t index = 0; index < moves_.size(); ++index) consider(index, steps);
+  for (std::size_t index = 0; index < moves_.size(); ++index) consider(index, max_chain, steps);
   return steps.empty() ? park() : steps;
 }
 
 void MoveOrder::report(const Step& step, bool succeeded) {
   Move& move = moves_[step.move];
+  CFS_CHECK(!move.failed && move.from == step.from);
   move.failed = !succeeded;
   if (!succeeded) return;
   wake_waiters_of(&move);

@@ -14,13 +14,15 @@ class MoveOrder {
     std::optional<Place> from, to;
     std::optional<ObjectId> replaces;
     std::size_t move = 0;
+    bool follows = false;  // a file that takes the name that the previous step leaves
   };
 
   // For each object that matters, also those that stay. One that is not `ready` holds up what depends on it.
   void add(ObjectId id, bool is_directory, const std::set<Place>& now, const std::set<Place>& wanted,
            bool ready);
-  // Steps that can run together. Report each before the next call.
-  std::vector<Step> next();
+  // Chains of up to `max_chain` steps, which can run together. Before the next call, report the first step
+  // of each chain, and those others that were tried.
+  std::vector<Step> next(std::size_t max_chain);
   void report(const Step& step, bool succeeded);
   std::set<ObjectId> unfinished() const;
 
@@ -28,6 +30,7 @@ class MoveOrder {
   struct Move {
     ObjectId id;
     bool is_directory = false, failed = false;
+    std::size_t index = 0;
     std::optional<Place> from, to;
     bool is_done() const { return from == to; }
   };
@@ -39,7 +42,8 @@ class MoveOrder {
   const Move* blocker_of(const Move& move) const;
   bool replaces(const Move& arriving, const Move* leaving) const;
   std::vector<Step> park() const;
-  void consider(std::size_t index, std::vector<Step>& steps);
+  const Move* follower_of(const Move& move) const;
+  void consider(std::size_t index, std::size_t max_chain, std::vector<Step>& steps);
   void wake_waiters_of(const Move* move);
 
   std::deque<Move> moves_;

@@ -3,11 +3,15 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "runtime/periodic.h"
 
 namespace claudefs::site {
 namespace {
 
 constexpr std::size_t kMaxPeerTasks = 1024;
+constexpr char kIfLost[] =
+    "; databases that ran there can be damaged here, so if that site is lost, run `claudefs site promote "
+    "--from-recovery-point`";
 
 }  // namespace
 
@@ -91,8 +95,12 @@ runtime::Task<void> Peer::attend(StreamPtr stream) {
 }
 
 runtime::Task<void> Peer::keep_dialling() {
-  for (std::size_t attempt = 0;; co_await replica_.env.executor().sleep(attempt < 16 ? 250ms : 1s)) {
-    if (state_.remote.is_open()) attempt = 0;
+  runtime::Backoff backoff(250ms, 1s, 110);
+  for (std::size_t attempt = 0;; co_await replica_.env.executor().sleep(backoff.next())) {
+    if (state_.remote.is_open()) {
+      attempt = 0;
+      backoff.reset();
+    }
     if (state_.remote.is_open() || state_.pair.addresses.empty() || is_restored()) continue;
     const std::string address = state_.pair.addresses[attempt++ % state_.pair.addresses.size()];
     const Preamble preamble{state_.pair.initiates ? Role::initiator : Role::acceptor, state_.link};
@@ -148,7 +156,7 @@ runtime::Task<void> Peer::run() {
   scope_.spawn(receiver_.run());
   scope_.spawn(points_.run());
   for (u64 round = 0;; ++round) {
-    (void)co_await maintain();
+    runtime::report_outcome("site_maintenance", co_await maintain());
     if (round % 5 == 0) outgoing_ = (co_await sender_.progress()).value_or(outgoing_);
     co_await replica_.env.executor().sleep(3s);
   }
@@ -172,7 +180,8 @@ void Peer::describe(PairStatus& status) const {
           "this cluster was restored from a backup; unless it is a rehearsal, run `claudefs site resume`"};
     if (state_.pair.paused && receiver_.is_applying) return {"paused", kPausing};
     if (state_.pair.paused) return {"paused", "paused; `claudefs site resume` continues"};
-    if (!state_.remote.is_open()) return {"disconnected", "disconnected: " + why_disconnected_};
+    if (!state_.remote.is_open())
+      return {"disconnected", "disconnected: " + why_disconnected_ + (state_.points.newest ? kIfLost : "")};
     if (status.incoming.error == kPausedThere) return {"paused_there", kPausedThere};
     if (!status.incoming.error.empty())
       return {"error", "cannot apply changes here: " + status.incoming.error};

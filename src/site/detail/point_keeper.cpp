@@ -33,23 +33,32 @@ Task<std::vector<meta::Snapshot>> list_recovery_points(cluster::Router* router, 
   co_return points;
 }
 
+u64 PairState::Points::age_ms(Hlc now) const {
+  CFS_CHECK(newest.has_value());
+  return static_cast<u64>(std::max<i64>(
+      0, milliseconds_of(meta::time_of(now)) - milliseconds_of(std::max(newest->created, confirmed))));
+}
+
 Task<void> PointKeeper::find_newest() {
   const std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
-  if (points.empty() || !newest_ || newest_->ref != points.back().ref) confirmed_ = {};
-  newest_ = points.empty() ? std::nullopt : std::optional(points.back());
+  if (points.empty() || !points_.newest || points_.newest->ref != points.back().ref) points_.confirmed = {};
+  points_.newest = points.empty() ? std::nullopt : std::optional(points.back());
   has_looked_ = true;
   co_return Result<void>();
 }
 
-// Held, retained and cloned ones stay until that ends.
+// Held, retained, cloned and relayed ones stay until that ends.
 Task<void> PointKeeper::remove_old_points() {
   std::vector<meta::Snapshot> points =
       co_await list_recovery_points(&replica_.router, replica_.volume.id, state_.link);
   if (!points.empty()) points.pop_back();
   for (const meta::Snapshot& point : points) {
     const meta::DeleteSnapshots remove{replica_.volume.id, {point.ref.id}};
-    if (check_deletable(point) && !state_.pair.paused)
+    const auto relays = [&](const auto& pair) {
+      return std::ranges::count(pair.second->cursors.relayed, point.ref.id) != 0;
+    };
+    if (check_deletable(point) && !state_.pair.paused && std::ranges::none_of(replica_.pairs, relays))
       (void)co_await replica_.router.call(ShardId{0}, remove).result();
   }
   co_return Result<void>();
@@ -121,6 +130,7 @@ Task<void> PointKeeper::copy_shards(ImageWriter* writer, std::size_t* next) {
 }
 
 Task<void> PointKeeper::copy_rows() {
+  CFS_CHECK(progress_.target != meta::SnapshotId());
   ImageWriter writer(replica_, state_, receiver_.transfers, image_, progress_);
   const meta::RowPhase last =
       progress_.base == meta::SnapshotId{} ? meta::RowPhase::entries : meta::RowPhase::removals;
@@ -145,7 +155,8 @@ Task<void> PointKeeper::copy_rows() {
 
 // The image equals its base. A repetition finds the point that an earlier agent has queued.
 Task<void> PointKeeper::publish() {
-  if (newest_ && newest_->token == progress_.token) co_return Result<void>();
+  CFS_CHECK(progress_.base != meta::SnapshotId() && progress_.target == meta::SnapshotId());
+  if (points_.newest && points_.newest->token == progress_.token) co_return Result<void>();
   if (state_.pair.paused) co_return fail(Errc::cancelled);
   // The previous point outlives its successor's arrival by an interval, for those who are reading it.
   co_await remove_old_points();
@@ -169,13 +180,16 @@ Task<void> PointKeeper::round() {
   co_await find_newest();
   const meta::SnapshotId none;
   if (progress_.base != none && progress_.target == none) co_await publish();
-  const meta::Time asked = meta::time_of(replica_.now());
-  const OfferPoint::Reply offer =
-      co_await state_.remote.call(OfferPoint(progress_.base, progress_.target, progress_.queues));
-  is_peer_replica_ = offer.is_replica;
+  const Hlc sent = replica_.now();
+  Result<OfferPoint::Reply> reply =
+      co_await state_.remote.call(OfferPoint(progress_.base, progress_.target, progress_.queues)).result();
+  if (!reply && reply.error().code == Errc::busy) points_.is_peer_replica = false;
+  const OfferPoint::Reply offer = co_await std::move(reply);
+  const meta::Time asked = meta::time_of(meta::hlc_before(sent, offer.age_ms));
+  points_.is_peer_replica = offer.is_replica;
   if (offer.is_replica) co_return Result<void>();
   if (offer.target == none) {
-    if (newest_ && newest_->token == progress_.token) confirmed_ = asked;
+    if (points_.newest && points_.newest->token == progress_.token) points_.confirmed = asked;
     co_return co_await remove_old_points().result();
   }
   if (offer.target != progress_.target) co_await begin(offer, asked);
@@ -189,14 +203,14 @@ runtime::Task<void> PointKeeper::run() {
   for (std::optional<runtime::Instant> last;; co_await replica_.env.executor().sleep(1s)) {
     if (!has_looked_) (void)co_await find_newest();
     const bool is_off = state_.pair.recovery_seconds == 0;
-    const runtime::Duration pause = is_off     ? kPointRetry
-                                    : failure_ ? std::min(kPointRetry, interval())
-                                               : interval();
+    const runtime::Duration pause = is_off            ? kPointRetry
+                                    : points_.failure ? std::min(kPointRetry, interval())
+                                                      : interval();
     if (replica_.level < meta::kRecoveryPointLevel || (is_off && is_retired_) ||
         (last && replica_.env.now() - *last < pause))
       continue;
     // The first copy of a volume comes before its first point.
-    const bool is_copying = !newest_ && receiver_.applied_through < started_;
+    const bool is_copying = !points_.newest && receiver_.applied_through < started_;
     if (!is_off && (!state_.remote.is_open() || state_.pair.paused || is_copying)) continue;
     last = replica_.env.now();
     const Result<void> done = co_await round();
@@ -205,11 +219,12 @@ runtime::Task<void> PointKeeper::run() {
       continue;
     }
     const std::optional<Error> before =
-        std::exchange(failure_, done ? std::nullopt : std::optional(done.error()));
-    if (failure_ && failure_->code != Errc::unsupported && (!before || before->code != failure_->code))
-      log::warn(
-          "site", "no recovery point can be made",
-          {log::kv("volume", replica_.volume.name), log::kv("error", printable(failure_->to_string()))});
+        std::exchange(points_.failure, done ? std::nullopt : std::optional(done.error()));
+    const Errc code = done ? Errc::ok : done.error().code;
+    if (!done && code != Errc::unsupported && code != Errc::busy && (!before || before->code != code))
+      log::warn("site", "no recovery point can be made",
+                {log::kv("volume", replica_.volume.name),
+                 log::kv("error", printable(points_.failure->to_string()))});
   }
 }
 
@@ -217,11 +232,9 @@ RecoveryStatus PointKeeper::status() const {
   RecoveryStatus out{.interval_seconds = state_.pair.recovery_seconds};
   if (!has_looked_) return out;
   runtime::Duration age = replica_.env.now() - started_;
-  if (newest_) {
-    out.snapshot = newest_->name;
-    out.age_ms =
-        static_cast<u64>(std::max<i64>(0, milliseconds_of(meta::time_of(replica_.now())) -
-                                              milliseconds_of(std::max(newest_->created, confirmed_))));
+  if (points_.newest) {
+    out.snapshot = points_.newest->name;
+    out.age_ms = points_.age_ms(replica_.now());
     age = std::chrono::milliseconds(out.age_ms);
   }
   const bool is_new_enough = age <= interval() + std::min(9 * interval(), kMaxPointDelay);
@@ -230,14 +243,16 @@ RecoveryStatus PointKeeper::status() const {
   } else if (replica_.level < meta::kRecoveryPointLevel) {
     out.state = "unsupported";
     out.problem = "this site has not finished its upgrade; see `claudefs cluster upgrade`";
-  } else if (failure_ && failure_->code == Errc::unsupported && !newest_) {
+  } else if (points_.failure && points_.failure->code == Errc::unsupported && !points_.newest) {
     out.state = "unsupported";
     out.problem = "the other site runs an earlier release, or has not finished its upgrade";
-  } else if (is_peer_replica_) {
+  } else if (points_.is_peer_replica) {
     out.state = "not_needed";
   } else {
-    out.state = !is_new_enough ? "old" : newest_ ? "current" : "pending";
-    if (failure_) out.problem = printable(failure_->text.empty() ? failure_->to_string() : failure_->text);
+    out.state = !is_new_enough ? "old" : points_.newest ? "current" : "pending";
+    if (points_.failure)
+      out.problem =
+          printable(points_.failure->text.empty() ? points_.failure->to_string() : points_.failure->text);
   }
   return out;
 }

@@ -7,7 +7,7 @@ namespace claudefs::site {
 
 class PointKeeper {
  public:
-  PointKeeper(Replica& replica, const PairState& state, Receiver& receiver)
+  PointKeeper(Replica& replica, PairState& state, Receiver& receiver)
       : replica_(replica), state_(state), receiver_(receiver), started_(replica.env.now()) {}
   runtime::Task<void> run();
   Task<void> find_newest();  // an administrator may have deleted it
@@ -27,16 +27,14 @@ class PointKeeper {
   Task<void> remove_old_points();
 
   Replica& replica_;
-  const PairState& state_;
+  PairState& state_;
+  PairState::Points& points_ = state_.points;
   Receiver& receiver_;
   const runtime::Instant started_;
   runtime::Instant saved_{};
   VolumeId image_{};
   ImageProgress progress_;
-  std::optional<meta::Snapshot> newest_;
-  meta::Time confirmed_;  // the other site had not changed since newest_
-  bool has_looked_ = false, is_retired_ = false, is_peer_replica_ = false;
-  std::optional<Error> failure_;
+  bool has_looked_ = false, is_retired_ = false;
 };
 
 }  // namespace claudefs::site

@@ -22,11 +22,20 @@ Task<void> PointSource::load() {
   std::map<meta::SnapshotId, meta::Time> found;
   for (const meta::Snapshot& each :
        co_await list_snapshots(&replica_.router, meta::SnapshotRef(replica_.volume.id)))
-    if (each.state == meta::SnapshotState::ready && each.temporary &&
-        each.name.starts_with(point_source_prefix(state_.link)))
+    if (each.state == meta::SnapshotState::ready &&
+        (std::ranges::count(state_.cursors.relayed, each.ref.id) != 0
+             ? replica_.settings.read_only
+             : each.temporary && each.name.starts_with(point_source_prefix(state_.link))))
       found[each.ref.id] = each.created;
   snapshots_ = std::move(found);
+  note_relayed();
   co_return Result<void>();
+}
+
+void PointSource::note_relayed() {
+  state_.cursors.relayed.clear();
+  for (const auto& [id, created] : *snapshots_)
+    if (meta::is_recovery_point(id)) state_.cursors.relayed.push_back(id);
 }
 
 Task<bool> PointSource::keeps(meta::SnapshotId id) {
@@ -41,10 +50,13 @@ Task<void> PointSource::keep_only(meta::SnapshotId base, meta::SnapshotId target
   const auto before = *snapshots_;
   for (const auto& [id, created] : before) {
     if (id == base || id == target) continue;
-    const meta::DeleteSnapshots remove{replica_.volume.id, {id}};
-    const auto deleted = co_await replica_.router.call(ShardId{0}, remove).result();
-    if (!deleted && deleted.error().code != Errc::not_permitted) co_return fail(deleted.error());  // held
+    if (!meta::is_recovery_point(id)) {  // its keeper deletes that
+      const meta::DeleteSnapshots remove{replica_.volume.id, {id}};
+      const auto deleted = co_await replica_.router.call(ShardId{0}, remove).result();
+      if (!deleted && deleted.error().code != Errc::not_permitted) co_return fail(deleted.error());  // held
+    }
     snapshots_->erase(id);
+    note_relayed();
   }
   co_return Result<void>();
 }
@@ -54,6 +66,36 @@ Task<u64> PointSource::digest_queues() {
   co_return derive_id(wire::encode_text(ends)).high;
 }
 
+Task<OfferPoint::Reply> PointSource::relay(OfferPoint::Reply reply) {
+  const PairState* origin = nullptr;
+  for (const auto& [link, pair] : replica_.pairs)
+    if (link != state_.link && !pair->points.is_peer_replica && (origin == nullptr || !origin->points.newest))
+      origin = pair;
+  if (origin == nullptr) {
+    reply.is_replica = true;
+    co_await keep_only(meta::SnapshotId(), meta::SnapshotId());
+    co_return reply;
+  }
+  const PairState::Points& points = origin->points;
+  if (!points.newest && points.failure && points.failure->code == Errc::unsupported)
+    co_return fail(Errc::unsupported);
+  if (!points.newest)
+    co_return fail(Errc::busy,
+                   fmt::format("the other site is a read-only replica, and has no recovery point of "
+                               "{} to pass on; see `claudefs site status` there",
+                               origin->pair.peer_name));
+  const meta::SnapshotRef point = points.newest->ref;
+  reply.age_ms = points.age_ms(replica_.now());
+  if (point.id == reply.base) co_return reply;
+  if (reply.base > point.id ||
+      meta::stored_ref({point.volume, reply.base}).volume != meta::stored_ref(point).volume)
+    reply.base = {};
+  (*snapshots_)[reply.target = point.id] = points.newest->created;
+  note_relayed();
+  co_await keep_only(reply.base, reply.target);
+  co_return reply;
+}
+
 Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
   if (replica_.level < meta::kRecoveryPointLevel) co_return fail(Errc::unsupported);
   const auto alone = co_await mutex_.lock();
@@ -61,14 +103,18 @@ Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
   const auto is_gone = [&](meta::SnapshotId id) {
     return id != meta::SnapshotId{} && !snapshots_->contains(id);
   };
-  OfferPoint::Reply reply{.is_replica = replica_.settings.read_only,
-                          .root = replica_.volume.root,
-                          .shards = replica_.shard_count};
+  OfferPoint::Reply reply{.root = replica_.volume.root, .shards = replica_.shard_count};
   if (!is_gone(request.base) && !is_gone(request.target))
     std::tie(reply.base, reply.target) = std::tie(request.base, request.target);
   co_await keep_only(reply.base, reply.target);
-  if (request.only_release || reply.is_replica || reply.target != meta::SnapshotId{}) co_return reply;
+  if (request.only_release || reply.target != meta::SnapshotId{}) co_return reply;
   queues_ = reply.queues = co_await digest_queues();
+  if (replica_.settings.read_only) co_return co_await relay(reply).result();
+  // Restoring such a point would delete all that had not arrived here.
+  if (const PairState* from = find_unfinished_copy(replica_);
+      from != nullptr && !CFS_MUTANT(site_point_of_partial_copy))
+    co_return fail(Errc::busy, fmt::format("the other site has not finished copying the volume from {}",
+                                           from->pair.peer_name));
   if (reply.base != meta::SnapshotId{} && reply.queues == request.queues) co_return reply;
   const meta::Snapshot taken = co_await replica_.take_snapshot(point_source_prefix(state_.link));
   (*snapshots_)[reply.target = taken.ref.id] = taken.created;

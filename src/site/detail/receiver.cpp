@@ -8,7 +8,7 @@ namespace claudefs::site {
 namespace {
 
 constexpr runtime::Duration kBusyFileInterval = 30s, kUrgentAfter = 5s, kNamedAfter = 5s, kParkAfter = 10s;
-constexpr runtime::Duration kMinBackoff = 1s, kMaxBackoff = 30s;
+constexpr runtime::Duration kRetryPullInterval = 1s;
 // The stored cursor stays before parked changes, so a new agent goes through at most this much again.
 constexpr runtime::Duration kMaxCursorAge = 1h;
 constexpr std::size_t kMaxWaiting = 64 * kMaxBatch, kRetriesPerPull = 256;
@@ -16,6 +16,16 @@ constexpr std::size_t kMaxWaiting = 64 * kMaxBatch, kRetriesPerPull = 256;
 bool needs_operator(const Error& why) { return is_refusal(why) && why.code != Errc::locked; }
 
 }  // namespace
+
+const PairState* find_unfinished_copy(const Replica& replica, u64 except_link) {
+  for (const auto& [link, pair] : replica.pairs) {
+    const u64 copied_in = pair->cursors.copied_in;
+    if (link != except_link && copied_in != replica.node.birth() &&
+        (replica.settings.joined || copied_in != 0))
+      return pair;
+  }
+  return nullptr;
+}
 
 Progress Receiver::progress() const {
   const runtime::Instant now = replica_.env.now();
@@ -84,7 +94,8 @@ void Receiver::unpark(ObjectId id, Waiting& each) {
   if (std::exchange(each.retry_at, std::nullopt)) requeue_.push_back(id);
 }
 
-void Receiver::defer(ObjectId id, std::string path, const Error& why, bool is_busy) {
+void Receiver::defer(ObjectId id, std::string path, const Error& why, bool is_busy,
+                     runtime::Duration park_after) {
   if (CFS_MUTANT(site_drops_deferred)) return;
   if (waiting_.size() >= kMaxWaiting && !waiting_.contains(id)) return requeue_.push_back(id);
   const runtime::Instant now = replica_.env.now();
@@ -98,8 +109,8 @@ void Receiver::defer(ObjectId id, std::string path, const Error& why, bool is_bu
       (each.busy || is_busy) && (transfer == nullptr || transfer->offer.file.snapshot == meta::SnapshotId{});
   const runtime::Duration age = now - each.since;
   each.retry_at.reset();
-  if (may_park_ && (is_refusal(why) || (why.code != Errc::busy && !each.busy && age > kParkAfter)))
-    each.retry_at = now + std::clamp<runtime::Duration>(age / 4, kMinBackoff, kMaxBackoff);
+  if (may_park_ && (is_refusal(why) || (why.code != Errc::busy && !each.busy && age >= park_after)))
+    each.retry_at = now + each.backoff.next();
   else
     requeue_.push_back(id);
   transfers.set_parked(id, each.retry_at.has_value());
@@ -115,14 +126,30 @@ void Receiver::note_outcome(const Batch& batch) {
     ends_refusal |= is_refusal(each->second.why);
     waiting_.erase(each);
   }
-  for (const auto& [id, why] : batch.deferred) defer(id, batch.path_of(id), why, batch.busy.contains(id));
+  // A whole chain of renames may wait for a refused one, and must not be merged again at full speed.
+  const runtime::Duration park_after =
+      std::ranges::any_of(std::views::values(batch.deferred), is_refusal) ? 0s : kParkAfter;
+  for (const auto& [id, why] : batch.deferred)
+    defer(id, batch.path_of(id), why, batch.busy.contains(id), park_after);
   for (const auto& [id, change] : batch.too_large)
     if (!batch.deferred.contains(id))
-      defer(id, printable(change.path), {Errc::too_big, change.reason}, false);
+      defer(id, printable(change.path), {Errc::too_big, change.reason}, false, park_after);
   if (!ends_refusal) return;
   next_retry_ = {};
   for (auto& [id, each] : waiting_)
     if (!is_refusal(each.why)) unpark(id, each);  // it may have waited for that one
+}
+
+// Changes that cannot be applied do not delay its end.
+void Receiver::note_first_copy(runtime::Instant pulled, bool is_peer_partial) {
+  if (state_.cursors.copied_in == replica_.node.birth() || is_peer_partial) return;
+  if (!copy_target_) copy_target_ = pulled;
+  if (!copy_pulled_ && applied_through >= *copy_target_) copy_pulled_ = replica_.env.now();
+  const auto is_under_way = [&](const Waiting& each) {
+    return each.since <= *copy_pulled_ && !each.retry_at && !is_refusal(each.why);
+  };
+  if (copy_pulled_ && std::ranges::none_of(std::views::values(waiting_), is_under_way))
+    state_.cursors.copied_in = replica_.node.birth();
 }
 
 Pull Receiver::plan_pull(std::vector<ObjectId>* retried) {
@@ -137,7 +164,7 @@ Pull Receiver::plan_pull(std::vector<ObjectId>* retried) {
   }
   std::ranges::sort(due);
   for (const auto& [at, id] : due | std::views::take(kRetriesPerPull)) retried->push_back(id);
-  if (!due.empty()) next_retry_ = now + kMinBackoff;
+  if (!due.empty()) next_retry_ = now + kRetryPullInterval;
   request.ids.insert(request.ids.end(), retried->begin(), retried->end());
   request.without_data = !retried->empty();
   request.requeue = requeue_;
@@ -176,6 +203,7 @@ Task<runtime::Duration> Receiver::round() {
   requeue_.clear();
   state_.addresses = std::move(reply.addresses);
   may_park_ = reply.too_large.has_value();
+  const bool is_peer_partial = reply.is_partial;
   Cursor next = reply.next;
   unread_ = reply.rest.pending;
   since_ = now + -std::chrono::milliseconds(std::min<u64>(reply.rest.lag_ms, UINT32_MAX));
@@ -200,6 +228,7 @@ Task<runtime::Duration> Receiver::round() {
   next_ = next;
   rest_.pending = unread_;
   applied_through = unread_ == 0 ? now : since_;
+  note_first_copy(now, is_peer_partial);
   // A short pause lets changes gather, and keeps those that cannot be applied from spinning.
   if (batch.applied.empty() && !requeue_.empty())
     co_return may_park_ || progress().error.empty() ? 300ms : 2s;

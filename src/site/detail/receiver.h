@@ -1,6 +1,7 @@
 // Pulls the other site's changes, batch by batch.
 #pragma once
 
+#include "runtime/backoff.h"
 #include "site/detail/batch.h"
 
 namespace claudefs::site {
@@ -17,13 +18,29 @@ struct PairState {
   // Stored beside the records.
   struct Cursors {
     Cursor received, sent;
+    u64 copied_in = 0;  // the birth of this cluster when it last finished a first copy from the other site
+    std::vector<meta::SnapshotId> relayed;  // recovery points from which the other site makes its own
     bool operator==(const Cursors&) const = default;
-    static auto fields(auto& self) { return field_list(self.received, self.sent); }
+    static auto fields(auto& self) {
+      return field_list(self.received, self.sent, self.copied_in, self.relayed);
+    }
   } cursors;
   std::vector<std::string> addresses;  // of the other site's nodes, by its own account
   std::set<InodeId> held;              // files that the other site may still read
+  struct Points {
+    // Since when the other site may differ from the newest point.
+    u64 age_ms(Hlc now) const;
+    std::optional<meta::Snapshot> newest;
+    meta::Time confirmed;  // the other site had not changed since `newest`
+    bool is_peer_replica = false;
+    std::optional<Error> failure;  // of the last attempt
+  } points;
   u64 source(u64 peer_birth) const { return (link + peer_birth * 0x9e3779b97f4a7c15) | 1; }
 };
+
+// A pair from which this site is still getting the volume: it has joined empty, or was restored from a
+// backup.
+const PairState* find_unfinished_copy(const Replica& replica, u64 except_link = 0);
 
 class Receiver {
  public:
@@ -50,15 +67,17 @@ class Receiver {
     bool busy = false;
     // Set for a parked change, which the other site has not queued again, and which is asked for by id.
     std::optional<runtime::Instant> retry_at;
+    runtime::Backoff backoff{1s, 30s, 125};
   };
   Task<Pull::Reply> fetch(Pull request);
   Task<std::optional<Pull::Reply>> next_page(Cursor* cursor);
   Pull plan_pull(std::vector<ObjectId>* retried);
   void unpark(ObjectId id, Waiting& each);
-  void defer(ObjectId id, std::string path, const Error& why, bool is_busy);
+  void defer(ObjectId id, std::string path, const Error& why, bool is_busy, runtime::Duration park_after);
   Task<runtime::Duration> round();  // returns the pause before the next
   Task<void> add_busy_files(Batch* batch);
   void note_outcome(const Batch& batch);
+  void note_first_copy(runtime::Instant pulled, bool is_peer_partial);
 
   Replica& replica_;
   PairState& state_;
@@ -68,6 +87,8 @@ class Receiver {
   Progress rest_;
   u64 unread_ = 0;         // entries of the other site's queues
   bool may_park_ = false;  // the other site counts parked changes as pending
+  // The first copy has the changes before `copy_target_`. All of them had been pulled at `copy_pulled_`.
+  std::optional<runtime::Instant> copy_target_, copy_pulled_;
   runtime::Instant cursor_stored_{}, next_retry_{};
   runtime::Instant since_, next_snapshot_{};  // the former: up to when all has arrived that is not waiting
 };

@@ -121,11 +121,16 @@ Task<Replica::Answers<Op>> Replica::query(std::set<typename Op::Key> keys, bool 
 
 template <class Op>
 Task<void> Replica::query_shard(ShardId shard, Op op, Answers<Op>* answers) {
-  while (!op.keys.empty()) {
+  // A reply may end early, and the remaining keys are then sent again.
+  constexpr std::size_t kMaxKeysPerCall = 1024;
+  const std::vector<typename Op::Key> keys = std::move(op.keys);
+  for (std::span rest(keys); !rest.empty();) {
+    const auto page = rest.first(std::min(rest.size(), kMaxKeysPerCall));
+    op.keys.assign(page.begin(), page.end());
     typename Op::Reply reply = co_await router.call(shard, op);
     for (std::size_t i = 0; i < reply.values.size(); ++i)
       (*answers)[op.keys.at(i)] = std::move(reply.values[i]);
-    op.keys.erase(op.keys.begin(), op.keys.begin() + std::ssize(reply.values));
+    rest = rest.subspan(reply.values.size());
   }
   co_return failure ? fail(*failure) : Result<void>();
 }

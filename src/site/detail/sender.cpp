@@ -170,6 +170,7 @@ Task<Pull::Reply> Sender::pull(Pull request) {
                                now > request.now ? "ahead of" : "behind"));
   Pull::Reply reply{replica_.node.birth()};
   reply.too_large.emplace();
+  reply.is_partial = find_unfinished_copy(replica_, state_.link) != nullptr;
   Queued queued;
   if (request.cursor) {
     const u64 births = derive_id(fmt::format("{} {}", reply.birth, request.birth)).low;

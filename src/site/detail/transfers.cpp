@@ -47,6 +47,7 @@ void Transfers::start(ObjectId id, const Offer& offer, const meta::Inode& base,
 }
 
 void Transfers::free_slot(const Transfer& transfer) {
+  CFS_CHECK(running_ != 0 && (running_large_ != 0 || !is_large_transfer(transfer.size)));
   --running_;
   if (is_large_transfer(transfer.size)) --running_large_;
 }

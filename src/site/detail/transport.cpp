@@ -6,6 +6,7 @@
 
 #include "codec/compress.h"
 #include "runtime/deadline.h"
+#include "runtime/pacer.h"
 
 namespace claudefs::site {
 namespace {
@@ -53,13 +54,13 @@ class MeteredStream final : public runtime::Stream {
   Task<std::size_t> read(MutableByteSpan into) override {
     const std::size_t got = co_await under_->read(into.first(slice_of(into.size())));
     traffic_->received += got;
-    co_await pace(&next_read_, got);
+    co_await pace(&reads_, got);
     co_return got;
   }
   Task<void> write(std::vector<Buffer> pieces) override {
     for (Buffer rest = Buffer::join(pieces); !rest.empty();) {
       const std::size_t length = slice_of(rest.size());
-      co_await pace(&next_write_, length);
+      co_await pace(&writes_, length);
       co_await under_->write(std::vector(1, rest.slice(0, length)));
       traffic_->sent += length;
       rest = rest.slice(length);
@@ -73,17 +74,15 @@ class MeteredStream final : public runtime::Stream {
   std::size_t slice_of(std::size_t size) const {
     return traffic_->bandwidth == 0 ? size : std::min<u64>(size, traffic_->bandwidth / 16);
   }
-  runtime::Task<void> pace(runtime::Instant* next, u64 bytes) {
-    if (traffic_->bandwidth == 0) co_return;
-    *next =
-        std::max(*next, env_.now() + -50ms) + runtime::Duration(bytes * 1'000'000'000 / traffic_->bandwidth);
-    if (*next > env_.now()) co_await env_.executor().sleep_until(*next);
+  runtime::Task<void> pace(runtime::Pacer* pacer, u64 bytes) {
+    const runtime::Instant due = pacer->reserve(env_.now(), bytes, traffic_->bandwidth).end;
+    if (due > env_.now()) co_await env_.executor().sleep_until(due);
   }
 
   runtime::Env& env_;
   StreamPtr under_;
   std::shared_ptr<Traffic> traffic_;
-  runtime::Instant next_read_{}, next_write_{};
+  runtime::Pacer reads_{50ms}, writes_{50ms};
 };
 
 }  // namespace

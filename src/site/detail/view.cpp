@@ -4,6 +4,7 @@
 
 #include "meta/acl.h"
 #include "meta/names.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::site {
 namespace {
@@ -60,8 +61,9 @@ Task<void> View::find_other_names(States* states, bool everywhere) {
 
 Task<View::States> View::read_states(std::set<meta::LocalId> locals) {
   States stable;
+  runtime::Backoff backoff(4ms, 64ms);
   for (int attempt = 0; attempt < kReadAttempts && !locals.empty(); ++attempt) {
-    if (attempt != 0) co_await replica_.env.executor().sleep(2ms * (1 << attempt));
+    if (attempt != 0) co_await replica_.env.executor().sleep(backoff.next());
     States states = co_await replica_.query<meta::ReadInodeStates>(locals, with_data_);
     // Names that were read later than the inode count only if it was not renamed in between.
     std::set<meta::LocalId> scattered;
