@@ -91,6 +91,7 @@ void Node::flip_random_bits(RandomStream& random, unsigned count) {
   }
 }
 void Node::fail_flushes(unsigned count) { disk_->fail_flushes(count); }
+void Node::set_hole_punching(bool supported) { disk_->set_hole_punching(supported); }
 u64 Node::disk_used() const { return disk_->used(); }
 void Node::add_device(const std::string& path, u64 bytes) { disk_->add_device(path, bytes); }
 DiskImage Node::disk_image() const { return disk_->image(); }

@@ -87,6 +87,7 @@ class Node final : public runtime::Env {
   // Makes exactly the next `count` flushes fail, of any files.
   void fail_flushes(unsigned count);
   // Bytes in files. Their limit is FaultOptions::disk_bytes.
+  void set_hole_punching(bool supported);  // it is at first
   u64 disk_used() const;
   // Something else takes all space on the disk but `free` bytes. Nothing: that space is free again.
   void fill_disk(std::optional<u64> free);

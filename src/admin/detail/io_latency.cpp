@@ -47,6 +47,13 @@ class TimedDirectFile : public TimedFile, public runtime::DirectFile {
   using TimedFile::TimedFile;
   Task<Result<void>> go_direct() override { return direct().go_direct(); }
   Task<Result<void>> discard(u64 offset, u64 length) override { return direct().discard(offset, length); }
+  Task<Result<void>> allocate_range(u64 offset, u64 length) override {
+    return direct().allocate_range(offset, length);
+  }
+  Task<Result<void>> punch_hole(u64 offset, u64 length) override {
+    return direct().punch_hole(offset, length);
+  }
+  Task<Result<bool>> is_at_its_path() override { return direct().is_at_its_path(); }
 
  private:
   runtime::DirectFile& direct() { return dynamic_cast<runtime::DirectFile&>(*file_); }

@@ -57,7 +57,14 @@ Task<Result<void>> UringFile::write_durably_at(u64 offset, std::vector<Buffer> p
 }
 Task<Result<void>> UringFile::flush() { return do_flush(state_); }
 Task<Result<void>> UringFile::flush_and_drop_cache() { return do_flush_and_drop_cache(state_); }
-Task<Result<void>> UringFile::allocate(u64 size) { return do_allocate(state_, size); }
+Task<Result<void>> UringFile::allocate(u64 size) { return do_allocate(state_, 0, size); }
+Task<Result<void>> UringFile::allocate_range(u64 offset, u64 length) {
+  return do_allocate(state_, offset, length);
+}
+Task<Result<void>> UringFile::punch_hole(u64 offset, u64 length) {
+  return do_punch_hole(state_, offset, length);
+}
+Task<Result<bool>> UringFile::is_at_its_path() { return do_is_at_its_path(state_); }
 Task<Result<void>> UringFile::truncate(u64 size) { return do_truncate(state_, size); }
 Task<Result<u64>> UringFile::size() { return do_size(state_); }
 Task<Result<void>> UringFile::go_direct() { return do_go_direct(state_); }
@@ -203,16 +210,41 @@ Task<Result<void>> UringFile::do_flush_and_drop_cache(Shared state) {
   co_return Result<void>();
 }
 
-Task<Result<void>> UringFile::do_allocate(Shared state, u64 size) {
+Task<Result<void>> UringFile::do_allocate(Shared state, u64 offset, u64 length) {
   const int status = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_fallocate(sqe, state->file.get(), 0, 0, static_cast<off_t>(size));
+    io_uring_prep_fallocate(sqe, state->file.get(), 0, static_cast<off_t>(offset),
+                            static_cast<off_t>(length));
   });
   if (status >= 0) co_return Result<void>();
   if (status != -EOPNOTSUPP) co_return fail_errno(-status, "reserve space in " + state->path);
   // This file system cannot reserve space. Set at least the size; then every write must flush metadata too.
   const u64 present = co_await do_size(state);
-  if (present < size) co_await do_truncate(state, size);
+  if (present < offset + length) co_await do_truncate(state, offset + length);
   co_return Result<void>();
+}
+
+Task<Result<void>> UringFile::do_punch_hole(Shared state, u64 offset, u64 length) {
+  int status = -EINTR;
+  while (status == -EINTR)
+    status = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+      io_uring_prep_fallocate(sqe, state->file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                              static_cast<off_t>(offset), static_cast<off_t>(length));
+    });
+  if (status == -EOPNOTSUPP || status == -ENOSYS)
+    co_return fail(Errc::unsupported, "the file system of " + state->path + " cannot punch holes");
+  if (status < 0) co_return fail_errno(-status, "punch a hole in " + state->path);
+  co_return Result<void>();
+}
+
+Task<Result<bool>> UringFile::do_is_at_its_path(Shared state) {
+  struct stat own{}, named{};
+  int error = 0;
+  co_await state->offload.run([&] {
+    if (::stat(state->path.c_str(), &named) < 0 || ::fstat(state->file.get(), &own) < 0) error = errno;
+  });
+  if (error == ENOENT || error == ENOTDIR) co_return false;
+  if (error != 0) co_return fail_errno(error, "look at " + state->path);
+  co_return own.st_dev == named.st_dev&& own.st_ino == named.st_ino;
 }
 
 Task<Result<void>> UringFile::do_truncate(Shared state, u64 size) {

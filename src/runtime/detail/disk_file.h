@@ -22,6 +22,9 @@ class UringFile final : public File, public DirectFile {
   Task<Result<u64>> size() override;
   Task<Result<void>> go_direct() override;
   Task<Result<void>> discard(u64 offset, u64 length) override;
+  Task<Result<void>> allocate_range(u64 offset, u64 length) override;
+  Task<Result<void>> punch_hole(u64 offset, u64 length) override;
+  Task<Result<bool>> is_at_its_path() override;
   int descriptor() const { return state_->file.get(); }
 
  private:
@@ -50,7 +53,9 @@ class UringFile final : public File, public DirectFile {
   static Task<void> open_direct(Shared state);
   static Task<Result<void>> do_flush(Shared state);
   static Task<Result<void>> do_flush_and_drop_cache(Shared state);
-  static Task<Result<void>> do_allocate(Shared state, u64 size);
+  static Task<Result<void>> do_allocate(Shared state, u64 offset, u64 length);
+  static Task<Result<void>> do_punch_hole(Shared state, u64 offset, u64 length);
+  static Task<Result<bool>> do_is_at_its_path(Shared state);
   static Task<Result<void>> do_truncate(Shared state, u64 size);
   static Task<Result<u64>> do_size(Shared state);
   static Task<Result<void>> do_go_direct(Shared state);

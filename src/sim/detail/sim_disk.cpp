@@ -184,7 +184,7 @@ void SimDisk::fill(std::optional<u64> free_bytes) {
 
 u64 SimDisk::used() const {
   u64 sum = 0;
-  for (const auto& [name, inode] : names_) sum += inode->content().size();
+  for (const auto& [name, inode] : names_) sum += inode->allocated();
   return sum;
 }
 

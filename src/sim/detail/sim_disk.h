@@ -32,6 +32,7 @@ class SimDisk final : public runtime::Disk {
   Result<void> check_works(const std::string& path) const;
   void misdirect_writes(u32 per_million) { misdirected_write_ = per_million; }
   void fill(std::optional<u64> free);
+  void set_hole_punching(bool supported) { punches_holes_ = supported; }
   u64 free() const;
   std::shared_ptr<SimInode> find(const std::string& path) const;
   std::vector<std::string> files() const;
@@ -98,6 +99,7 @@ class SimDisk final : public runtime::Disk {
   std::vector<NameChange> pending_;
   std::set<std::string> directories_;  // always durable
   unsigned failing_flushes_ = 0;
+  bool punches_holes_ = true;
   u64 order_ = 0;
   std::function<void()> watcher_;
   bool lies_ = false;

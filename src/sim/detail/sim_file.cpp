@@ -31,11 +31,18 @@ Task<Result<void>> SimFile::truncate(u64 size) { return do_resize(state_, size, 
 Task<Result<u64>> SimFile::size() { return do_size(state_); }
 Task<Result<void>> SimFile::go_direct() { return do_go_direct(state_); }
 Task<Result<void>> SimFile::discard(u64 offset, u64 length) { return do_discard(state_, offset, length); }
+Task<Result<void>> SimFile::allocate_range(u64 offset, u64 length) {
+  return do_allocate_range(state_, offset, length);
+}
+Task<Result<void>> SimFile::punch_hole(u64 offset, u64 length) {
+  return do_punch_hole(state_, offset, length);
+}
+Task<Result<bool>> SimFile::is_at_its_path() { return do_is_at_its_path(state_); }
 
-Result<void> SimFile::State::check_growth(u64 new_end) const {
+Result<void> SimFile::State::check_space(u64 offset, u64 end) const {
   if (!writable) return fail(Errc::not_permitted, path + " is open for reading only");
-  const u64 present = inode->content().size();
-  if (new_end > present && new_end - present > disk.free())
+  const u64 needed = end > offset ? end - offset - inode->allocated_in(offset, end - offset) : 0;
+  if (needed != 0 && needed > disk.free())
     return fail(Errc::no_space, path + ": the disk is full; delete files or add space");
   return {};
 }
@@ -87,7 +94,7 @@ Task<Result<void>> SimFile::do_write(Shared state, u64 offset, std::vector<Buffe
   // decides, and they must not change the run.
   if (state->direct && pieces.size() > 1) pieces.assign(1, Buffer::join(pieces));
   co_await state->disk.check_works(state->path);
-  co_await state->check_growth(offset + total);
+  co_await state->check_space(std::min(offset, state->inode->content().size()), offset + total);
   RandomStream& stream = state->disk.stream_;
   const bool fails = stream.chance(state->faults().write_error);
   if (fails) state->node.world().count_fault("write error");
@@ -128,7 +135,7 @@ Task<Result<void>> SimFile::do_flush_and_drop_cache(Shared state) {
 }
 
 Task<Result<void>> SimFile::do_resize(Shared state, u64 size, bool may_shrink) {
-  co_await state->check_growth(size);
+  co_await state->check_space(state->inode->content().size(), size);
   const u64 present = state->inode->content().size();
   if (size > present || (may_shrink && size < present)) {
     state->inode->resize(state->disk.next_order(), size);
@@ -136,6 +143,37 @@ Task<Result<void>> SimFile::do_resize(Shared state, u64 size, bool may_shrink) {
   }
   co_await state->disk.delay();
   co_return Result<void>();
+}
+
+Task<Result<void>> SimFile::do_allocate_range(Shared state, u64 offset, u64 length) {
+  co_await state->disk.check_works(state->path);
+  co_await state->check_space(offset, offset + length);
+  SimInode& inode = *state->inode;
+  constexpr u64 kBlock = DirectFile::kAlignment;
+  const u64 present = inode.content().size(), gap = (present + kBlock - 1) / kBlock * kBlock;
+  if (offset + length > present) {
+    const u64 order = state->disk.next_order();
+    inode.resize(order, offset + length);
+    if (offset > gap) inode.punch_hole(order, gap, offset - gap);
+    state->disk.changed();
+  }
+  inode.fill_holes(offset, length);
+  co_await state->disk.delay();
+  co_return Result<void>();
+}
+
+Task<Result<void>> SimFile::do_punch_hole(Shared state, u64 offset, u64 length) {
+  co_await state->disk.check_works(state->path);
+  if (!state->disk.punches_holes_) co_return fail(Errc::unsupported, state->path + ": no hole punching");
+  state->inode->punch_hole(state->disk.next_order(), offset, length);
+  state->disk.changed();
+  co_await state->disk.delay();
+  co_return Result<void>();
+}
+
+Task<Result<bool>> SimFile::do_is_at_its_path(Shared state) {
+  co_await state->disk.check_works(state->path);
+  co_return state->disk.find(state->path) == state->inode;
 }
 
 Task<Result<u64>> SimFile::do_size(Shared state) { co_return state->inode->content().size(); }

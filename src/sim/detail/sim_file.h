@@ -19,6 +19,9 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
   runtime::Task<Result<u64>> size() override;
   runtime::Task<Result<void>> go_direct() override;
   runtime::Task<Result<void>> discard(u64 offset, u64 length) override;
+  runtime::Task<Result<void>> allocate_range(u64 offset, u64 length) override;
+  runtime::Task<Result<void>> punch_hole(u64 offset, u64 length) override;
+  runtime::Task<Result<bool>> is_at_its_path() override;
 
  private:
   struct State {
@@ -29,8 +32,8 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
     bool writable;
     bool direct = false;
     const FaultOptions& faults() const { return node.disk_faults(); }
-    Result<void> check_growth(u64 new_end) const;
-    u64 other_place(u64 offset, u64 length);  // in this file, for a misdirected write
+    Result<void> check_space(u64 offset, u64 end) const;  // for this range to be allocated
+    u64 other_place(u64 offset, u64 length);              // in this file, for a misdirected write
   };
   using Shared = std::shared_ptr<State>;
   static runtime::Task<Result<std::size_t>> do_read(Shared state, u64 offset, MutableByteSpan into);
@@ -41,6 +44,9 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
   static runtime::Task<Result<u64>> do_size(Shared state);
   static runtime::Task<Result<void>> do_go_direct(Shared state);
   static runtime::Task<Result<void>> do_discard(Shared state, u64 offset, u64 length);
+  static runtime::Task<Result<void>> do_allocate_range(Shared state, u64 offset, u64 length);
+  static runtime::Task<Result<void>> do_punch_hole(Shared state, u64 offset, u64 length);
+  static runtime::Task<Result<bool>> do_is_at_its_path(Shared state);
   Shared state_;
 };
 

@@ -11,12 +11,14 @@ constexpr u64 kAtom = 512;
 void SimInode::apply(SparseBytes& to, const Change& change) {
   if (change.is_resize)
     to.resize(change.offset);
+  else if (change.hole != 0)
+    to.clear(change.offset, change.hole);
   else
     to.write(change.offset, change.bytes);
 }
 
 void SimInode::apply_torn(SparseBytes& to, const Change& change, const AtomFate& kept) {
-  if (change.is_resize) {
+  if (change.is_resize || change.hole != 0) {
     if (kept(0)) apply(to, change);
     return;
   }
@@ -31,6 +33,7 @@ void SimInode::apply_torn(SparseBytes& to, const Change& change, const AtomFate&
 void SimInode::write(u64 order, u64 offset, Buffer bytes) {
   latest_ = order;
   frozen_.reset();
+  fill_holes(offset, bytes.size());
   pending_.push_back({order, false, offset, std::move(bytes)});
   apply(current_, pending_.back());
 }
@@ -39,6 +42,37 @@ void SimInode::resize(u64 order, u64 size) {
   frozen_.reset();
   pending_.push_back({order, true, size, {}});
   apply(current_, pending_.back());
+}
+
+void SimInode::punch_hole(u64 order, u64 offset, u64 length) {
+  if (length == 0) return;
+  latest_ = order;
+  fill_holes(offset, length);
+  holes_[offset] = offset + length;
+  pending_.push_back({order, false, offset, {}, length});
+  apply(current_, pending_.back());
+}
+
+void SimInode::fill_holes(u64 offset, u64 length) {
+  frozen_.reset();
+  const u64 end = offset + length;
+  auto hole = holes_.upper_bound(offset);
+  if (hole != holes_.begin() && std::prev(hole)->second > offset) --hole;
+  while (hole != holes_.end() && hole->first < end) {
+    const auto [from, to] = *hole;
+    hole = holes_.erase(hole);
+    if (from < offset) holes_[from] = offset;
+    if (to > end) holes_[end] = to;
+  }
+}
+
+u64 SimInode::allocated_in(u64 offset, u64 length) const {
+  const u64 end = std::min(offset + length, current_.size());
+  if (offset >= end) return 0;
+  u64 bytes = end - offset;
+  for (const auto& [from, to] : holes_)
+    if (from < end && to > offset) bytes -= std::min(to, end) - std::max(from, offset);
+  return bytes;
 }
 
 void SimInode::flip(u64 offset, unsigned bit) {

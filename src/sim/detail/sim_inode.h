@@ -2,6 +2,7 @@
 // between.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -20,6 +21,11 @@ class SimInode {
   // `order` grows over all changes of a disk. The pieces of one write have the same.
   void write(u64 order, u64 offset, Buffer bytes);
   void resize(u64 order, u64 size);
+  void punch_hole(u64 order, u64 offset, u64 length);
+  // Only punched holes save space. A crash does not undo their accounting.
+  void fill_holes(u64 offset, u64 length);
+  u64 allocated_in(u64 offset, u64 length) const;
+  u64 allocated() const { return allocated_in(0, current_.size()); }
   // Damage at rest: also flips the bit in the durable content.
   void flip(u64 offset, unsigned bit);
   // The order of the latest change. A flush makes everything up to it durable.
@@ -47,6 +53,7 @@ class SimInode {
     bool is_resize;
     u64 offset;  // or the size
     Buffer bytes;
+    u64 hole = 0;  // its length, if this punches one
   };
   static void apply(SparseBytes& to, const Change& change);
   using AtomFate = std::function<bool(u64 atom)>;  // by its number in the file
@@ -56,6 +63,7 @@ class SimInode {
   SparseBytes current_;
   SparseBytes durable_;
   std::vector<Change> pending_;
+  std::map<u64, u64> holes_;  // end by offset; disjoint
   u64 latest_ = 0;
   u64 made_of_ = 0;  // a sum over the durable changes
   mutable std::shared_ptr<const SimInode> frozen_;

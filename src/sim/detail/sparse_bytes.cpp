@@ -37,6 +37,11 @@ void SparseBytes::write(u64 offset, ByteSpan bytes) {
   }
 }
 
+void SparseBytes::clear(u64 offset, u64 length) {
+  CFS_CHECK(offset % kPage == 0 && length % kPage == 0);
+  pages_.erase(pages_.lower_bound(offset / kPage), pages_.lower_bound((offset + length) / kPage));
+}
+
 std::size_t SparseBytes::read(u64 offset, MutableByteSpan into) const {
   if (offset >= size_) return 0;
   const std::size_t total = std::min<u64>(into.size(), size_ - offset);

@@ -16,6 +16,7 @@ class SparseBytes {
   u64 size() const { return size_; }
   void resize(u64 size);
   void write(u64 offset, ByteSpan bytes);  // extends the content if necessary
+  void clear(u64 offset, u64 length);      // whole pages; the size stays
   // Returns fewer bytes only at the end.
   std::size_t read(u64 offset, MutableByteSpan into) const;
   void flip(u64 offset, unsigned bit);  // requires offset < size()
