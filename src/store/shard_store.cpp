@@ -82,11 +82,11 @@ std::string name_of(const ShardKey& key) {
 
 // `device` is null for a directory.
 std::unique_ptr<ShardPlace> make_place(runtime::Env& env, std::string path,
-                                       std::unique_ptr<runtime::File> device, DeviceId id,
-                                       StripIndex& index) {
-  if (!device) return shards_in_directory(env, std::move(path), index);
+                                       std::unique_ptr<runtime::File> device,
+                                       const StripIndexOptions& options, StripIndex& index, LostStrip lost) {
+  if (!device) return shards_in_arenas(env, path, options, index, std::move(lost));
   const auto make = as_zoned(*device) != nullptr ? shards_in_zones : shards_on_device;
-  return make(env, std::move(path), std::move(device), id, index);
+  return make(env, std::move(path), std::move(device), options.device, index);
 }
 
 class PlacedShards final : public ShardStore {
@@ -95,7 +95,8 @@ class PlacedShards final : public ShardStore {
                const StripIndexOptions& options)
       : env_(env),
         index_(options.kv != nullptr ? *options.kv : own_kv_, options.device),
-        place_(make_place(env, std::move(path), std::move(device), options.device, index_)),
+        place_(make_place(env, std::move(path), std::move(device), options, index_,
+                          [this](ShardKey key) { close(key); })),
         bytes_max_(bytes_max),
         in_use_(std::make_shared<InUse>(env.executor())),
         background_(env.executor()) {}
@@ -199,6 +200,7 @@ class PlacedShards final : public ShardStore {
   u64 used_bytes() const override { return index_.totals().bytes; }
   u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
   void limit_to_free(u64 bytes) override { bytes_there_ = used_bytes() + bytes; }
+  DirectoryStats directory_stats() const override { return place_->stats(); }
 
   Task<void> stop() override {
     stopping_ = true;
@@ -315,7 +317,7 @@ class PlacedShards final : public ShardStore {
   }
 
   void close(const ShardKey& key) {
-    open_->erase(key);
+    if (open_) open_->erase(key);
     ++closed_;
   }
 
@@ -346,11 +348,11 @@ Task<Result<std::unique_ptr<ShardStore>>> open_place(runtime::Env& env, DevicePa
 
 Task<Result<std::unique_ptr<ShardStore>>> ShardStore::open(runtime::Env& env, std::string directory,
                                                            u64 bytes_max, StripIndexOptions index) {
-  return open_place(env, {std::move(directory), false}, bytes_max, index);
+  return open_place(env, {std::move(directory), false}, bytes_max, std::move(index));
 }
 Task<Result<std::unique_ptr<ShardStore>>> ShardStore::open_device(runtime::Env& env, std::string path,
                                                                   u64 bytes_max, StripIndexOptions index) {
-  return open_place(env, {std::move(path), true}, bytes_max, index);
+  return open_place(env, {std::move(path), true}, bytes_max, std::move(index));
 }
 
 }  // namespace claudefs::store

@@ -1,9 +1,10 @@
-// The shards of sealed segments on one node, in files of a directory or on a raw device. Formats:
+// The shards of sealed segments on one node, in a directory or on a raw device. Formats:
 // docs/formats/shard.md (a header with magic, version, segment, index, length and its own CRC; a CRC-32C for
 // every 4 KiB block, checked on every read) and device.md. A shard never changes once it is written, and
 // exists completely or not at all.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +39,16 @@ struct StripIndexOptions {
   DeviceId device{};
   // How long opening waits for the check of an existing index. The rest of it runs in the background.
   runtime::Duration check_wait = kIndexCheckWait;
+  // Whether a directory may put new strips in arena files (docs/formats/arena.md). Empty: never.
+  std::function<bool()> may_use_arenas = {};
+};
+inline constexpr u32 kArenaFormat = 4;  // the format of a data directory that permits them
+
+// Of a store in a directory. The counts begin when it is opened.
+struct DirectoryStats {
+  u64 flushes = 0;
+  u64 spare_bytes = 0;  // free for strips, although the file system counts them as used
+  u64 losses = 0;       // how often strips have left the store because their file was deleted or truncated
 };
 Result<void> drop_other_strip_indexes(Kv& kv, const std::vector<DeviceId>& devices);
 
@@ -85,6 +96,7 @@ class ShardStore {
   virtual runtime::Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) {
     return write(key, std::move(data));
   }
+  virtual DirectoryStats directory_stats() const { return {}; }
 };
 
 }  // namespace claudefs::store
