@@ -43,8 +43,8 @@ Task<Result<std::unique_ptr<store::ShardStore>>> DataDisks::open_shards(
     const Disk& disk, store::StripIndexOptions index) const {
   const store::DevicePath& where = disk.found.where;
   index.device = disk.found.superblock->device;
-  if (where.raw) return store::ShardStore::open_device(env_, where.path, disk.allowed, index);
-  return store::ShardStore::open(env_, where.path + "/shards", disk.allowed, index);
+  if (where.raw) return store::ShardStore::open_device(env_, where.path, disk.allowed, std::move(index));
+  return store::ShardStore::open(env_, where.path + "/shards", disk.allowed, std::move(index));
 }
 
 Task<Result<void>> DataDisks::open(u64 log_bytes, store::StripIndexOptions index) {
@@ -115,7 +115,8 @@ std::optional<u64> DataDisks::free_on(const Disk& disk) const {
 // First keeps room for the journal, the Raft log and a flush of the metadata store, because the node can do
 // nothing without them.
 u64 DataDisks::free_for_shards(const Disk& disk) const {
-  const u64 free = free_on(disk).value_or(~u64{0});
+  if (!free_on(disk)) return ~u64{0};
+  const u64 free = *free_on(disk) + disk.shards->directory_stats().spare_bytes;
   return is_home(disk) ? free - std::min(free, logs_.wanted()) : free;
 }
 
@@ -162,8 +163,11 @@ std::string DataDisks::node_fault() const {
 }
 
 u64 DataDisks::taken_out() const {
-  return static_cast<u64>(std::ranges::count_if(
-      disks_, [this](const Disk& disk) { return disk.shards != nullptr && !fault(disk).empty(); }));
+  u64 count = 0;
+  for (const Disk& disk : disks_)
+    if (disk.shards != nullptr)
+      count += (fault(disk).empty() ? 0 : 1) + disk.shards->directory_stats().losses;
+  return count;
 }
 
 }  // namespace claudefs::node

@@ -50,7 +50,7 @@ class DataDisks {
   std::vector<Device> devices() const;
   // Why the node is out of use as a whole: its home is, or all disks are. Empty: it is not.
   std::string node_fault() const;
-  u64 taken_out() const;  // disks that failed since open()
+  u64 taken_out() const;  // disks that failed since open(), and losses of arena files
 
  private:
   struct Disk {

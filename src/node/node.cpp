@@ -187,7 +187,10 @@ runtime::Task<Result<void>> Node::open_stores() {
   if (options_.reads == 1) co_await nodes_->learn(cluster::ToldNodes{{}, net::Birth::first_release});
   co_await founding_->complete(nodes_);
   journal_ = co_await store::Journal::open(env_, directories.journal(), journal_bytes_);
-  const store::StripIndexOptions index{.kv = kv_.get(), .check_wait = options_.index_check_wait};
+  const store::StripIndexOptions index{
+      .kv = kv_.get(), .check_wait = options_.index_check_wait, .may_use_arenas = [format = format_] {
+        return *format >= store::kArenaFormat;
+      }};
   co_return co_await data_disks_->open(journal_bytes_ + kRaftFilesMost * raft_file_bytes_, index).result();
 }
 

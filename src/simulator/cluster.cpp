@@ -157,6 +157,8 @@ void Cluster::start_server(Server& server) {
     options.copies = kCopies;
   }
   if (server.life % 2 == 1) options.index_check_wait = {};  // as with a large disk
+  // Such a server begins with strip files, and has arena files beside them after a restart.
+  server.machine->set_hole_punching(server.life != 0 || server.number % 3 != 1);
   if (options_.few_proposals) options.proposals_max = 2;
   if (options_.split_at != 0) {
     options.split.split_at = options.split.split_held_at = options_.split_at;

@@ -109,9 +109,9 @@ class Drill {
   }
 
   void judge(Server& server, const DamagePlace& place, const Damage& damage, DamageRow& row, bool found) {
-    // On a raw device, the entry of a removed shard is cleared a second after the shard is removed.
+    // In a table, the entry of a removed shard is cleared a second after the shard is removed.
     if (!place.entry_bytes.empty()) stage_.cluster.world().run_for(3s);
-    const bool still = damage.is_there(*server.machine, place);
+    const bool still = damage.is_there(server, place);
     row.found += found;
     row.mended += !still;
     if (place.unused) {

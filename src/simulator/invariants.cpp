@@ -450,9 +450,10 @@ void damage_at_rest(Cluster& cluster, Server& server, sim::RandomStream& random)
       u64 at = random.between(0, 4096 + u64{held.length} - 1);
       for (const DeviceShard& shard : on_device) {
         if (shard.key != key) continue;
-        path = kDataDirectory;
+        path = shard.path;
         at = shard.begin + at % shard.bytes;
       }
+      if (path.empty()) continue;  // an earlier fault has destroyed its entry
       CFS_CHECK(server.machine->flip_bit(path, at, static_cast<unsigned>(random.between(0, 7))));
       cluster.world().count_fault("bit flip at rest");
     }

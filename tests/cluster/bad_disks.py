@@ -8,6 +8,7 @@ import time
 import trees
 from bad_cluster import crc32c, flip, one_line
 from lib import IS_ROOT, Skip, call, check, claudefs, must, note, wait_for
+from strips import strip_bytes
 
 # Seconds that a node is away while its disk is replaced: the others notice, and then look what it lost.
 AWAY = 6
@@ -181,8 +182,7 @@ def said_since(v, mark):
 
 
 def shard_bytes(v, node):
-    files = glob.glob(os.path.join(v.pg.data(node), "shards", "**"), recursive=True)
-    return sum(os.path.getsize(f) for f in files if os.path.isfile(f))
+    return strip_bytes(v.pg.data(node))
 
 
 def wait_refilled(v, mark):

@@ -33,7 +33,7 @@ def rotate_data_keys(pg: Playground) -> None:
     restart(pg, 1, claudefs())
     check(keys(pg, "reencrypt")["data"]["oldest_epoch"] == 1, "re-encryption has not ended")
     pg.wait_settled()
-    check(chunk_versions(pg) == {4}, "the disks still have chunks under the old key")
+    wait_for(lambda: chunk_versions(pg) == {4}, 10, "disks without chunks under the old key", 1)
 
 
 def restart_all(pg: Playground) -> None:

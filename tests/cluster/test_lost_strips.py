@@ -1,9 +1,12 @@
-"""Strip files are deleted or truncated under running nodes: fsck or a read notices, without a scrub."""
+"""Strip files and arena files are deleted or truncated under running nodes, which is noticed without a scrub."""
 import os
+from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from lib import Done, Playground, call, check, claudefs, clean_environment, wait_for
-from test_scrub import check_files, scrub, shard_files, write_files
+from strips import arenas, strips
+from test_scrub import add_strip_files, check_files, scrub, write_files
 
 SCENARIO = {"area": "disks", "limit": 300, "gate": False}
 FILES = 12
@@ -13,24 +16,41 @@ def command(pg: Playground, line: str) -> Done:
     return call([claudefs(), *line.split(), "--cluster", pg.cluster_file], 180, env=clean_environment(pg.work))
 
 
-def delete_strips(pg: Playground, node: int) -> None:
-    for path in shard_files(pg, node):
-        os.unlink(path)
+def strip_files(pg: Playground, node: int) -> list[Path]:
+    return [strip.path for strip in strips(pg.data(node)) if not strip.entry]
+
+
+def lose_arena(pg: Playground, node: int, damage: Callable[[Path], None]) -> None:
+    before = strips(pg.data(node))
+    damage(before[0].path)
+    wait_for(lambda: (now := strips(pg.data(node))) != before and len(now) >= len(before), 60, "a rebuild")
+    pg.wait_whole()
+    check(scrub(pg)[0]["found"] == 0, "damage is left")
+
+
+def arena_is_lost(pg: Playground) -> None:
+    lose_arena(pg, 1, os.unlink)
+    lose_arena(pg, 3, lambda path: os.truncate(path, 7 << 20))
+    pg.remount()
+    check_files(f"{pg.mount}/files", FILES)
 
 
 def found_by_a_read(pg: Playground) -> None:
-    delete_strips(pg, 2)
+    add_strip_files(pg, 2, 1000)
+    for path in strip_files(pg, 2):
+        os.unlink(path)
     pg.remount()
     check_files(f"{pg.mount}/files", FILES)
-    wait_for(lambda: shard_files(pg, 2), 60, "a rebuild")
+    wait_for(lambda: strips(pg.data(2)), 60, "a rebuild")
     scrub(pg)  # reads skip parity
     pg.wait_whole()
 
 
 def found_by_fsck(pg: Playground) -> None:
+    add_strip_files(pg, 1, 2)
     pg.remount()
     check_files(f"{pg.mount}/files", FILES)  # now the nodes have the files open
-    deleted, *_, truncated = shard_files(pg, 1)
+    deleted, *_, truncated = strip_files(pg, 1)
     os.unlink(deleted)
     os.truncate(truncated, os.path.getsize(truncated) - 1)
     done = command(pg, "fsck")
@@ -45,7 +65,7 @@ def beyond_repair(pg: Playground) -> None:
     pg.umount(pg.mount)
     check(command(pg, "status --wait available --timeout 30").code == 0, "the cluster is not available")
     for node in (1, 2, 3):
-        for path in shard_files(pg, node):
+        for path in arenas(pg.data(node)) + strip_files(pg, node):
             os.truncate(path, 0)
     done = command(pg, "fsck")
     check(done.code == 3 and "lost_content" in done.out and "/files/piece-0" in done.out, done.out)
@@ -56,8 +76,9 @@ def beyond_repair(pg: Playground) -> None:
 
 def run(context: Any) -> None:
     pg = Playground(context.work, size="1GiB").up()
+    pg.wait_level()
     write_files(f"{pg.mount}/files", FILES)
     pg.wait_whole()
-    for step in (found_by_a_read, found_by_fsck, beyond_repair):
+    for step in (arena_is_lost, found_by_a_read, found_by_fsck, beyond_repair):
         context.steps.run(step.__name__, step, pg, limit=240)
     pg.destroy()

@@ -4,6 +4,7 @@ import random
 import time
 
 from lib import Playground, check, mib, note, wait_for
+from strips import strip_bytes
 
 SCENARIO = {"area": "space", "limit": 240, "gate": False}
 
@@ -61,16 +62,8 @@ class Files:
 
 
 def shard_bytes(pg):
-    """What lies in the nodes' shard files, header and redundancy included."""
-    total = 0
-    for n in range(1, pg.nodes + 1):
-        for directory, _, names in os.walk(os.path.join(pg.data(n), "shards")):
-            for name in names:
-                try:
-                    total += os.path.getsize(os.path.join(directory, name))
-                except FileNotFoundError:
-                    pass  # removed meanwhile
-    return total
+    """What lies in the nodes' strips, header and redundancy included."""
+    return sum(strip_bytes(pg.data(n)) for n in range(1, pg.nodes + 1))
 
 
 def amplification(pg, live):

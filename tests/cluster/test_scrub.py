@@ -1,10 +1,13 @@
 """Damage at rest: what lies in files changes beneath running servers; scrubbing finds and mends all of it before it is read."""
+import itertools
 import json
 import os
 import random
 import time
+from pathlib import Path
 
-from lib import Playground, check, claudefs, clean_environment, must
+from lib import Playground, check, claudefs, clean_environment, must, wait_for
+from strips import allocated_bytes, strip_bytes, strips
 
 SCENARIO = {"area": "disks", "limit": 240, "gate": True}
 
@@ -35,25 +38,9 @@ def check_files(base, count):
             check(f.read() == content(number), "piece %d reads otherwise than it was written" % number)
 
 
-def shard_files(pg, node):
-    found = []
-    for directory, _, names in os.walk(os.path.join(pg.data(node), "shards")):
-        found += [os.path.join(directory, name) for name in names if name.count(".") == 3]
-    return sorted(found)
-
-
-def shard_files_beside(path):
-    above = os.path.dirname(os.path.dirname(path))
-    return sorted(os.path.join(above, d, name) for d in os.listdir(above) for name in os.listdir(os.path.join(above, d)))
-
-
-# --- ways for a shard's file to go wrong; its parts as docs/formats/shard.md has them ---
+# --- ways for a strip to go wrong; its parts as docs/formats/shard.md has them ---
 
 HEADER = 64
-
-
-def table_end(path):
-    return HEADER + 4 * -(-int(path.rsplit(".", 1)[1], 16) // BLOCK)
 
 
 def change(path, draw, begin, end):
@@ -65,37 +52,55 @@ def change(path, draw, begin, end):
         f.write(bytes(b ^ (1 + draw.randrange(255)) for b in old))
 
 
-def change_byte(path, draw, begin, end):
-    at = draw.randrange(begin, end)
-    change(path, draw, at, at + 1)
+def change_byte(strip, draw, begin, end):
+    at = strip.offset + draw.randrange(begin, end)
+    change(strip.path, draw, at, at + 1)
 
 
-def change_block(path, draw):
-    at = draw.randrange(0, os.path.getsize(path), BLOCK)
-    change(path, draw, at, at + BLOCK)
+def change_block(strip, draw, _):
+    at = strip.offset + draw.randrange(0, strip.size, BLOCK)
+    change(strip.path, draw, at, at + BLOCK)
 
 
-def take_bytes_of_another(path, draw):
-    others = [p for p in shard_files_beside(path) if p != path]
-    with open(draw.choice(others), "rb") as f:
-        other = f.read()
-    with open(path, "r+b") as f:
-        f.write(other)
-        f.truncate()
+def take_bytes_of_another(strip, draw, others):
+    strip.write(0, draw.choice([other for other in others if other != strip]).read()[:strip.size])
+
+
+def cut(strip, draw, _):
+    at = draw.randrange(strip.size // 2)
+    strip.write(at, bytes(strip.size - at))
 
 
 DAMAGES = [
     ("a block", change_block),
-    ("a byte of the header", lambda path, draw: change_byte(path, draw, 0, HEADER)),
-    ("a byte of the table", lambda path, draw: change_byte(path, draw, HEADER, table_end(path))),
-    ("a byte of the padding", lambda path, draw: change_byte(path, draw, table_end(path), BLOCK)),
-    ("a byte of the content", lambda path, draw: change_byte(path, draw, BLOCK, os.path.getsize(path))),
-    ("cut", lambda path, draw: os.truncate(path, draw.randrange(os.path.getsize(path)))),
-    ("too long", lambda path, draw: os.truncate(path, os.path.getsize(path) + draw.randrange(1, BLOCK))),
-    ("empty", lambda path, draw: os.truncate(path, 0)),
-    ("gone", lambda path, draw: os.unlink(path)),
+    ("a byte of the header", lambda strip, draw, _: change_byte(strip, draw, 0, HEADER)),
+    ("a byte of the table", lambda strip, draw, _: change_byte(strip, draw, HEADER, strip.table_end)),
+    ("a byte of the padding", lambda strip, draw, _: change_byte(strip, draw, strip.table_end, BLOCK)),
+    ("a byte of the content", lambda strip, draw, _: change_byte(strip, draw, BLOCK, strip.size)),
+    ("zeros at the end", cut),
+    ("only zeros", lambda strip, draw, _: strip.write(0, bytes(strip.size))),
     ("another's bytes", take_bytes_of_another),
 ]
+# test_lost_strips.py does these to arena files.
+FILE_DAMAGES = [
+    ("cut", lambda strip, draw, _: os.truncate(strip.path, draw.randrange(strip.size))),
+    ("too long", lambda strip, draw, _: os.truncate(strip.path, strip.size + draw.randrange(1, BLOCK))),
+    ("empty", lambda strip, draw, _: os.truncate(strip.path, 0)),
+    ("gone", lambda strip, draw, _: os.unlink(strip.path)),
+]
+
+
+def add_strip_files(pg, node, count):
+    """Moves the last strips of a node's arena into strip files, as an earlier release would have stored them."""
+    pg.kill(node)
+    for strip in [strip for strip in strips(pg.data(node)) if strip.entry][-count:]:
+        segment, generation, index = strip.name
+        path = Path(pg.data(node), "shards", "shards", "%02x" % (segment & 0xff))
+        path.mkdir(exist_ok=True)
+        (path / ("%016x.%08x.%02x.%08x" % (segment, generation, index, strip.length))).write_bytes(strip.read())
+        strip.write(strip.entry - strip.offset, bytes(32))
+    pg.start(node)
+    pg.wait_whole()
 
 
 def damage_journal(pg, write, draw):
@@ -136,6 +141,7 @@ def run(context):
     rounds = context.pick(1, 3, 6)
     pg = Playground(context.work, size="1GiB" if context.size == "quick" else "4GiB").up()
     base = os.path.join(pg.mount, "scrub")
+    pg.wait_level()
     write_files(base, count)
     pg.wait_whole()
     clean, _ = scrub(pg)
@@ -144,17 +150,22 @@ def run(context):
     damaged, slowest = 0, 0.0
     for number in range(rounds):
         node = 1 + number % pg.nodes
-        paths = shard_files(pg, node)
-        check(len(paths) > len(DAMAGES), "node %d holds only %d shards" % (node, len(paths)))
-        for index, path in enumerate(paths):
-            DAMAGES[index % len(DAMAGES)][1](path, draw)
-        damaged += len(paths)
+        add_strip_files(pg, node, len(DAMAGES + FILE_DAMAGES))
+        held = strips(pg.data(node))
+        in_arenas, in_files = [each for each in held if each.entry], [each for each in held if not each.entry]
+        check(len(in_arenas) >= len(DAMAGES), "node %d holds only %d shards" % (node, len(held)))
+        plan = [*zip(in_arenas, itertools.cycle(DAMAGES)), *zip(in_files, itertools.cycle(DAMAGES + FILE_DAMAGES))]
+        for strip, (_, damage) in plan:
+            damage(strip, draw, in_arenas)
+        damaged += len(held)
         told, seconds = scrub(pg)
         slowest = max(slowest, seconds)
         found = {n["id"]: n["found"] for n in told["nodes"] if n["found"]}
-        check(found == {node: len(paths)}, "%d shards of node %d were damaged; found by node: %s" % (len(paths), node, found))
-        left = [DAMAGES[i % len(DAMAGES)][0] for i, path in enumerate(paths) if os.path.exists(path)]
-        check(not left, "damaged files are still there: %s" % left)
+        check(found == {node: len(held)}, "%d shards of node %d were damaged; found by node: %s" % (len(held), node, found))
+        wait_for(lambda: not {strip.name for strip in held} & {strip.name for strip in strips(pg.data(node))}, 30,
+                 "the removal of the damaged strips")
+        wait_for(lambda: allocated_bytes(pg.data(node)) < 1.05 * strip_bytes(pg.data(node)) + (5 << 20), 30,
+                 "the return of their space")
         pg.wait_whole()
     again, _ = scrub(pg)
     check(again["found"] == 0, "a second pass finds %s" % again)
@@ -164,7 +175,7 @@ def run(context):
     check_files(base, count)
     pg.fsck()
     return "%d damaged shards (%d kinds) found and mended, a pass with its repairs at most %.1f s; %s; all reads back" % (
-        damaged, len(DAMAGES), slowest, journal)
+        damaged, len(DAMAGES + FILE_DAMAGES), slowest, journal)
 
 
 def journal_drill(context, pg, draw):

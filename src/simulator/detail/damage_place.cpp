@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "base/zeros.h"
 #include "simulator/detail/device_shards.h"
 
 namespace claudefs::simulator {
@@ -91,28 +92,29 @@ Classes classes_of(Server& server, const std::string& path, const Buffer& bytes)
 
 constexpr u64 kEntryBytes = 32;
 
-// Draws a place in a shard on a raw device, or in one of the device's two superblocks.
-std::optional<DamagePlace> draw_on_device(Server& server, std::string_view type, sim::RandomStream& random) {
+DamagePlace draw_in_device_superblock(sim::RandomStream& random) {
   DamagePlace out;
   out.path = kDataDirectory;
-  if (type == "superblock") {
-    const u64 copy = random.between(0, 1);
-    out.offset = copy * kDamageBlock + random.between(0, kSuperblockHeader + 40);
-    out.name = "raw device, superblock";
-    return out;
-  }
-  const std::vector<DeviceShard> shards = shards_on_device(*server.machine);
-  if (type != "shard" || shards.empty()) return std::nullopt;
-  const DeviceShard& shard = shards[random.between(0, shards.size() - 1)];
+  const u64 copy = random.between(0, 1);
+  out.offset = copy * kDamageBlock + random.between(0, kSuperblockHeader + 40);
+  out.name = "raw device, superblock";
+  return out;
+}
+
+DamagePlace draw_in_units(Server& server, const DeviceShard& shard, sim::RandomStream& random) {
+  DamagePlace out;
+  out.path = shard.path;
+  out.name = shard.path == kDataDirectory ? "raw device" : "arena";
   if (random.chance(300'000)) {
     out.offset = shard.entry + random.between(0, kEntryBytes - 1);
-    out.name = "raw device, entry of a shard";
+    out.name += ", entry of a shard";
+    out.entry_of = shard.key;
     return out;
   }
   out.offset = shard.begin + random.between(0, random.coin() ? kShardHeader : shard.bytes - 1);
-  out.name = "raw device, shard";
+  out.name += ", shard";
   out.entry = shard.entry;
-  out.entry_bytes = *server.machine->file_content(kDataDirectory, shard.entry, kEntryBytes);
+  out.entry_bytes = *server.machine->file_content(shard.path, shard.entry, kEntryBytes);
   return out;
 }
 
@@ -123,7 +125,7 @@ struct DamagedFile {
 constexpr DamagedFile kTypes[] = {{"superblock", "superblock"},
                                   {"raft log", "raft/"},
                                   {"journal", "journal/"},
-                                  {"shard", "shards/"},
+                                  {"shard", "shards/shards/"},
                                   {"metadata store", "meta/image", false}};
 
 }  // namespace
@@ -132,16 +134,17 @@ std::optional<DamagePlace> draw_place(Server& server, bool running, sim::RandomS
   const DamagedFile& type = kTypes[random.between(0, std::size(kTypes) - 1)];
   if (running && !type.read_while_running) return std::nullopt;
   const bool raw = server.machine->file_identity(kDataDirectory) != nullptr;
-  if (raw && (type.name == "shard" || (type.name == "superblock" && random.coin())))
-    return draw_on_device(server, type.name, random);
+  if (raw && type.name == "superblock" && random.coin()) return draw_in_device_superblock(random);
   std::vector<std::string> paths;
   for (const std::string& path : server.machine->file_names()) {
     if (path == kDataDirectory) continue;
-    const std::optional<Buffer> content = server.machine->file_content(path);
-    if (inside_device(path).starts_with(type.prefix) && !content->empty() &&
+    if (inside_device(path).starts_with(type.prefix) && !server.machine->file_content(path, 0, 1)->empty() &&
         path.find("tmp") == std::string::npos)
       paths.push_back(path);
   }
+  if (type.name == "shard" && (paths.empty() || random.coin()))
+    if (const std::vector<DeviceShard> shards = shards_on_device(*server.machine); !shards.empty())
+      return draw_in_units(server, shards[random.between(0, shards.size() - 1)], random);
   if (paths.empty()) return std::nullopt;
   DamagePlace out;
   out.path = paths[random.between(0, paths.size() - 1)];
@@ -160,9 +163,14 @@ std::optional<DamagePlace> draw_place(Server& server, bool running, sim::RandomS
   return out;
 }
 
-bool Damage::is_there(const sim::Node& machine, const DamagePlace& place) const {
+bool Damage::is_there(Server& server, const DamagePlace& place) const {
+  const sim::Node& machine = *server.machine;
   const std::optional<Buffer> now = machine.file_content(place.path, place.offset, bytes.size());
   if (!now || machine.file_identity(place.path) != file || !(*now == bytes)) return false;
+  // Zeros are a valid part of a table, unless a shard that the server holds lacks its entry.
+  if (place.entry_of && all_zero(bytes))
+    return server.node->shards().contains(*place.entry_of) &&
+           std::ranges::count(shards_on_device(machine), *place.entry_of, &DeviceShard::key) == 0;
   return place.entry_bytes.empty() ||
          *machine.file_content(place.path, place.entry, place.entry_bytes.size()) == place.entry_bytes;
 }

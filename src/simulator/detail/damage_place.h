@@ -17,6 +17,7 @@ struct DamagePlace {
   // this place any more.
   u64 entry = 0;
   Buffer entry_bytes;
+  std::optional<store::ShardKey> entry_of;  // if the place is in the entry itself
 };
 // Draws a file type first, then a kind of bytes, then a byte, so that all file types are about equally
 // frequent. Returns nothing if the server has no file of that type. If the server is running, only files that
@@ -27,7 +28,7 @@ struct Damage {
   std::shared_ptr<const void> file;
   Buffer bytes;
   // False if the file is gone or was created anew, or if the place was overwritten.
-  bool is_there(const sim::Node& machine, const DamagePlace& place) const;
+  bool is_there(Server& server, const DamagePlace& place) const;
 };
 // Flips a bit, zeroes a sector or writes a block of noise, starting at place.offset. Returns nothing if the
 // file no longer exists or if its bytes did not change.

@@ -20,18 +20,16 @@ T number_at(const std::byte* at) {
   std::memcpy(&out, at, sizeof out);
   return out;
 }
-}  // namespace
 
-std::vector<DeviceShard> shards_on_device(const sim::Node& machine) {
-  std::vector<DeviceShard> out;
-  if (machine.file_identity(kDataDirectory) == nullptr) return out;
-  // The raw device of a simulated server has only one group.
-  const Buffer table = *machine.file_content(kDataDirectory, kTableAt, kTableBytes);
+// A simulated server uses only one group.
+void add_shards_of(const sim::Node& machine, const std::string& path, std::vector<DeviceShard>& out) {
+  const Buffer table = *machine.file_content(path, kTableAt, kTableBytes);
   for (u64 unit = 0; unit < table.size() / kEntry; ++unit) {
     const std::byte* entry = table.data() + unit * kEntry;
     const bool is_first_piece = entry[21] == std::byte{1} && number_at<u16>(entry + 24) == 0;
     if (!is_first_piece) continue;
     DeviceShard shard;
+    shard.path = path;
     shard.length = number_at<u32>(entry + 4);
     shard.key.segment = SegmentId{number_at<u64>(entry + 8)};
     shard.key.generation = number_at<u32>(entry + 16);
@@ -42,6 +40,13 @@ std::vector<DeviceShard> shards_on_device(const sim::Node& machine) {
     shard.bytes = std::min(head + shard.length, number_at<u16>(entry + 22) * kUnit);
     out.push_back(shard);
   }
+}
+}  // namespace
+
+std::vector<DeviceShard> shards_on_device(const sim::Node& machine) {
+  std::vector<DeviceShard> out;
+  for (const std::string& path : machine.file_names())
+    if (path == kDataDirectory || path.ends_with(".arena")) add_shards_of(machine, path, out);
   return out;
 }
 

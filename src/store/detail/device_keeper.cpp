@@ -20,7 +20,9 @@ using runtime::Task;
 namespace {
 constexpr runtime::Duration kTidyAfter = 1s;    // so that many removals share a turn, and discards are large
 constexpr runtime::Duration kTidyAgain = 10ms;  // if somebody waits for units that are still being read
+constexpr runtime::Duration kFlushTimeMax = 10ms;  // bounds the wait for writes in flight
 constexpr u32 kReadAttempts = 4;
+constexpr std::size_t kRunsPerDiscard = 4096;
 // Pages; with more, the device is failing and nothing may be written to it.
 constexpr u32 kUnreadableMost = 16;
 // Until the tables are read, new sequence numbers must exceed those that the index lost in a crash.
@@ -60,11 +62,18 @@ Task<Result<void>> DeviceKeeper::check_tables() {
   Pages wrong;
   while (checked_units_ < units_) {
     const Run group{checked_units_, std::min(kUnitsPerGroup, units_ - checked_units_)};
-    const std::vector<Piece> entries = co_await read_table(group, wrong);
+    std::vector<Piece> entries;
+    if (end_of_units(group.start) > group.start) {
+      entries = co_await read_table(group, wrong);
+      // Empty pages have no checksum, so a misdirected read would free the units of live strips.
+      if (!std::ranges::includes(entries, index_.pieces(group.start, group.start + group.count), {},
+                                 &Piece::start, &Piece::start))
+        entries = co_await read_table(group, wrong);
+    }
     if (stopping_) co_return fail(Errc::cancelled, path_ + " is stopping");
     for (const Piece& piece : entries) sequence_ = std::max(sequence_, piece.sequence);
     checked_units_ += group.count;
-    put_back(map_.check_group(group, entries, checked_units_ == units_));
+    found_free(map_.check_group(group, entries, checked_units_ == units_));
     co_await index_.status();
   }
   if (!wrong.empty())
@@ -77,7 +86,8 @@ Task<Result<void>> DeviceKeeper::check_tables() {
   if (wrong.empty()) co_return Result<void>();
   dirty_.merge(wrong);
   leaving_.push_back({units_, std::move(freed), ++asked_});
-  co_return co_await wait_for(asked_).result();
+  const Result<void> written = co_await wait_for(asked_).result();
+  co_return stalled_ ? Result<void>() : written;  // only deletes can end a stall, and they need the check
 }
 
 Task<Result<std::vector<Piece>>> DeviceKeeper::read_table(Run group, Pages& lost) {
@@ -109,7 +119,7 @@ bool DeviceKeeper::take_page(u32 page, ByteSpan bytes, std::vector<Piece>& out) 
   for (u32 i = 0; i < kUnitsPerPage; ++i) {
     const ByteSpan entry = bytes.subspan(u64{i} * kEntryBytes, kEntryBytes);
     const std::optional<Piece> piece = parse_entry(entry, page * kUnitsPerPage + i, device_);
-    if (piece && piece->start + piece->count <= units_)
+    if (piece && piece->start + piece->count <= end_of_units(piece->start))
       out.push_back(*piece);
     else
       good = good && all_zero(entry);
@@ -162,6 +172,13 @@ void DeviceKeeper::put_back(const std::vector<Run>& runs) {
   room_.notify_all();
 }
 
+void DeviceKeeper::release_units(const std::vector<Run>& runs) {
+  if (runs.empty()) return;
+  if (direct_ == nullptr || room_.has_waiters()) return put_back(runs);
+  unused_.insert(unused_.end(), runs.begin(), runs.end());
+  changed_.notify_all();
+}
+
 // The units are free, so ENOSPC is a fault of the device. As a mere refusal it would raise no alert.
 static Task<Result<void>> fail_if_pool_is_full(Task<Result<void>> write) {
   const Result<void> written = co_await std::move(write).result();
@@ -176,15 +193,40 @@ Task<Result<void>> DeviceKeeper::write_units(u32 first, std::vector<Buffer> bloc
   return fail_if_pool_is_full(block_->write(place_of_unit(first), std::move(blocks), {lifetime, durable}));
 }
 
-Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs) {
-  ready_.push_back({info, ++sequence_, std::move(runs)});
-  co_return co_await wait_for(++asked_).result();
+Task<Result<void>> DeviceKeeper::keep(ShardInfo info, std::vector<Run> runs, u64 epoch) {
+  if (epoch != epoch_ && !CFS_MUTANT(store_arena_commits_lost_write)) {
+    release_units(runs);
+    co_return fail(refusal_);
+  }
+  const auto pending = std::make_shared<Pending>(Strip{info, ++sequence_, std::move(runs)}, std::nullopt);
+  written_.push_back(pending);
+  ++asked_;
+  changed_.notify_all();
+  while (!pending->outcome && !broken_) co_await changed_.wait();
+  if (!pending->outcome) co_return fail(*broken_);
+  co_return *pending->outcome;
+}
+
+void DeviceKeeper::refuse_pending(const Error& why) {
+  ++epoch_;
+  refusal_ = why;
+  for (Batch* batch : {&staged_, &flushed_, &written_})
+    for (const auto& pending : std::exchange(*batch, {})) {
+      pending->outcome = fail(why);
+      if (batch != &staged_) {
+        release_units(pending->strip.runs);
+        continue;
+      }
+      map_.unstage(pending->strip);
+      remove(pending->strip);  // its entries may have reached the disk
+    }
+  changed_.notify_all();
 }
 
 Task<Result<void>> DeviceKeeper::wait_for(u64 turn) {
   changed_.notify_all();
-  while (done_ < turn && !broken_) co_await changed_.wait();
-  if (done_ < turn) co_return fail(*broken_);
+  while (done_ < turn && !broken_ && !stalled_) co_await changed_.wait();
+  if (done_ < turn) co_return fail(broken_ ? *broken_ : *stalled_);
   co_return Result<void>();
 }
 
@@ -218,23 +260,54 @@ Task<Result<void>> DeviceKeeper::verify(ShardKey key) {
   CFS_PROBE(store_device_entry_mended, "scrubbing finds a damaged entry on a raw device");
   dirty_.merge(wrong);
   co_await wait_for(++asked_);
+  const u32 unit = pieces.front().start;
+  const auto [path, offset] = locate(unit);
   co_return fail(Errc::corrupt, fmt::format("{}: the table's entry at {} did not check and was written anew",
-                                            path_, place_of_entry(pieces.front().start)));
+                                            path, offset - (place_of_unit(unit) - place_of_entry(unit))));
 }
 
-// Flushes the bytes first, then writes the entries for them.
+void DeviceKeeper::mark_flushed(std::size_t count) {
+  const auto end = written_.begin() + static_cast<std::ptrdiff_t>(count);
+  flushed_.insert(flushed_.end(), written_.begin(), end);
+  written_.erase(written_.begin(), end);
+}
+
+// A flush covers only the writes that had ended when it began. One that misses it waits for two more, so up
+// to that time is spent on waiting for those in flight.
+Task<Result<void>> DeviceKeeper::flush() {
+  const runtime::Instant until = env_.now() + 2 * flush_time_;
+  for (const u64 begun = writes_begun_; writes_ended_ < begun && env_.now() < until;)
+    (void)co_await changed_.wait_until(until);
+  const std::size_t covered = written_.size();
+  const runtime::Instant began = env_.now();
+  co_await file_->flush();
+  flush_time_ += (std::min(env_.now() - began, kFlushTimeMax) - flush_time_) / 4;
+  mark_flushed(CFS_MUTANT(store_device_flush_covers_later_writes) ? written_.size() : covered);
+  co_return Result<void>();
+}
+
+// Writes the entries of shards whose bytes are durable. The flush of these entries also serves the bytes of
+// the next turn's shards, so under load a turn has only one.
 Task<Result<void>> DeviceKeeper::take_turn() {
+  if (has_atomic_writes() || CFS_MUTANT(store_device_entry_before_bytes)) mark_flushed(written_.size());
+  if (flushed_.empty() && !written_.empty()) co_await flush();
   const u64 turn = asked_;
-  const std::vector<Strip> ready = std::exchange(ready_, {});
-  if (!ready.empty() && !has_atomic_writes() && !CFS_MUTANT(store_device_entry_before_bytes))
-    co_await file_->flush();
-  for (const Strip& strip : ready) {
-    mark(strip.pieces(), dirty_);
-    map_.stage(strip);
+  staged_ = std::exchange(flushed_, {});
+  for (const auto& pending : staged_) {
+    mark(pending->strip.pieces(), dirty_);
+    map_.stage(pending->strip);
   }
-  co_await write_pages(std::exchange(dirty_, {}));
-  for (const Strip& strip : ready)
-    if (const std::optional<Strip> replaced = map_.commit(strip)) remove(*replaced);
+  Pages pages = std::exchange(dirty_, {});
+  const Result<void> written = co_await write_pages(pages).result();
+  if (!written) {
+    dirty_.merge(pages);
+    co_return written;
+  }
+  for (const auto& pending : std::exchange(staged_, {})) {
+    const std::optional<Strip> replaced = map_.commit(pending->strip);
+    if (replaced && !replaced->runs.empty()) remove(*replaced);
+    pending->outcome = index_.status();
+  }
   co_await index_.status();
   done_ = turn;
   co_return Result<void>();
@@ -268,7 +341,7 @@ Task<Result<void>> DeviceKeeper::write_pages(Pages pages) {
     co_await index_.status();  // an incomplete page would erase strips
     co_await file_->write_at(place_of_entry(first * kUnitsPerPage), std::move(together));
   }
-  if (!pages.empty() && !CFS_MUTANT(store_device_skips_flush)) co_await file_->flush();
+  if (!pages.empty() && !CFS_MUTANT(store_device_skips_flush)) co_await flush();
   co_return Result<void>();
 }
 
@@ -281,7 +354,7 @@ Task<void> DeviceKeeper::write_tables() {
       tidy_at_ = env_.now() + (room_.has_waiters() ? kTidyAgain : kTidyAfter);
       if (!leaving_.empty()) asked_ = std::max(asked_, leaving_.back().turn);
     }
-    if (done_ < asked_) {
+    if (has_work()) {
       const Result<void> written = co_await take_turn().result();
       if (!written) {
         broken_ = Error{Errc::io_error, written.error().text};
@@ -292,7 +365,7 @@ Task<void> DeviceKeeper::write_tables() {
       changed_.notify_all();
     }
     release();
-    if (done_ < asked_) continue;
+    if (has_work()) continue;
     if (stopping_) co_return;
     if (leaving_.empty())
       co_await changed_.wait();
@@ -303,18 +376,12 @@ Task<void> DeviceKeeper::write_tables() {
 
 // Frees units that no entry mentions any more and nobody reads.
 void DeviceKeeper::release() {
-  bool any = false;
   std::erase_if(leaving_, [&](const Leaving& leaving) {
     const bool read = readers_.contains(leaving.first) && !CFS_MUTANT(store_device_reuses_what_is_read);
     if (leaving.turn > done_ || read) return false;
-    any = true;
-    if (direct_ == nullptr || room_.has_waiters())
-      put_back(leaving.runs);
-    else
-      unused_.insert(unused_.end(), leaving.runs.begin(), leaving.runs.end());
+    release_units(leaving.runs);
     return true;
   });
-  if (any) changed_.notify_all();
 }
 
 Task<void> DeviceKeeper::discard() {
@@ -324,20 +391,29 @@ Task<void> DeviceKeeper::discard() {
       continue;
     }
     FreeUnits joined;
-    for (const Run& run : std::exchange(unused_, {})) joined.add(run);
-    const std::vector<Run> runs = joined.runs();
+    for (std::size_t i = 0; i < kRunsPerDiscard && !unused_.empty(); ++i, unused_.pop_back())
+      joined.add(unused_.back());
+    std::vector<Run> runs = joined.runs();
+    std::set<Run> postponed;
     discarding_ = true;
     if (CFS_MUTANT(store_nvme_reuses_during_discard)) put_back(runs);
     for (const Run& run : runs) {
-      if (direct_ == nullptr || room_.has_waiters()) break;
+      if (direct_ == nullptr || room_.has_waiters() || stopping_) break;
       const Result<void> given =
           co_await direct_->discard(place_of_unit(run.start), u64{run.count} * kUnitBytes).result();
       if (given) continue;
+      if (given.error().code == Errc::no_space) {  // a file system may need a block to split an extent
+        postponed.insert(run);
+        continue;
+      }
       log::info("store", "the device takes no free room back", {log::kv("why", given.error().text)});
       direct_ = nullptr;
     }
     discarding_ = false;
+    std::erase_if(runs, [&](const Run& run) { return postponed.contains(run); });
+    unused_.insert(unused_.begin(), postponed.begin(), postponed.end());
     if (!CFS_MUTANT(store_nvme_reuses_during_discard)) put_back(runs);
+    if (!postponed.empty()) co_await env_.executor().sleep(kTidyAfter);
   }
 }
 

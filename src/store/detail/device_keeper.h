@@ -1,6 +1,6 @@
 // Keeps the tables of a raw device. It writes a shard's entries when the shard's bytes are durable. It reuses
 // units when no entry on the device mentions them any more. One task writes the tables; requests that come
-// while it writes share the next turn.
+// while it writes share the next turn. ArenaKeeper does the same in a directory.
 #pragma once
 
 #include <memory>
@@ -26,25 +26,41 @@ class DeviceKeeper {
         map_(index, device),
         changed_(env.executor()),
         room_(env.executor()) {}
+  virtual ~DeviceKeeper() = default;
 
   // Errors: those of the disk; no_space (the device is too small).
-  runtime::Task<Result<void>> open();
+  virtual runtime::Task<Result<void>> open();
   // Reads the tables and corrects the index. Meanwhile new strips go to the groups that it has read.
   runtime::Task<Result<void>> check();
   double checked_share() const { return static_cast<double>(checked_units_) / units_; }
   runtime::File& file() { return *file_; }
   u32 units() const { return units_; }
+  const std::string& path() const { return path_; }
+  // The file and offset of a unit, for messages.
+  virtual std::pair<std::string, u64> locate(u32 unit) const { return {path_, place_of_unit(unit)}; }
 
   // Waits if units are just being freed. Errors: no_space; the error after which nothing is written any more.
-  runtime::Task<Result<std::vector<Run>>> take(u32 count);
-  void put_back(const std::vector<Run>& runs);  // only units that were not passed to keep()
+  virtual runtime::Task<Result<std::vector<Run>>> take(u32 count);
+  void release_units(const std::vector<Run>& runs);  // only units that no entry mentions
+  // Changes when bytes that are written, but not committed, may have been lost.
+  u64 epoch() const { return epoch_; }
   runtime::Task<Result<void>> write_units(u32 first, std::vector<Buffer> blocks, runtime::Lifetime lifetime);
-  // Call this when the shard's bytes are written. When it ends, the shard exists durably.
-  runtime::Task<Result<void>> keep(ShardInfo info, std::vector<Run> runs);
+  // Call this when the shard's bytes are written. When it ends, the shard exists durably. `epoch`: from
+  // before the write.
+  runtime::Task<Result<void>> keep(ShardInfo info, std::vector<Run> runs, u64 epoch);
   void remove(const Strip& strip);  // that has left the index
   // Errors: corrupt (an entry of the shard was damaged, and has been written again).
   runtime::Task<Result<void>> verify(ShardKey key);
+  virtual runtime::Task<Result<void>> probe(ShardKey) {
+    co_return Result<void>();
+  }  // there is no file to lose
 
+  // A flush waits briefly for the shards between these calls, so that they share it.
+  void begin_writing() { ++writes_begun_; }
+  void end_writing() {
+    ++writes_ended_;
+    changed_.notify_all();
+  }
   // While a shard has readers, its units are not reused.
   void begin_reading(u32 first) { ++readers_[first]; }
   void end_reading(u32 first) {
@@ -56,16 +72,31 @@ class DeviceKeeper {
   runtime::Task<void> discard();
   void stop();
 
- private:
+ protected:
   // A removed shard whose units are not free yet.
   struct Leaving {
     u32 first = 0;
     std::vector<Run> runs;
     u64 turn = 0;  // the turn after which its entries are gone
   };
+  // A shard between keep() and its commit.
+  struct Pending {
+    Strip strip;
+    std::optional<Result<void>> outcome;
+  };
+  using Batch = std::vector<std::shared_ptr<Pending>>;
   static constexpr std::size_t kFreeRunsMax = 65'536;
   static constexpr u32 kRereadsMax = 1000;  // of damaged pages, per opening
 
+  // Where the existing units of this unit's group end; it may be beyond the group.
+  virtual u32 end_of_units(u32 /*unit*/) const { return units_; }
+  virtual void found_free(const std::vector<Run>& runs) { put_back(runs); }  // by the check
+  virtual runtime::Task<Result<void>> take_turn();
+  void refuse_pending(const Error& why);
+  void put_back(const std::vector<Run>& runs);
+  runtime::Task<Result<void>> flush();
+  void mark_flushed(std::size_t count);
+  bool has_work() const { return done_ < asked_ || !written_.empty() || !flushed_.empty(); }
   runtime::Task<Result<void>> check_tables();
   runtime::Task<Result<std::vector<Piece>>> read_table(Run group, Pages& lost);
   bool take_page(u32 page, ByteSpan bytes, std::vector<Piece>& out) const;
@@ -73,7 +104,6 @@ class DeviceKeeper {
   runtime::Task<Pages> find_wrong_pages(std::vector<Piece> pieces);
   runtime::Task<Result<void>> write_pages(Pages pages);
   runtime::Task<Result<void>> write_pages_atomically(Pages pages);
-  runtime::Task<Result<void>> take_turn();
   runtime::Task<Result<void>> wait_for(u64 turn);
   void release();
   // Then every write is durable by itself. It can only change to false.
@@ -97,7 +127,12 @@ class DeviceKeeper {
 
   runtime::Condition changed_;
   runtime::Condition room_;
-  std::vector<Strip> ready_;  // shards whose bytes are written but not flushed yet
+  Batch written_, flushed_, staged_;  // their bytes are written; durable; their entries are being written
+  u64 writes_begun_ = 0, writes_ended_ = 0;
+  runtime::Duration flush_time_{};  // a moving average
+  u64 epoch_ = 0;
+  Error refusal_;                 // why the epoch last changed
+  std::optional<Error> stalled_;  // while the tables cannot be written for lack of space
   Pages dirty_;
   u64 asked_ = 0, done_ = 0;  // numbers of turns
   std::vector<Leaving> leaving_;

@@ -128,8 +128,12 @@ void DeviceMap::stage(const Strip& strip) {
   for (const Piece& piece : strip.pieces()) staged_.emplace(piece.start, piece);
 }
 
-std::optional<Strip> DeviceMap::commit(const Strip& strip) {
+void DeviceMap::unstage(const Strip& strip) {
   for (const Run& run : strip.runs) staged_.erase(run.start);
+}
+
+std::optional<Strip> DeviceMap::commit(const Strip& strip) {
+  unstage(strip);
   return index_.put(strip);
 }
 

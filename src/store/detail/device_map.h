@@ -23,6 +23,7 @@ class DeviceMap {
 
   // A new strip appears in pages first, and in the index when those are durable.
   void stage(const Strip& strip);
+  void unstage(const Strip& strip);
   std::optional<Strip> commit(const Strip& strip);  // returns the strip that it replaces
 
   Buffer page(u32 number) const;

@@ -15,12 +15,19 @@ using Keeper = std::shared_ptr<DeviceKeeper>;
 // Units that were taken for a shard. Returns them, unless the keeper was told of the shard.
 class Taken {
  public:
-  Taken(Keeper keeper, std::vector<Run> runs) : keeper_(std::move(keeper)), runs_(std::move(runs)) {}
+  Taken(Keeper keeper, std::vector<Run> runs) : keeper_(std::move(keeper)), runs_(std::move(runs)) {
+    keeper_->begin_writing();
+  }
   Taken(const Taken&) = delete;
   Taken& operator=(const Taken&) = delete;
-  ~Taken() { keeper_->put_back(runs_); }
+  ~Taken() {
+    if (!runs_.empty()) keeper_->release_units(hand_on());
+  }
   const std::vector<Run>& runs() const { return runs_; }
-  std::vector<Run> hand_on() { return std::exchange(runs_, {}); }
+  std::vector<Run> hand_on() {
+    keeper_->end_writing();
+    return std::exchange(runs_, {});
+  }
 
  private:
   Keeper keeper_;
@@ -30,14 +37,20 @@ class Taken {
 Task<Result<void>> put_shard(Keeper keeper, ShardInfo info, std::vector<Buffer> image,
                              runtime::Lifetime lifetime) {
   Taken taken(keeper, co_await keeper->take(units_of_shard(info.length)));
+  const u64 epoch = keeper->epoch();
   std::vector<Buffer> left = in_blocks(std::move(image));
   for (const Run& run : taken.runs())
     co_await keeper->write_units(run.start, split_off(left, u64{run.count} * kUnitBytes), lifetime);
-  co_return co_await keeper->keep(info, taken.hand_on()).result();
+  co_return co_await keeper->keep(info, taken.hand_on(), epoch).result();
 }
 
 Task<Result<void>> verify_entries(Keeper keeper, ShardKey key) {
+  co_await keeper->probe(key);
   co_return co_await keeper->verify(key).result();
+}
+
+Task<Result<void>> probe_units(Keeper keeper, ShardKey key) {
+  co_return co_await keeper->probe(key).result();
 }
 
 class DeviceImage final : public ShardImage {
@@ -64,18 +77,15 @@ class DeviceImage final : public ShardImage {
 
 class DevicePlace final : public ShardPlace {
  public:
-  DevicePlace(runtime::Env& env, std::string path, std::unique_ptr<runtime::File> file,
-              const DeviceId& device, StripIndex& index)
-      : path_(std::move(path)),
-        index_(index),
-        keeper_(std::make_shared<DeviceKeeper>(env, path_, std::move(file), device, index)),
-        background_(env.executor()) {}
+  DevicePlace(runtime::Env& env, Keeper keeper, StripIndex& index)
+      : index_(index), keeper_(std::move(keeper)), background_(env.executor()) {}
 
-  const std::string& name() const override { return path_; }
+  const std::string& name() const override { return keeper_->path(); }
   std::string name_of(const ShardInfo& info) const override {
     const std::optional<Strip> strip = index_.find(info.key);
-    return fmt::format("{}, {} at {}", path_, shard_file_name(info),
-                       strip ? place_of_unit(strip->runs.front().start) : 0);
+    const auto [path, offset] =
+        keeper_->locate(strip && !strip->runs.empty() ? strip->runs.front().start : 0);
+    return fmt::format("{}, {} at {}", path, shard_file_name(info), offset);
   }
   Task<Result<void>> open() override {
     co_await keeper_->open();
@@ -104,7 +114,7 @@ class DevicePlace final : public ShardPlace {
     co_return Result<void>();
   }
   Task<Result<void>> verify(ShardInfo info) override { return verify_entries(keeper_, info.key); }
-  Task<Result<void>> probe(ShardInfo) override { co_return Result<void>(); }  // there is no file to lose
+  Task<Result<void>> probe(ShardInfo info) override { return probe_units(keeper_, info.key); }
   Task<void> stop() override {
     keeper_->stop();
     co_await background_.join();
@@ -113,7 +123,6 @@ class DevicePlace final : public ShardPlace {
  private:
   static Task<void> run(Keeper keeper, Task<void> (DeviceKeeper::*work)()) { co_await (*keeper.*work)(); }
 
-  std::string path_;
   StripIndex& index_;
   Keeper keeper_;
   runtime::Scope background_;
@@ -123,7 +132,13 @@ class DevicePlace final : public ShardPlace {
 std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path,
                                              std::unique_ptr<runtime::File> file, DeviceId device,
                                              StripIndex& index) {
-  return std::make_unique<DevicePlace>(env, std::move(path), std::move(file), device, index);
+  return shards_in_units(
+      env, std::make_shared<DeviceKeeper>(env, std::move(path), std::move(file), device, index), index);
+}
+
+std::unique_ptr<ShardPlace> shards_in_units(runtime::Env& env, std::shared_ptr<DeviceKeeper> keeper,
+                                            StripIndex& index) {
+  return std::make_unique<DevicePlace>(env, std::move(keeper), index);
 }
 
 }  // namespace claudefs::store::detail

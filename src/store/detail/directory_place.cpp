@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "store/detail/directory_sync.h"
+#include "store/detail/fixed.h"
 #include "store/detail/shard_place.h"
 
 namespace claudefs::store::detail {
@@ -30,9 +31,10 @@ class FileImage final : public ShardImage {
 
 class DirectoryPlace final : public ShardPlace {
  public:
-  DirectoryPlace(runtime::Env& env, std::string directory, StripIndex& index)
+  DirectoryPlace(runtime::Env& env, std::string directory, StripIndex& index, DisplacedStrip displaced)
       : env_(env),
         index_(index),
+        displaced_(std::move(displaced)),
         root_(std::move(directory) + "/shards"),
         own_temporary_(fmt::format("{}{}.", kTemporary, env.wall_now().ns)),
         syncs_(env) {}
@@ -41,6 +43,7 @@ class DirectoryPlace final : public ShardPlace {
   std::string name_of(const ShardInfo& info) const override { return path(info); }
   u64 bytes_of(u32 length) const override { return shard_file_bytes(length); }
   u64 bytes_most() const override { return ~u64{0}; }
+  DirectoryStats stats() const override { return {.flushes = flushes_ + syncs_.count()}; }
 
   Task<Result<void>> open() override {
     co_await env_.disk().make_directory(root_);
@@ -78,7 +81,7 @@ class DirectoryPlace final : public ShardPlace {
     if (!CFS_MUTANT(store_shard_name_not_synced)) co_await syncs_.sync(directory);
     if (is_being_checked(info.key) && !CFS_MUTANT(store_index_drops_new_strip))
       written_during_scan_.insert(info.key);
-    index_.put({info});
+    add_to_index(info);
     co_return index_.status();
   }
 
@@ -131,10 +134,34 @@ class DirectoryPlace final : public ShardPlace {
       after = page.back().key;
     }
     for (std::size_t i = 0; i < found.size(); ++i) {
-      if (!indexed[i] && !index_.find(found[i].key)) index_.put({found[i]});
+      if (!indexed[i]) {
+        const std::optional<Strip> other = index_.find(found[i].key);
+        if (!other) add_to_index(found[i]);
+        if (other && !other->runs.empty()) co_await keep_one_copy(found[i]);
+      }
       if ((i + 1) % kStripsPerYield == 0) co_await env_.executor().yield();
     }
     co_return index_.status();
+  }
+
+  void add_to_index(const ShardInfo& info) {
+    if (const std::optional<Strip> old = index_.put({info}); old && !old->runs.empty()) displaced_(*old);
+  }
+
+  // An arena has this strip too. A crash has undone the removal of either copy, which may be damaged.
+  Task<void> keep_one_copy(ShardInfo info) {
+    const Result<void> checked = co_await check_file(info).result();
+    if (checked)
+      add_to_index(info);
+    else if (checked.error().code == Errc::corrupt)
+      (void)co_await env_.disk().remove(path(info)).result();
+  }
+
+  Task<Result<void>> check_file(ShardInfo info) {
+    const std::unique_ptr<ShardImage> image = co_await find(info);
+    Buffer bytes = Buffer::allocate(round_up(bytes_of(info.length) + 1, kShardBlock), kShardBlock);
+    const std::size_t got = co_await image->read_at(0, bytes.mutable_span());
+    co_return check_shard_file(info, bytes.span().first(got));
   }
 
   Task<Result<std::vector<ShardInfo>>> scan(std::string directory) {
@@ -166,25 +193,29 @@ class DirectoryPlace final : public ShardPlace {
   Task<Result<void>> put_temporary(std::string temporary, std::vector<Buffer> image) {
     const std::unique_ptr<File> file = co_await env_.disk().open(temporary, runtime::OpenMode::create);
     co_await file->write_at(0, std::move(image));
+    ++flushes_;
     if (!CFS_MUTANT(store_shard_skips_flush)) co_await file->flush();
     co_return Result<void>();
   }
 
   runtime::Env& env_;
   StripIndex& index_;
+  DisplacedStrip displaced_;
   std::string root_;
   std::string own_temporary_;  // tells writes in progress from leftovers
   DirectorySync syncs_;
   std::set<std::string> directories_;  // directories that exist durably
   u64 temporaries_ = 0;
+  u64 flushes_ = 0;
   unsigned checked_ = 0;  // directories
   std::set<ShardKey> written_during_scan_;
   bool stopping_ = false;
 };
 }  // namespace
 
-std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index) {
-  return std::make_unique<DirectoryPlace>(env, std::move(directory), index);
+std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index,
+                                                DisplacedStrip displaced) {
+  return std::make_unique<DirectoryPlace>(env, std::move(directory), index, std::move(displaced));
 }
 
 }  // namespace claudefs::store::detail

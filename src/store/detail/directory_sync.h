@@ -17,12 +17,17 @@ class DirectorySync {
   runtime::Task<Result<void>> sync(std::string path) {
     std::shared_ptr<SharedRun>& run = runs_[path];
     if (run == nullptr) run = std::make_shared<SharedRun>(env_.executor());
-    return SharedRun::join(run, [this, path] { return env_.disk().sync_directory(path); });
+    return SharedRun::join(run, [this, path] {
+      ++count_;
+      return env_.disk().sync_directory(path);
+    });
   }
+  u64 count() const { return count_; }
 
  private:
   runtime::Env& env_;
   std::map<std::string, std::shared_ptr<SharedRun>> runs_;
+  u64 count_ = 0;
 };
 
 }  // namespace claudefs::store::detail

@@ -80,6 +80,19 @@ std::vector<Run> FreeUnits::runs() const {
   return out;
 }
 
+std::optional<Run> FreeUnits::take_near(u32 unit, u32 count) {
+  constexpr int kRunsTried = 64;
+  refill();
+  if (sizes_.empty() || sizes_.rbegin()->first < count) return std::nullopt;
+  Run run{sizes_.rbegin()->second, sizes_.rbegin()->first};
+  auto next = runs_.lower_bound(unit);
+  for (int tried = 0; tried < kRunsTried && next != runs_.end() && next->second < count; ++tried) ++next;
+  if (next != runs_.end() && next->second >= count) run = {next->first, next->second};
+  erase(run);
+  if (count != run.count) insert({run.start + count, run.count - count});
+  return Run{run.start, count};
+}
+
 std::vector<Run> FreeUnits::take(u32 count) {
   CFS_CHECK(count <= this->count());
   std::vector<Run> out;

@@ -26,6 +26,8 @@ class FreeUnits {
   void add(Run run);
   // Requires that `count` are free.
   std::vector<Run> take(u32 count);
+  // One run: the next that fits from `unit` on if that is near, or else a part of the largest.
+  std::optional<Run> take_near(u32 unit, u32 count);
   u64 count() const { return count_ + spilled_count_; }
   std::vector<Run> runs() const;  // without the spilled ones
 

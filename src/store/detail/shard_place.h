@@ -1,5 +1,5 @@
-// Where the bytes of shards lie: in files of a directory, or in units of a raw device. ShardStore does what
-// is the same for both: checksums, retries, limits. A place keeps the index up to date.
+// Where the bytes of shards lie: in a file each, or in units of arena files or a raw device. ShardStore does
+// what is the same for both: checksums, retries, limits. A place keeps the index up to date.
 #pragma once
 
 #include <memory>
@@ -49,9 +49,21 @@ class ShardPlace {
   virtual runtime::Task<Result<void>> verify(ShardInfo info) = 0;
   virtual runtime::Task<Result<void>> probe(ShardInfo info) = 0;  // see ShardStore
   virtual runtime::Task<void> stop() = 0;
+  virtual DirectoryStats stats() const { return {}; }
 };
 
-std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index);
+class DeviceKeeper;
+using LostStrip = std::function<void(ShardKey)>;           // has left the index without a call of remove()
+using DisplacedStrip = std::function<void(const Strip&)>;  // of an arena; a strip file has taken its row
+
+// A data directory: arena files, and strip files beside them.
+std::unique_ptr<ShardPlace> shards_in_arenas(runtime::Env& env, const std::string& directory,
+                                             const StripIndexOptions& options, StripIndex& index,
+                                             LostStrip lost);
+std::unique_ptr<ShardPlace> shards_in_directory(runtime::Env& env, std::string directory, StripIndex& index,
+                                                DisplacedStrip displaced);
+std::unique_ptr<ShardPlace> shards_in_units(runtime::Env& env, std::shared_ptr<DeviceKeeper> keeper,
+                                            StripIndex& index);
 std::unique_ptr<ShardPlace> shards_on_device(runtime::Env& env, std::string path,
                                              std::unique_ptr<runtime::File> file, DeviceId device,
                                              StripIndex& index);

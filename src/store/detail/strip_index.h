@@ -11,8 +11,8 @@ namespace claudefs::store::detail {
 
 struct Strip {
   ShardInfo info;
-  u64 sequence = 0;       // on a raw device
-  std::vector<Run> runs;  // on a raw device
+  u64 sequence = 0;       // unless it is a strip file
+  std::vector<Run> runs;  // likewise
   std::vector<Piece> pieces() const;
   static auto fields(auto& self) { return field_list(self.info.length, self.sequence, self.runs); }
 };
@@ -32,6 +32,7 @@ class StripIndex {
 
   // The first error of the store. After one, results may be incomplete and nothing is changed.
   Result<void> status() const { return status_; }
+  void invalidate(const Error& why) { status_ = fail(Errc::io_error, why.text); }  // the disk has failed
   const Totals& totals() const { return totals_; }
   std::optional<Strip> find(const ShardKey& key) const;
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;

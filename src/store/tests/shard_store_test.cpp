@@ -30,8 +30,7 @@ std::vector<Buffer> pieces_of(std::string_view text, std::size_t piece) {
   return out;
 }
 
-// Runs in a directory and on a raw device.
-class ShardStoreTest : public ::testing::TestWithParam<bool> {
+class ShardStoreTest : public ::testing::TestWithParam<Form> {
  protected:
   void open(u64 bytes_max = 1_GiB) {
     auto opened = store::run(*reactor, at.open(reactor->env(), bytes_max));
@@ -49,22 +48,20 @@ class ShardStoreTest : public ::testing::TestWithParam<bool> {
   }
   // Flips a bit of the shard, wherever it is.
   void flip(ShardKey key, u32 length, u64 byte, unsigned bit) {
-    if (at.raw)
-      flip_bit(at.path, place_on_device(at.path, key, byte), bit);
+    if (at.raw || at.arenas)
+      flip_bit(at.units_path(), place_on_device(at.units_path(), key, byte), bit);
     else
       flip_bit(path(key, length), byte, bit);
   }
   TemporaryDirectory directory;
-  const ShardsAt at =
-      GetParam() ? make_device(directory / "device", 64_MiB) : ShardsAt{directory.path(), false};
+  const ShardsAt at = GetParam() == Form::device ? make_device(directory / "device", 64_MiB)
+                                                 : ShardsAt::of(directory.path(), GetParam());
   std::unique_ptr<runtime::Reactor> reactor = make_reactor();
   std::unique_ptr<ShardStore> shards;
 };
-INSTANTIATE_TEST_SUITE_P(All, ShardStoreTest, ::testing::Bool(),
-                         [](const auto& info) { return info.param ? "OnADevice" : "InADirectory"; });
+INSTANTIATE_TEST_SUITE_P(All, ShardStoreTest, kForms, name_of_form);
 using ShardFilesTest = ShardStoreTest;
-INSTANTIATE_TEST_SUITE_P(All, ShardFilesTest, ::testing::Values(false),
-                         [](const auto&) { return "InADirectory"; });
+INSTANTIATE_TEST_SUITE_P(All, ShardFilesTest, ::testing::Values(Form::files), name_of_form);
 
 TEST_P(ShardStoreTest, HoldsWhatWasWrittenAlsoAfterReopening) {
   open();
@@ -187,7 +184,7 @@ TEST_P(ShardStoreTest, LimitsItsSpaceAndClearsLeftovers) {
   open(100'000);
   EXPECT_TRUE(write({SegmentId{1}, 0, 0}, std::string(60'000, 'x')).has_value());
   EXPECT_EQ(write({SegmentId{2}, 0, 0}, std::string(60'000, 'x')).error().code, Errc::no_space);
-  if (at.raw) return;
+  if (at.raw || at.arenas) return;
   const std::string leftover = directory / "shards/01/tmp.4";
   std::ofstream(leftover) << "half a shard";
   open(100'000);
@@ -237,11 +234,10 @@ Task<void> live_and_report(sim::Node& node, ShardsAt at, sim::RandomStream& draw
   const auto ended = co_await live(node, at, draw, known);
   ADD_FAILURE() << ended.error().to_string();
 }
-class ShardStoreSim : public ::testing::TestWithParam<bool> {};
-INSTANTIATE_TEST_SUITE_P(All, ShardStoreSim, ::testing::Bool(),
-                         [](const auto& info) { return info.param ? "OnADevice" : "InADirectory"; });
+class ShardStoreSim : public ::testing::TestWithParam<Form> {};
+INSTANTIATE_TEST_SUITE_P(All, ShardStoreSim, kForms, name_of_form);
 TEST_P(ShardStoreSim, AcknowledgedShardsSurviveCrashesOthersAreWholeOrAbsent) {
-  const ShardsAt at{"disk", GetParam()};
+  const ShardsAt at = ShardsAt::of("disk", GetParam());
   u64 written = 0;
   for (u64 seed = 1; seed <= 30 && !::testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
@@ -271,7 +267,7 @@ Task<Result<void>> open_and_check(sim::Node* node, ShardsAt at, Acknowledged* kn
   co_return Result<void>();
 }
 TEST_P(ShardStoreSim, AShardThatIsFoundAfterAKillSurvivesAPowerCut) {
-  const ShardsAt at{"disk", GetParam()};
+  const ShardsAt at = ShardsAt::of("disk", GetParam());
   for (u64 seed = 1; seed <= 30 && !::testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
     sim::World world(seed);

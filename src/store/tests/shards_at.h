@@ -1,4 +1,4 @@
-// Runs the same tests with both kinds of shard store: in a directory and on a raw device.
+// Runs the same tests with each kind of shard store: strip files, a raw device and arena files.
 #pragma once
 
 #include "store/detail/device_table.h"
@@ -8,18 +8,31 @@ namespace claudefs::store {
 
 inline constexpr DeviceId kDevice{std::byte{7}, std::byte{8}};
 
+enum class Form : u8 { files, device, arenas };
+inline const auto kForms = ::testing::Values(Form::files, Form::device, Form::arenas);
+inline std::string name_of_form(const ::testing::TestParamInfo<Form>& info) {
+  return info.param == Form::files ? "InADirectory" : info.param == Form::device ? "OnADevice" : "InArenas";
+}
+
 struct ShardsAt {
   std::string path;
   bool raw = false;
+  bool arenas = false;
 
+  static ShardsAt of(std::string path, Form form) {
+    return {std::move(path), form == Form::device, form == Form::arenas};
+  }
+  // The raw device, or the first arena file, which has the same layout.
+  std::string units_path() const { return raw ? path : path + "/arenas/0000.arena"; }
   runtime::Task<Result<std::unique_ptr<ShardStore>>> open(runtime::Env& env, u64 bytes_max,
                                                           Kv* kv = nullptr) const {
-    const StripIndexOptions index{kv, kDevice, {}};
+    const StripIndexOptions index{kv, kDevice, {}, [allowed = arenas] { return allowed; }};
     return raw ? ShardStore::open_device(env, path, bytes_max, index)
                : ShardStore::open(env, path, bytes_max, index);
   }
   u64 bytes_of(u32 length) const {
-    return raw ? u64{detail::units_of_shard(length)} * detail::kUnitBytes : detail::shard_file_bytes(length);
+    return raw || arenas ? u64{detail::units_of_shard(length)} * detail::kUnitBytes
+                         : detail::shard_file_bytes(length);
   }
 };
 

@@ -103,8 +103,8 @@ TEST(StripIndex, FreeRunsBeyondTheLimitStayUsable) {
 }
 
 struct IndexedDisk {
-  IndexedDisk(u64 seed, bool raw) : world(seed), at{"disk", raw} {
-    if (raw) node.add_device(at.path, 5_GiB);
+  IndexedDisk(u64 seed, Form form) : world(seed), at(ShardsAt::of("disk", form)) {
+    if (at.raw) node.add_device(at.path, 5_GiB);
   }
   static ShardKey key_of(u64 n) { return {SegmentId{n % 4 + n / 4 * 256}}; }
   static Buffer content_of(u64 n) { return Buffer::adopt(noise_text(1 + n * 300, n)); }
@@ -145,8 +145,12 @@ struct IndexedDisk {
   void check_all() {
     ASSERT_TRUE(world.run_until([&] { return store->index_status().has_value(); }, 1h));
     u64 used = 0;
+    const std::vector<std::string> files = node.file_names();
     for (const ShardInfo& strip : store->list()) {
-      used += at.bytes_of(strip.length);
+      // Beside arenas, a write during the check makes a strip file.
+      const bool is_file = std::ranges::any_of(
+          files, [&](const std::string& name) { return name.ends_with(shard_file_name(strip)); });
+      used += is_file ? shard_file_bytes(strip.length) : at.bytes_of(strip.length);
       EXPECT_TRUE(run(store->verify(strip.key)));
     }
     EXPECT_EQ(store->used_bytes(), used);
@@ -162,8 +166,8 @@ struct IndexedDisk {
   u64 written_early = 0;
 };
 
-using StripIndexOnDisk = ::testing::TestWithParam<bool>;
-INSTANTIATE_TEST_SUITE_P(Raw, StripIndexOnDisk, ::testing::Bool());
+using StripIndexOnDisk = ::testing::TestWithParam<Form>;
+INSTANTIATE_TEST_SUITE_P(All, StripIndexOnDisk, kForms, name_of_form);
 
 TEST_P(StripIndexOnDisk, LosesNothingWhenUsedDuringTheCheck) {
   u64 written_early = 0;
@@ -213,7 +217,7 @@ TEST_P(StripIndexOnDisk, ServesBeforeTheDiskIsReadAndPromisesNothingFromAStaleRo
 }
 
 TEST(StripIndex, AWriteRestoresAFileThatWasDeletedWhileOpen) {
-  IndexedDisk disk(1, false);
+  IndexedDisk disk(1, Form::files);
   disk.open(&disk.kv);
   const ShardKey key = disk.key_of(0);
   ASSERT_TRUE(disk.run(disk.write(0)));

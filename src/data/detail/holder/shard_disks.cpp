@@ -145,6 +145,16 @@ class ShardDisksImpl final : public ShardDisks {
     for (const One* disk : sound()) sum += disk->shards->capacity_bytes();
     return sum;
   }
+  store::DirectoryStats directory_stats() const override {
+    store::DirectoryStats sum;
+    for (const auto& disk : disks_) {
+      const store::DirectoryStats stats = disk->shards->directory_stats();
+      sum.flushes += stats.flushes;
+      sum.spare_bytes += stats.spare_bytes;
+      sum.losses += stats.losses;
+    }
+    return sum;
+  }
   Task<void> stop() override {
     for (const auto& disk : disks_) co_await disk->shards->stop();
   }
