@@ -53,6 +53,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
         stats.raw_used);
   gauge("claudefs_journal_live_bytes", "Journalled bytes not yet sealed.", stats.journal_bytes);
   gauge("claudefs_shard_bytes", "Bytes of sealed shards.", stats.shard_bytes);
+  set.add(MetricKind::counter, "claudefs_strip_flushes_total", "Flushes for strips in data directories.",
+          static_cast<double>(node.shards().directory_stats().flushes));
   for (const node::Device& device : node.devices()) {
     const admin::MetricSet::Labels labels{{"device", device.name}};
     set.add(MetricKind::gauge, "claudefs_device_used_bytes", "Bytes this node takes on the device.",
