@@ -4,6 +4,10 @@
 #include "meta/replica.h"
 
 namespace claudefs::app {
+
+constexpr std::string_view kDatabaseAdvice =
+    "files there may be from different moments: a database needs `claudefs site promote "
+    "--from-recovery-point`";
 namespace {
 constexpr runtime::Duration kSiteProbeInterval = std::chrono::seconds(1);
 constexpr runtime::Duration kSiteSilentAfter = std::chrono::seconds(5);
@@ -20,7 +24,7 @@ SiteMonitor::SiteMonitor(runtime::Env& env, std::array<Site, 2> sites, unsigned 
 bool SiteMonitor::begin_at_second() {
   if (!standby_answers()) return false;
   log::warn("failover", "the first site does not answer: mounting the other",
-            {log::kv("to", standby().cluster_file)});
+            {log::kv("to", standby().cluster_file), log::kv("note", kDatabaseAdvice)});
   current_ = 1;
   return true;
 }
@@ -81,7 +85,8 @@ void SiteMonitor::on_standby_answer() {
   }
   if (++standby_answers_ <= after_seconds_) return;
   log::warn("failover", "the site does not answer: moving to the other",
-            {log::kv("from", sites_[current_].cluster_file), log::kv("to", standby().cluster_file)});
+            {log::kv("from", sites_[current_].cluster_file), log::kv("to", standby().cluster_file),
+             log::kv("note", kDatabaseAdvice)});
   sites_[current_].answered_at.reset();
   current_ = 1 - current_;
   sites_[current_].was_used = true;

@@ -146,7 +146,12 @@ Reply promote_pair(Context* context, Call call) {
   Json result = co_await report_pairs(context, call);
   for (const Json& each : result.value("pairs", Json::array()))
     context->show(fmt::format("'{}' is writable at this site\n", each["volume"].get<std::string>()));
-  if (point.empty()) co_return result;
+  if (point.empty()) {
+    context->warn(
+        "Files that the other site was writing may be from different moments. For a database, run this "
+        "again with --from-recovery-point.\n");
+    co_return result;
+  }
   context->show(fmt::format("from {}: ", point));
   call.id = point.substr(0, point.find('@'));
   call.body["name"] = point.substr(call.id.size() + 1);

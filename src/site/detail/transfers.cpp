@@ -307,27 +307,18 @@ void Transfers::refer_to_draft(ObjectId id, std::vector<Piece>& pieces, meta::Co
 }
 
 Task<std::vector<Piece>> Transfers::refer_to_stored(std::vector<Piece> pieces, meta::ContentDelta* delta) {
-  std::map<ShardId, data::PinChunks> pins;
+  std::vector<codec::ChunkHash> hashes;
   for (const Piece& piece : pieces)
-    if (piece.length > meta::kInlineMax)
-      pins[meta::shard_of_chunk(piece.hash, replica_.shard_count)].hashes.push_back(piece.hash);
-  std::vector<Task<data::ChunkPlaces>> calls;
-  for (const auto& [shard, pin] : pins) calls.push_back(replica_.router.call(shard, pin));
-  std::map<codec::ChunkHash, data::ChunkPlace> stored;
-  auto asked = pins.begin();
-  for (Result<data::ChunkPlaces>& reply :
-       co_await runtime::join_all(replica_.env.executor(), std::move(calls))) {
-    const data::ChunkPlaces places = co_await std::move(reply);
-    delta->valid_until = std::min(delta->valid_until, places.valid_until);
-    for (std::size_t i = 0; i < places.places.size(); ++i)
-      stored[asked->second.hashes.at(i)] = places.places[i];
-    ++asked;
-  }
+    if (piece.length > meta::kInlineMax) hashes.push_back(piece.hash);
+  if (hashes.empty()) co_return pieces;
+  const data::PinnedChunks pinned = co_await replica_.chunks->pin(hashes);
+  delta->valid_until = std::min(delta->valid_until, pinned.valid_until);
+  std::map<codec::ChunkHash, std::optional<meta::ChunkRef>> stored;
+  for (std::size_t i = 0; i < hashes.size(); ++i) stored[hashes[i]] = pinned.chunks.at(i);
   std::erase_if(pieces, [&](const Piece& piece) {
-    const data::ChunkPlace& place = stored[piece.hash];
-    if (!place.found || place.chunk_length != piece.length) return false;
-    delta->extents.push_back(
-        {piece.offset, piece.length, meta::ChunkRef{piece.hash, place.location, place.chunk_length}});
+    const std::optional<meta::ChunkRef>& chunk = stored[piece.hash];
+    if (!chunk || chunk->chunk_length != piece.length) return false;
+    delta->extents.push_back({piece.offset, piece.length, *chunk});
     return true;
   });
   co_return pieces;
