@@ -49,7 +49,7 @@ if(NOT CMAKE_BINARY_DIR STREQUAL "${CMAKE_SOURCE_DIR}/build/release")
   add_executable(claudefs-sim simtool/main.cpp)
   # All of access/ and app/, for their seeded bugs; nothing here calls them.
   target_link_libraries(claudefs-sim PRIVATE cfs_simtool cfs_app "$<LINK_LIBRARY:WHOLE_ARCHIVE,cfs_kv>")
-  set_property(TARGET claudefs-sim PROPERTY LINK_LIBRARY_OVERRIDE "WHOLE_ARCHIVE,cfs_access_fuse,cfs_access_nfs,cfs_app")
+  set_property(TARGET claudefs-sim PROPERTY LINK_LIBRARY_OVERRIDE "WHOLE_ARCHIVE,cfs_events,cfs_access_fuse,cfs_access_nfs,cfs_app")
   if(NOT CLAUDEFS_SANITIZE)
     target_link_libraries(claudefs-sim PRIVATE PkgConfig::jemalloc)
   endif()

@@ -155,8 +155,8 @@ void judge_data(StatusReport& report) {
         fmt::format("the cluster will be full in {:.1f} days at last week's rate: delete data or add a node",
                     *days));
   for (const RackReport& rack : report.racks)
-    if (std::string alert = rack.alert(); !alert.empty())
-      add_alert(report, "rack_risk", Severity::warning, std::move(alert), rack.name);
+    if (const std::string alert = rack.alert(); !alert.empty())
+      add_alert(report, "rack_risk", Severity::warning, alert, rack.name);
 }
 
 // Metadata shards that are still on their way to new nodes. Of some the members may not be known yet.
