@@ -5,6 +5,7 @@
 
 #include "cluster/shard_call.h"
 #include "events/operations.h"
+#include "runtime/backoff.h"
 #include "runtime/scope.h"
 
 namespace claudefs::events {
@@ -37,7 +38,7 @@ class Notifier {
   std::optional<i64> unreachable_since_;
   bool has_reported_quorum_ = false;
   std::string error_;
-  runtime::Duration pause_{};
+  runtime::Backoff backoff_{std::chrono::seconds(5), std::chrono::minutes(5)};
   runtime::Instant retry_at_{};
   runtime::Scope scope_;
 };

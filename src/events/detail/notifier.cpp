@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 namespace {
 
-constexpr runtime::Duration kPollEvery = 3s, kFirstRetry = 5s, kLongestRetry = 5min;
+constexpr runtime::Duration kPollEvery = 3s;
 
 }  // namespace
 
@@ -47,7 +47,7 @@ Task<Result<void>> Notifier::send_pending() {
   const i64 now = seconds_now(parts_.env);
   if (!known_.has_pending) {
     error_.clear();
-    pause_ = {};
+    backoff_.reset();
     retry_at_ = {};
   }
   const bool is_free = state.holder == parts_.self || state.held_until <= now;
@@ -84,8 +84,8 @@ Task<void> Notifier::report_lost_quorum() {
 Task<bool> Notifier::attempt(std::vector<Event> batch) {
   const Result<void> sent = co_await parts_.send(std::move(batch));
   error_ = sent ? "" : sent.error().text;
-  pause_ = sent ? runtime::Duration() : std::clamp(2 * pause_, kFirstRetry, kLongestRetry);
-  retry_at_ = parts_.env.now() + pause_;
+  if (sent) backoff_.reset();
+  retry_at_ = parts_.env.now() + (sent ? runtime::Duration() : backoff_.next());
   if (!sent) log::warn("events", "alerts cannot be sent, and will be retried", {log::kv("error", error_)});
   co_return sent.has_value();
 }

@@ -10,6 +10,7 @@
 
 #include "base/hex.h"
 #include "bootstrap/host.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 #include "web/route.h"
 
@@ -102,7 +103,7 @@ Task<bool> Backlog::submit(runtime::Env& env, cluster::Router& router, nlohmann:
 runtime::Task<void> flush_periodically(Backlog backlog, runtime::Env* env, cluster::Router* router) {
   for (;;) {
     co_await runtime::sleep_until_round(env->executor(), kFlushInterval);
-    (void)co_await backlog.flush(*env, *router);
+    runtime::report_outcome("audit_backlog", co_await backlog.flush(*env, *router).result());
   }
 }
 

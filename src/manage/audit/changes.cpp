@@ -2,6 +2,7 @@
 
 #include "manage/reports/change_records.h"
 #include "meta/open_audit.h"
+#include "runtime/periodic.h"
 #include "runtime/rounds.h"
 
 namespace claudefs::manage::audit {
@@ -140,7 +141,8 @@ runtime::Task<void> record_all_changes(meta::ShardService* service, cluster::Rou
     const Result<std::vector<meta::Volume>> volumes = audited_volumes(*service->machine(ShardId{0}));
     if (!volumes) continue;
     for (const meta::Volume& volume : *volumes)
-      (void)co_await record_changes(feed::Source(env, *router, volume));
+      runtime::report_outcome("audit_changes",
+                              co_await record_changes(feed::Source(env, *router, volume)).result());
   }
 }
 

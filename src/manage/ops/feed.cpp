@@ -19,6 +19,7 @@
 #include "meta/hlc.h"
 #include "meta/level.h"
 #include "meta/recovery_points.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::manage {
 namespace {
@@ -64,6 +65,7 @@ class Delivery {
       if (done.error().code == Errc::stale && flags_.resync) done = co_await resync().result();
       if (done) continue;
       if (!flags_.follow || !is_retryable(done.error().code)) co_return done;
+      const runtime::Duration pause = backoff.next();
       fmt::print(stderr, "claudefs: {}; retrying\n", done.error().text);
       co_await source_.env.executor().sleep(1s);
     }
@@ -185,8 +187,8 @@ class Delivery {
   feed::Task<void> post(json changes) {
     const std::string body = compact(
         {{"type", "claudefs.changes"}, {"volume", source_.volume.name}, {"data", std::move(changes)}});
-    runtime::Duration pause = 1s;
-    for (int attempt = 1;; ++attempt, pause = std::min<runtime::Duration>(pause * 2, 60s)) {
+    runtime::Backoff backoff(1s, 60s);
+    for (int attempt = 1;; ++attempt) {
       const auto reply =
           co_await http_->send(feed::webhook_request(flags_.webhook, secret_, body, source_.env.wall_now()))
               .result();
