@@ -229,7 +229,8 @@ def replies(web: Gateway, paths: list[str]) -> Json:
 
 
 # Each executable runs these with its own N. The units must mean the same to both.
-CHANGES = ("tenant create tN --bytes 1.5G --inodes 9000", "volume create vN tenant=tN trash=48h changes=on retention=on",
+CHANGES = ("tenant create tN --bytes 1.5G --inodes 9000",
+           "volume create vN tenant=tN trash=48h changes=on retention=on",
            "quota set --volume vN --bytes 10M --soft-bytes 5M --inodes 100 --grace-days 1.5",
            "qos set --volume vN --max-read 100MiB --max-ops 500 --p99 20ms",
            "export add vN --to 127.0.0.1 --ro-to 127.0.0.2 --anon-uid 7 --squash all", "snapshot create vN@a",
