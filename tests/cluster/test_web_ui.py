@@ -10,7 +10,7 @@ from site_tools import conflicts, wait_for_sync
 from snapshot_tools import admin
 from stores import Store
 
-SCENARIO = {"area": "admin", "limit": 1200, "gate": False}
+SCENARIO = {"area": "admin", "limit": 1800, "gate": False}
 MARKUP_NAME = "<img src=x onerror=alert(1)>=1+1\n\udcff.txt"
 MIB_BY_VOLUME = {"datasets": {"imagenet": 21, "speech/raw": 9, "speech": 4}, "home": {"ada": 8, "otto": 5, "vera": 2}}
 
@@ -51,8 +51,11 @@ def one_cluster(work: str) -> None:
     check(json.loads(web.command("export", "list", "--json").out)[0]["read_only"], "the UI did not change the export")
     status = pg.status()
     check(status["drain"]["leaving"] == [4] or len(status["nodes"]) == 3, "the UI did not remove node 4")
+    web.api("POST", "/volumes", name="longest" + "w" * 56, audit="on", trash="off", encryption="off")
+    browse(web, "pages")
     pg.umount(pg.mount)
     pg.kill(1)
+    browse(web, "degraded")
     pg.kill(2)
     browse(web, "outage")
     provider.stop()

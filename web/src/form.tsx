@@ -1,3 +1,4 @@
+// Dialogs and plain fields. The forms of the server's operations are built in operation.tsx.
 import {
   type FormEvent,
   type InputHTMLAttributes,
@@ -7,7 +8,6 @@ import {
   useRef,
   useState,
 } from "react";
-import { type Schema, useHasRole } from "./api";
 import { Failure } from "./widgets";
 
 // The fields that are not empty.
@@ -22,51 +22,28 @@ export function Input({ label, ...rest }: { label: string } & InputHTMLAttribute
   );
 }
 
-export function Select(props: {
-  label: string;
-  name: string;
-  options: string[];
-  initial?: string;
-  onChange?: (value: string) => void;
-}) {
+export function Select(props: { label: string; name: string; options: Record<string, string>; initial?: string }) {
   return (
     <label>
       {props.label}
-      <select name={props.name} defaultValue={props.initial} onChange={(event) => props.onChange?.(event.target.value)}>
-        {props.options.map((option) => (
-          <option key={option}>{option}</option>
+      <select name={props.name} defaultValue={props.initial}>
+        {Object.entries(props.options).map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
         ))}
       </select>
     </label>
   );
 }
 
-export function Checkbox({ label, ...rest }: { label: string } & InputHTMLAttributes<HTMLInputElement>) {
-  return (
-    <label className="checkbox">
-      <input type="checkbox" {...rest} />
-      {label}
-    </label>
-  );
-}
-
-export function More({ children }: { children: ReactNode }) {
-  return (
-    <details>
-      <summary>More options</summary>
-      <div className="fields">{children}</div>
-    </details>
-  );
-}
+export const asOptions = (values: readonly string[]) => Object.fromEntries(values.map((value) => [value, value]));
 
 // For actions that cannot be undone: the browser submits the form only if the user has typed `word`.
 export function Confirm({ word }: { word: string }) {
   const pattern = word.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
   return <Input label={`Type ${word} to confirm`} name="confirmation" pattern={pattern} required />;
 }
-
-export const words = (text = "") => text.split(/[\s,]+/).filter(Boolean);
-export const optionalNumber = (text?: string) => (text === undefined ? undefined : Number(text));
 
 export function NewPassword({ required = true }) {
   return (
@@ -89,6 +66,9 @@ interface FormProps {
   children?: ReactNode;
 }
 
+// The browser cannot point at an invalid field that is folded away.
+const reveal = (field: Element) => field.closest("details")?.setAttribute("open", "");
+
 export function Form({ verb, danger, submit, close, children }: FormProps & { close?: () => void }) {
   const [{ busy, error, result }, setState] = useState<{ busy?: boolean; error?: string; result?: ReactNode }>({});
   async function onSubmit(event: FormEvent<HTMLFormElement>) {
@@ -105,7 +85,7 @@ export function Form({ verb, danger, submit, close, children }: FormProps & { cl
   }
   if (result)
     return (
-      <div className="fields" role="status">
+      <div className="result" role="status">
         {result}
         <footer>
           <button type="button" className="primary" onClick={close} ref={(button) => button?.focus()}>
@@ -115,10 +95,10 @@ export function Form({ verb, danger, submit, close, children }: FormProps & { cl
       </div>
     );
   return (
-    <form onSubmit={onSubmit}>
+    <form onSubmit={onSubmit} onInvalidCapture={(event) => reveal(event.target as Element)}>
       {children}
-      <Failure error={error} />
       <footer>
+        <Failure error={error} />
         {close && (
           <button type="button" onClick={close}>
             Cancel
@@ -132,25 +112,49 @@ export function Form({ verb, danger, submit, close, children }: FormProps & { cl
   );
 }
 
-// A button whose dialog says what will happen, and asks. Users without the role do not see it.
-export function Action(props: FormProps & { title: string; needs: Schema["Role"]; label?: string; primary?: boolean }) {
+export interface ButtonProps {
+  title: string;
+  label?: string; // of the button; the verb by default
+  verb: string;
+  primary?: boolean;
+  wide?: boolean;
+  hidden?: boolean; // only the button, so that an open dialog can still show its result
+}
+
+export function DialogButton(props: ButtonProps & { content: (close: () => void) => ReactNode }) {
   const [open, setOpen] = useState(false);
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => {
     if (open) dialog.current?.showModal();
   }, [open]);
-  if (!useHasRole(props.needs)) return null;
   return (
     <>
-      <button type="button" className={props.primary ? "primary" : ""} onClick={() => setOpen(true)}>
-        {props.label ?? props.verb}
-      </button>
+      {!props.hidden && (
+        <button
+          type="button"
+          aria-haspopup="dialog"
+          className={props.primary ? "primary" : ""}
+          onClick={() => setOpen(true)}
+        >
+          {props.label ?? props.verb}
+        </button>
+      )}
       {open && (
-        <dialog ref={dialog} aria-label={props.title} onClose={() => setOpen(false)}>
+        <dialog
+          ref={dialog}
+          className={props.wide ? "wide" : ""}
+          aria-label={props.title}
+          onClose={() => setOpen(false)}
+        >
           <h2>{props.title}</h2>
-          <Form {...props} close={() => dialog.current?.close()} />
+          {props.content(() => dialog.current?.close())}
         </dialog>
       )}
     </>
   );
+}
+
+// For the gateway's own routes (sessions, users and API tokens), which are not in the table of operations.
+export function Action(props: FormProps & ButtonProps) {
+  return <DialogButton {...props} content={(close) => <Form {...props} close={close} />} />;
 }

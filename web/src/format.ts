@@ -6,14 +6,20 @@ export function size(bytes: number): string {
   return `${value.toFixed(power === 0 || value >= 100 ? 0 : 1)} ${units[power]}`;
 }
 
-export function parseSize(text: string): number {
-  const [, amount, prefix] = /^(\d+(?:\.\d+)?) *(?:([KMGTP])I?)?B?$/.exec(text.trim().toUpperCase()) ?? [];
-  if (!amount) throw new Error(`"${text}" is not a size. Write it like 500 GiB.`);
-  return Math.round(Number(amount) * 1024 ** "BKMGTP".indexOf(prefix ?? "B"));
-}
-
 export const count = (value: number) => Math.round(value).toLocaleString("en");
 export const throughput = (bytes: number) => `${size(bytes)}/s`;
 export const latency = (seconds: number) => `${(seconds * 1000).toFixed(2)} ms`;
 export const plural = (value: number, noun: string) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
-export const dateTime = (seconds: number) => new Date(seconds * 1000).toLocaleString();
+export const dateTime = (seconds: number) =>
+  new Date(seconds * 1000).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
+export function duration(seconds: number): string {
+  const spans = { year: 365 * 86_400, day: 86_400, hour: 3600, minute: 60 };
+  const [noun, length] = Object.entries(spans).find(([, each]) => seconds >= 2 * each) ?? ["second", 1];
+  return plural(Math.round(seconds / length), noun);
+}
+
+// The gateway adds the name if its machine knows one.
+export const userOf = ({ uid, user_name }: { uid?: number | string; user_name?: string }) =>
+  user_name ?? (uid === undefined ? "–" : `uid ${uid}`);

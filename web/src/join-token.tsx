@@ -1,14 +1,12 @@
-import { request, type Schema } from "./api";
+import type { Schema } from "./api";
+import { Copyable } from "./widgets";
 
-// Creates a join token, and returns the instructions for the new machine.
-export async function createToken(kind: "client" | "node", body: object) {
-  const { token, address, minutes } = await request<Schema["NewToken"]>("POST", `/${kind}-tokens`, body);
+// The instructions for a new machine, which runs `claudefs COMMAND`.
+export function joinInstructions(command: string, { token, address, minutes }: Schema["NewToken"]) {
   return (
     <>
       <p>Run this on the new machine. The token works once, within {minutes} minutes, and is not shown again.</p>
-      <pre>
-        claudefs {kind === "node" ? "setup --join" : "enroll"} {address} --token {token}
-      </pre>
+      <Copyable text={`claudefs ${command} ${address} --token ${token}`} />
     </>
   );
 }

@@ -1,8 +1,9 @@
 import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
-import { events, request, type Schema, UserContext, usePoll } from "./api";
+import { events, OperationsContext, request, type Schema, UserContext, usePoll } from "./api";
 import { Form, Input } from "./form";
 import { Brand, Shell } from "./shell";
+import { Failure } from "./widgets";
 
 // The page to open after single sign-on, whose redirects lose the URL's fragment.
 const returnKey = "claudefs-return";
@@ -36,6 +37,18 @@ function SignIn({ done }: { done: (user: Schema["User"]) => void }) {
   );
 }
 
+function SignedIn() {
+  const [table, setTable] = useState<Schema["Operations"]>();
+  const { data, error } = usePoll<Schema["Operations"]>(table ? null : "/operations", 3);
+  if (data && !table) setTable(data);
+  if (!table) return <Failure error={error} />;
+  return (
+    <OperationsContext.Provider value={table}>
+      <Shell />
+    </OperationsContext.Provider>
+  );
+}
+
 function App() {
   const [user, setUser] = useState<Schema["User"] | null>();
   useEffect(() => {
@@ -48,7 +61,7 @@ function App() {
   if (user === null) return <SignIn done={setUser} />;
   return (
     <UserContext.Provider value={user}>
-      <Shell />
+      <SignedIn />
     </UserContext.Provider>
   );
 }

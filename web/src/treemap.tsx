@@ -1,6 +1,6 @@
 import { hierarchy, treemap } from "d3-hierarchy";
-import { useEffect, useRef, useState } from "react";
 import { size } from "./format";
+import { useWidth } from "./use-width";
 
 export interface Tile {
   name: string;
@@ -28,13 +28,7 @@ function layOut(root: Tile, width: number) {
 }
 
 export function Treemap({ root }: { root: Tile }) {
-  const frame = useRef<HTMLDivElement>(null);
-  const [width, setWidth] = useState(0);
-  useEffect(() => {
-    const observer = new ResizeObserver(([entry]) => setWidth(entry?.contentRect.width ?? 0));
-    if (frame.current) observer.observe(frame.current);
-    return () => observer.disconnect();
-  }, []);
+  const [frame, width] = useWidth();
   const nodes = layOut(root, width);
   return (
     <div ref={frame} className="treemap" style={{ height }}>

@@ -1,12 +1,18 @@
 import { useState } from "react";
-import { request, type Schema, useHasRole, usePoll } from "../api";
-import { Action, Confirm } from "../form";
-import { count } from "../format";
-import { List, Table } from "../table";
-import { VolumeChooser } from "../volume-chooser";
-import { Card, Pending } from "../widgets";
+import { type Schema, useMay, usePoll, volumePath } from "../api";
+import { count, userOf } from "../format";
+import { Operation } from "../operation";
+import { type Layout, List, Table } from "../table";
+import { Card, Pending, Time } from "../widgets";
 
 const periods = { "Last minute": 60, "Last hour": 3600, "Last day": 86400 };
+
+export const changeColumns: Layout<Omit<Schema["FileAudit"], "seq">>["columns"] = {
+  Time: (change) => change.time && <Time at={Date.parse(change.time) / 1000} />,
+  Change: (change) => change.change,
+  User: userOf,
+  Path: ({ old_path, path }) => <span className="text">{old_path ? `${old_path} → ${path}` : path}</span>,
+};
 
 const consequences = new Map([
   ["claudefs.audit", "This turns auditing off for the volume. Its audit log is kept."],
@@ -34,15 +40,11 @@ function Feed({ base }: { base: string }) {
     <Card title="Changes, oldest first" tools={tools}>
       {data ? (
         <Table
+          key={from}
           rows={data.items}
           rowKey={(change) => change.cursor}
           empty="No further changes."
-          columns={{
-            Time: (change) => new Date(change.time).toLocaleString(),
-            Change: (change) => change.change,
-            Path: ({ old_path, path }) => <span className="text">{old_path ? `${old_path} → ${path}` : path}</span>,
-            User: (change) => change.uid,
-          }}
+          columns={changeColumns}
         />
       ) : (
         <Pending error={error} />
@@ -51,38 +53,38 @@ function Feed({ base }: { base: string }) {
   );
 }
 
-export function Changes() {
-  const [volume, setVolume] = useState("default");
-  const base = `/volumes/${encodeURIComponent(volume)}`;
-  const isAdmin = useHasRole("admin");
+export function Changes({ volume: { name: volume } }: { volume: Schema["Volume"] }) {
+  const base = volumePath(volume);
   return (
     <>
       <List<Schema["Consumer"]>
         title="Consumers"
         path={`${base}/consumers`}
         refresh={10}
-        tools={<VolumeChooser value={volume} onChange={setVolume} />}
+        sort={{ Name: "name", "Pending changes": "pending" }}
         empty="Nothing consumes this volume's changes."
         rowKey={(consumer) => consumer.name}
         columns={{
           Name: (consumer) => consumer.name,
           "Pending changes": (consumer) => count(consumer.pending),
-          State: (consumer) => (consumer.gap ? "missed changes" : (consumer.error ?? "ok")),
+          State: (consumer) => (
+            <span className="text">{consumer.gap ? "missed changes" : (consumer.error ?? "ok")}</span>
+          ),
           "": ({ name }) => (
-            <Action
-              needs="admin"
-              danger
+            <Operation
+              route="POST /volumes/{volume}/consumers/delete"
+              at={volume}
+              given={{ name }}
               verb="Delete"
               title={`Delete ${name}`}
-              submit={() => request("POST", `${base}/consumers/delete`, { name })}
+              confirm={name}
             >
               <p>{consequences.get(name) ?? "It loses its position in the feed."}</p>
-              <Confirm word={name} />
-            </Action>
+            </Operation>
           ),
         }}
       />
-      {isAdmin && <Feed key={volume} base={base} />}
+      {useMay("GET /volumes/{volume}/changes") && <Feed base={base} />}
     </>
   );
 }

@@ -1,119 +1,112 @@
-import { request, type Schema, useHasRole } from "../api";
-import { Action, Checkbox, Confirm, Input, type Values, words } from "../form";
-import { count, dateTime, plural, size } from "../format";
-import { createToken } from "../join-token";
-import { List } from "../table";
-import { Badge } from "../widgets";
+import { type Schema, useMay } from "../api";
+import { count, plural, size } from "../format";
+import { joinInstructions } from "../join-token";
+import { Operation } from "../operation";
+import { List, ListByVolume } from "../table";
+import { Badge, Time, VolumeLink } from "../widgets";
 
-function RightsFields({ current = {} }: { current?: Schema["Rights"] }) {
+const labels = { root: "Trust its root user", minutes: "Token lifetime" };
+
+function Evict({ mount }: { mount: Schema["Mount"] }) {
   return (
-    <>
-      <Input label="Volumes (empty: all)" name="volumes" defaultValue={current.volumes?.join(" ")} />
-      <Input label="UIDs, such as 1000-1999 (empty: all)" name="uids" defaultValue={current.uids?.join(" ")} />
-      <Checkbox label="Read-only" name="read_only" defaultChecked={current.read_only} />
-      <Checkbox label="Trust its root user" name="root" defaultChecked={current.root} />
-    </>
+    <Operation
+      route="POST /mounts/{session}/evict"
+      at={mount.session}
+      danger
+      verb="Evict"
+      title={`Evict ${mount.mount}`}
+    >
+      <p>
+        This ends the session, and frees its locks and {plural(mount.write_leases, "write lease")}. It has{" "}
+        {plural(mount.open_files, "open file")} and <strong>{size(mount.dirty_bytes)}</strong> of uncommitted writes,
+        which may be lost.
+      </p>
+      <p>It was last heard {(mount.silent_ms / 1000).toFixed(1)} s ago. A live client can connect again.</p>
+    </Operation>
   );
 }
 
-function rightsOf({ volumes, uids, read_only, root }: Values): Schema["Rights"] {
-  return { volumes: words(volumes), uids: words(uids), read_only: !!read_only, root: !!root };
-}
-
-function Mounts() {
+export function Mounts({ volume }: { volume?: string }) {
   return (
-    <List<Schema["Mount"]>
+    <ListByVolume<Schema["Mount"]>
       title="Mounts"
       path="/mounts"
+      volume={volume}
+      volumeOf={(mount) => mount.volume}
       refresh={5}
       empty="Nothing is mounted."
       rowKey={(mount) => mount.session}
+      sort={{
+        Mount: "mount",
+        From: "from",
+        Volume: "volume",
+        "Open files": "open_files",
+        Uncommitted: "dirty_bytes",
+        Version: "version",
+      }}
       columns={{
         Mount: (mount) => <span className="text">{mount.mount}</span>,
         From: (mount) => mount.from,
-        Volume: (mount) => mount.volume,
+        Volume: (mount) => <VolumeLink name={mount.volume} />,
         "Open files": (mount) => count(mount.open_files),
         Uncommitted: (mount) => size(mount.dirty_bytes),
         Version: (mount) => mount.version,
-        "": (mount) => (
-          <Action
-            needs="admin"
-            danger
-            verb="Evict"
-            title={`Evict ${mount.mount}`}
-            submit={() => request("POST", `/mounts/${mount.session}/evict`)}
-          >
-            <p>
-              This ends the session, and frees its locks and {plural(mount.write_leases, "write lease")}. It has{" "}
-              {plural(mount.open_files, "open file")} and <strong>{size(mount.dirty_bytes)}</strong> of uncommitted
-              writes, which may be lost.
-            </p>
-            <p>It was last heard {(mount.silent_ms / 1000).toFixed(1)} s ago. A live client can connect again.</p>
-          </Action>
-        ),
+        "": (mount) => <Evict mount={mount} />,
       }}
     />
   );
 }
 
-function ClientActions({ client }: { client: Schema["Client"] }) {
-  const path = `/clients/${client.client}`;
+function ClientActions({ client: { client: id, name, host, rights } }: { client: Schema["Client"] }) {
   return (
     <>
-      <Action
-        needs="admin"
+      <Operation
+        route="PUT /clients/{client}/rights"
+        at={id}
+        current={rights}
+        labels={labels}
         label="Rights"
         verb="Save"
-        title={`Rights of ${client.name}`}
-        submit={(values) => request("PUT", `${path}/rights`, rightsOf(values))}
+        title={`Rights of ${name}`}
       >
         <p>
-          Afterwards, run <code>claudefs client renew</code> on that machine and remount.
+          An empty list allows all. Afterwards, run <code>claudefs client renew</code> on that machine and remount.
         </p>
-        <RightsFields current={client.rights} />
-      </Action>
-      <Action
-        needs="admin"
-        danger
-        verb="Revoke"
-        title={`Revoke ${client.name}`}
-        submit={() => request("POST", `${path}/revoke`)}
-      >
-        <p>
-          All mounts of {client.host} stop at once and lose their uncommitted writes. It needs a new token to return.
-        </p>
-        <Confirm word={client.name} />
-      </Action>
+      </Operation>
+      <Operation route="POST /clients/{client}/revoke" at={id} verb="Revoke" title={`Revoke ${name}`} confirm={name}>
+        <p>All mounts of {host} stop at once and lose their uncommitted writes. It needs a new token to return.</p>
+      </Operation>
     </>
   );
 }
 
 function Enrolled() {
-  const enrol = (
-    <Action
-      needs="admin"
+  const enroll = (
+    <Operation<Schema["NewToken"]>
+      route="POST /client-tokens"
+      labels={labels}
       primary
-      label="Enrol a client"
+      label="Enroll a client"
       verb="Create token"
-      title="Enrol a client"
-      submit={(values) => createToken("client", { name: values.name, ...rightsOf(values) })}
+      title="Enroll a client"
+      done={(token) => joinInstructions("enroll", token)}
     >
-      <Input label="Name" name="name" required />
-      <RightsFields />
-    </Action>
+      <p>An empty list allows all.</p>
+    </Operation>
   );
   return (
     <List<Schema["Client"]>
       title="Enrolled clients"
       path="/clients"
       refresh={10}
-      tools={enrol}
+      tools={enroll}
       empty="No client is enrolled."
       rowKey={(client) => client.client}
+      sort={{ Name: "name", Host: "host", Enrolled: "since" }}
       columns={{
         Name: (client) => <strong>{client.name}</strong>,
         Host: (client) => client.host,
-        Enrolled: (client) => dateTime(client.since),
+        Enrolled: (client) => <Time at={client.since} />,
         "May use": (client) => (client.revoked ? <Badge state="revoked" /> : client.may_use),
         "": (client) => !client.revoked && <ClientActions client={client} />,
       }}
@@ -121,7 +114,7 @@ function Enrolled() {
   );
 }
 
-function Tokens() {
+function JoinTokens() {
   return (
     <List<Schema["Token"]>
       title="Unused join tokens"
@@ -129,20 +122,15 @@ function Tokens() {
       refresh={10}
       empty="There are none."
       rowKey={(token) => token.id}
+      sort={{ For: "name", Expires: "expires" }}
       columns={{
         ID: (token) => <code>{token.id}</code>,
         For: (token) => `${token.kind} ${token.name}`,
-        Expires: (token) => dateTime(token.expires),
-        "": (token) => (
-          <Action
-            needs="admin"
-            danger
-            verb="Delete"
-            title={`Delete token ${token.id}`}
-            submit={() => request("DELETE", `/tokens/${token.id}`)}
-          >
+        Expires: (token) => <Time at={token.expires} />,
+        "": ({ id }) => (
+          <Operation route="DELETE /tokens/{id}" at={id} danger verb="Delete" title={`Delete token ${id}`}>
             <p>No machine can join with it afterwards.</p>
-          </Action>
+          </Operation>
         ),
       }}
     />
@@ -150,12 +138,11 @@ function Tokens() {
 }
 
 export function Clients() {
-  const isAdmin = useHasRole("admin");
   return (
     <>
       <Mounts />
       <Enrolled />
-      {isAdmin && <Tokens />}
+      {useMay("GET /tokens") && <JoinTokens />}
     </>
   );
 }

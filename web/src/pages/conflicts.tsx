@@ -1,38 +1,37 @@
-import { useState } from "react";
-import { request, type Schema } from "../api";
-import { Action, Select } from "../form";
-import { dateTime } from "../format";
+import { type Schema, volumePath } from "../api";
+import { dateTime, userOf } from "../format";
+import { Operation } from "../operation";
 import { List } from "../table";
-import { VolumeChooser } from "../volume-chooser";
 
-const describe = ({ uid, site, time, change }: Schema["ConflictSide"]) => (
+const describe = (side: Schema["ConflictSide"]) => (
   <>
-    <span className="side">{`${uid === undefined ? site : `uid ${uid} at ${site}`} ${change}`}</span>
-    <span className="side muted">{dateTime(time)}</span>
+    <span className="side">{`${side.uid === undefined ? "" : `${userOf(side)} at `}${side.site} ${side.change}`}</span>
+    <span className="side muted">{dateTime(side.time)}</span>
   </>
 );
 
-export function Conflicts() {
-  const [volume, setVolume] = useState("default");
-  const route = `/volumes/${encodeURIComponent(volume)}/conflicts`;
+export function Conflicts({ volume: { name: volume } }: { volume: Schema["Volume"] }) {
   return (
     <List<Schema["Conflict"]>
-      key={volume}
       title="Conflicts between sites"
-      path={route}
+      path={`${volumePath(volume)}/conflicts`}
+      refresh={15}
       empty="This volume has no open conflicts."
-      tools={<VolumeChooser value={volume} onChange={setVolume} />}
       rowKey={(conflict) => conflict.id}
+      sort={{ Path: "path" }}
       columns={{
         Path: (conflict) => <span className="text">{conflict.path}</span>,
         Winner: (conflict) => describe(conflict.winner),
         Loser: (conflict) => describe(conflict.loser),
         "": ({ id, path, winner, loser }) => (
-          <Action
-            needs="admin"
+          <Operation
+            route="POST /volumes/{volume}/conflicts/resolve"
+            at={volume}
+            given={{ id }}
+            current={{ keep: loser.kept_as ? "both" : "winner" }}
+            narrow={loser.kept_as ? {} : { keep: { choices: ["winner", "loser"] } }}
             verb="Resolve"
             title={path}
-            submit={({ keep }) => request("POST", `${route}/resolve`, { id, keep })}
           >
             <p>
               <strong>Winner</strong>, in place now: {describe(winner)}
@@ -41,8 +40,7 @@ export function Conflicts() {
               <strong>Loser</strong>: {describe(loser)}
             </p>
             <p>This holds for all sites. A version that is not kept goes to the trash, if the volume has one.</p>
-            <Select label="Keep" name="keep" options={[...(loser.kept_as ? ["both"] : []), "winner", "loser"]} />
-          </Action>
+          </Operation>
         ),
       }}
     />

@@ -1,8 +1,8 @@
-import { request, type Schema, usePoll } from "../api";
-import { Action, Confirm } from "../form";
+import { type Schema, usePoll } from "../api";
 import { plural, size } from "../format";
+import { Operation } from "../operation";
 import { List } from "../table";
-import { Badge, Card, Failure, Pending, Prose } from "../widgets";
+import { Badge, Card, Failure, NodeLink, Pending, Prose } from "../widgets";
 
 function note(node: Schema["NodeKey"]) {
   if (node.state === "locked") return "Run `claudefs unlock`.";
@@ -16,19 +16,12 @@ function DataKeys() {
   if (!data) return <Pending error={error} />;
   const hasOldData = data.oldest_epoch < data.epoch;
   const reencrypt = (
-    <Action
-      needs="admin"
-      danger
-      verb="Re-encrypt"
-      title="Re-encrypt file data"
-      submit={() => request("POST", "/keys/reencrypt")}
-    >
+    <Operation route="POST /keys/reencrypt" verb="Re-encrypt" title="Re-encrypt file data" confirm="reencrypt">
       <p>
         The nodes rewrite all stored data at the repair rate, including what they must fetch from the object store. This
         cannot be cancelled.
       </p>
-      <Confirm word="reencrypt" />
-    </Action>
+    </Operation>
   );
   return (
     <Card title="File data" tools={hasOldData && !data.reencrypting && reencrypt}>
@@ -48,13 +41,12 @@ function DataKeys() {
 
 export function Keys() {
   const rotate = (
-    <Action needs="admin" danger verb="Rotate" title="Rotate keys" submit={() => request("POST", "/keys/rotate")}>
+    <Operation route="POST /keys/rotate" verb="Rotate" title="Rotate keys" confirm="rotate">
       <p>
         Each node rewrites its metadata under a new key, and new file data gets a new key. The operator's key stays. All
         nodes must be up. Upgrade all clients first: releases before 0.3.0 cannot read the new data.
       </p>
-      <Confirm word="rotate" />
-    </Action>
+    </Operation>
   );
   return (
     <>
@@ -64,8 +56,9 @@ export function Keys() {
         refresh={5}
         tools={rotate}
         rowKey={(node) => node.address}
+        sort={{ Node: "node", Address: "address", State: "state" }}
         columns={{
-          Node: (node) => node.node,
+          Node: ({ node }) => (node ? <NodeLink id={node} /> : "–"),
           Address: (node) => node.address,
           State: (node) => <Badge state={node.state} />,
           "Key version": (node) => node.key_version || "",

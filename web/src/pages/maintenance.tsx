@@ -1,19 +1,18 @@
-import { request, type Schema, useHasRole, usePoll } from "../api";
-import { Action, Checkbox, Confirm } from "../form";
+import { type Schema, useMay, usePoll } from "../api";
 import { count, dateTime, plural } from "../format";
+import { Operation } from "../operation";
 import { Table } from "../table";
 import { Badge, Card, Failure, Pending, Usage } from "../widgets";
 
-async function startScrub() {
-  const { missed_nodes: missed } = await request<Schema["ScrubStarted"]>("POST", "/scrub");
+function showMissed({ missed_nodes: missed }: Schema["ScrubStarted"]) {
   return missed.length > 0 && <p>The scrub has started, except on node {missed.join(", ")}, which does not answer.</p>;
 }
 
 function Scrub({ scrub }: { scrub: Schema["Scrub"] }) {
   const start = (
-    <Action needs="operator" label="Scrub now" verb="Start" title="Scrub all nodes" submit={startScrub}>
+    <Operation route="POST /scrub" label="Scrub now" verb="Start" title="Scrub all nodes" done={showMissed}>
       <p>Every node reads and verifies all that it stores, and repairs what is damaged. Client I/O has priority.</p>
-    </Action>
+    </Operation>
   );
   return (
     <Card title="Scrub" tools={start}>
@@ -59,17 +58,15 @@ function FsckReport({ report }: { report: Schema["FsckReport"] }) {
 function Fsck() {
   const { data: fsck, error } = usePoll<Schema["Fsck"]>("/fsck", 2);
   const start = (
-    <Action
-      needs="admin"
+    <Operation
+      route="POST /fsck"
+      labels={{ store: "Also check the object store" }}
       label="Check now"
       verb="Start"
       title="Check the file system"
-      submit={({ repair, store }) => request("POST", "/fsck", { repair: !!repair, store: !!store })}
     >
       <p>This gateway reads all metadata while the file system stays in use. Without repair, nothing is changed.</p>
-      <Checkbox label="Also check the object store and the newest backup" name="store" />
-      <Checkbox label="Repair what is found" name="repair" />
-    </Action>
+    </Operation>
   );
   return (
     <Card title="Consistency check" tools={start}>
@@ -92,20 +89,18 @@ function Fsck() {
 function Upgrade({ upgrade }: { upgrade: Schema["Upgrade"] }) {
   const isDone = upgrade.level >= upgrade.newest && upgrade.older_nodes.length === 0;
   const finish = (
-    <Action
-      needs="admin"
-      danger
+    <Operation
+      route="POST /upgrade/finish"
       label="Finish upgrade"
       verb="Finish"
       title="Finish the upgrade"
-      submit={() => request("POST", "/upgrade/finish")}
+      confirm="upgrade"
     >
       <p>
         The cluster goes from feature level {upgrade.level} to {upgrade.newest}. Older releases can no longer start on
         its nodes.
       </p>
-      <Confirm word="upgrade" />
-    </Action>
+    </Operation>
   );
   return (
     <Card title="Upgrade" tools={!isDone && finish}>
@@ -124,13 +119,13 @@ function Tls({ setting }: { setting: string }) {
   const required = setting !== "required";
   const verb = required ? "Require TLS" : "Allow plaintext";
   const change = (
-    <Action needs="admin" danger verb={verb} title={verb} submit={() => request("PUT", "/tls", { required })}>
+    <Operation route="PUT /tls" given={{ required }} danger verb={verb} title={verb}>
       <p>
         {required
           ? "Mounts and nodes of releases without TLS can no longer connect."
           : "Releases without TLS can connect, and their traffic is not encrypted."}
       </p>
-    </Action>
+    </Operation>
   );
   return (
     <Card title="Encryption in transit" tools={change}>
@@ -143,13 +138,13 @@ function Tls({ setting }: { setting: string }) {
 
 export function Maintenance() {
   const { data: status, error } = usePoll<Schema["Status"]>("/status", 3);
-  const isAdmin = useHasRole("admin");
+  const mayCheck = useMay("GET /fsck");
   if (!status) return <Pending error={error} />;
   return (
     <>
       <Scrub scrub={status.scrub} />
-      {isAdmin && <Fsck />}
-      <div className="charts">
+      {mayCheck && <Fsck />}
+      <div className="columns">
         <Upgrade upgrade={status.upgrade} />
         <Tls setting={status.cluster.tls} />
       </div>

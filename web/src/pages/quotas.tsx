@@ -1,124 +1,160 @@
-import { type ReactNode, useState } from "react";
-import { request, type Schema, useHasRole, useTenant } from "../api";
-import { Action, Input, More, optionalNumber, Select, type Values } from "../form";
-import { count, parseSize, size } from "../format";
-import { List } from "../table";
-import { useInitialVolume, VolumeChooser } from "../volume-chooser";
-import { Usage } from "../widgets";
+import { useState } from "react";
+import { type Schema, useAll, useMay, volumePath, withQuery } from "../api";
+import { count, size } from "../format";
+import { type Arguments, Operation } from "../operation";
+import { type Layout, List, Sublist } from "../table";
+import { Card, Segments, Usage, VolumeLink } from "../widgets";
+import type { Volume } from "./volumes";
 
-function setQuota({ volume = "", kind, id, path, bytes, inodes, soft_bytes, soft_inodes, grace_days }: Values) {
-  return request("PATCH", `/volumes/${encodeURIComponent(volume)}/quota`, {
-    kind,
-    ...(kind === "directory" ? { path: path ?? id } : { id }),
-    limit_bytes: bytes && parseSize(bytes),
-    limit_inodes: optionalNumber(inodes),
-    soft_bytes: soft_bytes && parseSize(soft_bytes),
-    soft_inodes: optionalNumber(soft_inodes),
-    grace_seconds: grace_days && Number(grace_days) * 86_400,
-  });
-}
+type Quota = Schema["Quota"];
 
-function subject({ kind, id, path }: Schema["Quota"]): string {
-  if (path) return path;
+const route = "PATCH /volumes/{volume}/quota";
+const limits = ["limit_bytes", "limit_inodes"];
+
+function subject({ kind, id, path, user_name, group_name }: Quota): string {
   if (kind === "volume") return "whole volume";
-  return `${kind} ${kind === "directory" ? BigInt(id).toString(16) : id}`;
+  if (kind === "directory") return path || `directory ${BigInt(id).toString(16)}`;
+  const name = user_name ?? group_name;
+  return name ? `${name} (${id})` : `${kind === "user" ? "uid" : "gid"} ${id}`;
 }
 
-function LimitFields({ quota }: { quota?: Schema["Quota"] }) {
+interface EditProps {
+  volume: string;
+  given: Arguments;
+  current: object;
+  title: string;
+  label?: string;
+  isPartial?: boolean; // `current` lacks some limits
+}
+
+function EditLimits({ volume, label = "Limit", isPartial, ...rest }: EditProps) {
+  return (
+    <Operation {...rest} route={route} at={volume} label={label} verb="Save" first={limits}>
+      <p>
+        Writes beyond a limit fail.{" "}
+        {isPartial ? "Those that you do not change stay." : "An empty field means no limit."}
+      </p>
+    </Operation>
+  );
+}
+
+function EditQuota({ quota }: { quota: Quota }) {
+  const { volume_name: volume, kind, id, path } = quota;
+  if (kind === "directory" && !path) return null;
+  const given = { kind, path, id: kind === "user" || kind === "group" ? id : undefined };
+  return <EditLimits volume={volume} given={given} current={quota} title={`${volume}: ${subject(quota)}`} />;
+}
+
+// The list of volumes has only the space limit, and a tenant's users cannot list the others.
+export function EditVolumeQuota({ volume }: { volume: Volume }) {
+  const mayList = useMay("GET /quotas");
+  const quotas = useAll<Quota>(mayList ? withQuery("/quotas", { kind: "volume", q: volume.name }) : null).data;
+  if (mayList && !quotas) return null;
+  return (
+    <EditLimits
+      volume={volume.name}
+      given={{ kind: "volume", id: undefined, path: undefined }}
+      current={quotas?.find(({ volume_name }) => volume_name === volume.name) ?? volume}
+      isPartial={!mayList}
+      label="Set quota"
+      title={`Quota of ${volume.name}`}
+    />
+  );
+}
+
+function NewQuota({ volume, kind }: { volume?: string; kind: string }) {
+  const asked = kind === "directory" ? "path" : kind === "volume" ? "" : "id";
+  const { [asked]: _, ...given }: Arguments = { kind, id: undefined, path: undefined };
+  return (
+    <Operation
+      route={route}
+      at={volume}
+      given={given}
+      narrow={{ [asked]: { required: true } }}
+      first={[asked, ...limits]}
+      labels={{ id: kind === "user" ? "User name or UID" : "Group name or GID", path: "Directory" }}
+      primary
+      label="New quota"
+      verb="Save"
+      title={`New ${kind} quota`}
+    >
+      <p>Writes beyond a limit fail.</p>
+    </Operation>
+  );
+}
+
+const layout: Layout<Quota> = {
+  rowKey: (quota) => `${quota.volume_name} ${quota.kind} ${quota.id}`,
+  sort: { Volume: "volume_name", Space: "bytes", "Soft limit": "soft_bytes", Inodes: "inodes" },
+  columns: {
+    "Applies to": (quota) => <span className="text">{subject(quota)}</span>,
+    Space: (quota) => <Usage used={quota.bytes} total={quota.limit_bytes} />,
+    "Soft limit": (quota) => (quota.soft_bytes ? size(quota.soft_bytes) : "–"),
+    Inodes: (quota) => count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : ""),
+    "": (quota) => <EditQuota quota={quota} />,
+  },
+};
+
+export function Quotas() {
+  const [kind, setKind] = useState("volume");
+  const kinds = { volume: "Volumes", user: "Users", group: "Groups", directory: "Directories" };
   return (
     <>
-      <p>Writes beyond a limit fail. 0 removes a limit, and an empty field keeps it.</p>
-      <Input label="Space (such as 500 GiB)" name="bytes" placeholder={quota && size(quota.limit_bytes)} />
-      <Input label="Inodes" name="inodes" type="number" min={0} placeholder={quota && count(quota.limit_inodes)} />
-      <More>
-        <Input label="Soft limit on space" name="soft_bytes" placeholder={quota && size(quota.soft_bytes)} />
-        <Input
-          label="Soft limit on inodes"
-          name="soft_inodes"
-          type="number"
-          min={0}
-          placeholder={quota && count(quota.soft_inodes)}
-        />
-        <Input label="Grace period in days" name="grace_days" type="number" min={0} />
-      </More>
+      <Segments label="Kind" options={kinds} value={kind} onChange={setKind} />
+      <List
+        {...layout}
+        key={kind}
+        title="Usage and limits"
+        path={`/quotas?kind=${kind}`}
+        tools={<NewQuota kind={kind} />}
+        empty={kind === "directory" ? "No directory has a quota." : undefined}
+        columns={{ Volume: (quota) => <VolumeLink name={quota.volume_name} tab="quotas" />, ...layout.columns }}
+      />
+      {kind === "directory" && <p className="muted">The Quotas tab of a volume shows the paths of its directories.</p>}
     </>
   );
 }
 
-function EditQuota({ quota }: { quota: Schema["Quota"] }) {
-  const { volume_name: volume, kind, id, path } = quota;
+function OwnerQuotas({ volume, kind, title }: Record<"volume" | "kind" | "title", string>) {
   return (
-    <Action
-      needs="operator"
-      label="Limit"
-      verb="Save"
-      title={`${volume}: ${subject(quota)}`}
-      submit={(values) => setQuota({ ...values, volume, kind, id, ...(path && { path }) })}
-    >
-      <LimitFields quota={quota} />
-    </Action>
+    <Sublist
+      {...layout}
+      title={title}
+      path={withQuery("/quotas", { kind, q: volume })}
+      where={(quota) => quota.volume_name === volume}
+      tools={<NewQuota volume={volume} kind={kind} />}
+    />
   );
 }
 
-const quotaKey = (quota: Schema["Quota"]) => `${quota.volume_name} ${quota.kind} ${quota.id}`;
-const usageColumns: Record<string, (quota: Schema["Quota"]) => ReactNode> = {
-  Space: (quota) => <Usage used={quota.bytes} total={quota.limit_bytes} />,
-  "Soft limit": (quota) => (quota.soft_bytes ? size(quota.soft_bytes) : "–"),
-  Inodes: (quota) => count(quota.inodes) + (quota.limit_inodes ? ` of ${count(quota.limit_inodes)}` : ""),
-  "": (quota) => (quota.kind !== "directory" || quota.path) && <EditQuota quota={quota} />,
-};
-
-const kinds = { volume: "Volumes", user: "Users", group: "Groups", directory: "Directories" };
-
-function NewQuota({ volume }: { volume: string }) {
-  return (
-    <Action needs="operator" primary label="New quota" verb="Save" title="New quota" submit={setQuota}>
-      <Input label="Volume" name="volume" defaultValue={volume} required />
-      <Select label="Applies to" name="kind" options={["user", "group", "directory", "volume"]} />
-      <Input label="UID, GID or path in the volume" name="id" />
-      <LimitFields />
-    </Action>
-  );
-}
-
-export function Quotas() {
-  // The other kinds are listed for the whole cluster, which a tenant's users may not see.
-  const ownTenant = useTenant();
-  const [kind, setKind] = useState(ownTenant ? "directory" : "volume");
-  const [volume, setVolume] = useState(useInitialVolume());
-  // Paths are looked up for one volume at a time, and viewers may not see them.
-  const withPaths = useHasRole("operator") && kind === "directory";
-  const path = withPaths ? `/volumes/${encodeURIComponent(volume)}/directories` : `/quotas?kind=${kind}`;
+export function VolumeQuotas({ volume: { name } }: { volume: Volume }) {
+  const withPaths = useMay("GET /volumes/{volume}/directories");
+  const mayList = useMay("GET /quotas");
   return (
     <>
-      {!ownTenant && (
-        <div className="tabs">
-          {Object.entries(kinds).map(([name, label]) => (
-            <button key={name} type="button" aria-pressed={name === kind} onClick={() => setKind(name)}>
-              {label}
-            </button>
-          ))}
-        </div>
+      {withPaths ? (
+        <List
+          {...layout}
+          title="Directories"
+          path={`${volumePath(name)}/directories`}
+          filter={false}
+          tools={<NewQuota volume={name} kind="directory" />}
+          empty="No directory here has a quota."
+        />
+      ) : (
+        <OwnerQuotas volume={name} kind="directory" title="Directories" />
       )}
-      <List<Schema["Quota"]>
-        key={path}
-        title={ownTenant ? "Directories, largest first" : "Largest first"}
-        path={path}
-        tools={
-          <>
-            {withPaths && <VolumeChooser value={volume} onChange={setVolume} />}
-            <NewQuota volume={volume} />
-          </>
-        }
-        filter={!withPaths}
-        empty={kind === "directory" ? "No directory here has a quota." : undefined}
-        rowKey={quotaKey}
-        columns={{
-          Volume: (quota) => quota.volume_name,
-          "Applies to": (quota) => <span className="text">{subject(quota)}</span>,
-          ...usageColumns,
-        }}
-      />
+      {(["user", "group"] as const).map((kind) => {
+        const title = kind === "user" ? "Users" : "Groups";
+        if (mayList) return <OwnerQuotas key={kind} volume={name} kind={kind} title={title} />;
+        return (
+          <Card key={kind} title={title} tools={<NewQuota volume={name} kind={kind} />}>
+            <p className="muted">
+              <code>claudefs quota report</code> in a mount lists their usage.
+            </p>
+          </Card>
+        );
+      })}
     </>
   );
 }

@@ -1,7 +1,9 @@
-import { request, type Schema } from "../api";
-import { Action, Checkbox, Confirm, Input, Select, type Values } from "../form";
+import type { Schema } from "../api";
 import { count, dateTime } from "../format";
+import { Operation } from "../operation";
 import { List } from "../table";
+import { VolumeLink } from "../widgets";
+import { Risk, riskOf } from "./volumes";
 
 const describe = ({ mode, until, legal_hold }: Schema["Protection"]) => (
   <p>
@@ -10,82 +12,67 @@ const describe = ({ mode, until, legal_hold }: Schema["Protection"]) => (
   </p>
 );
 
-const subjectFields = (
-  <>
-    <Input label="File, from the volume's root" name="path" />
-    <Input label="Or snapshot" name="snapshot" />
-  </>
-);
-
 function ProtectionActions({ volume }: { volume: string }) {
-  const route = `/volumes/${encodeURIComponent(volume)}/retention`;
-  const show = (values: Values) =>
-    request<Schema["Protection"]>("GET", `${route}?${new URLSearchParams(values)}`).then(describe);
-  const change = (bodyOf: (values: Values) => object) => (values: Values) =>
-    request<Schema["Protection"]>("POST", route, {
-      path: values.path,
-      snapshot: values.snapshot,
-      ...bodyOf(values),
-    }).then(describe);
+  const common = {
+    route: "POST /volumes/{volume}/retention",
+    at: volume,
+    only: ["path", "snapshot"],
+    labels: { path: "File", snapshot: "Or snapshot", for: "Period" },
+    done: describe,
+  };
   return (
     <>
-      <Action needs="admin" verb="Show" title={`Protection in ${volume}`} submit={show}>
-        {subjectFields}
-      </Action>
-      <Action
-        needs="admin"
-        danger
+      <Operation {...common} route="GET /volumes/{volume}/retention" verb="Show" title={`Protection in ${volume}`} />
+      <Operation
+        {...common}
+        only={[...common.only, "for", "mode"]}
+        current={{ mode: "governance" }}
+        narrow={{ for: { required: true }, mode: { choices: ["governance", "compliance"] } }}
         verb="Retain"
         title={`Retain in ${volume}`}
-        submit={change(({ period, mode }) => ({ for: period, mode }))}
+        confirm="retain"
       >
         <p>It cannot be changed or deleted during the period. Nobody can undo a compliance period.</p>
-        {subjectFields}
-        <Input label="Period (such as 90d or 7y)" name="period" required />
-        <Select label="Mode" name="mode" options={["governance", "compliance"]} />
-        <Confirm word="retain" />
-      </Action>
-      <Action
-        needs="admin"
-        label="Hold"
-        verb="Save"
-        title={`Legal hold in ${volume}`}
-        submit={change(({ release }) => ({ legal_hold: !release }))}
-      >
+      </Operation>
+      <Operation {...common} given={{ legal_hold: true }} danger={false} verb="Hold" title={`Legal hold in ${volume}`}>
         <p>It cannot be changed or deleted until the hold is released.</p>
-        {subjectFields}
-        <Checkbox label="Release the hold" name="release" />
-      </Action>
-      <Action
-        needs="admin"
+      </Operation>
+      <Operation
+        {...common}
+        given={{ legal_hold: false }}
+        danger
+        verb="Release"
+        title={`Release a legal hold in ${volume}`}
+      >
+        <p>A retention period stays.</p>
+      </Operation>
+      <Operation
+        {...common}
+        given={{ clear: true, bypass_governance: true }}
         danger
         verb="Clear"
         title={`End a period in ${volume}`}
-        submit={change(() => ({ clear: true, bypass_governance: true }))}
       >
         <p>This ends a governance period now. A legal hold stays.</p>
-        {subjectFields}
-      </Action>
+      </Operation>
     </>
   );
 }
 
-const setPolicy = ({ volume = "", confirmation: _, ...policy }: Values) =>
-  request("PATCH", `/volumes/${encodeURIComponent(volume)}`, policy);
-
 export function Retention() {
   const policy = (
-    <Action needs="admin" primary danger label="Set a policy" verb="Save" title="Retention policy" submit={setPolicy}>
-      <p>
-        Every user of the volume can then make their files undeletable for up to the longest period. With a mode and
-        period, each new file is retained. Nobody can undo a compliance period.
-      </p>
-      <Input label="Volume" name="volume" required />
-      <Input label="Retention (on, off, or such as governance:30d)" name="retention" />
-      <Input label="Longest period (such as 10y)" name="retention-max" />
-      <Input label="Idle time until a new file is retained (such as 10m)" name="retention-after" />
-      <Confirm word="retention" />
-    </Action>
+    <Operation
+      route="PATCH /volumes/{volume}"
+      only={["volume", "retention", "retention-max", "retention-after"]}
+      primary
+      label="Set a policy"
+      verb="Save"
+      title="Retention policy"
+      confirm={(values) => riskOf(values)?.word ?? "retention"}
+      caution={(values) => <Risk risk={riskOf(values)} />}
+    >
+      <p>With a mode and a period, each new file is retained. Settings that you leave out do not change.</p>
+    </Operation>
   );
   return (
     <List<Schema["VolumeRetention"]>
@@ -95,8 +82,9 @@ export function Retention() {
       tools={policy}
       empty="No volume has retention."
       rowKey={(row) => row.volume}
+      sort={{ Volume: "volume", Policy: "retention", "Retained files": "files", "Retained snapshots": "snapshots" }}
       columns={{
-        Volume: (row) => <strong>{row.volume}</strong>,
+        Volume: (row) => <VolumeLink name={row.volume} />,
         Policy: (row) => row.retention,
         "Longest period": (row) => row["retention-max"],
         "Retained files": (row) => count(row.files),

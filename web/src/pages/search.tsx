@@ -1,11 +1,10 @@
 import { type FormEvent, useState } from "react";
-import { type Schema, usePoll } from "../api";
-import { Input, type Values } from "../form";
+import { type Schema, usePoll, volumePath } from "../api";
+import { asOptions, Input, type Values } from "../form";
 import { count, plural, size } from "../format";
 import { Table } from "../table";
 import { Treemap } from "../treemap";
-import { VolumeChooser } from "../volume-chooser";
-import { Card, Pending } from "../widgets";
+import { Card, Dropdown, Pending } from "../widgets";
 
 const kinds = {
   du: "Directory sizes",
@@ -27,13 +26,12 @@ function cell(column: string, value: unknown) {
 }
 
 function Results({ volume, query, open }: { volume: string; query: Values; open: (path: string) => void }) {
-  const route = `/volumes/${encodeURIComponent(volume)}/search?${new URLSearchParams(query)}`;
+  const route = `${volumePath(volume)}/search?${new URLSearchParams(query)}`;
   const { data, error } = usePoll<Schema["SearchResult"]>(route);
   if (!data) return <Pending error={error} />;
-  const rows = data.rows.map((cells, position) => ({ cells, position }));
-  const columns = data.columns
-    .filter((name) => query.kind === "sql" || name !== "path_bytes")
-    .map((name) => [name, (row: (typeof rows)[0]) => cell(name, row.cells[name])]);
+  const { rows } = data;
+  const names = data.columns.filter((name) => query.kind === "sql" || name !== "path_bytes");
+  const columns = names.map((name) => [name, (row: (typeof rows)[0]) => cell(name, row[name])]);
   const [top, ...children] = data.rows.map(({ path, allocated }) => ({
     name: `${path}`,
     bytes: Number(allocated),
@@ -43,13 +41,17 @@ function Results({ volume, query, open }: { volume: string; query: Values; open:
   return (
     <Card title={(data.truncated ? "The first " : "") + plural(rows.length, "row")} tools={age}>
       {query.kind === "du" && top && children.length > 0 && <Treemap root={{ ...top, children }} />}
-      <Table rows={rows} columns={Object.fromEntries(columns)} rowKey={(row) => row.position} />
+      <Table
+        rows={rows}
+        columns={Object.fromEntries(columns)}
+        sort={asOptions(names)}
+        rowKey={(row) => rows.indexOf(row)}
+      />
     </Card>
   );
 }
 
-export function Search() {
-  const [volume, setVolume] = useState("default");
+export function Search({ volume: { name: volume } }: { volume: Schema["Volume"] }) {
   const [{ query, run }, setSearch] = useState({ query: { kind: "du" } as Values, run: 0 });
   const search = (next: Values) => setSearch({ query: next, run: run + 1 });
   const { kind = "du" } = query;
@@ -58,20 +60,7 @@ export function Search() {
     search({ kind, ...(Object.fromEntries(new FormData(event.currentTarget)) as Values) });
   }
   const tools = (
-    <>
-      <VolumeChooser value={volume} onChange={setVolume} />
-      <select
-        aria-label="Question"
-        value={kind}
-        onChange={(event) => search({ kind: event.target.value, sql: example })}
-      >
-        {Object.entries(kinds).map(([value, title]) => (
-          <option key={value} value={value}>
-            {title}
-          </option>
-        ))}
-      </select>
-    </>
+    <Dropdown label="Question" options={kinds} value={kind} onChange={(kind) => search({ kind, sql: example })} />
   );
   return (
     <>
@@ -97,7 +86,7 @@ export function Search() {
           </button>
         </form>
       </Card>
-      <Results key={`${volume} ${run}`} volume={volume} query={query} open={(path) => search({ kind, path })} />
+      <Results key={run} volume={volume} query={query} open={(path) => search({ kind, path })} />
     </>
   );
 }

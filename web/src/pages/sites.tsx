@@ -1,11 +1,10 @@
-import { request, type Schema, useHasRole, usePoll } from "../api";
-import { Action, Checkbox, Confirm, Input, More, type Values } from "../form";
-import { count, dateTime, parseSize, plural, size, throughput } from "../format";
-import { List, Table } from "../table";
-import { Badge, Card, Failure, Prose } from "../widgets";
-
-const routeOf = (volume = "") => `/volumes/${encodeURIComponent(volume)}/sites`;
-const parseBandwidth = (text?: string) => text && (text === "off" ? 0 : parseSize(text.replace(/\/s$/, "")));
+import { type Schema, useMay, usePoll } from "../api";
+import { count, dateTime, plural, size } from "../format";
+import { type Arguments, Operation } from "../operation";
+import { linkTo } from "../route";
+import { ListByVolume, Table } from "../table";
+import { Badge, Card, Copyable, Failure, Prose, VolumeLink } from "../widgets";
+import { showRestored } from "./snapshots";
 
 const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
   pending_changes === 0 && lag_seconds < 1 ? (
@@ -18,94 +17,85 @@ const backlog = ({ pending_changes, lag_seconds }: Schema["SiteDirection"]) =>
     </>
   );
 
-async function createToken(values: Values) {
-  const { token, address, valid_seconds } = await request<Schema["SiteToken"]>("POST", "/site-tokens", values);
-  return (
-    <>
-      <p>
-        Enter the address and token under “Pair a volume” at the other site, or run this there. The token works once,
-        within {valid_seconds / 60} minutes, and is not shown again.
-      </p>
-      <pre>{`claudefs site pair --with ${address} --token ${token} --volume ${values.volume ?? "VOLUME"}`}</pre>
-    </>
-  );
-}
-
-async function createPair({ volume, read_only, bandwidth, ...rest }: Values) {
-  const body = { ...rest, read_only: !!read_only, bandwidth: parseBandwidth(bandwidth) };
-  const { site, is_replica } = await request<Schema["Paired"]>("POST", routeOf(volume), body);
-  return (
+const showToken = ({ token, address, valid_seconds }: Schema["SiteToken"], { volume = "VOLUME" }: Arguments) => (
+  <>
     <p>
-      {volume} is paired. Its files are being copied {is_replica ? "from" : "to"} {site}.
+      Enter the address and token under “Pair a volume” at the other site, or run this there. The token works once,
+      within {valid_seconds / 60} minutes, and is not shown again.
     </p>
-  );
-}
+    <Copyable text={`claudefs site pair --with ${address} --token ${token} --volume ${volume}`} />
+  </>
+);
 
-function PairingActions() {
+const showPaired = ({ volume, site, is_replica }: Schema["Paired"]) => (
+  <p>
+    {volume} is paired. Its files are being copied {is_replica ? "from" : "to"} {site}.
+  </p>
+);
+
+function PairingActions({ volume }: { volume?: string }) {
   return (
     <>
-      <Action needs="admin" label="New token" verb="Create" title="Let another site pair" submit={createToken}>
+      <Operation
+        route="POST /site-tokens"
+        current={{ volume }}
+        label="New token"
+        verb="Create"
+        title="Let another site pair"
+        done={showToken}
+      >
         <p>The token's holder can copy and change all files of one volume. Unless you name it, the holder chooses.</p>
-        <Input label="Volume" name="volume" placeholder="any" />
-        <Input label="Conduit, if the sites cannot reach each other" name="conduit" placeholder="HOST:PORT" />
-      </Action>
-      <Action
-        needs="admin"
+      </Operation>
+      <Operation
+        route="POST /volumes/{volume}/sites"
+        at={volume}
+        first={["read_only"]}
         primary
         label="Pair a volume"
         verb="Pair"
         title="Pair with another site"
-        submit={createPair}
+        done={showPaired}
       >
         <p>
           The volume must be new or empty at one site. All its files are copied there. From then on, changes and
           deletions replicate in both directions.
         </p>
-        <Input label="Volume" name="volume" required />
-        <Input label="Address of the other site, or of its conduit" name="address" placeholder="HOST:PORT" required />
-        <Input label="Token from the other site" name="token" required />
-        <Checkbox label="Keep the new copy read-only until it is promoted" name="read_only" />
-        <More>
-          <Input label="Bandwidth limit" name="bandwidth" placeholder="100 MiB/s" />
-          <Input label="User ID map" name="uid_map" placeholder="LOCAL:REMOTE[:COUNT],…" />
-          <Input label="Group ID map" name="gid_map" placeholder="LOCAL:REMOTE[:COUNT],…" />
-        </More>
-      </Action>
+      </Operation>
     </>
   );
 }
 
 function PairActions({ pair }: { pair: Schema["SitePair"] }) {
   const { volume, site, state, read_only } = pair;
-  const send = (verb: string) => () => request("POST", `${routeOf(volume)}/${verb}`, { site });
-  const verify = ({ quick }: Values) => request("POST", `${routeOf(volume)}/verify`, { site, quick: !!quick });
-  const change = ({ bandwidth, address }: Values) =>
-    request("PATCH", routeOf(volume), { site, address, bandwidth: parseBandwidth(bandwidth) });
-  const verb = state === "paused" || state === "restored" ? "Resume" : "Pause";
+  const common = { at: volume, given: { site }, title: `${volume} with ${site}` };
+  const to = (verb: string) => ({ ...common, route: `POST /volumes/{volume}/sites/${verb.toLowerCase()}`, verb });
+  const current = { bandwidth: pair.bandwidth, recovery_seconds: pair.recovery_point?.interval_seconds };
   return (
     <>
-      <Action needs="operator" verb={verb} title={`${volume} with ${site}`} submit={send(verb.toLowerCase())}>
+      <Operation {...to(state === "paused" || state === "restored" ? "Resume" : "Pause")}>
         <p>During a pause both sites go on working, and their changes queue up.</p>
-      </Action>
-      {read_only && (
-        <Action needs="admin" danger verb="Promote" title={`Promote ${volume}`} submit={send("promote")}>
-          <p>The volume becomes writable here, and its changes replicate to {site}. This cannot be undone.</p>
-        </Action>
-      )}
-      <Action needs="admin" label="Edit" verb="Save" title={`${volume} with ${site}`} submit={change}>
-        <p>Empty fields stay as they are.</p>
-        <Input
-          label="Bandwidth limit, or off"
-          name="bandwidth"
-          placeholder={pair.bandwidth ? throughput(pair.bandwidth) : "off"}
-        />
-        <Input label="New address of the other site, or of the conduit" name="address" placeholder="HOST:PORT" />
-      </Action>
-      <Action needs="admin" verb="Verify" title={`Compare ${volume} with ${site}`} submit={verify}>
+      </Operation>
+      <Operation<{ restore?: Schema["SnapshotRestored"] }>
+        {...to("Promote")}
+        hidden={!read_only}
+        danger
+        title={`Promote ${volume}`}
+        done={({ restore }) => restore && showRestored(restore)}
+      >
+        <p>The volume becomes writable here, and its changes replicate to {site}. This cannot be undone.</p>
+      </Operation>
+      <Operation
+        {...common}
+        route="PATCH /volumes/{volume}/sites"
+        current={current}
+        labels={{ address: "New address" }}
+        label="Edit"
+        verb="Save"
+      />
+      <Operation {...to("Verify")} title={`Compare ${volume} with ${site}`}>
         <p>Both sites read all names, attributes and content of the volume. Nothing is changed.</p>
-        <Checkbox label="Do not read content" name="quick" />
-      </Action>
-      <Action needs="admin" danger verb="Unpair" title={`Unpair ${volume} from ${site}`} submit={send("unpair")}>
+      </Operation>
+      <Operation {...to("Unpair")} only={[]} title={`Unpair ${volume} from ${site}`} confirm={volume}>
         <p>
           Replication ends for good, and both sites keep their files. To pair again, one of them must start empty. If{" "}
           {site} is not connected, unpair there too.
@@ -118,15 +108,14 @@ function PairActions({ pair }: { pair: Schema["SitePair"] }) {
             {count(pair.outgoing.pending_changes)} to send, {count(pair.incoming.pending_changes)} to receive.
           </p>
         )}
-        <Confirm word={volume} />
-      </Action>
+      </Operation>
     </>
   );
 }
 
-function Verification() {
+function Verification({ volume }: { volume?: string }) {
   const { data: run } = usePoll<Schema["Verification"]>("/site-verification", 2);
-  if (!run?.started) return null;
+  if (!run?.started || (volume && volume !== run.volume)) return null;
   const { report } = run;
   return (
     <Card title={`Comparison of ${run.volume} with ${run.site}`}>
@@ -153,23 +142,28 @@ function Verification() {
   );
 }
 
-export function Sites() {
-  const isAdmin = useHasRole("admin");
+export function Pairs({ volume }: { volume?: string }) {
   return (
     <>
-      <List<Schema["SitePair"]>
-        title="Paired volumes"
+      <ListByVolume<Schema["SitePair"]>
+        title={volume ? "Paired sites" : "Paired volumes"}
         path="/sites"
+        volume={volume}
+        volumeOf={(pair) => pair.volume}
         refresh={5}
-        empty="No volume is paired. Create a token at one site, and pair with it at the other."
-        tools={<PairingActions />}
+        sort={{ Volume: "volume", "Other site": "site", State: "state", Conflicts: "conflicts" }}
+        empty={`${volume ? "This volume is not" : "No volume is"} paired. Create a token at one site, and pair with it at the other.`}
+        tools={<PairingActions volume={volume} />}
         rowKey={(pair) => `${pair.volume} ${pair.site}`}
         columns={{
-          Volume: (pair) => `${pair.volume}${pair.read_only ? " (read-only)" : ""}`,
+          Volume: (pair) => <VolumeLink name={pair.volume} tab="conflicts" />,
           "Other site": (pair) => pair.site,
           State: (pair) => (
             <>
-              <Badge state={pair.state.replace("_", " ")} />
+              <span className="flags">
+                <Badge state={pair.state.replace("_", " ")} />
+                {pair.read_only && <Badge state="read-only" />}
+              </span>
               <span className="side muted">
                 <Prose text={pair.problem} />
               </span>
@@ -177,11 +171,18 @@ export function Sites() {
           ),
           "To receive": (pair) => backlog(pair.incoming),
           "To send": (pair) => backlog(pair.outgoing),
-          Conflicts: (pair) => (pair.conflicts ? <Badge state={`${count(pair.conflicts)} open`} /> : "none"),
+          Conflicts: (pair) =>
+            pair.conflicts ? (
+              <a href={linkTo("volumes", pair.volume, "conflicts")}>{count(pair.conflicts)} open</a>
+            ) : (
+              "none"
+            ),
           "": (pair) => <PairActions pair={pair} />,
         }}
       />
-      {isAdmin && <Verification />}
+      {useMay("GET /site-verification") && <Verification volume={volume} />}
     </>
   );
 }
+
+export const Sites = () => <Pairs />;

@@ -1,6 +1,7 @@
 import { useState } from "react";
-import { type Page, type Schema, useHasRole, usePoll } from "../api";
+import { type Page, type Schema, useMay, usePoll, volumePath } from "../api";
 import { size } from "../format";
+import { linkTo } from "../route";
 import { type Tile, Treemap } from "../treemap";
 import { Card, Pending } from "../widgets";
 
@@ -8,7 +9,10 @@ type Grouping = "users" | "groups" | "directories";
 
 function volumeTile(volume: Schema["VolumeSpace"], by: Grouping): Tile {
   const owners = by === "directories" ? [] : volume[by];
-  const children = owners.map(({ name, bytes }) => ({ name: `${by === "users" ? "uid" : "gid"} ${name}`, bytes }));
+  const children = owners.map(({ name, user_name, group_name, bytes }) => ({
+    name: user_name ?? group_name ?? `${by === "users" ? "uid" : "gid"} ${name}`,
+    bytes,
+  }));
   return { name: volume.name, bytes: volume.bytes, children };
 }
 
@@ -27,7 +31,7 @@ function directoryTiles(quotas: Schema["Quota"][]): Tile[] {
 }
 
 function Directories({ volume }: { volume: Schema["VolumeSpace"] }) {
-  const { data, error } = usePoll<Page<Schema["Quota"]>>(`/volumes/${encodeURIComponent(volume.name)}/directories`);
+  const { data, error } = usePoll<Page<Schema["Quota"]>>(`${volumePath(volume.name)}/directories`);
   if (!data) return <Pending error={error} />;
   if (data.total === 0)
     return <p className="empty">Usage is counted for directories with a quota, and this volume has none.</p>;
@@ -38,7 +42,9 @@ export function Space() {
   const { data, error } = usePoll<Schema["SpaceMap"]>("/space", 30);
   const [chosen, choose] = useState("");
   const [by, setBy] = useState<Grouping>("users");
-  const groupings = useHasRole("operator") ? ["users", "groups", "directories"] : ["users", "groups"];
+  const groupings = useMay("GET /volumes/{volume}/directories")
+    ? ["users", "groups", "directories"]
+    : ["users", "groups"];
   if (!data) return <Pending error={error} />;
   const volume = data.volumes.find(({ name }) => name === chosen);
   const children = data.volumes.map((each) => ({ ...volumeTile(each, by), open: () => choose(each.name) }));
@@ -68,7 +74,7 @@ export function Space() {
       )}
       <p className="muted">
         Sizes are those that quotas count, before deduplication and compression.{" "}
-        {!volume && "Select a volume to open it."}
+        {volume ? <a href={linkTo("volumes", volume.name)}>Open the volume's page</a> : "Select a volume to open it."}
       </p>
     </Card>
   );

@@ -1,104 +1,108 @@
-import type { ReactNode } from "react";
-import { request, type Schema, useTenant } from "../api";
-import { Action, Confirm, Input, optionalNumber, type Values } from "../form";
-import { count, parseSize, plural, size } from "../format";
-import { List } from "../table";
-import { Usage } from "../widgets";
+import { type Schema, useAll, useTenant, withQuery } from "../api";
+import { count, plural, size } from "../format";
+import { Operation } from "../operation";
+import { linkTo } from "../route";
+import { List, Table } from "../table";
+import { Card, Limit, Pending, Stat, Usage, VolumeLink } from "../widgets";
 
 type Tenant = Schema["Tenant"];
 
-const quotaOf = ({ bytes, inodes, snapshots }: Values) => ({
-  limit_bytes: bytes && parseSize(bytes),
-  limit_inodes: optionalNumber(inodes),
-  limit_snapshot_bytes: snapshots && parseSize(snapshots),
-});
+const inodesOf = ({ inodes, limit_inodes: limit }: Schema["TenantUsage"]) =>
+  count(inodes) + (limit ? ` of ${count(limit)}` : "");
 
-function QuotaFields(quota: Schema["TenantQuota"]) {
-  const { limit_bytes: bytes, limit_inodes: inodes, limit_snapshot_bytes: snapshots } = quota;
+function EditQuota({ tenant }: { tenant: Tenant }) {
   return (
-    <>
-      <Input label="Space (such as 100 TiB)" name="bytes" placeholder={bytes ? size(bytes) : "no limit"} />
-      <Input label="Inodes" name="inodes" type="number" min={0} placeholder={inodes ? count(inodes) : "no limit"} />
-      <Input label="Snapshot space" name="snapshots" placeholder={snapshots ? size(snapshots) : "no limit"} />
-    </>
-  );
-}
-
-function NewTenant() {
-  return (
-    <Action
-      needs="admin"
-      primary
-      label="New tenant"
-      verb="Create"
-      title="New tenant"
-      submit={(values) => request("POST", "/tenants", { name: values.name, ...quotaOf(values) })}
+    <Operation
+      route="PATCH /tenants/{tenant}"
+      at={tenant.name}
+      current={tenant}
+      label="Limit"
+      verb="Save"
+      title={`Quota of ${tenant.name}`}
     >
-      <p>The quota covers all volumes that you then create for this tenant.</p>
-      <Input label="Name" name="name" autoCapitalize="none" required />
-      <QuotaFields />
-    </Action>
+      <p>Writes beyond a limit fail in all of its volumes. An empty field means no limit.</p>
+    </Operation>
   );
 }
 
-function TenantActions({ tenant }: { tenant: Tenant }) {
-  const path = `/tenants/${encodeURIComponent(tenant.name)}`;
+function DeleteTenant({ tenant: { name, volumes } }: { tenant: Tenant }) {
   return (
-    <>
-      <Action
-        needs="admin"
-        label="Limit"
-        verb="Save"
-        title={`Quota of ${tenant.name}`}
-        submit={(values) => request("PATCH", path, quotaOf(values))}
-      >
-        <p>Writes beyond a limit fail in all of its volumes. 0 removes a limit, and an empty field keeps it.</p>
-        <QuotaFields {...tenant} />
-      </Action>
-      <Action needs="admin" danger verb="Delete" title={`Delete ${tenant.name}`} submit={() => request("DELETE", path)}>
-        {tenant.volumes.length > 0 && (
-          <p className="notice warn">Delete its {plural(tenant.volumes.length, "volume")} first.</p>
-        )}
-        <p>This removes its quota and QoS rule. Its users lose access, even if you create the tenant again.</p>
-        <Confirm word={tenant.name} />
-      </Action>
-    </>
-  );
-}
-
-function usageByVolume({ volumes }: Tenant): ReactNode {
-  if (volumes.length === 0) return "–";
-  return (
-    <details>
-      <summary>{plural(volumes.length, "volume")}</summary>
-      {volumes.map(({ name, bytes, inodes }) => (
-        <p key={name}>
-          {name} <span className="muted">{`${size(bytes)}, ${plural(inodes, "inode")}`}</span>
-        </p>
-      ))}
-    </details>
+    <Operation route="DELETE /tenants/{tenant}" at={name} verb="Delete" title={`Delete ${name}`} confirm={name}>
+      {volumes.length > 0 && <p className="notice warn">Delete its {plural(volumes.length, "volume")} first.</p>}
+      <p>This removes its quota and QoS rule. Its users lose access, even if you create the tenant again.</p>
+    </Operation>
   );
 }
 
 export function Tenants() {
-  const ownTenant = useTenant();
+  const create = (
+    <Operation route="POST /tenants" primary label="New tenant" verb="Create" title="New tenant">
+      <p>The quota covers all volumes that you then create for this tenant.</p>
+    </Operation>
+  );
   return (
     <List<Tenant>
-      title={ownTenant ? "Your tenant" : "All tenants"}
+      title="All tenants"
       path="/tenants"
       refresh={15}
-      filter={!ownTenant}
-      tools={!ownTenant && <NewTenant />}
+      tools={create}
       empty="There are no tenants. A tenant is a group of volumes with its own quota, key and administrators."
       rowKey={(tenant) => tenant.name}
+      sort={{ Name: "name", Used: "bytes", "Snapshot space": "snapshot_bytes", Inodes: "inodes" }}
       columns={{
-        Name: (tenant) => <strong>{tenant.name}</strong>,
+        Name: ({ name }) => (
+          <strong>
+            <a href={linkTo("tenants", name)}>{name}</a>
+          </strong>
+        ),
         Used: (tenant) => <Usage used={tenant.bytes} total={tenant.limit_bytes ?? 0} />,
-        Inodes: (tenant) => count(tenant.inodes) + (tenant.limit_inodes ? ` of ${count(tenant.limit_inodes)}` : ""),
-        Snapshots: (tenant) => <Usage used={tenant.snapshot_bytes} total={tenant.limit_snapshot_bytes ?? 0} />,
-        Volumes: usageByVolume,
-        "": (tenant) => !ownTenant && <TenantActions tenant={tenant} />,
+        "Snapshot space": (tenant) => <Usage used={tenant.snapshot_bytes} total={tenant.limit_snapshot_bytes ?? 0} />,
+        Inodes: inodesOf,
+        Volumes: (tenant) => count(tenant.volumes.length),
+        "": (tenant) => (
+          <>
+            <EditQuota tenant={tenant} />
+            <DeleteTenant tenant={tenant} />
+          </>
+        ),
       }}
     />
   );
 }
+
+export function TenantPage({ name }: { name: string }) {
+  const { data, error } = useAll<Tenant>(withQuery("/tenants", { q: name }), 15);
+  if (!data) return <Pending error={error} />;
+  const tenant = data.find((each) => each.name === name);
+  if (!tenant) return <p className="card empty">There is no tenant {name}.</p>;
+  return (
+    <>
+      <div className="stats">
+        <Stat title="Used" value={size(tenant.bytes)}>
+          <Limit used={tenant.bytes} limit={tenant.limit_bytes} format={size} />
+        </Stat>
+        <Stat title="Snapshot space" value={size(tenant.snapshot_bytes)}>
+          <Limit used={tenant.snapshot_bytes} limit={tenant.limit_snapshot_bytes} format={size} />
+        </Stat>
+        <Stat title="Inodes" value={count(tenant.inodes)}>
+          <Limit used={tenant.inodes} limit={tenant.limit_inodes} format={count} />
+        </Stat>
+      </div>
+      <Card title={plural(tenant.volumes.length, "volume")} tools={<EditQuota tenant={tenant} />}>
+        <Table
+          rows={tenant.volumes}
+          rowKey={(volume) => volume.name}
+          empty="This tenant has no volumes yet."
+          sort={{ Volume: "name", Used: "bytes", Inodes: "inodes" }}
+          columns={{
+            Volume: (volume) => <VolumeLink name={volume.name} />,
+            Used: (volume) => <Usage used={volume.bytes} total={volume.limit_bytes ?? 0} />,
+            Inodes: inodesOf,
+          }}
+        />
+      </Card>
+    </>
+  );
+}
+
+export const OwnTenant = () => <TenantPage name={useTenant() ?? ""} />;

@@ -1,135 +1,70 @@
-import { request, type Schema, usePoll } from "../api";
-import { Action, Checkbox, Confirm, Input, More, Select, type Values } from "../form";
-import { count, dateTime, size } from "../format";
+import { type Schema, usePoll } from "../api";
+import { count, size } from "../format";
+import { Operation } from "../operation";
 import { Table } from "../table";
-import { Badge, Card, Failure, Pending, Stat } from "../widgets";
+import { Badge, Card, Failure, Pending, Stat, Time } from "../widgets";
 
-const shownBackups = 10;
+const showConnected = ({ has_keys }: Schema["TierConnected"]) => (
+  <p>
+    Connected. If all nodes are lost, you need {has_keys ? "the passphrase" : "the cluster file"} to restore the files.
+    Keep it elsewhere.
+  </p>
+);
 
-function KeyFields() {
-  return (
-    <>
-      <Input label="Access key" name="access_key" required />
-      <Input label="Secret key" name="secret_key" type="password" required />
-    </>
-  );
-}
-
-function StoreFields({ connect }: { connect?: boolean }) {
-  return (
-    <>
-      <Input label="Endpoint" name="endpoint" type="url" placeholder="https://s3.example.com" required />
-      <Input label="Bucket" name="bucket" required />
-      <KeyFields />
-      {connect && (
-        <Input label="Recovery passphrase (at least 12 characters)" name="passphrase" type="password" minLength={12} />
-      )}
-      <More>
-        <Input label="Prefix" name="prefix" />
-        <Input label="Region" name="region" placeholder="us-east-1" />
-        <Select label="Bucket name in" name="bucket_in" options={["any", "path", "host"]} />
-        <Input label="Session token" name="session_token" type="password" />
-        <label>
-          CA certificates (PEM)
-          <textarea name="ca_certificates" rows={3} />
-        </label>
-        {connect && <Checkbox label="The old store is lost: give up data that was only there" name="after_loss" />}
-      </More>
-    </>
-  );
-}
-
-async function connect(values: Values) {
-  const done = await request<Schema["TierConnected"]>("PUT", "/tier", { ...values, after_loss: !!values.after_loss });
-  return (
-    <p>
-      Connected. If all nodes are lost, you need {done.has_keys ? "the passphrase" : "the cluster file"} to restore the
-      files. Keep it elsewhere.
-    </p>
-  );
-}
-
-async function test(values: Values) {
-  const steps = await request<Schema["StoreSteps"]>("POST", "/tier/test", values);
-  return (
-    <>
-      <p>This store does all that ClaudeFS needs.</p>
-      <Table
-        rows={steps}
-        rowKey={(step) => step.what}
-        columns={{ Step: (step) => step.what, Time: (step) => `${count(step.seconds * 1000)} ms` }}
-      />
-    </>
-  );
-}
+const showSteps = (steps: Schema["StoreSteps"]) => (
+  <>
+    <p>This store does all that ClaudeFS needs.</p>
+    <Table
+      rows={steps}
+      rowKey={(step) => step.what}
+      columns={{ Step: (step) => step.what, Time: (step) => `${count(step.seconds * 1000)} ms` }}
+    />
+  </>
+);
 
 function Connect({ label, primary }: { label: string; primary?: boolean }) {
+  const first = ["endpoint", "bucket", "access_key", "secret_key", "passphrase"];
   return (
     <>
-      <Action needs="admin" label="Test a store" verb="Test" title="Test an object store" submit={test}>
-        <StoreFields />
-      </Action>
-      <Action
-        needs="admin"
+      <Operation
+        route="POST /tier/test"
+        first={first}
+        label="Test a store"
+        verb="Test"
+        title="Test an object store"
+        done={showSteps}
+      />
+      <Operation
+        route="PUT /tier"
+        first={first}
         primary={primary}
         label={label}
         verb="Connect"
         title="Connect an object store"
-        submit={connect}
+        done={showConnected}
       >
         <p>The store is tested first. Encrypted file data and metadata backups are then uploaded to it.</p>
-        <StoreFields connect />
-      </Action>
+      </Operation>
     </>
   );
 }
 
-function Prices({ prices }: { prices: Schema["Prices"] }) {
-  const labels = {
-    puts: "1,000 writes",
-    gets: "1,000 reads",
-    read: "1 GB read",
-    stored: "1 GB stored for a month",
-    least_days: "Minimum storage duration in days",
-  };
-  const save = ({ currency, ...numbers }: Values) =>
-    request("PUT", "/tier/prices", {
-      currency,
-      ...Object.fromEntries(Object.entries(numbers).map(([name, text]) => [name, Number(text)])),
-    });
-  return (
-    <Action needs="admin" label="Prices" verb="Save" title="Prices of the store" submit={save}>
-      <Input label="Currency" name="currency" defaultValue={prices.currency} required />
-      {Object.entries(labels).map(([name, label]) => (
-        <Input
-          key={name}
-          label={label}
-          name={name}
-          type="number"
-          min={0}
-          step="any"
-          defaultValue={prices[name as keyof typeof labels]}
-        />
-      ))}
-    </Action>
-  );
-}
+const priceLabels = {
+  puts: "Writes",
+  gets: "Reads",
+  read: "Data read",
+  stored: "Data stored",
+  least_days: "Minimum storage duration",
+};
 
 function Disconnect({ tier }: { tier: Schema["Tier"] }) {
   return (
-    <Action
-      needs="admin"
-      danger
-      verb="Disconnect"
-      title="Disconnect the object store"
-      submit={() => request("DELETE", "/tier")}
-    >
+    <Operation route="DELETE /tier" verb="Disconnect" title="Disconnect the object store" confirm={tier.bucket}>
       <p>
         Backups and uploads stop. The {size(tier.stored)} in the bucket stay until you delete them.{" "}
         {tier.only_there > 0 && `This will be refused, because ${size(tier.only_there)} are only there.`}
       </p>
-      <Confirm word={tier.bucket} />
-    </Action>
+    </Operation>
   );
 }
 
@@ -140,17 +75,15 @@ function Settings({ tier }: { tier: Schema["Tier"] }) {
     <>
       {isOn && (
         <>
-          <Action
-            needs="admin"
-            label="New keys"
+          <Operation route="PUT /tier/credentials" label="New keys" verb="Save" title="Replace the store's keys" />
+          <Operation
+            route="PUT /tier/prices"
+            current={tier.prices}
+            labels={priceLabels}
+            label="Prices"
             verb="Save"
-            title="Replace the store's keys"
-            submit={(values) => request("PUT", "/tier/credentials", values)}
-          >
-            <KeyFields />
-            <Input label="Session token" name="session_token" type="password" />
-          </Action>
-          <Prices prices={tier.prices} />
+            title="Prices of the store"
+          />
           <Disconnect tier={tier} />
         </>
       )}
@@ -173,26 +106,26 @@ function Settings({ tier }: { tier: Schema["Tier"] }) {
 
 function Backups({ backups }: { backups: NonNullable<Schema["Tier"]["metadata"]> }) {
   const retention = (
-    <Action
-      needs="admin"
+    <Operation
+      route="PUT /tier/retention"
+      labels={{ keep: "Keep for" }}
       label="Retention"
       verb="Save"
       title="Retention of backups"
-      submit={(values) => request("PUT", "/tier/retention", values)}
     >
       <p>Backups are kept for {count(backups.keep / 3600)} hours now. A shorter time deletes older ones for good.</p>
-      <Input label="Keep for (such as 36h or 7d)" name="keep" required />
-    </Action>
+    </Operation>
   );
   return (
     <Card title={`Metadata backups (${count(backups.copies.length)})`} tools={retention}>
       <Failure error={backups.last_error} />
       <Table
-        rows={backups.copies.slice(-shownBackups).reverse()}
+        rows={[...backups.copies].reverse()}
         rowKey={(backup) => backup.seconds}
+        sort={{ Time: "seconds", Size: "bytes" }}
         empty="The first backup is not finished yet."
         columns={{
-          Time: (backup) => dateTime(backup.seconds),
+          Time: (backup) => <Time at={backup.seconds} />,
           Size: (backup) => size(backup.bytes),
           State: (backup) => <Badge state={backup.complete ? "complete" : "incomplete"} />,
         }}

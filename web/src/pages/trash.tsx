@@ -1,9 +1,8 @@
-import { useState } from "react";
-import { type Page, request, type Schema, usePoll } from "../api";
-import { Action, Confirm, Input, type Values } from "../form";
-import { count, dateTime, size } from "../format";
+import { type Page, type Schema, usePoll, volumePath } from "../api";
+import { count, size, userOf } from "../format";
+import { Operation } from "../operation";
 import { List } from "../table";
-import { useInitialVolume, VolumeChooser } from "../volume-chooser";
+import { Time } from "../widgets";
 
 function TrashPlan({ path }: { path: string }) {
   const total = usePoll<Page<Schema["TrashEntry"]>>(`${path}?limit=0`).data?.total;
@@ -15,54 +14,49 @@ function TrashPlan({ path }: { path: string }) {
   );
 }
 
-export function Trash() {
-  const [volume, setVolume] = useState(useInitialVolume());
-  const path = `/volumes/${encodeURIComponent(volume)}/trash`;
-  async function empty({ older_than }: Values) {
-    return <p>Done: {(await request<Schema["Message"]>("POST", `${path}/empty`, { older_than })).message}.</p>;
-  }
-  const tools = (
-    <>
-      <VolumeChooser value={volume} onChange={setVolume} />
-      <Action
-        needs="admin"
-        danger
-        label="Empty trash"
-        verb="Delete"
-        title={`Empty the trash of ${volume}`}
-        submit={empty}
-      >
-        <TrashPlan path={path} />
-        <Input label="Only entries older than (such as 12h or 7d)" name="older_than" />
-        <Confirm word={volume} />
-      </Action>
-    </>
+export function Trash({ volume: { name: volume } }: { volume: Schema["Volume"] }) {
+  const path = `${volumePath(volume)}/trash`;
+  const empty = (
+    <Operation<Schema["Message"]>
+      route="POST /volumes/{volume}/trash/empty"
+      at={volume}
+      label="Empty trash"
+      verb="Delete"
+      title={`Empty the trash of ${volume}`}
+      confirm={volume}
+      done={({ message }) => <p>Done: {message}.</p>}
+    >
+      <TrashPlan path={path} />
+    </Operation>
   );
   return (
     <List<Schema["TrashEntry"]>
-      key={volume}
       title="Deleted files"
       path={path}
-      tools={tools}
+      tools={empty}
+      empty="The trash is empty."
       rowKey={(entry) => `${entry.id} ${entry.removed}`}
+      sort={{ Path: "path", Size: "bytes", User: "uid", Deleted: "removed" }}
       columns={{
         Path: (entry) => <span className="text">{entry.path + (entry.directory ? "/" : "")}</span>,
         Size: (entry) => (entry.directory ? "–" : size(entry.bytes)),
-        UID: (entry) => entry.uid,
-        Deleted: (entry) => dateTime(entry.removed),
+        User: userOf,
+        Deleted: (entry) => <Time at={entry.removed} />,
         "": (entry) => (
-          <Action
-            needs="admin"
+          <Operation
+            route="POST /volumes/{volume}/trash/restore"
+            at={volume}
+            given={{ id: entry.id }}
+            only={["to"]}
+            labels={{ to: "Restore as" }}
             verb="Restore"
             title={`Restore ${entry.path}`}
-            submit={({ to }) => request("POST", `${path}/restore`, { id: entry.id, to })}
           >
             <p>
               {entry.directory && "The newest version of everything in it is restored. "}Existing files are never
               overwritten.
             </p>
-            <Input label="Restore as" name="to" placeholder={entry.path} />
-          </Action>
+          </Operation>
         ),
       }}
     />

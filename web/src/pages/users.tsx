@@ -1,8 +1,8 @@
 import { useContext } from "react";
 import { request, roles, type Schema, UserContext } from "../api";
-import { Action, Input, NewPassword, Select } from "../form";
+import { TenantField } from "../fields/field";
+import { Action, asOptions, Input, NewPassword, Select } from "../form";
 import { List } from "../table";
-import { TenantInput } from "../tenant-input";
 
 const rights = {
   viewer: "See health, load and usage",
@@ -20,18 +20,12 @@ function UserActions({ user }: { user: Schema["User"] }) {
   if (useContext(UserContext).name === user.name) return <span className="muted">you</span>;
   return (
     <>
-      <Action
-        needs="admin"
-        label="Edit"
-        verb="Save"
-        title={`Edit ${user.name}`}
-        submit={(values) => request("PATCH", path, values)}
-      >
-        <Select label="Role" name="role" options={roles} initial={user.role} />
+      <Action label="Edit" verb="Save" title={`Edit ${user.name}`} submit={(values) => request("PATCH", path, values)}>
+        <Select label="Role" name="role" options={asOptions(roles)} initial={user.role} />
         <NewPassword required={false} />
       </Action>
-      <Action needs="admin" danger verb="Delete" title={`Delete ${user.name}`} submit={() => request("DELETE", path)}>
-        <p>The user's sessions end at once. Files and audit records stay.</p>
+      <Action danger verb="Delete" title={`Delete ${user.name}`} submit={() => request("DELETE", path)}>
+        <p>The user's sessions and API tokens end at once. Files and audit records stay.</p>
       </Action>
     </>
   );
@@ -40,7 +34,6 @@ function UserActions({ user }: { user: Schema["User"] }) {
 export function Users() {
   const create = (
     <Action
-      needs="admin"
       primary
       label="New user"
       verb="Create"
@@ -48,8 +41,8 @@ export function Users() {
       submit={(values) => request("POST", "/users", values)}
     >
       <Input label="Name" name="name" required />
-      <Select label="Role" name="role" options={roles} />
-      <TenantInput label="Tenant (if empty, the role covers the whole cluster)" />
+      <Select label="Role" name="role" options={asOptions(roles)} />
+      <TenantField />
       <NewPassword />
     </Action>
   );
@@ -59,6 +52,7 @@ export function Users() {
       path="/users"
       tools={create}
       rowKey={(user) => user.name}
+      sort={{ Name: "name", Role: "role", Tenant: "tenant" }}
       columns={{
         Name: (user) => <strong>{user.name}</strong>,
         Role: (user) => user.role,

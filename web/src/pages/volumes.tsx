@@ -1,123 +1,160 @@
-import { request, type Schema, useTenant } from "../api";
-import { Action, Input, More, Select, type Values } from "../form";
+import { useContext } from "react";
+import { OperationsContext, request, type Schema, useOperations, useTenant, volumePath } from "../api";
+import { policyOf } from "../fields/policy";
 import { count, size } from "../format";
+import { type Arguments, Operation } from "../operation";
 import { List } from "../table";
-import { TenantInput } from "../tenant-input";
-import { Badge, Usage } from "../widgets";
+import { Usage, VolumeLink } from "../widgets";
+
+export type Volume = Schema["VolumeUsage"];
 
 const s3Catalog = "claudefs.s3";
 
-// Empty fields are not sent, so they keep the current value or the default.
-function PolicyFields({ current = {} }: { current?: Schema["Policy"] }) {
-  const ownTenant = useTenant();
+// What sets a volume apart. Those that delete, lock or expose files are warnings.
+export function Flags({ volume }: { volume: Volume }) {
+  const retention = volume.retention?.split(":")[0];
+  const warnings = [
+    volume.state !== "active" && volume.state,
+    volume.name === s3Catalog && "S3 buckets and keys",
+    volume.cache && `cache ${volume.cache}`,
+    retention && retention !== "off" && (retention === "on" ? "retention" : `${retention} retention`),
+    volume.encryption === "off" && "not encrypted",
+    volume.trash === "off" && "no trash",
+  ];
+  const notes = [
+    volume.audit && "audited",
+    volume.snapshots && "scheduled snapshots",
+    volume.index && "indexed",
+    volume.tier === "tiered" && "tiered",
+  ];
+  const badges = (texts: unknown[], tone: string) =>
+    texts.filter(Boolean).map((text) => <span key={`${text}`} className={`badge ${tone}`}>{`${text}`}</span>);
   return (
-    <>
-      {!ownTenant && <Input label="Erasure coding (auto, or such as 4+2)" name="ec" placeholder={current.ec} />}
-      <Input label="Compression (lz4, zstd or off)" name="compression" placeholder={current.compression} />
-      <Input label="Trash (on, off, or such as 7d)" name="trash" placeholder={current.trash} />
-      <Input label="Snapshots (off, or such as 1h:24)" name="snapshots" placeholder={current.snapshots} />
-      {!ownTenant && (
-        <>
-          {" "}
-          <Input label="Object store (cache, tiered or off)" name="tier" placeholder={current.tier} />
-          <Input label="Search index, not encrypted (on or off)" name="index" placeholder={current.index} />
-        </>
-      )}
-      <More>
-        {!ownTenant && (
-          <Input label="Days until tiered data is cold" name="tier-after" placeholder={current["tier-after"]} />
-        )}
-        <Input label="Namespace changes (fast or sync)" name="names" placeholder={current.names} />
-        {!ownTenant && (
-          <>
-            {" "}
-            <Input label="Encryption (on or off)" name="encryption" placeholder={current.encryption} />
-            <Input label="Change feed (on, off, or such as 7d)" name="changes" placeholder={current.changes} />
-            <Input label="Audit log of files (on, opens or off)" name="audit" placeholder={current.audit} />
-          </>
-        )}
-        <Input label="Cache size (deletes files beyond it)" name="cache" placeholder={current.cache} />
-        <Input label="Cache TTL (off, or such as 12h)" name="ttl" placeholder={current.ttl} />
-      </More>
-    </>
+    <span className="flags">
+      {badges(warnings, "warn")}
+      {badges(notes, "plain")}
+    </span>
   );
 }
 
-function VolumeActions({ volume }: { volume: Schema["VolumeUsage"] }) {
-  const path = `/volumes/${encodeURIComponent(volume.name)}`;
-  async function purge({ confirmation }: Values) {
-    if (confirmation !== volume.name) throw new Error("The name does not match. Nothing was deleted.");
-    await request("DELETE", `${path}?purge=true`);
+// Policies that lock or delete files need a typed confirmation when they are set.
+export function riskOf(values: Arguments, before: Schema["Policy"] = {}): { word: string; text: string } | undefined {
+  const isSet = (key: "retention" | "cache" | "ttl") =>
+    !!values[key] && values[key] !== "off" && values[key] !== before[key];
+  if (isSet("retention") && `${values.retention}`.startsWith("compliance"))
+    return { word: "compliance", text: "Every new file will be locked for the whole period. Nobody can undo that." };
+  if (isSet("retention"))
+    return {
+      word: "retention",
+      text: "Every user of the volume can then make files undeletable, up to the longest retention.",
+    };
+  if (isSet("cache") || isSet("ttl"))
+    return { word: "cache", text: "A cache volume deletes files by itself, the least recently used first." };
+}
+
+export const Risk = ({ risk }: { risk: ReturnType<typeof riskOf> }) =>
+  risk ? <p className="notice warn">{risk.text}</p> : null;
+const commonPolicies = ["tenant", "ec", "compression", "encryption", "trash", "snapshots", "tier"];
+
+export function EditPolicies({ volume }: { volume: Volume }) {
+  const { policies } = useContext(OperationsContext);
+  // A volume is a cache from its creation or never.
+  const keys = policies.map(({ key }) => key).filter((key) => volume.cache || (key !== "cache" && key !== "ttl"));
+  return (
+    <Operation
+      route="PATCH /volumes/{volume}"
+      at={volume.name}
+      wide
+      label="Edit"
+      verb="Save"
+      title={`Policies of ${volume.name}`}
+      current={Object.fromEntries(policies.map((policy) => [policy.key, policyOf(volume, policy)]))}
+      only={keys}
+      first={commonPolicies}
+      confirm={(values) => riskOf(values, volume)?.word}
+      caution={(values) => <Risk risk={riskOf(values, volume)} />}
+    >
+      <p>Mounts follow within seconds. Shortening the trash period deletes older entries for good.</p>
+    </Operation>
+  );
+}
+
+export function DeleteVolume({ volume, label, done }: { volume: Volume; label?: string; done?: () => void }) {
+  return (
+    <Operation
+      route="DELETE /volumes/{volume}"
+      at={volume.name}
+      given={{ purge: true }}
+      only={[]}
+      label={label}
+      verb="Delete"
+      title={`Delete ${volume.name}`}
+      confirm={volume.name}
+      done={done}
+    >
+      <p>
+        This permanently deletes <strong>{size(volume.bytes)}</strong> in {count(volume.inodes)} files and directories,
+        and the volume's trash. Its mounts stop working.
+      </p>
+      {volume.name === s3Catalog && <p className="notice warn">This removes all S3 buckets and access keys.</p>}
+    </Operation>
+  );
+}
+
+function NewVolume() {
+  const limit = useOperations()("PATCH /volumes/{volume}/quota").arguments.filter(({ name }) => name === "limit_bytes");
+  async function setQuota({ name }: Schema["Volume"], { limit_bytes }: Arguments) {
+    if (!limit_bytes) return;
+    try {
+      await request("PATCH", `${volumePath(name)}/quota`, { kind: "volume", limit_bytes });
+    } catch (failure) {
+      return <p className="notice warn">{`${name} was created, but has no quota: ${(failure as Error).message}`}</p>;
+    }
   }
   return (
-    <>
-      <Action
-        needs="admin"
-        label="Edit"
-        verb="Save"
-        title={`Policy of ${volume.name}`}
-        submit={(values) => request("PATCH", path, values)}
-      >
-        <p>Mounts follow within seconds. Shortening the trash period deletes older entries for good.</p>
-        <PolicyFields current={volume} />
-      </Action>
-      <Action needs="admin" danger verb="Delete" title={`Delete ${volume.name}`} submit={purge}>
-        <p>
-          This permanently deletes <strong>{size(volume.bytes)}</strong> in {count(volume.inodes)} files and
-          directories, and the volume's trash. Its mounts stop working.
-        </p>
-        {volume.name === s3Catalog && <p className="notice warn">This removes all S3 buckets and access keys.</p>}
-        <Input label="Type the volume's name to confirm" name="confirmation" required />
-      </Action>
-    </>
+    <Operation
+      route="POST /volumes"
+      primary
+      wide
+      label="New volume"
+      verb="Create"
+      title="New volume"
+      first={["limit_bytes", ...commonPolicies]}
+      confirm={(values) => riskOf(values)?.word}
+      caution={(values) => <Risk risk={riskOf(values)} />}
+      extra={limit}
+      done={setQuota}
+    />
   );
 }
 
 export function Volumes() {
   const ownTenant = useTenant();
-  const create = (
-    <Action
-      needs="operator"
-      primary
-      label="New volume"
-      verb="Create"
-      title="New volume"
-      submit={(values) => request("POST", "/volumes", values)}
-    >
-      <Input label="Name" name="name" required />
-      <p className="muted">Empty fields take the default.</p>
-      {!ownTenant && <TenantInput label="Tenant (cannot be changed later)" />}
-      <PolicyFields />
-      <Select
-        label="Deduplicate within"
-        name="dedupe"
-        options={["", ...(ownTenant ? [] : ["cluster"]), "tenant", "volume", "off"]}
-      />
-    </Action>
-  );
   return (
-    <List<Schema["VolumeUsage"]>
+    <List<Volume>
       title="All volumes"
       path="/volumes"
       refresh={15}
-      tools={create}
+      tools={<NewVolume />}
+      empty="There are no volumes yet."
       rowKey={(volume) => volume.id}
+      sort={{ Name: "name", Tenant: "tenant", Used: "bytes", Inodes: "inodes" }}
       columns={{
         Name: (volume) => (
-          <>
-            <strong>{volume.name}</strong>
-            {volume.name === s3Catalog && <span className="side muted">S3 buckets and keys</span>}
-          </>
+          <strong>{volume.state === "active" ? <VolumeLink name={volume.name} /> : volume.name}</strong>
         ),
-        Tenant: (volume) => volume.tenant || "–",
+        ...(!ownTenant && { Tenant: (volume) => volume.tenant || "–" }),
         Used: (volume) => <Usage used={volume.bytes} total={volume.limit_bytes} />,
         Inodes: (volume) => count(volume.inodes),
         "Erasure coding": (volume) => volume.ec,
-        Compression: (volume) => volume.compression,
-        Encryption: (volume) => volume.encryption,
-        Trash: (volume) => volume.trash,
+        Flags: (volume) => <Flags volume={volume} />,
         "": (volume) =>
-          volume.state === "active" ? <VolumeActions volume={volume} /> : <Badge state={volume.state} />,
+          volume.state === "active" && (
+            <>
+              <EditPolicies volume={volume} />
+              <DeleteVolume volume={volume} />
+            </>
+          ),
       }}
     />
   );
