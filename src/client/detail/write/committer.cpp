@@ -40,11 +40,11 @@ bool is_refusal(Errc code) {
   return code == Errc::access_denied || code == Errc::not_permitted || code == Errc::quota_exceeded;
 }
 
-// By default just under two segments of chunks, so that a part never takes three. A write without a lease is
+// By default just under four segments of chunks, so that a part never takes five. A write without a lease is
 // one part, because other clients could change the file between two.
 u64 part_bytes(const Options& options, const OpenFile& file) {
   const bool stays_whole = file.write_back.is_one_write && !CFS_MUTANT(client_write_in_parts);
-  return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 15;
+  return stays_whole ? std::numeric_limits<u64>::max() : options.flush_run_bytes / 32 * 30;
 }
 
 u64 size_of(const OpenFile& file) {
