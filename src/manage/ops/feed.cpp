@@ -65,7 +65,6 @@ class Delivery {
       if (done.error().code == Errc::stale && flags_.resync) done = co_await resync().result();
       if (done) continue;
       if (!flags_.follow || !is_retryable(done.error().code)) co_return done;
-      const runtime::Duration pause = backoff.next();
       fmt::print(stderr, "claudefs: {}; retrying\n", done.error().text);
       co_await source_.env.executor().sleep(1s);
     }
@@ -200,6 +199,7 @@ class Delivery {
       const bool is_gone = reply && reply->status == 410;
       if (attempt >= kPostsBeforeAlert || is_gone) co_await save(error);
       if (is_gone || (attempt == kPostsBeforeAlert && !flags_.follow)) co_return fail(Errc::io_error, error);
+      const runtime::Duration pause = backoff.next();
       fmt::print(stderr, "claudefs: {}; retrying in {} s\n", reply ? error : reply.error().text, pause / 1s);
       co_await source_.env.executor().sleep(pause);
     }
