@@ -10,6 +10,7 @@
 #include "manage/core/retention_admin.h"
 #include "manage/core/volume_stepwise.h"
 #include "meta/open_audit.h"
+#include "site/catalog.h"
 
 namespace claudefs::manage {
 namespace {
@@ -120,6 +121,19 @@ runtime::Task<Result<void>> record_last_changes(VolumeAdmin admin, VolumeInfo in
                                                     info.volume.name, consequence, recorded.error().text));
 }
 
+// A site token has only the volume's name, so its holder could pair with a later volume of that name.
+runtime::Task<Result<void>> cancel_site_tokens(cluster::Router& router, std::string volume) {
+  const auto names_it = [&volume](const auto& token) { return token.second.volume == volume; };
+  const Result<site::Catalog> now = co_await site::load_catalog(&router).result();
+  if (!now && now.error().code != Errc::unsupported) co_return fail(now.error());
+  if (!now || std::ranges::none_of(now->tokens, names_it)) co_return Result<void>();
+  const auto cancel = [&names_it](site::Catalog& catalog) {
+    std::erase_if(catalog.tokens, names_it);
+    return Result<void>();
+  };
+  co_return co_await site::update_catalog(&router, cancel).result();
+}
+
 }  // namespace
 
 nlohmann::json volume_json(const VolumeInfo& info) {
@@ -226,8 +240,10 @@ runtime::Task<Result<meta::Volume>> clone_volume(client::SnapshotAdmin admin, st
 
 runtime::Task<Result<meta::Volume>> remove_volume(VolumeAdmin admin, std::string name, bool purge) {
   for (const VolumeInfo& info : co_await describe_volumes(admin.router))
-    if (info.volume.name == name && info.volume.state == meta::VolumeState::active)
+    if (info.volume.name == name && info.volume.state == meta::VolumeState::active) {
       co_await record_last_changes(admin, info, "is not deleted");
+      co_await cancel_site_tokens(admin.router, name);  // first, in case this process is killed
+    }
   co_return co_await admin.files.delete_volume(std::move(name), purge).result();
 }
 
