@@ -19,14 +19,29 @@ void add_defaults(const Operation& operation, bool Argument::* applies, Json& bo
       body[argument.field()] = parse_argument(argument, argument.fallback).value();
 }
 
-Result<void> execute_command(const Operation& operation, Console& console, Call call) {
+bool is_recorded_call(const Operation& operation, const Call& call) {
+  const Audit audited = operation.access.audit;
+  return audited.is_recorded && (audited.only_with == nullptr || call.body.contains(audited.only_with));
+}
+
+// What a user at a terminal must confirm; empty if nothing.
+Result<std::string> consequence_of(const Operation& operation, const Call& call, const Json& typed) {
+  if (operation.confirm != nullptr) return operation.confirm(call);
+  if (operation.warning.empty() || !is_recorded_call(operation, call) || call.flag("dry_run")) return "";
+  std::string line(operation.command);
+  for (const Argument& argument : operation.arguments)
+    if (const std::string name(argument.name());
+        argument.type != Argument::Type::flag && typed.contains(name))
+      line += " " + typed[name].get<std::string>();
+  return fmt::format("{}: {}", line, operation.warning);
+}
+
+Result<void> execute_command(const Operation& operation, Console& console, Call call, const Json& typed) {
   if (operation.prepare != nullptr) TRY(operation.prepare(console, call));
   // Before there is a session, which would expire while the question waits.
-  if (operation.confirm != nullptr) {
-    TRY_ASSIGN(const std::string consequence, operation.confirm(call));
-    if (!consequence.empty() && !call.flag("yes") && !confirm_on_terminal(consequence))
-      return fail(Errc::cancelled, "nothing was changed");
-  }
+  TRY_ASSIGN(const std::string consequence, consequence_of(operation, call, typed));
+  if (!consequence.empty() && !call.flag("yes") && !confirm_on_terminal(consequence))
+    return fail(Errc::cancelled, "nothing was changed");
   if (operation.local != nullptr) return operation.local(console, call);
   TRY_ASSIGN(const Json result, perform(console, operation.run, call, operation.accepts));
   console.print(result);
@@ -34,8 +49,25 @@ Result<void> execute_command(const Operation& operation, Console& console, Call 
   return {};
 }
 
+// A change must not ignore a parameter that was meant to narrow it, such as a misspelled dry_run.
+Result<void> check_query_names(const Operation& operation, const Call& call) {
+  if (operation.route.method() == "GET") return {};
+  for (const auto& parameter : call.query) {
+    const std::string& name = parameter.first;
+    const auto is_it = [&name](const Argument& each) {
+      return each.in_request && !each.is_subject && each.field() == name;
+    };
+    const bool pages = operation.route.is_paged() && (name == "q" || name == "offset" || name == "limit");
+    if (!pages && std::ranges::none_of(operation.arguments, is_it))
+      return fail(Errc::invalid_argument,
+                  fmt::format("unknown query parameter '{}': see /api/v1/openapi.json", name));
+  }
+  return {};
+}
+
 // Moves query parameters into the body, and checks all values. An empty optional text stands for none.
 Result<void> complete_request(const Operation& operation, Call& call) {
+  TRY(check_query_names(operation, call));
   for (const Argument& argument : operation.arguments) {
     if (!argument.in_request || argument.is_subject) continue;
     const std::string field = argument.field();
@@ -79,7 +111,8 @@ void Table::add(Operation operation) {
   CFS_CHECK(operation.run != nullptr || operation.local != nullptr);
   CFS_CHECK(operation.access.tenants != Tenants::own_volume || route.line.contains("{volume}"));
   Arguments& arguments = operation.arguments;
-  if (operation.confirm != nullptr) arguments.push_back(arg::flag("--yes", "do not ask").command_only());
+  if (operation.confirm != nullptr || !operation.warning.empty())
+    arguments.push_back(arg::flag("--yes", "do not ask").command_only());
   if (operation.output != Operation::Output::only_text)
     arguments.push_back(arg::flag("--json", "for scripts").command_only());
   if (operation.has_cluster_option)
@@ -95,24 +128,21 @@ void Table::add(Operation operation) {
 }
 
 Result<void> run_command(const Operation& operation, Console& console, Call call, Json typed) {
-  const Audit audited = operation.access.audit;
-  const bool is_recorded =
-      audited.is_recorded && (audited.only_with == nullptr || call.body.contains(audited.only_with));
+  const bool is_recorded = is_recorded_call(operation, call);
   add_defaults(operation, &Argument::in_command, call.body);
   call.user.role = Role::admin;
   console.cluster_file = call.text("cluster").value_or(kClusterFile);
   console.noun = operation.command.substr(0, operation.command.find(' '));
   console.json = call.flag("json");
   console.one_line = operation.output == Operation::Output::json_line;
-  const auto execute = [&] { return execute_command(operation, console, std::move(call)); };
-  if (!is_recorded) return execute();
   typed.erase("cluster");
   audit::Act act{console.cluster_file, std::string(operation.command), std::move(typed)};
   for (const Argument& argument : operation.arguments)
     if (const std::string name(argument.name());
         argument.type == Argument::Type::secret && act.arguments.contains(name))
       act.secrets.push_back(std::exchange(act.arguments[name], "(hidden)"));
-  return audit::run_and_record(act, execute, console.exit_code);
+  const auto execute = [&] { return execute_command(operation, console, std::move(call), act.arguments); };
+  return is_recorded ? audit::run_and_record(act, execute, console.exit_code) : execute();
 }
 
 Reply run_request(const Operation* operation, Context* context, Call call) {

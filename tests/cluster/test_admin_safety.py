@@ -54,6 +54,14 @@ def names(pg: Playground) -> None:
     refused(pg, "reserved", "clone", "data", "claudefs.s3")
     refused(pg, "index would miss", "changes", "data", "--consumer", "claudefs.index")
 
+    # Pairing with its own site fails for as long as this site has the token.
+    tokens = {name: admin(pg, "site", "token", "--volume", name).out for name in ("data", "default")}
+    admin(pg, "volume", "delete", "data")
+    admin(pg, "volume", "create", "data")
+    for name, token in tokens.items():
+        said = admin(pg, "site", "pair", "--with", pg.address(1), "--token", token, "--volume", name, code=1).err
+        check(("this site made the token" in said) == (name == "default"), f"the token for {name}: {said}")
+
 
 def trash(pg: Playground) -> None:
     scratch = new_volume(pg, "scratch")
@@ -80,6 +88,7 @@ def trash(pg: Playground) -> None:
 def arguments(pg: Playground) -> None:
     admin(pg, "quota", "set", "--user", "", "--bytes", "1M", code=2)
     admin(pg, "quota", "set", "--directory", pg.mount, "--user", "1001", "--bytes", "1M", code=2)
+    refused(pg, "name the snapshot", "clone", "default@", "unmeant")
     (row,) = json.loads(admin(pg, "quota", "set", "--user", "1001", "--inodes", "1M", "--json").out)
     check(row["limit_inodes"] == 1_000_000, f"quota set prints {row}")
     check("--volume" in run_in(pg, "/", "find").err, "find prints paths that look local")
@@ -99,6 +108,12 @@ def confirmations(pg: Playground) -> None:
     check("70y" in answer(pg, "no", "volume", "set", "worm", "retention=compliance:70y"), "nothing is asked")
     check(listed(pg, "volume")["worm"]["retention"] == "on", "the answer no is ignored")
     admin(pg, "volume", "create", "doomed")
+    admin(pg, "snapshot", "create", "doomed@only")
+    check("Type yes" not in answer(pg, "no", "snapshot", "delete", "doomed@only", "--dry-run"), "a dry run asks")
+    check("Type yes" not in answer(pg, "no", "cluster", "upgrade"), "a command that only reads asks")
+    check("doomed@only: " in answer(pg, "no", "snapshot", "delete", "doomed@only"), "the snapshot is not named")
+    check("@only" in admin(pg, "snapshot", "list", "doomed").out, "the answer no is ignored")
+    check("deleted" in answer(pg, "no", "snapshot", "delete", "doomed@only", "--yes"), "--yes is ignored")
     for reply, state in (("no", "active"), ("yes", "deleting")):
         answer(pg, reply, "volume", "delete", "--purge", "doomed")
         check(listed(pg, "volume").get("doomed", {"state": "deleting"})["state"] == state, f"{reply} is ignored")

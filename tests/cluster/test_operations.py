@@ -93,7 +93,12 @@ def empty_fields(web: Gateway) -> None:
             for fields in (others, others | {name: ""}) if isinstance(value, str) else (others,):
                 status, text = request(web, operation, "theirs", fields)
                 check(400 <= status < 500, f"{operation['id']} with {fields}: {status} {text}")
-    check(state(web.pg) == before, "a request with an empty field has changed something")
+        if operation["method"] != "GET":
+            target = "/api/v1" + re.sub(r"{\w+}", "missing", operation["path"]) + "?dry-run=true"
+            body = {} if operation["method"] == "DELETE" else required(operation)
+            status, text = web.send(operation["method"], target, body or None)
+            check(status == 400 and b"'dry-run'" in text, f"{operation['id']} ignores a parameter: {status} {text}")
+    check(state(web.pg) == before, "a request with an empty or unknown field has changed something")
 
 
 def roles(web: Gateway) -> str:

@@ -219,6 +219,9 @@ RetentionFlags retention_flags_of(const Console& console, const Call& call) {
           .json = console.json};
 }
 
+// confirm_compliance() asks instead: it looks at the targets, and demands --yes without a terminal.
+Result<std::string> no_general_question(const Call&) { return ""; }
+
 Result<void> set_retention_here(Console& console, const Call& call) {
   const RetentionFlags flags = retention_flags_of(console, call);
   TRY_ASSIGN(const meta::RetentionChange change, parse_period_change(flags.period));
@@ -314,11 +317,11 @@ void add_retention_operations(Table& table) {
                      arg::text("--mode",
                                "governance: root can shorten it; compliance: nobody can; default: as it is, "
                                "or governance"),
-                     bypass, arg::flag("--yes", "set a compliance period without asking").command_only(),
-                     arg::flag("clear", "end a governance period").request_only(),
+                     bypass, arg::flag("clear", "end a governance period").request_only(),
                      arg::flag("legal_hold", "place or release a legal hold").request_only()},
        .warning = "Nobody can shorten a compliance period.",
        .run = in_volume<post_protection>,
+       .confirm = no_general_question,
        .local = set_retention_here});
   table.add({.command = "retention show",
              .route = {"GET /volumes/{volume}/retention", "getProtection", "Protection"},

@@ -51,6 +51,9 @@ Result<void> take_snapshot_target(Console&, Call& call) {
   const Target target = split_target(text_of(call, "target"));
   if (call.text("target") && (target.volume.empty() || target.volume.contains('@')))
     return fail(Errc::invalid_argument, "write VOLUME[/PATH][@NAME], such as default/projects@monday");
+  // With an unset variable, VOLUME@$NAME would stand for the present state.
+  if (text_of(call, "target").ends_with('@') || text_of(call, "to").ends_with('@'))
+    return fail(Errc::invalid_argument, "name the snapshot, as in VOLUME@NAME, or leave the @ out");
   call.id = target.volume;
   std::vector<std::string> names{target.name};
   for (const std::string& text : call.texts("more")) {
