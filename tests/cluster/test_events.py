@@ -1,4 +1,4 @@
-"""Servers record alerts and outages without a gateway, and send them once to a webhook and a command, unless silenced."""
+"""Servers record alerts and outages without a gateway, and send each once to a webhook and a command."""
 import base64
 import hmac
 import http.server
@@ -18,7 +18,8 @@ class Receiver(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["content-length"]))
         signed = f"{self.headers['webhook-id']}.{self.headers['webhook-timestamp']}.".encode() + body
-        is_signed = self.headers["webhook-signature"] == "v1," + base64.b64encode(hmac.digest(SECRET, signed, "sha256")).decode()
+        signature = base64.b64encode(hmac.digest(SECRET, signed, "sha256")).decode()
+        is_signed = self.headers["webhook-signature"] == "v1," + signature
         status = Receiver.status if is_signed else 401
         (Receiver.accepted if status == 204 else Receiver.refused).extend(json.loads(body)["data"])
         self.send_response(status)

@@ -239,7 +239,8 @@ def tokens_names_and_audit(web: Gateway) -> None:
         for name in ("seen", "other"):
             Path(mount, name).mkdir()
     user = pwd.getpwuid(os.geteuid()).pw_name
-    found = wait_for(lambda: web.api("GET", f"/volumes/watched/audit?path=/seen&user={user}")["items"], 60, "a record", 1)
+    found = wait_for(lambda: web.api("GET", f"/volumes/watched/audit?path=/seen&user={user}")["items"], 60,
+                     "a record", 1)
     check({(each["path"], each["user_name"]) for each in found} == {("/seen", user)}, f"{found}")
     check(web.api("GET", "/volumes/watched/audit?user=4242") == {"items": [], "total": 0, "complete": True}, "by uid")
     web.token = made["token"]
@@ -275,7 +276,8 @@ def run(context):
     elsewhere = ("/tier", "/oidc", "/session/methods", "/tenants", "/qos", "/operations")  # in their own scenarios
     untested = {each["operationId"] for _, path, each in web.operations() if not path.startswith(elsewhere)}
     untested -= web.succeeded | {name for name in untested if "Pair" in name or "Conflict" in name}  # in sites
-    check(untested == {"exportAudit", "drainNode", "removeNode", "testAlerts"}, f"not compared with the description: {untested}")
+    check(untested == {"exportAudit", "drainNode", "removeNode", "testAlerts"},
+          f"not compared with the description: {untested}")
     pg.down()
     check(not living(os.path.join(web.state, "pid")), "playground down leaves the gateway running")
     pg.destroy()

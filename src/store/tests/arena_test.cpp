@@ -1,5 +1,7 @@
 // What arena files add to a raw device: they grow and shrink, share a directory with strip files, and survive
 // a full file system and the loss of a file. shard_store_test.cpp and strip_index_test.cpp cover crashes.
+#include <algorithm>
+
 #include "base/tests/noise.h"
 #include "runtime/scope.h"
 #include "sim/run.h"
