@@ -177,7 +177,8 @@ class FakeChunks final : public data::ChunkIo {
   Task<Result<data::PinnedChunks>> pin(std::vector<codec::ChunkHash>) override {
     co_return fail(Errc::unsupported);
   }
-  Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain, data::Source = data::Source::other) override {
+  Task<Result<data::StoredChunks>> store(std::vector<Buffer> plain,
+                                         data::Source = data::Source::other) override {
     const int number = ++stores;
     if (storing_++ == 0) ++stores_after_pause;
     if (delay.count() != 0) co_await env_.executor().sleep(stores_queue_up ? delay * storing_ : delay);
