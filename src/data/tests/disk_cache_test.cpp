@@ -10,10 +10,12 @@
 #include <fstream>
 #include <map>
 #include <random>
+#include <set>
 
 #include "base/mutant.h"
 #include "base/tests/noise.h"
 #include "codec/chunk_frame.h"
+#include "codec/chunk_name.h"
 #include "data/detail/disk_cache/entry_index.h"
 #include "sim/run.h"
 
@@ -341,6 +343,19 @@ TEST(DiskCache, ItsIndexAgreesWithAMap) {
       model[one] = {slot, length};
     }
     ASSERT_EQ(index.size(), model.size());
+  }
+}
+
+// Equal start cells would make each lookup as long as its table.
+TEST(DiskCache, ItsIndexSpreadsTheNamesOfOneHome) {
+  constexpr std::size_t kCells = 4096;
+  for (const u16 shards : {16, 256, 1000}) {
+    std::set<std::size_t> cells;
+    for (u64 n = 0; n < kCells; ++n) {
+      const codec::ChunkHash hash = codec::hash_chunk({}, as_bytes(std::to_string(n)));
+      cells.insert(EntryIndex::start_cell(codec::homed_name(hash, 3, shards).prefix(), kCells));
+    }
+    EXPECT_GT(cells.size(), kCells / 2) << shards;
   }
 }
 

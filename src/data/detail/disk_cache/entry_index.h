@@ -27,6 +27,9 @@ class EntryIndex {
   static constexpr u32 kSlotsMax = (1u << 18) - 1;
 
   explicit EntryIndex(u32 slots) : slots_(slots) {}
+  // Where the search begins in a table of `cells`, a power of two. The low 16 bits alone would not do: in a
+  // homed name they select a shard, and take few values.
+  static std::size_t start_cell(u64 name, std::size_t cells) { return (name ^ name >> 16) & (cells - 1); }
 
   std::optional<Place> find(u64 name) const;
   Entry& at(Place place) { return slots_[place.slot][place.number]; }
@@ -48,7 +51,7 @@ class EntryIndex {
     std::vector<Id>
         ids;  // a power of two; kNone where there is none. A name's place is at its home, or after
     u32 used = 0;
-    std::size_t home(u64 name) const { return name & (ids.size() - 1); }
+    std::size_t home(u64 name) const { return start_cell(name, ids.size()); }
     std::size_t after(std::size_t cell) const { return (cell + 1) & (ids.size() - 1); }
   };
   static Id id_of(Place place) { return place.slot << 14 | place.number; }
