@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
+
 #include "base/log.h"
 #include "runtime/rounds.h"
 #include "store/detail/fixed.h"
@@ -35,6 +37,29 @@ void ArenaKeeper::found_free(const std::vector<Run>& runs) {
   for (const Run& run : runs)
     if (const u32 end = end_of_units(run.start); run.start < end)
       found_free_.push_back({run.start, std::min(run.count, end - run.start)});
+}
+
+// The check would punch all strips of such a file. Unlike damaged or misdirected entries, its entries match
+// the strip headers in their units.
+Task<Result<void>> ArenaKeeper::check_owner(Run group, Buffer table) {
+  constexpr u32 kMaxSamples = 16, kMinMatches = 2;
+  u32 samples = 0, matches = 0;
+  for (u32 i = 0; i < group.count && samples < kMaxSamples && matches < kMinMatches; ++i) {
+    const std::optional<Piece> piece =
+        parse_unverified_entry(table.span().subspan(u64{i} * kEntryBytes, kEntryBytes), group.start + i);
+    if (!piece) continue;
+    ++samples;
+    Buffer head = Buffer::allocate(shard_data_at(piece->shard.length), kShardBlock);
+    const auto got = co_await files_.read_at(place_of_unit(piece->start), head.mutable_span()).result();
+    if (got && parse_shard_head_of(piece->shard, head)) ++matches;
+  }
+  if (matches < kMinMatches) co_return Result<void>();
+  co_return fail(
+      Errc::invalid_argument,
+      fmt::format("{} belongs to another data directory, or was renamed, and was left unchanged: move a "
+                  "data directory only as a whole, with its `superblock`. To rebuild these strips from other "
+                  "nodes instead, delete the file",
+                  locate(group.start).first));
 }
 
 DirectoryStats ArenaKeeper::stats() const {

@@ -26,6 +26,7 @@ class ArenaKeeper final : public DeviceKeeper {
  private:
   u32 end_of_units(u32 unit) const override { return files_.end_of_units(unit); }
   void found_free(const std::vector<Run>& runs) override;
+  runtime::Task<Result<void>> check_owner(Run group, Buffer table) override;
   runtime::Task<Result<void>> take_turn() override;
   runtime::Task<Result<void>> drop_lost_strips();
   runtime::Task<void> free_space_early();

@@ -92,6 +92,7 @@ Task<Result<void>> DeviceKeeper::check_tables() {
 
 Task<Result<std::vector<Piece>>> DeviceKeeper::read_table(Run group, Pages& lost) {
   std::vector<Piece> out;
+  const std::size_t lost_before = lost.size();
   Buffer table = Buffer::allocate(round_up(u64{group.count} * kEntryBytes, kPageBytes), kPageBytes);
   const auto got = co_await file_->read_at(place_of_group(group.start), table.mutable_span()).result();
   const u32 first_page = group.start / kUnitsPerPage;
@@ -109,6 +110,7 @@ Task<Result<std::vector<Piece>>> DeviceKeeper::read_table(Run group, Pages& lost
     }
     lost.insert(first_page + page);
   }
+  if (out.empty() && lost.size() != lost_before) co_await check_owner(group, table);
   co_return out;
 }
 

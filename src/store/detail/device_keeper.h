@@ -91,6 +91,10 @@ class DeviceKeeper {
   // Where the existing units of this unit's group end; it may be beyond the group.
   virtual u32 end_of_units(u32 /*unit*/) const { return units_; }
   virtual void found_free(const std::vector<Run>& runs) { put_back(runs); }  // by the check
+  // For a table that has only invalid entries. On a raw device, formatting leaves such tables.
+  virtual runtime::Task<Result<void>> check_owner(Run /*group*/, Buffer /*table*/) {
+    co_return Result<void>();
+  }
   virtual runtime::Task<Result<void>> take_turn();
   void refuse_pending(const Error& why);
   void put_back(const std::vector<Run>& runs);

@@ -40,9 +40,12 @@ void encode_entry(MutableByteSpan out, const Piece& piece, const DeviceId& devic
 }
 
 std::optional<Piece> parse_entry(ByteSpan in, u32 unit, const DeviceId& device) {
-  if (in.size() != kEntryBytes || get_fixed<u8>(in, 21) != kPiece ||
-      get_fixed<u32>(in, 0) != checksum_of(in, unit, device))
-    return std::nullopt;
+  const std::optional<Piece> piece = parse_unverified_entry(in, unit);
+  return piece && get_fixed<u32>(in, 0) == checksum_of(in, unit, device) ? piece : std::nullopt;
+}
+
+std::optional<Piece> parse_unverified_entry(ByteSpan in, u32 unit) {
+  if (in.size() != kEntryBytes || get_fixed<u8>(in, 21) != kPiece) return std::nullopt;
   Piece out;
   out.shard.length = get_fixed<u32>(in, 4);
   out.shard.key = {SegmentId{get_fixed<u64>(in, 8)}, get_fixed<u8>(in, 20), get_fixed<u32>(in, 16)};

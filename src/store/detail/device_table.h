@@ -49,5 +49,7 @@ struct Piece {
 void encode_entry(MutableByteSpan out, const Piece& piece, const DeviceId& device);
 // Nothing if no piece begins at `unit`, or if the entry is damaged.
 std::optional<Piece> parse_entry(ByteSpan in, u32 unit, const DeviceId& device);
+// The same without the checksum, which binds an entry to its device and unit.
+std::optional<Piece> parse_unverified_entry(ByteSpan in, u32 unit);
 
 }  // namespace claudefs::store::detail

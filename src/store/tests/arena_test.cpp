@@ -325,6 +325,44 @@ TEST(Arenas, AFileThatTookTheNameIsLeftAlone) {
   EXPECT_EQ(rig.node.file_content(std::string(kFirstArena))->size(), 123u);
 }
 
+TEST(Arenas, AFileOfAnotherDirectoryOrNameIsLeftAlone) {
+  const std::string first(kFirstArena), second = "disk/arenas/0001.arena";
+  Rig rig;
+  const auto expect_refusal = [&rig](const DeviceId& device, const std::string& path) {
+    rig.crash();
+    const auto refused = rig.run(ShardStore::open(rig.env, "disk", 1_GiB, {.device = device}));
+    rig.world.run_for(3s);
+    ASSERT_FALSE(refused.has_value());
+    EXPECT_TRUE(refused.error().text.starts_with(path + " belongs to another")) << refused.error().text;
+  };
+  rig.open();
+  rig.write_all(0, 2);
+  expect_refusal(DeviceId{std::byte{9}}, first);
+  ASSERT_TRUE(rig.run(rig.node.disk().rename(first, second)));
+  ASSERT_TRUE(rig.run(rig.node.disk().sync_directory("disk/arenas")));
+  expect_refusal(kDevice, second);
+  ASSERT_TRUE(rig.run(rig.node.disk().rename(second, first)));
+  rig.open();
+  rig.expect_strips(0, 2);
+}
+
+TEST(Arenas, AMisdirectedTablePageIsOnlyDamage) {
+  Rig rig;
+  rig.open();
+  rig.write_all(0, 40);
+  rig.crash();
+  {
+    const auto file =
+        rig.run(rig.node.disk().open(std::string(kFirstArena), runtime::OpenMode::read_write)).value();
+    Buffer table = Buffer::zeros(3 * kPageBytes);
+    ASSERT_TRUE(
+        rig.run(file->read_at(place_of_entry(0), table.mutable_span().subspan(kPageBytes, kPageBytes))));
+    ASSERT_TRUE(rig.run(file->write_at(place_of_entry(0), std::vector(1, table))) && rig.run(file->flush()));
+  }
+  rig.open();
+  rig.expect_strips(0, 0);
+}
+
 TEST(Arenas, StripsSpreadOverSeveralFiles) {
   Rig rig;
   ASSERT_TRUE(rig.run(rig.node.disk().make_directory("disk/arenas")));
