@@ -1,5 +1,7 @@
 """claudefs sync between directories, volumes and a bucket, judged by rsync: all attributes, failures and kill -9."""
 import concurrent.futures
+import contextlib
+import glob
 import json
 import os
 import random
@@ -10,7 +12,7 @@ import subprocess
 import trees
 from changing_tree import ChangingTree
 from lib import IS_ROOT, Playground, Skip, call, check, claudefs, clean_environment, must, noise, tail, wait_for
-from snapshot_tools import snapshot
+from snapshot_tools import admin, new_volume, snapshot
 from stores import MinioStore
 
 SCENARIO = {"area": "client", "limit": 500,
@@ -327,6 +329,97 @@ def leftovers(pg):
     check(os.listdir(mounted) == ["kept"], "left over: %s" % os.listdir(mounted))
 
 
+@contextlib.contextmanager
+def running(pg, *arguments):
+    with subprocess.Popen(command(pg, *arguments), env=clean_environment(pg.work), stdout=subprocess.PIPE,
+                          stderr=subprocess.DEVNULL) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def partials(directory):
+    return glob.glob(directory + "/.claudefs-sync-*")
+
+
+def private_directories(pg):
+    """The destination's root, and directories that were closed since the last run, are not open during a run."""
+    source, url, mounted = places(pg, "private")
+    for name in ("mode", "acl"):
+        os.makedirs(f"{source}/{name}", 0o755)
+    must(["setfacl", "-m", "u:77:r-x", source + "/acl"])
+    sync(pg, source + "/", url)
+    must(["setfacl", "-b", source + "/acl"])
+    for name in ("", "mode", "acl"):
+        write(f"{source}/{name}/slow", noise(name, 1 << 20))
+    for name in ("", "mode"):
+        os.chmod(f"{source}/{name}", 0o700)
+    for destination, copy in ((url + "2", mounted + "2"), (url, mounted)):
+        with running(pg, "--bwlimit", "1", source + "/", destination):
+            wait_for(lambda: len(glob.glob(copy + "/**/slow", recursive=True)) == 3, 60, "three files")
+            modes = [oct(os.stat(f"{copy}/{name}").st_mode & 0o777) for name in ("", "mode")]
+            check(modes == ["0o700"] * 2 and not os.listxattr(copy + "/acl"), f"{copy} is open: {modes}")
+
+
+def replaced_root(pg):
+    """A new tree is published by rename during the run, and the old one is removed."""
+    source, url, mounted = places(pg, "published")
+    for number in range(10):
+        for tree in (source, source + ".new"):
+            write(f"{tree}/directory/{number}")
+    sync(pg, source + "/", url)
+    write(source + "/slow", noise("published", 2 << 20))
+    with running(pg, "--delete", "--bwlimit", "500", source + "/", url) as process:
+        wait_for(lambda: os.path.exists(mounted + "/slow"), 60, "the start of the copy")
+        process.send_signal(signal.SIGSTOP)
+        os.rename(source, source + ".old")
+        os.rename(source + ".new", source)
+        shutil.rmtree(source + ".old")
+        process.send_signal(signal.SIGCONT)
+        report = json.loads(process.communicate(timeout=120)[0])
+    check(process.returncode == 3 and report["deleted"] == 0, f"exit {process.returncode}: {report}")
+    sync(pg, "--delete", source + "/", url)
+    same(source, mounted)
+
+
+def overlapping_runs(pg):
+    """The first run must not put the unfinished file of the second in place."""
+    source, url, mounted = places(pg, "overlapping")
+    versions = [b"old", noise("overlapping", 2 << 20)]
+    write(source + "/file", versions[1])
+    for destination, copy in ((url, mounted), (source + ".copy", source + ".copy")):
+        write(copy + "/file", versions[0])
+        with running(pg, "--bwlimit", "200", source + "/", destination) as first:
+            wait_for(lambda: partials(copy), 60, "a partial file")
+            before = {entry.inode() for entry in os.scandir(copy)}
+            with running(pg, "--bwlimit", "1", source + "/", destination):
+                wait_for(lambda: {entry.inode() for entry in os.scandir(copy)} - before, 60, "the second partial file")
+                first.communicate(timeout=120)
+        with open(copy + "/file", "rb") as file:
+            check(file.read() in versions, f"exit {first.returncode}: an unfinished file has replaced {copy}/file")
+
+
+def default_retention(pg):
+    """It locks the partial file of an interrupted run. That must not keep the file out."""
+    pg.wait_level()
+    source, url = pg.work + "/archive.source", "claudefs://archive/"
+    mounted = new_volume(pg, "archive", "retention=governance:1d", "retention-after=3s")
+    write(source + "/large", noise("archive", 1 << 20))
+    os.truncate(source + "/large", 65 << 20)
+    with running(pg, "--bwlimit", "1", source + "/", url):
+        wait_for(lambda: partials(mounted), 60, "a partial file")
+    write(mounted + "/locked")
+    left = partials(mounted)
+    wait_for(lambda: json.loads(admin(pg, "retention", "status", "--json").out)[-1]["files"] == 2, 120,
+             "the default retention", 2)
+    write(source + "/locked", b"other")
+    report = sync(pg, source + "/", url, code=3)
+    check([each["path"] for each in report["failures"]] == ["locked"], str(report))
+    must(["cmp", source + "/large", mounted + "/large"])
+    check(partials(mounted) == left, f"left over: {partials(mounted)}")
+
+
 def reserved_names(pg):
     source, url, mounted = places(pg, "reserved")
     for name in (".snapshots/daily/file", "new/.snapshots", "new/file", "file"):
@@ -483,7 +576,8 @@ def run(context):
     steps = [(round_trip, files), (unreadable_source,), (deletion,), (bucket_directory,), (verification,), (resume,),
              (vanishing,), (changing_source, context.pick(2, 6, 40)), (reused_numbers,), (separated_links,),
              (leftovers,), (patterns, context.pick(60, 200, 2000)), (shards, files), (no_space,),
-             (renamed_under_quota,), (wrong_destination,), (reserved_names,), (interrupt_in_outage,)]
+             (renamed_under_quota,), (private_directories,), (replaced_root,), (overlapping_runs,),
+             (default_retention,), (wrong_destination,), (reserved_names,), (interrupt_in_outage,)]
     if not context.only or "bucket" in context.only:
         steps.append((bucket, start_store(context.work)))
     for function, *arguments in steps:

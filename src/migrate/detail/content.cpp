@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "meta/retention.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
@@ -33,7 +34,7 @@ struct Transfer {
 };
 
 // Deals with what an interrupted run has left under `name`.
-Task<Result<void>> open_copy(Run& run, const Item& item, std::string name, Transfer& transfer) {
+Task<Result<void>> open_copy(Run& run, const Item& item, std::string& name, Transfer& transfer) {
   Result<std::unique_ptr<Writer>> created =
       co_await item.to->create(name, initial_inode(run, item.source)).result();
   if (created || created.error().code != Errc::exists || name == item.name) {
@@ -41,6 +42,10 @@ Task<Result<void>> open_copy(Run& run, const Item& item, std::string name, Trans
     co_return Result<void>();
   }
   Entry partial = co_await item.to->stat(name);
+  if (meta::is_retained(partial.inode)) {  // by the volume's default: it can be neither resumed nor removed
+    name = partial_name(name);
+    co_return co_await open_copy(run, item, name, transfer).result();
+  }
   partial.xattrs = co_await item.to->read_xattrs(partial);
   transfer.offset = checkpoint_of(run, item.source, partial);
   if (transfer.offset == 0) {
@@ -86,8 +91,9 @@ Task<Result<void>> copy_data(Run& run, const Item& item, Transfer& transfer) {
   }
 }
 
-Task<Result<void>> fill_copy(Run& run, const Item& item, std::string name, bool durable, Transfer& transfer) {
-  co_await open_copy(run, item, std::move(name), transfer);
+Task<Result<void>> fill_copy(Run& run, const Item& item, std::string& name, bool durable,
+                             Transfer& transfer) {
+  co_await open_copy(run, item, name, transfer);
   co_await copy_data(run, item, transfer);
   Entry copy = transfer.writer->entry();
   co_await load_xattrs(run, *item.to, copy);
@@ -142,7 +148,7 @@ bool is_resumable(const Run& run, const Entry& source) {
          source.inode.size > run.options.checkpoint_bytes;
 }
 
-Task<Result<InodeId>> copy_file(Run& run, const Item& item, std::string name, bool durable) {
+Task<Result<InodeId>> copy_file(Run& run, const Item& item, std::string& name, bool durable) {
   Transfer transfer;
   transfer.reader = co_await in_source(item.from->read(item.source));
   const Result<void> done = co_await fill_copy(run, item, name, durable, transfer).result();

@@ -30,7 +30,10 @@ Task<Result<void>> prune_entry(Run& run, Folder& from, Folder& to, Entry copy, s
   // A bucket may have an object and a prefix of one name.
   if (source && !run.to_posix && source->is_directory() != copy.is_directory()) source.reset();
   if (source && is_snapshots_directory(*source)) source.reset();
-  if (!source && run.is_mine(path)) co_await remove_tree(run, to, copy, path);
+  if (!source && run.is_mine(path)) {
+    co_await check_source_root(run);
+    co_await remove_tree(run, to, copy, path);
+  }
   if (source && source->is_directory() && copy.is_directory() &&
       !is_same_directory(*source, run.destination_root, false))
     co_await delete_extra(run, {&from, &to, std::move(*source), copy.name, path});

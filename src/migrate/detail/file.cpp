@@ -31,7 +31,18 @@ Task<Result<void>> put_in_place(Run& run, const Item& item, std::string temporar
     co_await clear_partial(*item.to, temporary);
     co_return fail(Errc::not_empty, "the destination has a directory of this name, with excluded entries");
   }
-  co_return co_await item.to->rename(std::move(temporary), item.name).result();
+  const Result<void> renamed = co_await item.to->rename(temporary, item.name).result();
+  // Default retention would lock it, too.
+  if (!renamed && renamed.error().code == Errc::not_permitted)
+    (void)co_await clear_partial(*item.to, std::move(temporary)).result();
+  co_return renamed;
+}
+
+// An overlapping run replaces a partial file with its own, which may be incomplete.
+Task<Result<void>> check_own_partial(const Item& item, std::string name, InodeId written) {
+  const std::optional<Entry> partial = co_await find_entry(item.to, std::move(name));
+  if (partial && partial->inode.id == written) co_return Result<void>();
+  co_return fail(Errc::exists, "its temporary file was replaced or removed");
 }
 
 Task<Result<InodeId>> copy_special(Run& run, const Item& item, std::string name) {
@@ -89,9 +100,12 @@ Task<Result<InodeId>> sync_inode(Run& run, Item& item, std::optional<Entry> old)
     if (is_file) run.counts.copied_bytes += item.source.inode.size;
   } else {
     const bool in_place = !run.to_posix || (!old && !is_resumable(run, item.source));
-    const std::string name = in_place ? item.name : partial_name(item.name);
+    std::string name = in_place ? item.name : partial_name(item.name);
     copy = co_await (is_file ? copy_file(run, item, name, old.has_value()) : copy_special(run, item, name));
-    if (!in_place) co_await put_in_place(run, item, name, old);
+    if (!in_place) {
+      co_await check_own_partial(item, name, copy);
+      co_await put_in_place(run, item, name, old);
+    }
     if (!run.to_posix) co_await check_upload(item);
   }
   run.note(old ? Action::replace : Action::create, item.path);

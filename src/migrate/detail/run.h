@@ -73,6 +73,7 @@ struct Run {
   std::map<FileNumber, std::shared_ptr<LinkGroup>> links;
   // Hard-linked files of the destination that are the copy of some source file, and their names yet to come.
   std::map<FileNumber, u32> claimed_copies;
+  Side source;
   Folder* destination_folder = nullptr;                // what Endpoint::open has returned
   bool has_copied = false;                             // the copy pass has ended
   std::optional<Entry> source_root, destination_root;  // one may lie in the other
@@ -119,7 +120,8 @@ Task<Result<void>> apply_change(Folder& folder, Entry entry, Change change);
 // content.cpp
 Task<Result<bool>> has_same_content(Run& run, const Item& item, Entry copy);
 // Writes content and attributes to the new file `name`. `durable`: it is about to replace another.
-Task<Result<InodeId>> copy_file(Run& run, const Item& item, std::string name, bool durable);
+// A temporary `name` changes if a retained file has it.
+Task<Result<InodeId>> copy_file(Run& run, const Item& item, std::string& name, bool durable);
 bool is_resumable(const Run& run, const Entry& source);
 
 // file.cpp: anything but a directory
@@ -129,6 +131,10 @@ Task<Result<void>> sync_file(Run& run, Item& item);
 Task<void> sync_item(Run& run, Item item, runtime::Semaphore::Permit slot);
 Task<void> count_source(Run& run, Folder& parent, Entry entry, std::string path,
                         runtime::Semaphore::Permit slot);
+
+// sync.cpp
+// Fails if the source's path no longer leads to the directory that is being read.
+Task<Result<void>> check_source_root(Run& run);
 
 // deletion.cpp
 Task<Result<void>> delete_extra(Run& run, Item directory);

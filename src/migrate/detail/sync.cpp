@@ -83,6 +83,9 @@ Task<Result<void>> run_passes(Run& run, Item item) {
   if (!run.progress.abort) co_await sync_item(run, item, {});
   run.has_copied = run.counts.expected_all = true;
   co_await estimating.join();
+  if (!run.progress.abort)
+    if (const Result<void> same = co_await check_source_root(run).result(); !same)
+      co_await run.note_error(item.path, same.error());
   const bool has_failed = !run.options.verify && (run.counts.failed != 0 || run.progress.abort);
   if (deletes && !deletes_before) run.counts.deletion_skipped = has_failed;
   // A second pass removes the partial files that the copy has not resumed.
@@ -92,10 +95,21 @@ Task<Result<void>> run_passes(Run& run, Item item) {
 
 }  // namespace
 
+// A tree that was replaced and is being removed would look like a source whose files were deleted.
+Task<Result<void>> check_source_root(Run& run) {
+  if (!run.from_posix || !run.source_root->is_directory()) co_return Result<void>();
+  Roots now;
+  const Result<void> opened = co_await in_source(open_source(run.source, now)).result();
+  if (!opened && opened.error().code != Errc::not_found) co_return opened;
+  if (opened && is_same_directory(now.item.source, run.source_root, true)) co_return Result<void>();
+  co_return fail(Errc::busy, "the source directory was moved, replaced or removed during the run; run again");
+}
+
 Task<Result<void>> sync(runtime::Env& env, Side source, Side destination, SyncOptions options,
                         Progress& progress) {
   if (options.verify) options.dry_run = options.checksum = true;
   Run run(env, *source.endpoint, *destination.endpoint, std::move(options), progress);
+  run.source = source;
   Roots roots;
   if (const Result<void> opened = co_await open_source(source, roots).result(); !opened)
     co_return fail(of_side("source", source.path, opened.error()));

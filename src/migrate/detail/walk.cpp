@@ -1,3 +1,6 @@
+#include <algorithm>
+
+#include "meta/acl.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
@@ -13,6 +16,20 @@ struct Prepared {
   bool is_new = false;
 };
 
+// Entries must not arrive in a directory that is more open than their source. A failure is reported later,
+// when the directory gets all its attributes.
+Task<Result<void>> copy_permissions(Folder& parent, Entry& copy, const Change& wanted) {
+  const std::string acl(meta::kAccessAcl);
+  Change change{.uid = wanted.uid, .gid = wanted.gid};
+  if (wanted.mode) change.mode = *wanted.mode | 0700;
+  if (wanted.set.contains(acl)) change.set.emplace(acl, wanted.set.at(acl));
+  if (std::ranges::count(wanted.remove, acl) != 0) change.remove.push_back(acl);
+  if (change.empty()) co_return Result<void>();
+  (void)co_await parent.change(copy, std::move(change)).result();
+  copy = co_await parent.stat(copy.name);
+  co_return Result<void>();
+}
+
 Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
   const bool reports = run.is_mine(item.path) && run.to_posix;
   std::optional<Entry> copy = co_await find_copy(item);
@@ -22,6 +39,7 @@ Task<Result<Prepared>> prepare_directory(Run& run, const Item& item) {
     if (run.options.shards > 1) change.accessed = change.modified = std::nullopt;  // other shards are at work
     if (reports && change.empty()) ++run.counts.unchanged;
     if (reports && !change.empty()) run.note(Action::update, item.path);
+    if (!run.options.dry_run) co_await copy_permissions(*item.to, *copy, change);
     if (!run.options.dry_run && run.to_posix && run.writer.uid == copy->inode.uid &&
         (copy->inode.mode & 0700) != 0700) {
       copy->inode.mode |= 0700;
