@@ -279,6 +279,32 @@ TEST_F(RecoveryPoints, have_what_replication_refuses_and_count_towards_no_quota)
   write(b, "local", noise("local", 50_KiB));
 }
 
+TEST_F(RecoveryPoints, are_not_made_of_a_first_copy_that_a_quota_refuses) {
+  meta::SetQuota set{{meta::QuotaKind::volume, meta::kDefaultVolume}};
+  const auto limit = [&](i64 bytes) {
+    set.limits.hard.bytes = bytes;
+    return b.run(b.admin->router.call(meta::home_of(set.subject, 2), set));
+  };
+  ASSERT_TRUE(limit(100_KiB));
+  sites.world().run_for(2min);  // a new limit has a grace period
+  write(a, "small", "x");
+  write(a, "large", noise("large", 1_MiB));
+  ASSERT_TRUE(sites.pair());
+  set_interval(a, 2);
+  sites.world().run_for(30s);
+  b.cluster.restart_server(*b.cluster.servers()[0]);
+  sites.world().run_for(40s);
+  ASSERT_TRUE(inode(b, "small") != InodeId{} && inode(b, "large") == InodeId{});
+  EXPECT_EQ(status(a).recovery.snapshot, "");
+  EXPECT_TRUE(status(a).recovery.problem.contains("has not finished copying")) << status(a).recovery.problem;
+  ASSERT_TRUE(limit(2_MiB));
+  EXPECT_TRUE(tree(a, ".snapshots/" + sites.await_recovery_point(b, a).value_or("none")) == tree(a));
+  // A later refusal does not end the protection of what that site writes.
+  write(a, "later", noise("later", 3_MiB));
+  sites.world().run_for(20s);
+  EXPECT_TRUE(sites.await_recovery_point(b, a) && inode(b, "later") == InodeId{});
+}
+
 TEST_F(RecoveryPoints, arrive_with_a_window_full_of_database_pages) {
   const client::NewNode node{.parent = meta::kRootInode, .name = "pages", .mode = 0644};
   const client::HandleId handle = a.run(a.files().create_file(node, {true, true})).value().handle;
@@ -468,6 +494,16 @@ TEST_F(RecoveryPointsOfFullSites, keep_the_last_whole_point_and_say_why) {
   ASSERT_TRUE(b.run(b.admin->router.call(ShardId{0}, meta::DeleteVolume{"filler", true})));
   sites.world().run_for(12min);
   expect_equal_point();
+}
+
+TEST_F(RecoveryPointsOfFullSites, are_not_made_of_a_first_copy_that_does_not_fit) {
+  fill(b);
+  write(a, "large", noise("large", 3_MiB));
+  ASSERT_TRUE(sites.pair());
+  set_interval(a, 2);
+  sites.world().run_for(70s);
+  ASSERT_EQ(inode(b, "large"), InodeId{});
+  EXPECT_EQ(status(a).recovery.snapshot, "");
 }
 
 TEST_F(RecoveryPointsOfFullSites, release_their_source_while_the_other_site_is_away) {

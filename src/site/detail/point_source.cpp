@@ -113,7 +113,8 @@ Task<OfferPoint::Reply> PointSource::offer(OfferPoint request) {
   // Restoring such a point would delete all that had not arrived here.
   if (const PairState* from = find_unfinished_copy(replica_);
       from != nullptr && !CFS_MUTANT(site_point_of_partial_copy))
-    co_return fail(Errc::busy, fmt::format("the other site has not finished copying the volume from {}",
+    co_return fail(Errc::busy, fmt::format("the other site has not finished copying the volume from {}; see "
+                                           "`claudefs site status` there",
                                            from->pair.peer_name));
   if (reply.base != meta::SnapshotId{} && reply.queues == request.queues) co_return reply;
   const meta::Snapshot taken = co_await replica_.take_snapshot(point_source_prefix(state_.link));

@@ -140,9 +140,17 @@ void Receiver::note_outcome(const Batch& batch) {
     if (!is_refusal(each.why)) unpark(id, each);  // it may have waited for that one
 }
 
-// Changes that cannot be applied do not delay its end.
+// A file that is too large, protected or in use does not delay its end. Other refusals do: a quota, a full
+// cluster or an outage can keep out most of the volume.
 void Receiver::note_first_copy(runtime::Instant pulled, bool is_peer_partial) {
   if (state_.cursors.copied_in == replica_.node.birth() || is_peer_partial) return;
+  const auto may_affect_many = [](const Waiting& each) {
+    return needs_operator(each.why) && each.why.code != Errc::too_big && each.why.code != Errc::not_permitted;
+  };
+  if (std::ranges::any_of(std::views::values(waiting_), may_affect_many)) {
+    copy_target_ = copy_pulled_ = std::nullopt;
+    return;
+  }
   if (!copy_target_) copy_target_ = pulled;
   if (!copy_pulled_ && applied_through >= *copy_target_) copy_pulled_ = replica_.env.now();
   const auto is_under_way = [&](const Waiting& each) {
