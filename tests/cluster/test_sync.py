@@ -17,7 +17,7 @@ from stores import MinioStore
 
 SCENARIO = {"area": "client", "limit": 500,
             "gate": ["round_trip", "unreadable_source", "deletion", "bucket_directory", "changing_source",
-                     "separated_links"]}
+                     "separated_links", "private_directories"]}
 USER = 4321
 
 
@@ -356,10 +356,12 @@ def private_directories(pg):
     for name in ("", "mode"):
         os.chmod(f"{source}/{name}", 0o700)
     for destination, copy in ((url + "2", mounted + "2"), (url, mounted)):
-        with running(pg, "--bwlimit", "1", source + "/", destination):
-            wait_for(lambda: len(glob.glob(copy + "/**/slow", recursive=True)) == 3, 60, "three files")
+        with running(pg, "--bwlimit", "1", source + "/", destination) as process:
+            wait_for(lambda copy=copy: len(glob.glob(copy + "/**/slow", recursive=True)) == 3, 60, "three files")
             modes = [oct(os.stat(f"{copy}/{name}").st_mode & 0o777) for name in ("", "mode")]
             check(modes == ["0o700"] * 2 and not os.listxattr(copy + "/acl"), f"{copy} is open: {modes}")
+            process.terminate()
+            process.communicate(timeout=60)
 
 
 def replaced_root(pg):
@@ -383,12 +385,31 @@ def replaced_root(pg):
     same(source, mounted)
 
 
+def deleted_snapshot(pg):
+    """The source expires during the run, as a recovery point does."""
+    copy, _, mounted = places(pg, "expiring")
+    for name in ("kept", "directory/kept"):
+        write(f"{mounted}/{name}")
+    sync(pg, mounted + "/", copy)
+    write(mounted + "/slow", noise("expiring", 4 << 20))
+    must(["sync", mounted])
+    pg.wait_level()
+    snapshot(pg, "create", "default@expiring")
+    source = "claudefs://default/.snapshots/expiring/expiring/"
+    with running(pg, "--delete", "--bwlimit", "400", source, copy) as process:
+        wait_for(lambda: os.path.exists(copy + "/slow"), 60, "the start of the copy")
+        snapshot(pg, "delete", "default@expiring")
+        report = json.loads(process.communicate(timeout=120)[0])
+    check(process.returncode == 3 and report["deleted"] == 0, f"exit {process.returncode}: {report}")
+
+
 def overlapping_runs(pg):
     """The first run must not put the unfinished file of the second in place."""
     source, url, mounted = places(pg, "overlapping")
     versions = [b"old", noise("overlapping", 2 << 20)]
     write(source + "/file", versions[1])
-    for destination, copy in ((url, mounted), (source + ".copy", source + ".copy")):
+
+    def overlap(destination, copy):
         write(copy + "/file", versions[0])
         with running(pg, "--bwlimit", "200", source + "/", destination) as first:
             wait_for(lambda: partials(copy), 60, "a partial file")
@@ -398,6 +419,9 @@ def overlapping_runs(pg):
                 first.communicate(timeout=120)
         with open(copy + "/file", "rb") as file:
             check(file.read() in versions, f"exit {first.returncode}: an unfinished file has replaced {copy}/file")
+
+    overlap(url, mounted)
+    overlap(source + ".copy", source + ".copy")
 
 
 def default_retention(pg):
@@ -576,8 +600,9 @@ def run(context):
     steps = [(round_trip, files), (unreadable_source,), (deletion,), (bucket_directory,), (verification,), (resume,),
              (vanishing,), (changing_source, context.pick(2, 6, 40)), (reused_numbers,), (separated_links,),
              (leftovers,), (patterns, context.pick(60, 200, 2000)), (shards, files), (no_space,),
-             (renamed_under_quota,), (private_directories,), (replaced_root,), (overlapping_runs,),
-             (default_retention,), (wrong_destination,), (reserved_names,), (interrupt_in_outage,)]
+             (renamed_under_quota,), (private_directories,), (replaced_root,), (deleted_snapshot,),
+             (overlapping_runs,), (default_retention,), (wrong_destination,), (reserved_names,),
+             (interrupt_in_outage,)]
     if not context.only or "bucket" in context.only:
         steps.append((bucket, start_store(context.work)))
     for function, *arguments in steps:

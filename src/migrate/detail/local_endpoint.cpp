@@ -108,15 +108,16 @@ class LocalEndpoint final : public Endpoint {
   LocalEndpoint(runtime::Env& env, bool drop_cache) : env_(env), drop_cache_(drop_cache) {}
 
   Task<Result<std::unique_ptr<Folder>>> open(std::string path, bool create) override {
-    return blocking(env_, [this, path, create]() -> Result<std::unique_ptr<Folder>> {
+    // Calls may overlap, so the blocking part changes no member.
+    LocalFd fd = co_await blocking(env_, [&]() -> Result<LocalFd> {
       std::error_code error;
       if (create) std::filesystem::create_directories(path, error);
       if (error) return fail_errno(error.value(), "mkdir");
-      TRY_ASSIGN(LocalFd fd, open_local(AT_FDCWD, path + "/.", O_RDONLY | O_DIRECTORY));
-      root_ = std::make_shared<const LocalRoot>(env_, std::move(fd), drop_cache_);
-      TRY_ASSIGN(LocalFd own, open_local(root_->fd.get(), ".", O_RDONLY | O_DIRECTORY));
-      return std::make_unique<LocalFolder>(root_, std::move(own));
+      return open_local(AT_FDCWD, path + "/.", O_RDONLY | O_DIRECTORY);
     });
+    LocalFd own = co_await blocking(env_, [&] { return open_local(fd.get(), ".", O_RDONLY | O_DIRECTORY); });
+    root_ = std::make_shared<const LocalRoot>(env_, std::move(fd), drop_cache_);
+    co_return std::make_unique<LocalFolder>(root_, std::move(own));
   }
   Task<Result<void>> sync() override {
     // Most kernels pass no syncfs on to FUSE.
