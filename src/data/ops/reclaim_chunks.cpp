@@ -56,7 +56,7 @@ Result<ReclaimChunksReply> apply_reclaim_chunks(meta::ApplyContext& context, con
     if (record->base && !CFS_MUTANT(data_base_not_given_back)) --effects.bases[*record->base];
     context.remove(chunk_key(entry.hash));
     effects.removed.push_back(entry.hash);
-    if (context.get(lost_chunk_key(entry.hash))) context.remove(lost_chunk_key(entry.hash));
+    unmark_lost(context, entry.hash);
     forget_want(context, entry.hash);
     context.remove(place_key(record->location.segment, record->location.offset));
     context.remove(zero_key(entry.zero_since, entry.hash));

@@ -54,6 +54,8 @@ TEST(Golden, OperationsAndMessagesOfTheDataPlane) {
   OPERATION(PinChunks);
   OPERATION(UpdateHooks);
   OPERATION(FindHome);
+  OPERATION(NoteLostHome);
+  OPERATION(ListLostHomes);
   OPERATION(GrantSegments);
   OPERATION(SealSegments);
   OPERATION(ReplaceShards);

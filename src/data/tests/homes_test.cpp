@@ -105,9 +105,11 @@ TEST(Homes, EachVersionFromAnotherClientStoresOnlyItsChanges) {
   }
 }
 
-TEST(Homes, StoringALostChunkAgainRepairsIt) {
+TEST(Homes, StoringALostChunkAgainRepairsItEvenWithoutAHook) {
   HomesRig rig;
-  const std::vector<Buffer> plain = noises(2 * kPart, 20'000, 1);
+  std::vector<Buffer> plain = noises(2 * kPart, 20'000, 1);
+  std::erase_if(plain,
+                [](const Buffer& each) { return is_hook(codec::hash_chunk(HomesRig::key_of({}), each)); });
   const StoredChunks stored = rig.write(plain);
   MarkChunksLost mark;
   for (const StoredChunk& each : stored.chunks) mark.hashes.push_back(each.ref.hash);
@@ -115,6 +117,7 @@ TEST(Homes, StoringALostChunkAgainRepairsIt) {
   for (auto& [id, node] : rig.nodes) node->shards.shards.clear();
   EXPECT_EQ(count_new(rig.write(plain)), plain.size());
   rig.expect_content(stored, plain);
+  EXPECT_FALSE(rig.shards.shard(ShardId{0}).get(kLostHomesKey));
 }
 
 TEST(Homes, HooksGoWithTheirChunks) {

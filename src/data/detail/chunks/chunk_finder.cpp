@@ -14,6 +14,7 @@ constexpr u64 kBytesPerHome = 256_MiB;
 constexpr std::size_t kMaxHooksPerSearch = 2;
 constexpr std::size_t kMaxRecentHomes = 4;
 constexpr u32 kMaxHomeMisses = 16;
+constexpr runtime::Duration kLostHomesAge = std::chrono::seconds(2);
 // New chunks join a home that has one in so many of their neighbours, so that versions of a file share it.
 constexpr std::size_t kJoinShare = 4;
 
@@ -56,7 +57,6 @@ Task<Result<void>> ChunkFinder::pin_in(Home home, std::shared_ptr<Search> search
   std::map<ShardId, PinChunks> pins;
   std::map<ShardId, std::vector<std::size_t>> members;
   for (std::size_t i = 0; i < search->hashes.size(); ++i) {
-    if (search->indexed[i]) continue;
     const codec::ChunkHash name = name_in(home, search->hashes[i]);
     const ShardId shard = meta::shard_of_chunk(name, router_.shard_count());
     pins[shard].hashes.push_back(name);
@@ -90,6 +90,21 @@ Task<Result<void>> ChunkFinder::follow_hook(codec::ChunkHash hash, std::shared_p
   co_return Result<void>();
 }
 
+Task<Result<void>> ChunkFinder::pin_in_lost_homes(std::shared_ptr<Search> search) {
+  {
+    const auto lock = co_await asking_.lock();
+    if (!lost_homes_asked_ || env_.now() - *lost_homes_asked_ > kLostHomesAge) {
+      lost_homes_ = (co_await router_.call(ShardId{0}, ListLostHomes())).homes;
+      lost_homes_asked_ = env_.now();
+    }
+  }
+  std::vector<Task<Result<void>>> pins;
+  for (const ShardId home : lost_homes_) pins.push_back(pin_in(home, search));
+  for (Result<void>& pin : co_await runtime::join_all(env_.executor(), std::move(pins)))
+    co_await std::move(pin);
+  co_return Result<void>();
+}
+
 void ChunkFinder::remember(Home home) {
   std::erase_if(recent_, [&](const Recent& each) { return each.home == home; });
   recent_.insert(recent_.begin(), {home});
@@ -116,6 +131,7 @@ Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::Ch
   steps.push_back(pin_in(target, search));
   if (uses_homes()) {
     for (const Recent& each : recent_) steps.push_back(pin_in(each.home, search));
+    if (source == Source::large_file) steps.push_back(pin_in_lost_homes(search));
     std::size_t hooks = 0;
     for (const codec::ChunkHash& hash : search->hashes)
       if (is_hook(hash) && ++hooks <= kMaxHooksPerSearch) steps.push_back(follow_hook(hash, search));

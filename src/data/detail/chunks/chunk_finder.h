@@ -5,12 +5,14 @@
 #include "cluster/shard_call.h"
 #include "data/chunk_io.h"
 #include "data/operations.h"
+#include "runtime/sync.h"
 
 namespace claudefs::data {
 
 class ChunkFinder {
  public:
-  ChunkFinder(runtime::Env& env, cluster::Router& router) : env_(env), router_(router) {}
+  ChunkFinder(runtime::Env& env, cluster::Router& router)
+      : env_(env), router_(router), asking_(env.executor()) {}
 
   struct Chunk {
     codec::ChunkHash name;
@@ -40,6 +42,7 @@ class ChunkFinder {
   codec::ChunkHash name_in(Home home, const codec::ChunkHash& hash) const;
   runtime::Task<Result<void>> pin_in(Home home, std::shared_ptr<Search> search);
   runtime::Task<Result<void>> follow_hook(codec::ChunkHash hash, std::shared_ptr<Search> search);
+  runtime::Task<Result<void>> pin_in_lost_homes(std::shared_ptr<Search> search);
   void remember(Home home);
   void remember_hits(const Search& search, Source source);
 
@@ -48,6 +51,9 @@ class ChunkFinder {
   Home own_;  // for the new chunks of large files
   u64 own_bytes_ = 0;
   std::vector<Recent> recent_;  // the latest hit comes first
+  runtime::Mutex asking_;
+  std::vector<ShardId> lost_homes_;
+  std::optional<runtime::Instant> lost_homes_asked_;
 };
 
 }  // namespace claudefs::data

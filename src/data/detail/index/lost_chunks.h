@@ -7,9 +7,10 @@
 
 namespace claudefs::data {
 
+inline constexpr std::string_view kLostChunkPrefix = "l";
 // An empty row, for a chunk that the index has.
 inline std::string lost_chunk_key(const codec::ChunkHash& hash) {
-  return "l" + std::string(as_text(hash.bytes));
+  return std::string(kLostChunkPrefix) + std::string(as_text(hash.bytes));
 }
 
 // PinChunks answers for such a chunk with its location, but as not found.
@@ -37,6 +38,27 @@ struct ReplaceLostChunks {
   static auto fields(auto& self) { return field_list(self.chunks, self.valid_until); }
 };
 
+// A hook may not lead to the home of a lost chunk, so shard 0 lists such homes, and writers search them all.
+inline constexpr std::string_view kLostHomesKey = "H";
+struct LostHomes {
+  std::vector<ShardId> homes;
+  static auto fields(auto& self) { return field_list(self.homes); }
+};
+struct NoteLostHome {  // from that home
+  static constexpr u16 kKind = 0x0238;
+  using Reply = meta::Nothing;
+  ShardId home{};
+  bool has_lost_chunks = false;
+  static auto fields(auto& self) { return field_list(self.home, self.has_lost_chunks); }
+};
+struct ListLostHomes {  // query
+  static constexpr u16 kKind = 0x0239;
+  using Reply = LostHomes;
+  static auto fields(auto&) { return field_list(); }
+};
+
+// Returns false if the chunk had no mark.
+bool unmark_lost(meta::ApplyContext& context, const codec::ChunkHash& hash);
 void register_lost_chunks(meta::OperationTable& table);
 
 }  // namespace claudefs::data
