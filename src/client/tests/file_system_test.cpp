@@ -82,8 +82,8 @@ TEST_F(FileSystemTest, ARandomReadOfAHugeFileAsksOnlyForTheExtentsNearIt) {
     return cluster_.router.calls[meta::GetExtents::kKind] - before;
   };
   EXPECT_LT(questions_for(1_GiB, 1_MiB, 4096, 900), 250) << "all its extents fit into the cache";
-  EXPECT_EQ(questions_for(12_GiB + 1_MiB, 1_MiB, 4096, 900), 900);
-  EXPECT_EQ(questions_for(12_GiB + 2_MiB, 1_MiB, 1_MiB, 6), 2)
+  EXPECT_EQ(questions_for(26_GiB + 1_MiB, 1_MiB, 4096, 900), 900);
+  EXPECT_EQ(questions_for(26_GiB + 2_MiB, 1_MiB, 1_MiB, 6), 2)
       << "the second read shows that they are in order";
 }
 

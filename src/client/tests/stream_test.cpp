@@ -15,7 +15,7 @@ class StreamTest : public ::testing::Test {
   // Writes a file in steps of 128 KiB, syncs it and reads it back. A part has 960 KiB.
   void stream(u64 size, runtime::Duration pause) {
     Options options;
-    options.flush_run_bytes = 2_MiB;
+    options.flush_run_bytes = 1_MiB;
     options.dirty_bytes_per_file = 8_MiB;
     const auto fs = cluster_.mount(node_, options);
     ASSERT_TRUE(run(fs->start()));

@@ -54,6 +54,7 @@ class ClientImpl final : public Client {
     detail::Peer& peer = *peer_of(address);
     if (is_self(peer) || !peer.is_open()) return nullptr;
     const std::size_t reactors = context_->env.network().io_reactors();
+    if (fabric_) fabric_->report_unused_paths(peer.connection());
     if (reactors == 0) return peer.connection();
     return peer.bulk_connection(std::clamp<std::size_t>(kBulkPerReactor * reactors / peers_.size(), 1,
                                                         std::min(reactors, kMaxBulkPerPeer)));
