@@ -164,6 +164,13 @@ class Catalog {
   Task<Result<AccessKey>> add_key(AccessKey key);   // fills in name, secret and time
   Task<Result<void>> remove_key(std::string name);  // not_found
 
+  // Keys are restricted by bucket name, and a reused name must inherit no access. Before user `uid` removes a
+  // bucket, this records the keys that name it.
+  Task<Result<void>> record_former_keys(std::string name, Place place, u32 uid);
+  // Before a bucket is added, this takes its name from the recorded keys, except `creator`. They all keep it
+  // if the same user adds the same place again. An administrator counts as root.
+  Task<Result<void>> withdraw_former_keys(std::string name, Place place, AccessKey creator);
+
   // A gateway with a wrong clock must not expire anything early.
   Task<Result<i64>> seconds_at_servers();
 

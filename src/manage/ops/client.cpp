@@ -10,6 +10,7 @@
 #include "manage/core/admin_access.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/enrolment.h"
+#include "manage/core/qos_admin.h"
 #include "manage/operation.h"
 #include "manage/ops/nouns.h"
 #include "manage/reports/text.h"
@@ -102,11 +103,29 @@ std::string new_rights_text(const Json& client, const Call&) {
       client["client"].dump(), client["name"].get<std::string>(), client["may_use"].get<std::string>());
 }
 
+// A QoS rule has only the name, so it would pass to a later client. It ends with the last client of its name.
+runtime::Task<Result<void>> remove_client_qos(Context* context, std::string name) {
+  const auto status = co_await context->router.call(ShardId{0}, qos::GetStatus()).result();
+  if (!status && status.error().code != Errc::unsupported) co_return fail(status.error());
+  const auto is_its_rule = [&name](const qos::RuleStatus& each) {
+    return each.rule.scope == meta::QosScope::client && each.rule.name == name;
+  };
+  if (!status || std::ranges::none_of(status->rules, is_its_rule)) co_return Result<void>();
+  for (const meta::EnrolledClient& other : co_await admin::list_enrolled(context->router))
+    if (!other.revoked && admin::enrolled_name(other) == name) co_return Result<void>();
+  meta::SetQos clear{meta::QosScope::client, name, {}};
+  for (const QosOption& option : kQosOptions) clear.changes[option.setting] = 0;
+  co_await context->router.call(ShardId{0}, std::move(clear));
+  context->show(fmt::format("The QoS rule of {} is removed.\n", name));
+  co_return Result<void>();
+}
+
 Reply post_revoke(Context* context, Call call) {
   const meta::EnrolledClient client =
       co_await admin::revoke_client(co_await with_fresh_map(context), call.id);
   context->show(fmt::format("Client {} is shut out: {}. To let it in again, enrol it with a new token.\n",
                             client.id, admin::enrolled_name(client)));
+  co_await remove_client_qos(context, admin::enrolled_name(client));
   co_return Json::object();
 }
 
@@ -221,6 +240,7 @@ runtime::Task<Result<void>> check_orphaned(Context* context, std::string text) {
 Reply post_volume_revoke(Context* context, Call call) {
   const bool is_deleted = call.flag("deleted"), only_orphans = is_deleted && !call.user.tenant.empty();
   if (!is_deleted) co_await check_own_volume(context, call.user, call.id);
+  const bool keeps_qos = !call.user.tenant.empty();  // or a tenant could lift a cap by enrolling again
   const std::string route_volume = call.id;
   std::string wanted = *call.text("name");
   if (!is_deleted) wanted = (co_await rights_to_volume(context, std::move(call))).name;
@@ -250,6 +270,7 @@ Reply post_volume_revoke(Context* context, Call call) {
     if (client.revoked || !matches(client.rights)) continue;
     if (only_orphans) co_await check_orphaned(context, client.rights);
     co_await admin::revoke_client(cluster, std::to_string(client.id));
+    if (!keeps_qos) co_await remove_client_qos(context, admin::enrolled_name(client));
   }
   co_return Json::object();
 }

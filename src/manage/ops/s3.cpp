@@ -79,6 +79,7 @@ Reply post_bucket(Context* context, Catalog* catalog, Call call) {
   if (call.text("owner")) owner = co_await resolve_s3_user(context, *call.text("owner"));
   bucket.place = co_await parse_s3_place(*call.text("place"));
   co_await in_s3_session(context, bucket.place.volume, std::bind_front(make_bucket_place, &bucket, owner));
+  co_await catalog->withdraw_former_keys(bucket.name, bucket.place, {.caller = {0, 0, {}}});
   co_await catalog->add_bucket(bucket);
   context->show(fmt::format("s3://{} is {}\n", bucket.name, bucket.place.to_string()));
   // The catalog may restore the settings of a removed bucket.
@@ -179,8 +180,10 @@ Result<void> explain_removal(Result<void> removed, std::string_view kind, const 
 }
 
 Reply delete_bucket(Context* context, Catalog* catalog, Call call) {
-  const std::optional<Bucket> bucket =
-      (co_await catalog->find_bucket(call.id).result()).value_or(std::nullopt);  // it may be damaged
+  const Result<std::optional<Bucket>> found = co_await catalog->find_bucket(call.id).result();
+  if (!found && is_retryable(found.error().code)) co_return fail(found.error());
+  const std::optional<Bucket> bucket = found.value_or(std::nullopt);  // it may be damaged
+  if (bucket || !found) co_await catalog->record_former_keys(call.id, bucket.value_or(Bucket()).place, 0);
   co_await explain_removal(co_await catalog->remove_bucket(call.id).result(), "bucket", call.id);
   if (!bucket) co_return Json::object();
   const Result<Json> released =

@@ -15,6 +15,14 @@ namespace {
 constexpr const char* kSealPurpose = "claudefs s3 catalog";
 constexpr u64 kMaxRecordBytes = 1_MiB;
 
+struct FormerKeys {
+  std::string name;
+  Place place;
+  u32 uid = 0;
+  std::vector<std::string> keys;
+  static auto fields(auto& self) { return field_list(self.name, self.place, self.uid, self.keys); }
+};
+
 bool is_access_key(std::string_view name) {
   return name.size() == 20 && std::ranges::all_of(name, [](unsigned char c) { return std::isalnum(c); });
 }
@@ -194,6 +202,37 @@ Task<Result<AccessKey>> Catalog::add_key(AccessKey key) {
 Task<Result<void>> Catalog::remove_key(std::string name) {
   if (!is_access_key(name)) co_return fail(Errc::not_found);
   co_return co_await tree_.unlink("keys/" + name, Caller()).result();
+}
+
+Task<Result<void>> Catalog::record_former_keys(std::string name, Place place, u32 uid) {
+  co_await check_bucket_name(name);
+  FormerKeys former{name, std::move(place), uid, {}};
+  for (const AccessKey& key : co_await list_keys())
+    if (std::ranges::count(key.buckets, name) != 0) former.keys.push_back(key.name);
+  if (former.keys.empty()) co_return Result<void>();
+  co_await tree_.make_directories("former", Caller());
+  const Result<client::Inode> stale = co_await tree_.stat("former/" + name, Caller()).result();
+  co_await ignoring(stale, Errc::not_found);
+  co_return co_await write_record("former", name, wire::encode(former), stale ? stale->id : InodeId())
+      .result();
+}
+
+Task<Result<void>> Catalog::withdraw_former_keys(std::string name, Place place, AccessKey creator) {
+  co_await check_bucket_name(name);
+  const std::optional<FormerKeys> former = co_await find<FormerKeys>("former", name);
+  if (!former) co_return Result<void>();
+  const bool is_same = former->uid == creator.caller.uid && former->place.volume_id == place.volume_id &&
+                       former->place.directory == place.directory;
+  for (const std::string& id : former->keys) {
+    if (is_same || id == creator.name) continue;
+    const auto plain = co_await read_record("keys/" + id).result();
+    co_await ignoring(plain, Errc::not_found);
+    if (!plain) continue;
+    AccessKey key = co_await wire::decode<AccessKey>(plain->second);
+    std::ranges::replace(key.buckets, name, "removed:" + name);  // an empty list would allow all buckets
+    co_await write_record("keys", id, wire::encode(key), plain->first);  // fails if it was revoked meanwhile
+  }
+  co_return ignoring(co_await tree_.unlink("former/" + name, Caller()).result(), Errc::not_found);
 }
 
 }  // namespace claudefs::access::s3

@@ -68,6 +68,23 @@ TEST_F(S3Buckets, CreateBucketAdoptsNoDirectoryThatItsUserCouldNotMake) {
   EXPECT_EQ(call_as(alice, "PUT", "").status, 200u);
 }
 
+TEST_F(S3Buckets, AKeyGetsNoAccessToAnotherUsersBucketOfTheSameName) {
+  const Place home{"default", VolumeId{1}, ""};
+  const AccessKey reader = ok(catalog->add_key({.buckets = {"data"}}));
+  key = ok(catalog->add_key({.new_buckets = home}));
+  ASSERT_EQ(call("DELETE", "").status, 204u);
+  ASSERT_EQ(call("PUT", "").status, 200u);
+  EXPECT_EQ(call_as(reader, "GET", "").status, 200u);
+
+  const AccessKey alice =
+      ok(catalog->add_key({.caller = {1001, 1001, {}}, .buckets = {"data"}, .new_buckets = home}));
+  ok(files->set_attributes(meta::kRootInode, {.mode = 01777}));
+  ASSERT_EQ(call("DELETE", "").status, 204u);
+  ASSERT_EQ(call_as(alice, "PUT", "").status, 200u);
+  EXPECT_EQ(call_as(alice, "GET", "").status, 200u);
+  EXPECT_EQ(call_as(reader, "GET", "").status, 403u);
+}
+
 TEST_F(S3Buckets, APairedVolumeLosesNoDirectory) {
   is_volume_paired = true;
   key = ok(catalog->add_key({.new_buckets = {"default", VolumeId{1}, ""}}));

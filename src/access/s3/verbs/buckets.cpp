@@ -186,6 +186,7 @@ Reply create_bucket(Call& call) {
                      "a new bucket blocks public ACLs; call DeletePublicAccessBlock, and then PutBucketAcl");
   bucket.place.directory += (bucket.place.directory.empty() ? "" : "/") + bucket.name;
   bucket.directory = co_await make_bucket_directory(call, bucket);
+  co_await catalog.withdraw_former_keys(bucket.name, bucket.place, call.access_key);
   co_await catalog.add_bucket(std::move(bucket));
   call.headers.emplace_back("Location", "/" + call.bucket_name);
   co_return http::Response();
@@ -202,6 +203,7 @@ Reply delete_bucket(Call& call) {
   Catalog& catalog = call.context.catalog;
   const Catalog::Lock lock = co_await catalog.lock("lifetime of " + call.bucket_name);
   if (!co_await catalog.find_bucket(call.bucket_name)) co_return no_such_bucket();
+  co_await catalog.record_former_keys(call.bucket_name, bucket.record.place, call.access_key.caller.uid);
   Result<void> removed = co_await clear_bucket(bucket).result();
   if (failed_with(removed, Errc::not_empty)) co_return bucket_not_empty();
   co_await std::move(removed);
