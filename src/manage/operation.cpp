@@ -153,7 +153,11 @@ Reply run_request(const Operation* operation, Context* context, Call call) {
       co_await check_own_volume(context, call.user, call.id);
   }
   co_await complete_request(*operation, call);
-  Json result = co_await operation->run(context, call);
+  Result<Json> reply = co_await operation->run(context, call).result();
+  // The servers list all volumes if one is missing, and it may have been deleted since the check above.
+  if (!reply && !call.user.tenant.empty() && reply.error().text.contains("; there are: "))
+    co_return fail(reply.error().code, "your tenant has no volume of this name");
+  Json result = co_await std::move(reply);
   if (result.is_array() && operation->route.is_paged()) co_return web::page_of(call, std::move(result));
   co_return result;
 }

@@ -5,6 +5,7 @@ import json
 import os
 import re
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -83,6 +84,21 @@ def foreign_tenant(web: Gateway) -> None:
         expected = 403 if not operation["tenants"] else 404 if "{" in operation["path"] else 200
         check(status == expected and not re.search("theirs|rival", text), f"{operation['id']}: {status} {text}")
     check(state(web.pg) == before, "a foreign tenant has changed something")
+    # A volume may be deleted after the check of its tenant.
+    with ThreadPoolExecutor(6) as pool:
+        for turn in range(10):
+            web.api("POST", "/volumes", name=f"brief{turn}")
+            deletion = pool.submit(web.api, "DELETE", f"/volumes/brief{turn}")
+
+            def last_reply(target: str = f"/api/v1/volumes/brief{turn}/qos", deleted: Any = deletion) -> bytes:
+                while (reply := web.send("PATCH", target, {"weight": 5}))[0] == 200 and not deleted.done():
+                    pass
+                return reply[1]
+
+            for reply in [pool.submit(last_reply) for _ in range(5)]:
+                check(b"theirs" not in reply.result(), f"an error names a foreign volume: {reply.result()!r}")
+            deletion.result()
+    wait_for(lambda: "brief" not in admin(web.pg, "volume", "list").out, 120, "the end of the deletions", 0.5)
 
 
 def empty_fields(web: Gateway) -> None:
@@ -98,6 +114,8 @@ def empty_fields(web: Gateway) -> None:
             body = {} if operation["method"] == "DELETE" else required(operation)
             status, text = web.send(operation["method"], target, body or None)
             check(status == 400 and b"'dry-run'" in text, f"{operation['id']} ignores a parameter: {status} {text}")
+    for target in ("/users/ann", "/api-tokens/missing"):
+        check("'dry-run'" in web.api("DELETE", target + "?dry-run=true", 400), f"{target} ignores a parameter")
     check(state(web.pg) == before, "a request with an empty or unknown field has changed something")
 
 

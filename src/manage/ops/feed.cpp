@@ -272,6 +272,15 @@ Result<void> deliver_changes(Console& console, const Call& call) {
   return {};
 }
 
+Result<std::string> consumer_deletion_consequence(const Call& call) {
+  const std::string name = text_of(call, "delete_consumer"), target = text_of(call, "target");
+  if (name.empty()) return "";
+  const std::string volume = target.substr(0, target.find('/'));
+  if (name == meta::kAuditConsumer)
+    return fmt::format("This turns auditing off for the volume '{}'.", volume);
+  return fmt::format("The consumer '{}' loses its position in the feed of '{}'.", name, volume);
+}
+
 constexpr std::size_t kChangesPerReply = 100;
 using FeedWork = Reply (*)(const feed::Source*, Call);
 
@@ -343,9 +352,11 @@ void add_feed_operations(Table& table) {
             arg::text("--webhook", "post the changes to this URL").needs("--consumer|--secret-file"),
             arg::text("--secret-file", "the key that signs the webhook's requests, in base64")
                 .needs("--webhook"),
-            arg::flag("--list-consumers", "show how far behind each is").excludes("--consumer|--follow"),
+            arg::flag("--list-consumers", "show how far behind each is")
+                .excludes("--consumer|--follow|--since|--kind|--resync"),
             arg::text("--delete-consumer", "forget its cursor")
-                .excludes("--consumer|--follow|--list-consumers")},
+                .excludes("--consumer|--follow|--since|--kind|--resync|--list-consumers")},
+       .confirm = consumer_deletion_consequence,
        .local = deliver_changes});
   table.add({.route = {"GET /volumes/{volume}/changes", "listChanges", "FeedPage"},
              .summary = "up to 100 changes in order, and none at the end",

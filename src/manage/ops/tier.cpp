@@ -112,6 +112,13 @@ Reply put_tier(Context* context, Call call) {
   co_return co_await use_store(access, passphrase, context, std::move(call));
 }
 
+Result<std::string> store_loss_consequence(const Call& call) {
+  if (!call.flag("after_loss")) return "";
+  return fmt::format(
+      "This permanently gives up all data that is only in the present store, and uses the bucket '{}'.",
+      text_of(call, "bucket"));
+}
+
 // A command finds the credentials where the AWS tools do, and may ask at the terminal.
 Result<void> set_tier_here(Console& console, const Call& call) {
   TRY_ASSIGN(const StoreAccess access, find_access(store_flags_of(call)));
@@ -214,6 +221,9 @@ runtime::Task<Result<void>> read_store(runtime::Reactor& reactor, const cluster:
 // With a store's address, it needs no running cluster.
 Result<node::AskCopiesReply> find_backups(const std::string& file, const Call& call) {
   if (text_of(call, "endpoint").empty() && text_of(call, "bucket").empty()) {
+    if (!text_of(call, "prefix").empty() || !text_of(call, "ca_file").empty())
+      return fail(Errc::invalid_argument,
+                  "--prefix and --ca-file describe a store: add --endpoint and --bucket");
     TRY_ASSIGN(const cluster::ClusterSpec spec, load_cluster_file(file));
     return call_cluster(spec, node::AskCopies());
   }
@@ -300,6 +310,7 @@ void add_tier_operations(Table& table) {
                               arg::flag("--after-loss",
                                         "the cluster's objects are lost: go on without what was only there")},
        .run = put_tier,
+       .confirm = store_loss_consequence,
        .local = set_tier_here});
   table.add({.command = "tier renew",
              .route = {"PUT /tier/credentials", "renewTier"},
@@ -331,7 +342,7 @@ void add_tier_operations(Table& table) {
        .summary = "list the metadata backups, or set how long they are kept",
        .access = {Role::admin, Tenants::refused, Audit::with("keep")},
        .arguments =
-           Arguments{keep,
+           Arguments{keep.excludes("--endpoint|--bucket|--prefix|--region|--bucket-in|--ca-file"),
                      key_file("its first line is the passphrase, which then replaces the cluster's file")} +
            store_arguments(false),
        .local = list_backups_here});

@@ -119,6 +119,15 @@ Reply read_json(const Request& request, const std::vector<Field>& fields) {
   co_return parse_body(text, fields);
 }
 
+// The site's own changes have no parameters, and must not ignore one such as dry_run.
+Reply run_without_query(std::function<Reply(Call)> handler, Call call) {
+  if (!call.query.empty())
+    co_return fail(
+        Errc::invalid_argument,
+        fmt::format("unknown query parameter '{}': see /api/v1/openapi.json", call.query.begin()->first));
+  co_return co_await handler(std::move(call)).result();
+}
+
 std::string source_of(const Request& request) { return request.peer.substr(0, request.peer.rfind(':')); }
 
 class SiteImpl final : public Site {
@@ -132,8 +141,8 @@ class SiteImpl final : public Site {
         audit_(env, directory, shared),
         routes_(std::move(routes)),
         oidc_(std::move(oidc)) {
-    for (Route& route : user_routes(users, sessions_)) routes_.push_back(std::move(route));
-    for (Route& route : tokens_.routes()) routes_.push_back(std::move(route));
+    for (Route& route : user_routes(users, sessions_)) add_own_route(std::move(route));
+    for (Route& route : tokens_.routes()) add_own_route(std::move(route));
     routes_.push_back({"GET", "/audit", Role::admin, std::bind_front(&SiteImpl::list_audit, this)});
   }
 
@@ -155,6 +164,11 @@ class SiteImpl final : public Site {
   }
 
  private:
+  void add_own_route(Route route) {
+    if (route.method != "GET") route.handler = std::bind_front(run_without_query, std::move(route.handler));
+    routes_.push_back(std::move(route));
+  }
+
   // The embedded description has the schemas and the site's own routes.
   Response describe() {
     if (description_.empty()) {
