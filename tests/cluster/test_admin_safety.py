@@ -63,6 +63,30 @@ def names(pg: Playground) -> None:
         check(("this site made the token" in said) == (name == "default"), f"the token for {name}: {said}")
 
 
+def reused_names(pg: Playground) -> None:
+    def buckets_of_keys() -> dict[str, list[str]]:
+        return {each["user"]: each["buckets"] for each in json.loads(admin(pg, "s3", "key", "list", "--json").out)}
+
+    admin(pg, "volume", "create", "other")
+    admin(pg, "s3", "key", "create", "--user", "1:1", "--bucket", "pics")
+    for _ in range(2):
+        admin(pg, "s3", "bucket", "add", "pics", "default/pics")
+        admin(pg, "s3", "bucket", "remove", "pics")
+    check(buckets_of_keys() == {"1:1": ["pics"]}, f"a key has lost its own directory: {buckets_of_keys()}")
+    admin(pg, "s3", "key", "create", "--user", "2:2", "--bucket", "pics")
+    admin(pg, "s3", "bucket", "add", "pics", "other/pics")
+    check(buckets_of_keys() == {"1:1": ["removed:pics"], "2:2": ["pics"]}, f"the keys have {buckets_of_keys()}")
+
+    admin(pg, "qos", "set", "--client", "twin", "--max-ops", "5k")
+    for turn in range(2):
+        token = admin(pg, "client", "token", "--name", "twin").out.strip()
+        must([claudefs(), "enroll", pg.address(1), "--token", token, "--out", f"{pg.work}/twin{turn}.conf"],
+             env=clean_environment(pg.work))
+    for client, stays in zip(json.loads(admin(pg, "client", "list", "--json").out)["enrolled"], (True, False)):
+        admin(pg, "client", "revoke", str(client["client"]))
+        check(("twin" in listed(pg, "qos")) == stays, f"after revoking {client}, the rules are {listed(pg, 'qos')}")
+
+
 def trash(pg: Playground) -> None:
     scratch = new_volume(pg, "scratch")
     for top, name in ((pg.mount, "kept"), (scratch, "purged")):
@@ -88,6 +112,11 @@ def trash(pg: Playground) -> None:
 def arguments(pg: Playground) -> None:
     admin(pg, "quota", "set", "--user", "", "--bytes", "1M", code=2)
     admin(pg, "quota", "set", "--directory", pg.mount, "--user", "1001", "--bytes", "1M", code=2)
+    for line in ("tier copies --keep 1d --bucket b", "site status --timeout 1",
+                 "changes v --list-consumers --since now", "changes v --delete-consumer c --resync"):
+        admin(pg, *line.split(), code=2)
+    refused(pg, "--bucket", "tier", "copies", "--prefix", "p")
+    refused(pg, "contradicts", "volume", "set", "default", "trash=1d", "trash=off")
     refused(pg, "name the snapshot", "clone", "default@", "unmeant")
     (row,) = json.loads(admin(pg, "quota", "set", "--user", "1001", "--inodes", "1M", "--json").out)
     check(row["limit_inodes"] == 1_000_000, f"quota set prints {row}")
@@ -107,7 +136,11 @@ def confirmations(pg: Playground) -> None:
     admin(pg, "retention", "set", top / "f", "--for", "20m", "--yes")
     check("70y" in answer(pg, "no", "volume", "set", "worm", "retention=compliance:70y"), "nothing is asked")
     check(listed(pg, "volume")["worm"]["retention"] == "on", "the answer no is ignored")
-    admin(pg, "volume", "create", "doomed")
+    admin(pg, "volume", "create", "doomed", "audit=on")
+    check("auditing off" in answer(pg, "no", "changes", "doomed", "--delete-consumer", "claudefs.audit"), "no question")
+    check(listed(pg, "volume")["doomed"]["audit"] == "on", "the answer no is ignored")
+    check("Type yes" in answer(pg, "no", "tier", "set", "--after-loss", "--bucket", "b", "--endpoint",
+                               f"http://{pg.address(1)}"), "--after-loss does not ask")
     admin(pg, "snapshot", "create", "doomed@only")
     check("Type yes" not in answer(pg, "no", "snapshot", "delete", "doomed@only", "--dry-run"), "a dry run asks")
     check("Type yes" not in answer(pg, "no", "cluster", "upgrade"), "a command that only reads asks")
@@ -155,6 +188,9 @@ def snapshot_space(pg: Playground) -> None:
         admin(pg, "snapshot", "create", f"churn@{turn}")
     pg.umount(str(top))
     wait_for(lambda: listed(pg, "tenant")["t"]["snapshot_bytes"] == 2 * MIB, 60, "the snapshots' space", 1)
+    check("in snapshots" not in str(pg.status()["alerts"]), "snapshots within the quota raise an alert")
+    admin(pg, "tenant", "set", "t", "--bytes", "1500KiB")
+    wait_for(lambda: "keeps 2.00 MiB in snapshots" in str(pg.status()["alerts"]), 30, "the alert of no limit", 1)
     web = Gateway(pg).sign_in()
     web.api("PATCH", "/tenants/t", limit_snapshot_bytes=2 * MIB)
     refused(pg, "--snapshot-bytes", "snapshot", "create", "churn@more")
@@ -187,7 +223,7 @@ def older_servers(work: str) -> None:
 def run(context: Any) -> None:
     pg = Playground(context.work, nodes=1, size="1GiB", trash_hours=1).up()
     pg.wait_level()
-    for step in (whole_policies, names, trash, arguments, confirmations, clones, snapshot_space):
+    for step in (whole_policies, names, reused_names, trash, arguments, confirmations, clones, snapshot_space):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, pg, limit=200)
     pg.fsck()

@@ -71,7 +71,7 @@ def run(context):
     wait_for(lambda: node.faults() == ["data2"], 60, "status says which disk failed")
     noticed = time.monotonic() - began
     check(node.told()["disk_fault"] == "" and node.told()["state"] == "up", "the node is out of use: %s" % node.told())
-    check(any("goes on without its disk %s" % node.disks[1] in alert for alert in pg.status()["alerts"]), "there is no alert")
+    check(any("runs without its disk %s" % node.disks[1] in alert for alert in pg.status()["alerts"]), "there is no alert")
     wait_for(lambda: all_is_there(pg), 90, "what the disk held is made anew", 0.5)
     took = time.monotonic() - began
     load.check("with one of three disks lost")

@@ -1,7 +1,6 @@
 #include "app/server/cluster_metrics.h"
 
 #include "app/process/process.h"
-#include "data/capacity.h"
 
 namespace claudefs::app {
 namespace {
@@ -21,7 +20,7 @@ void collect_health(const StatusReport& status, admin::MetricSet& set) {
         status.shards_without_leader);
   gauge("claudefs_cluster_raw_total_bytes", "Capacity of the nodes that are up.", status.raw_total);
   gauge("claudefs_cluster_raw_used_bytes", "Space used on them, with redundancy.", status.raw_used);
-  const data::Capacity usable = data::capacity_of(status.map);
+  const data::Capacity usable = usable_space(status);
   gauge("claudefs_cluster_usable_total_bytes", "Capacity for file data, in the default layout.",
         usable.total_bytes);
   gauge("claudefs_cluster_usable_free_bytes", "How much of that is free.", usable.free_bytes);

@@ -67,6 +67,10 @@ Reply create_tenant(Context* context, Call call) {
   co_await admin.create(name, tenant_quota_in(call));
   context->show(fmt::format(
       "created tenant '{0}'; `claudefs volume create NAME tenant={0}` gives it a volume\n", name));
+  if (call.number("limit_bytes") > 0 && !call.number("limit_snapshot_bytes"))
+    context->show(fmt::format(
+        "the quota does not count snapshots; `claudefs tenant set {} --snapshot-bytes SIZE` limits them\n",
+        name));
   co_return co_await changed_tenant(context, name, call);
 }
 
@@ -96,7 +100,8 @@ void add_tenant_operations(Table& table) {
   const Access changes{Role::admin, Tenants::refused, Audit::always};
   const Arguments tenant = {arg::subject("name", "the tenant")};
   const Arguments limits = {
-      arg::size("--bytes", "limit for all its volumes together, such as 10TiB; 0: none").named("limit_bytes"),
+      arg::size("--bytes", "limit for its volumes, without snapshots, such as 10TiB; 0: none")
+          .named("limit_bytes"),
       arg::count("--inodes", "limit on files, directories and links; 0: none").named("limit_inodes"),
       arg::size("--snapshot-bytes", "refuse snapshots once they keep so much; 0: no limit")
           .named("limit_snapshot_bytes")};

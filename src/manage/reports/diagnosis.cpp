@@ -159,6 +159,7 @@ void diagnose_silence(const StatusReport& status, const admin::LoadReport& load,
 }
 
 std::string cause_of(const cluster::Alert& alert) {
+  if (alert.kind == "tenant_snapshots") return "A tenant's snapshots far exceed its quota";
   return alert.kind == "tenant_quota" ? "A tenant is at or near its quota" : "A node reports " + alert.kind;
 }
 
@@ -170,7 +171,7 @@ void diagnose_status(const StatusReport& status, const admin::LoadReport& load, 
                    "Bring back a majority of their nodes."});
   if (status.storage.unreadable_segments != 0)
     out.push_back({"data_unreadable", "Some data cannot be read",
-                   fmt::format("{} segments have too few good shards.", status.storage.unreadable_segments),
+                   fmt::format("{} segments have too few intact strips.", status.storage.unreadable_segments),
                    "Bring back the disks that held them, then run `claudefs fsck`."});
   for (std::size_t i = 0; i < status.map.nodes.size(); ++i) diagnose_node(status, i, out);
   if (status.state != "healthy") diagnose_silence(status, load, out);

@@ -52,14 +52,15 @@ std::string full_node_alert(const cluster::NodeView& node) {
 // Other data fills the disk before this node has used the space that it may use.
 std::string others_alert(NodeId node, const admin::Device& device) {
   return fmt::format(
-      "the disk below node {}'s {} directory {} is nearly full: {} left, of {} that the node may still use; "
-      "delete what else lies on that disk, or give the node a larger one",
+      "the disk of node {}'s {} directory {} is nearly full: {} left, of {} that the node may still use; "
+      "delete other data on that disk, or give the node a larger one",
       node, device.name, device.directory, format_size(device.free), format_size(device.left()));
 }
 
 std::string strangers_alert(const std::vector<NodeId>& nodes) {
   return fmt::format(
-      "this cluster was begun twice, and the other beginning has {} {}: if files are missing here, they are "
+      "this cluster was begun twice, and the other incarnation has {} {}: if files are missing here, they "
+      "are "
       "there. Stop the nodes of the one that you do not want, and empty their directories",
       nodes.size() == 1 ? "node" : "nodes", fmt::join(nodes, ", "));
 }
@@ -75,13 +76,12 @@ void judge_space(StatusReport& report, std::size_t at) {
     if (node::is_filled_by_others(device.free, {device.used, device.total}))
       add_alert(report, "disk_full", Severity::warning, others_alert(node.id, device), device.directory);
     else if (devices.size() > 1)
-      add_alert(
-          report, "disk_full", Severity::warning,
-          fmt::format(
-              "node {}'s {} device is over 90 % full: {} of {} left in {}; delete data or give it more room",
-              node.id, device.name, format_size(device.available()), format_size(device.total),
-              device.directory),
-          device.directory);
+      add_alert(report, "disk_full", Severity::warning,
+                fmt::format(
+                    "node {}'s {} device is over 90 % full: {} of {} left in {}; delete data or add capacity",
+                    node.id, device.name, format_size(device.available()), format_size(device.total),
+                    device.directory),
+                device.directory);
   }
   if (node_is_full && report.alerts.size() == before)
     add_alert(report, "disk_full", Severity::warning, full_node_alert(node));
@@ -97,7 +97,7 @@ void judge_node(StatusReport& report, std::size_t at) {
   if (node.state != cluster::NodeState::up) {
     if (std::ranges::count(report.map.maintained, node.id) != 0)
       add_alert(report, "node_maintenance", Severity::info,
-                fmt::format("node {} at {} is away for maintenance: start it again when the work is done",
+                fmt::format("node {} at {} is down for maintenance: start it again when the work is done",
                             node.id, node.address));
     else
       add_alert(report, "node_down", Severity::warning,
@@ -113,19 +113,19 @@ void judge_node(StatusReport& report, std::size_t at) {
   report.raw_total += node.stats.raw_total;
   if (!node.stats.disk_fault.empty())
     add_alert(report, "disk_failed", Severity::warning,
-              fmt::format("node {}'s disk is taken out: {}; fix the cause and restart the node, or replace "
-                          "the disk and start "
-                          "the node with an empty directory{}",
-                          node.id, node.stats.disk_fault,
-                          report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
+              fmt::format(
+                  "node {}'s disk is out of service: {}; fix the cause and restart the node, or replace "
+                  "the disk and start "
+                  "the node with an empty directory{}",
+                  node.id, node.stats.disk_fault, report.devices[at].size() > 1 ? " (--pair-devices)" : ""));
   else
     for (const admin::Device& device : report.devices[at])
       if (!device.fault.empty())
         add_alert(
             report, "disk_failed", Severity::warning,
             fmt::format(
-                "node {} goes on without its disk {}: {}; replace it (--pair-devices), or take it off the "
-                "node's list",
+                "node {} runs without its disk {}: {}; replace it (--pair-devices), or remove it from the "
+                "node's configuration",
                 node.id, device.directory, device.fault),
             device.directory);
   judge_space(report, at);
@@ -139,13 +139,13 @@ void judge_data(StatusReport& report) {
         fmt::format("{} would be lost or is unreadable with one more failure", format_size(storage.at_risk)));
   if (storage.missing_shards != 0)
     add_alert(report, "strips_missing", Severity::warning,
-              fmt::format("{} shards that nodes should hold are lost or damaged: {} are being laid out anew",
-                          storage.missing_shards, format_size(storage.missing_bytes)));
+              fmt::format("{} strips are lost or damaged: {} are being rebuilt", storage.missing_shards,
+                          format_size(storage.missing_bytes)));
   if (storage.unreadable_segments != 0)
     add_alert(
         report, "data_unreadable", Severity::critical,
-        fmt::format("{} segments cannot be read: too few good shards are left; restore what was in them, or "
-                    "bring back the disks that held them",
+        fmt::format("{} segments cannot be read: too few intact strips remain; bring back their disks, or "
+                    "restore the files that `claudefs fsck` lists",
                     storage.unreadable_segments));
   // With an object store, flash is a cache that is meant to fill.
   if (const std::optional<double> days = days_until_full(report);
@@ -176,21 +176,19 @@ void judge_order(StatusReport& report) {
     add_alert(
         report, "no_quorum", Severity::critical,
         fmt::format("{} of {} shards have no leader: operations on them wait for a majority of their nodes, "
-                    "and what is in "
-                    "them is not counted here",
+                    "and their files are not counted here",
                     report.shards_without_leader, report.map.shards.size()));
   if (const std::size_t few = shards_on_few_nodes(report.map); few != 0)
-    add_alert(report, "replicas_moving", Severity::info,
-              fmt::format("{} of {} metadata shards are on fewer nodes than they should be: they move by "
-                          "themselves. Stop no "
-                          "node until then",
-                          few, report.map.shards.size()));
+    add_alert(
+        report, "replicas_moving", Severity::info,
+        fmt::format(
+            "{} of {} metadata shards have too few replicas: more are being added; stop no node until then",
+            few, report.map.shards.size()));
   std::ranges::sort(report.storage.unchecked);
   if (report.shards_without_leader == 0)
     for (const NodeId node : report.storage.unchecked)
-      add_alert(
-          report, "node_checking", Severity::info,
-          fmt::format("what node {} holds is being checked, after a start or a change of leader", node));
+      add_alert(report, "node_checking", Severity::info,
+                fmt::format("node {}'s data is being verified, after a restart or a leader change", node));
   std::ranges::sort(report.storage.behind);
   for (const NodeId node : report.storage.behind)
     add_alert(report, "node_behind", Severity::info,
@@ -237,11 +235,12 @@ void judge(StatusReport& report) {
     if (!starting || report.map.nodes[i].state == cluster::NodeState::up) judge_node(report, i);
   // A node that has not come yet is no problem, because nothing depends on it.
   for (const cluster::NodeView& node : report.map.awaited)
-    add_alert(report, "node_awaited", Severity::info,
-              fmt::format(
-                  "node {0} at {1} was added and has not come yet: there, `claudefs server --node {0} --data "
-                  "DIRECTORY`",
-                  node.id, node.address));
+    add_alert(
+        report, "node_awaited", Severity::info,
+        fmt::format(
+            "node {0} at {1} was added and has not joined yet: on it, run `claudefs server --node {0} --data "
+            "DIRECTORY`",
+            node.id, node.address));
   const std::vector<std::string> clocks = clock_alerts(report.map);
   for (const std::string& alert : clocks) add_alert(report, "clock_skew", Severity::warning, alert);
   if (!starting) {
@@ -271,7 +270,7 @@ events::Observation observation_of(const StatusReport& report) {
     seen.alerts.emplace_back(
         "data_degraded", Severity::warning,
         format_size(report.storage.degraded) + " have less than their configured redundancy");
-  const data::Capacity usable = data::capacity_of(report.map);
+  const data::Capacity usable = data::capacity_of(report.map);  // of all nodes, so that outages bend no trend
   seen.figures.resize(events::kFigureCount);
   seen.figures[events::kUsableTotal] = usable.total_bytes;
   seen.figures[events::kUsableFree] = usable.free_bytes;

@@ -172,12 +172,29 @@ std::string tenant_alert(const std::string& name, const std::string& use, const 
       name, use, option);
 }
 
+std::string snapshot_space_alert(const std::string& name, u64 bytes, u64 limit) {
+  return fmt::format(
+      "tenant '{0}' keeps {1} in snapshots, which its quota of {2} does not count: delete "
+      "snapshots, or run `claudefs tenant set {0} --snapshot-bytes SIZE`",
+      name, format_size(bytes), format_size(limit));
+}
+
+// Without a limit of their own, nothing else keeps a tenant's snapshots from filling the cluster.
+void warn_of_snapshots(StatusReport& report, const TenantUsage& usage, meta::TenantSnapshotSpace snapshots) {
+  const auto limit = static_cast<u64>(usage.limit.bytes);
+  const u64 used = std::min(static_cast<u64>(std::max<i64>(usage.used.bytes, 0)), limit);
+  if (limit == 0 || snapshots.limit != 0 || used + snapshots.bytes <= limit + limit / 2) return;
+  report.node_alerts.push_back(
+      {"tenant_snapshots", snapshot_space_alert(usage.tenant.name, snapshots.bytes, limit), false});
+}
+
 runtime::Task<Result<void>> warn_of_full_tenants(TenantAdmin admin, StatusReport& report) {
   const auto is_nearly_full = [](i64 used, i64 limit) { return limit != 0 && used >= limit - limit / 10; };
   const auto warn = [&report](const std::string& name, const std::string& use, const char* option) {
     report.node_alerts.push_back({"tenant_quota", tenant_alert(name, use, option), false});
   };
-  for (const auto& [tenant, used, limit] : co_await admin.totals()) {
+  const std::vector<TenantUsage> tenants = co_await admin.totals();
+  for (const auto& [tenant, used, limit] : tenants) {
     if (is_nearly_full(used.bytes, limit.bytes))
       warn(tenant.name,
            format_size(static_cast<u64>(used.bytes)) + " of " + format_size(static_cast<u64>(limit.bytes)),
@@ -185,6 +202,9 @@ runtime::Task<Result<void>> warn_of_full_tenants(TenantAdmin admin, StatusReport
     if (is_nearly_full(used.inodes, limit.inodes))
       warn(tenant.name, fmt::format("{} of {} inodes", used.inodes, limit.inodes), "--inodes COUNT");
   }
+  if (tenants.empty()) co_return Result<void>();
+  SnapshotSpaceOfTenants snapshots = co_await admin.snapshot_space();
+  for (const TenantUsage& usage : tenants) warn_of_snapshots(report, usage, snapshots[usage.tenant.id]);
   co_return Result<void>();
 }
 
@@ -295,6 +315,12 @@ FailuresSurvived failures_survived(const StatusReport& report) {
   // Leaders of earlier releases report only bytes.
   if (storage.at_risk != 0) out.data = std::min<i64>(out.data.value_or(0), 0);
   return out;
+}
+
+data::Capacity usable_space(const StatusReport& report) {
+  cluster::ClusterMap up = report.map;
+  std::erase_if(up.nodes, [](const cluster::NodeView& node) { return node.state != cluster::NodeState::up; });
+  return up.nodes.empty() ? data::Capacity() : data::capacity_of(up);
 }
 
 std::optional<double> days_until_full(const StatusReport& report) {

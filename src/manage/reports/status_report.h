@@ -11,6 +11,7 @@
 #include "admin/describe.h"
 #include "cluster/membership.h"
 #include "cluster/shard_call.h"
+#include "data/capacity.h"
 #include "data/operations.h"
 #include "data/scrub.h"
 #include "events/event.h"
@@ -64,6 +65,7 @@ struct FailuresSurvived {
   i64 all() const { return std::min(metadata, data.value_or(metadata)); }
 };
 FailuresSurvived failures_survived(const StatusReport& report);
+data::Capacity usable_space(const StatusReport& report);  // of the nodes that are up, like the raw space
 std::optional<double> days_until_full(const StatusReport& report);  // nothing unless the usage grows
 std::string status_text(const StatusReport& report);
 nlohmann::json status_json(const StatusReport& report);

@@ -55,7 +55,7 @@ double reduction_of(const StatusReport& r) {
 }
 
 std::string eta_text(u64 bytes, u64 rate) {
-  if (rate == 0) return "time left not known yet";
+  if (rate == 0) return "time left unknown";
   const u64 seconds = bytes / rate;
   return seconds < 120 ? fmt::format("{} s left", seconds) : fmt::format("{} min left", seconds / 60);
 }
@@ -65,7 +65,7 @@ std::string scrub_text(const data::ScrubReply& scrub) {
   if (scrub.running)
     out += fmt::format("{} of {} read, ", format_size(scrub.pass_bytes), format_size(scrub.pass_total));
   out += scrub.last_complete == 0
-             ? "no full pass yet since the nodes were started"
+             ? "no full pass yet since startup"
              : fmt::format("last full pass ended {:%F %R} UTC", fmt::gmtime(scrub.last_complete));
   return out + fmt::format("; verified {}, damaged copies found {}, repaired {}\n",
                            format_size(scrub.verified_bytes), scrub.found, scrub.repaired);
@@ -78,7 +78,7 @@ std::string devices_text(const StatusReport& report) {
     for (const admin::Device& device : report.devices[i])
       if (report.devices[i].size() > 1)
         rows.push_back({std::to_string(report.map.nodes[i].id.value), device.name, format_size(device.used),
-                        format_size(device.total), device.fault.empty() ? "good" : "taken out",
+                        format_size(device.total), device.fault.empty() ? "good" : "out of service",
                         device.directory});
   return rows.size() == 1 ? "" : "\n" + format_table(rows);
 }
@@ -93,8 +93,8 @@ std::string racks_text(const StatusReport& report) {
 // Says that shards do not answer, so that the missing figures do not look like lost files.
 std::string not_counted_text(const StatusReport& report) {
   if (report.shards_without_leader == 0) return "";
-  return fmt::format("; not counted: what is in {} of {} shards, which do not answer",
-                     report.shards_without_leader, report.map.shards.size());
+  return fmt::format("; not counted: {} of {} shards, which have no leader", report.shards_without_leader,
+                     report.map.shards.size());
 }
 
 std::vector<u16> ids_of(const std::vector<NodeId>& nodes) {
@@ -110,7 +110,7 @@ nlohmann::json clock_json(const StatusReport& report, std::size_t node) {
 }
 
 std::string usable_text(const StatusReport& report) {
-  const data::Capacity usable = data::capacity_of(report.map);
+  const data::Capacity usable = usable_space(report);
   const std::string out =
       fmt::format("usable: {} free of {}", format_size(usable.free_bytes), format_size(usable.total_bytes));
   if (!report.growth_per_day) return out + "\n";
@@ -128,7 +128,7 @@ std::string survival_text(const StatusReport& report) {
       fmt::format("survives: {} more failed node{}", survived.all(), survived.all() == 1 ? "" : "s");
   if (survived.data && *survived.data != survived.metadata)
     out += fmt::format(" (metadata {}, data {})", survived.metadata, *survived.data);
-  return out + (report.storage.unchecked.empty() ? "\n" : ", if the nodes being checked are intact\n");
+  return out + (report.storage.unchecked.empty() ? "\n" : ", if the nodes being verified are intact\n");
 }
 
 }  // namespace
@@ -150,7 +150,7 @@ std::string status_text(const StatusReport& report) {
                      format_size(report.storage.degraded), format_size(report.storage.at_risk));
   out += survival_text(report);
   const data::Layout layout = data::policy_layout(report.map.nodes.size() - report.map.draining.size());
-  out += fmt::format("layout: {}+{} by the number of nodes", layout.data_shards, layout.parity_shards);
+  out += fmt::format("layout: {}+{} by default", layout.data_shards, layout.parity_shards);
   for (const auto& [volume, redundancy] : report.redundancy)
     out += fmt::format("; volume '{}' {}", volume, redundancy);
   out += "\n";
@@ -158,19 +158,19 @@ std::string status_text(const StatusReport& report) {
   if (!report.racks.empty()) out += racks_text(report) + "\n";
   if (const std::string clocks = clocks_text(report.map); !clocks.empty()) out += "clocks: " + clocks + "\n";
   if (report.storage.repair_bytes != 0)
-    out += fmt::format("rebuild: {} to do, {}/s, {}\n", format_size(report.storage.repair_bytes),
+    out += fmt::format("rebuild: {} remaining, {}/s, {}\n", format_size(report.storage.repair_bytes),
                        format_size(report.storage.repair_rate),
                        eta_text(report.storage.repair_bytes, report.storage.repair_rate));
   if (!report.map.draining.empty())
     out += fmt::format("drain: {} left on node{} {}\n", to_string(report.draining),
                        report.map.draining.size() == 1 ? "" : "s", fmt::join(report.map.draining, ","));
   if (report.storage.balance_bytes != 0)
-    out += fmt::format(
-        "balance: {} to move to emptier nodes, {}/s, {}; they differ by {:.1f} % of their size\n",
-        format_size(report.storage.balance_bytes), format_size(report.storage.balance_rate),
-        eta_text(report.storage.balance_bytes, report.storage.balance_rate), 100 * skew_of(report));
+    out += fmt::format("balance: {} to move, {}/s, {}; node usage differs by {:.1f} % of capacity\n",
+                       format_size(report.storage.balance_bytes), format_size(report.storage.balance_rate),
+                       eta_text(report.storage.balance_bytes, report.storage.balance_rate),
+                       100 * skew_of(report));
   if (report.storage.reclaimable_bytes != 0)
-    out += fmt::format("reclaimable: {}, of it {} by compaction; {}/s\n",
+    out += fmt::format("reclaimable: {}, of which {} by compaction; {}/s\n",
                        format_size(report.storage.reclaimable_bytes),
                        format_size(report.storage.compaction_debt), format_size(report.storage.reclaim_rate));
   out += scrub_text(report.scrub);
@@ -181,10 +181,10 @@ std::string status_text(const StatusReport& report) {
       not_counted_text(report));
   out += usable_text(report);
   if (report.storage.saved_bytes + report.storage.unreduced_bytes != 0)
-    out += fmt::format("second tier: {} saved by deltas and recompression, {} waiting\n",
-                       format_size(report.storage.saved_bytes), format_size(report.storage.unreduced_bytes));
+    out += fmt::format("recompression: {} saved, {} waiting\n", format_size(report.storage.saved_bytes),
+                       format_size(report.storage.unreduced_bytes));
   if (report.tier.state == meta::TierState::on)
-    out += fmt::format("object store: {} stored there, {} only there, {} waiting; {}\n",
+    out += fmt::format("object store: {} stored, {} evicted from flash, {} waiting; {}\n",
                        format_size(report.storage.stored_bytes), format_size(report.storage.away_bytes),
                        format_size(report.storage.unstored_bytes), where_of(report.tier.place));
   if (report.usage.trashed_inodes != 0)
@@ -231,7 +231,7 @@ nlohmann::json status_json(const StatusReport& report) {
     if (const auto at = report.node_features.find(node.id); at != report.node_features.end())
       nodes.back()["features"] = features_json(at->second);
   }
-  const data::Capacity usable = data::capacity_of(report.map);
+  const data::Capacity usable = usable_space(report);
   const std::optional<double> days = days_until_full(report);
   json racks = json::array();
   for (const RackReport& rack : report.racks)

@@ -172,8 +172,9 @@ std::string tier_text(const TierReport& report) {
       report.tier.state == meta::TierState::on
           ? fmt::format("{}, since {}\n", where_of(report.tier.place), time_text(report.tier.since))
           : fmt::format("off; it was {}\n", where_of(report.tier.place));
-  out += fmt::format("stored there {} in {} objects, of it only there {}; {}\n", format_size(report.stored),
-                     report.objects, format_size(report.away), waiting_text(report));
+  out +=
+      fmt::format("stored {} in {} objects, of which {} evicted from flash; {}\n", format_size(report.stored),
+                  report.objects, format_size(report.away), waiting_text(report));
   if (report.shards_silent != 0)
     out += fmt::format("not counted: {} metadata shards, which do not answer\n", report.shards_silent);
   if (report.copies && report.tier.state == meta::TierState::on)

@@ -47,6 +47,17 @@ TEST(Status, HasNoAlertWhenAllIsWell) {
   EXPECT_TRUE(report.alerts.empty());
 }
 
+TEST(Status, CountsUsableAndRawSpaceOfTheSameNodes) {
+  StatusReport report = healthy();
+  for (cluster::NodeView& node : report.map.nodes) node.stats.shard_bytes_max = 90_GiB;
+  for (cluster::NodeView& node : report.map.nodes) {
+    node.state = NodeState::down;
+    const nlohmann::json space = status_json(judged(report))["space"];
+    EXPECT_LE(space["usable_total"], space["raw_total"]) << space;
+    EXPECT_LE(space["usable_free"], space["usable_total"]) << space;
+  }
+}
+
 TEST(Status, ForecastsWhenTheClusterIsFull) {
   StatusReport report = healthy();
   for (cluster::NodeView& node : report.map.nodes) {
@@ -121,7 +132,7 @@ TEST(Status, TellsOfAnotherBeginning) {
   report.map.strangers = {NodeId{2}, NodeId{3}};
   judge(report);
   EXPECT_EQ(report.state, "degraded");
-  EXPECT_TRUE(has_alert(report, "begun twice, and the other beginning has nodes 2, 3"));
+  EXPECT_TRUE(has_alert(report, "begun twice, and the other incarnation has nodes 2, 3"));
 }
 
 TEST(Status, NamesTheNodesThatHoldAnUpgradeBack) {
@@ -177,7 +188,7 @@ TEST(Status, NamesTheDiskThatOthersFill) {
   report.devices[2][0].free = 5_MiB;
   report = judged(std::move(report));
   ASSERT_EQ(report.alerts.size(), 1u);
-  EXPECT_TRUE(has_alert(report, "the disk below node 3's data directory /srv is nearly full: 5.00 MiB left"))
+  EXPECT_TRUE(has_alert(report, "the disk of node 3's data directory /srv is nearly full: 5.00 MiB left"))
       << report.alerts[0];
 }
 
@@ -187,11 +198,10 @@ TEST(Status, NamesOneDiskOfSeveralThatANodeGoesOnWithout) {
   report = judged(std::move(report));
   EXPECT_EQ(report.state, "degraded");
   ASSERT_EQ(report.alerts.size(), 1u);
-  EXPECT_TRUE(
-      has_alert(report, "node 2 goes on without its disk /mnt/b: its data disk /mnt/b failed a write"))
+  EXPECT_TRUE(has_alert(report, "node 2 runs without its disk /mnt/b: its data disk /mnt/b failed a write"))
       << report.alerts[0];
   EXPECT_EQ(status_json(report)["nodes"][1]["devices"][1]["name"], "data2");
-  EXPECT_TRUE(status_text(report).contains("taken out"));
+  EXPECT_TRUE(status_text(report).contains("out of service"));
 }
 
 // What a node reserves for its logs is gone first, so no shard fits although a tenth of the disk is free.
@@ -202,7 +212,7 @@ TEST(Status, NamesTheDiskThatOthersFillAlsoWhenOnlyTheLogsFit) {
   report.map.nodes[2].stats.shard_bytes_max = 1_MiB;
   report = judged(std::move(report));
   ASSERT_EQ(report.alerts.size(), 1u);
-  EXPECT_TRUE(has_alert(report, "the disk below node 3's data directory /srv is nearly full: 15.00 GiB left"))
+  EXPECT_TRUE(has_alert(report, "the disk of node 3's data directory /srv is nearly full: 15.00 GiB left"))
       << report.alerts[0];
 }
 
@@ -230,7 +240,7 @@ TEST(Status, SaysWhatIsNotCounted) {
   report.shards_without_leader = 4;
   report = judged(std::move(report));
   EXPECT_EQ(report.state, "unavailable");
-  EXPECT_TRUE(status_text(report).contains("not counted: what is in 4 of 8 shards, which do not answer"));
+  EXPECT_TRUE(status_text(report).contains("not counted: 4 of 8 shards, which have no leader"));
   EXPECT_EQ(status_json(report)["counts"]["shards_not_counted"], 4);
 }
 

@@ -28,7 +28,7 @@ TEST(TierReport, NamesTheNodeThatHasTrouble) {
   report.nodes = {{NodeId{1}, good}, {NodeId{2}, bad}, {NodeId{3}, {}}};
   const std::string text = tier_text(report);
   EXPECT_TRUE(text.contains("bucket cold at https://s3.example.com, prefix a/, since 2023-11-14 22:13 UTC"));
-  EXPECT_TRUE(text.contains("stored there 3.00 GiB in 48 objects, of it only there 1.00 GiB")) << text;
+  EXPECT_TRUE(text.contains("stored 3.00 GiB in 48 objects, of which 1.00 GiB evicted from flash")) << text;
   EXPECT_TRUE(text.contains("last error of node 2, 2023-11-14 22:14 UTC: the store does not know")) << text;
   EXPECT_FALSE(text.contains("last error of node 1"));
   EXPECT_TRUE(text.contains("does not answer"));
@@ -84,7 +84,7 @@ TEST(TierReport, HasALineInStatusWhileTheTierIsOn) {
   report.storage.away_bytes = 1_GiB;
   EXPECT_FALSE(status_text(report).contains("object store"));
   report.tier = cold();
-  EXPECT_TRUE(status_text(report).contains("object store: 0 B stored there, 1.00 GiB only there"));
+  EXPECT_TRUE(status_text(report).contains("object store: 0 B stored, 1.00 GiB evicted from flash"));
   EXPECT_EQ(status_json(report)["object_store"]["only_there"], 1_GiB);
 }
 
