@@ -330,8 +330,8 @@ def leftovers(pg):
 
 
 @contextlib.contextmanager
-def running(pg, *arguments):
-    with subprocess.Popen(command(pg, *arguments), env=clean_environment(pg.work), stdout=subprocess.PIPE,
+def running(pg, *arguments, env=None):
+    with subprocess.Popen(command(pg, *arguments), env=env or clean_environment(pg.work), stdout=subprocess.PIPE,
                           stderr=subprocess.DEVNULL) as process:
         try:
             yield process
@@ -424,18 +424,60 @@ def overlapping_runs(pg):
     overlap(source + ".copy", source + ".copy")
 
 
+def overlapping_resume(pg):
+    """A second run resumes the file that the first is still writing, and is killed."""
+    source, url, mounted = places(pg, "overtaken")
+    os.mkdir(source)
+    trees.noise(source + "/file", 112)
+    for destination, copy in ((source + ".copy", source + ".copy"), (url, mounted)):
+        with running(pg, "--bwlimit", "16M", source + "/", destination) as first:
+            wait_for(lambda: any(os.path.getsize(each) > 72 << 20 for each in partials(copy)), 120,
+                     "data beyond a checkpoint", 0.1)
+            with running(pg, "--bwlimit", "1", source + "/", destination):
+                first.communicate(timeout=120)
+        check(first.returncode == 0, f"exit {first.returncode}")
+        must(["cmp", source + "/file", copy + "/file"])
+
+
+def replaced_subdirectory(pg):
+    """As replaced_root, below the root and while --delete is in it."""
+    source = places(pg, "republished")[0]
+    kept, copy = {f"kept{number}" for number in range(50)}, source + ".copy/release/data"
+    for name in kept:
+        for tree in (source + "/release", source + ".new"):
+            write(f"{tree}/data/{name}")
+    sync(pg, source + "/", source + ".copy")
+    for number in range(3000):
+        write(f"{copy}/{number}", b"")
+    with running(pg, "--delete", "--jobs", "1", source + "/", source + ".copy") as process:
+        wait_for(lambda: len(os.listdir(copy)) < 3050, 60, "the first deletion", 0.001)
+        process.send_signal(signal.SIGSTOP)
+        os.rename(source + "/release", source + ".old")
+        os.rename(source + ".new", source + "/release")
+        shutil.rmtree(source + ".old")
+        process.send_signal(signal.SIGCONT)
+        process.communicate(timeout=120)
+    check(kept <= set(os.listdir(copy)), f"exit {process.returncode}: copies of existing files were deleted")
+    sync(pg, "--delete", source + "/", source + ".copy")
+    same(source, source + ".copy")
+
+
 def default_retention(pg):
     """It locks the partial file of an interrupted run. That must not keep the file out."""
     pg.wait_level()
-    source, url = pg.work + "/archive.source", "claudefs://archive/"
     mounted = new_volume(pg, "archive", "retention=governance:1d", "retention-after=3s")
+    for name, top, retained in (("direct", "claudefs://archive", 2), ("mounted", mounted, 5)):
+        resume_after_retention(pg, f"{pg.work}/{name}.source", f"{top}/{name}", f"{mounted}/{name}", retained)
+
+
+def resume_after_retention(pg, source, url, mounted, retained):
     write(source + "/large", noise("archive", 1 << 20))
     os.truncate(source + "/large", 65 << 20)
     with running(pg, "--bwlimit", "1", source + "/", url):
         wait_for(lambda: partials(mounted), 60, "a partial file")
     write(mounted + "/locked")
     left = partials(mounted)
-    wait_for(lambda: json.loads(admin(pg, "retention", "status", "--json").out)[-1]["files"] == 2, 120,
+    wait_for(lambda: json.loads(admin(pg, "retention", "status", "--json").out)[-1]["files"] == retained, 120,
              "the default retention", 2)
     write(source + "/locked", b"other")
     report = sync(pg, source + "/", url, code=3)
@@ -539,6 +581,37 @@ def bucket(pg, store):
                    store.environment())
 
 
+def removed_prefix(pg, store):
+    """The source's prefix is removed during the copy. Like a mistyped one, it must not count as empty."""
+    if isinstance(store, Skip):
+        raise store
+    source, env = places(pg, "prefix")[0], store.environment()
+    options = ["--endpoint", "http://%s:%d" % (store.host, store.own_port), "--delete"]
+    write(source + "/slow", noise("prefix", 1 << 20))
+    sync(pg, *options, source + "/", "s3://cold/prefix", env=env)
+    os.unlink(source + "/slow")
+    write(source + ".copy/kept")
+    with running(pg, *options, "--bwlimit", "200", "s3://cold/prefix/", source + ".copy", env=env) as process:
+        wait_for(lambda: os.path.exists(source + ".copy/slow"), 60, "the start of the copy")
+        process.send_signal(signal.SIGSTOP)
+        sync(pg, *options, source + "/", "s3://cold/prefix", env=env)
+        process.send_signal(signal.SIGCONT)
+        report = json.loads(process.communicate(timeout=120)[0])
+    check(process.returncode == 3 and report["deleted"] == 0, f"exit {process.returncode}: {report}")
+
+
+def outdated_upload(pg, store):
+    """A file changes each time between its read and its upload. The object would look current to later runs."""
+    if isinstance(store, Skip):
+        raise store
+    source = places(pg, "outdated")[0]
+    write(source + "/file", noise("outdated", 64 << 10))
+    with running(pg, "--endpoint", "http://%s:%d" % (store.host, store.own_port), "--bwlimit", "64", source + "/",
+                 "s3://cold/outdated", env=store.environment()) as process:
+        wait_for(lambda: os.utime(source + "/file") or process.poll() is not None, 120, "the end of the run", 0.3)
+    check(process.returncode == 0 or "outdated/file" not in store.objects(), "an outdated version was uploaded")
+
+
 def no_space(pg):
     """Closed files are committed later, so their failures must still reach the report."""
     source, url, mounted = places(pg, "limited")
@@ -601,10 +674,11 @@ def run(context):
              (vanishing,), (changing_source, context.pick(2, 6, 40)), (reused_numbers,), (separated_links,),
              (leftovers,), (patterns, context.pick(60, 200, 2000)), (shards, files), (no_space,),
              (renamed_under_quota,), (private_directories,), (replaced_root,), (deleted_snapshot,),
-             (overlapping_runs,), (default_retention,), (wrong_destination,), (reserved_names,),
-             (interrupt_in_outage,)]
-    if not context.only or "bucket" in context.only:
-        steps.append((bucket, start_store(context.work)))
+             (replaced_subdirectory,), (overlapping_runs,), (overlapping_resume,), (default_retention,),
+             (wrong_destination,), (reserved_names,), (interrupt_in_outage,)]
+    if not context.only or {"bucket", "removed_prefix", "outdated_upload"} & set(context.only):
+        store = start_store(context.work)
+        steps += [(bucket, store), (removed_prefix, store), (outdated_upload, store)]
     for function, *arguments in steps:
         if not context.only or function.__name__ in context.only:
             context.steps.run(function.__name__, function, pg, *arguments, limit=300)

@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <charconv>
 
-#include "meta/retention.h"
 #include "migrate/detail/run.h"
 
 namespace claudefs::migrate {
@@ -15,14 +14,14 @@ std::string checkpoint_prefix(const meta::Inode& source) {
 
 u64 checkpoint_of(const Run& run, const Entry& source, const Entry& partial) {
   if (partial.inode.type != FileType::regular || partial.inode.uid != run.writer.uid ||
-      partial.inode.nlink != 1)
+      partial.inode.nlink != 1 || partial.inode.size > source.inode.size)
     return 0;
   const auto found = partial.xattrs->find(std::string(kCheckpointXattr));
   const std::string version = checkpoint_prefix(source.inode);
   if (found == partial.xattrs->end() || !found->second.starts_with(version)) return 0;
   u64 offset = 0;
   std::from_chars(found->second.data() + version.size(), found->second.data() + found->second.size(), offset);
-  return offset <= std::min(source.inode.size, partial.inode.size) ? offset : 0;
+  return offset <= partial.inode.size ? offset : 0;
 }
 
 struct Transfer {
@@ -33,6 +32,31 @@ struct Transfer {
   bool has_checkpoint = false;
 };
 
+// What lies beyond the checkpoint is overwritten with the same bytes. It is never truncated, because an
+// overlapping run may still be writing the file, and would put it in place with a hole.
+Task<Result<void>> take_over(Run& run, const Item& item, Entry partial, Transfer& transfer) {
+  partial.xattrs = co_await item.to->read_xattrs(partial);
+  const u64 checkpoint = checkpoint_of(run, item.source, partial);
+  if (checkpoint == 0) {
+    co_await item.to->remove(partial);
+    transfer.writer = co_await item.to->create(partial.name, initial_inode(run, item.source));
+    co_return Result<void>();
+  }
+  transfer.writer = co_await item.to->reopen(partial);
+  transfer.offset = checkpoint;
+  transfer.has_checkpoint = true;
+  run.counts.resumed_bytes += checkpoint;
+  co_return Result<void>();
+}
+
+// A mount does not show retention. Unlike a protected directory, it also refuses a chmod of the file.
+Task<bool> is_write_protected(Folder* folder, Entry file) {
+  if (file.inode.type != FileType::regular) co_return false;
+  const Change nothing{.mode = file.inode.mode};
+  const Result<void> changed = co_await folder->change(std::move(file), nothing);
+  co_return !changed && changed.error().code == Errc::not_permitted;
+}
+
 // Deals with what an interrupted run has left under `name`.
 Task<Result<void>> open_copy(Run& run, const Item& item, std::string& name, Transfer& transfer) {
   Result<std::unique_ptr<Writer>> created =
@@ -41,22 +65,12 @@ Task<Result<void>> open_copy(Run& run, const Item& item, std::string& name, Tran
     transfer.writer = co_await std::move(created);
     co_return Result<void>();
   }
-  Entry partial = co_await item.to->stat(name);
-  if (meta::is_retained(partial.inode)) {  // by the volume's default: it can be neither resumed nor removed
-    name = partial_name(name);
-    co_return co_await open_copy(run, item, name, transfer).result();
-  }
-  partial.xattrs = co_await item.to->read_xattrs(partial);
-  transfer.offset = checkpoint_of(run, item.source, partial);
-  if (transfer.offset == 0) {
-    co_await item.to->remove(partial);
-    transfer.writer = co_await item.to->create(name, initial_inode(run, item.source));
-    co_return Result<void>();
-  }
-  transfer.has_checkpoint = true;
-  transfer.writer = co_await item.to->reopen(partial);
-  run.counts.resumed_bytes += transfer.offset;
-  co_return co_await transfer.writer->truncate(transfer.offset).result();
+  const Entry partial = co_await item.to->stat(name);
+  const Result<void> taken = co_await take_over(run, item, partial, transfer).result();
+  if (taken || taken.error().code != Errc::not_permitted) co_return taken;
+  if (!co_await is_write_protected(item.to, partial)) co_return taken;
+  name = partial_name(name);  // default retention has locked it
+  co_return co_await open_copy(run, item, name, transfer).result();
 }
 
 Task<Result<void>> write_checkpoint(const Item& item, Transfer& transfer) {
@@ -91,10 +105,18 @@ Task<Result<void>> copy_data(Run& run, const Item& item, Transfer& transfer) {
   }
 }
 
+// An object gets the time of its upload, so an outdated one would look current to later runs.
+Task<Result<void>> check_before_upload(const Item& item) {
+  const Result<Entry> now = co_await item.from->stat_uncached(item.source.name).result();
+  if (now && !is_same_version(*now, item.source)) co_return fail(file_changed());
+  co_return Result<void>();
+}
+
 Task<Result<void>> fill_copy(Run& run, const Item& item, std::string& name, bool durable,
                              Transfer& transfer) {
   co_await open_copy(run, item, name, transfer);
   co_await copy_data(run, item, transfer);
+  if (run.from_posix && !run.to_posix) co_await check_before_upload(item);
   Entry copy = transfer.writer->entry();
   co_await load_xattrs(run, *item.to, copy);
   if (copy.xattrs) copy.xattrs->erase(std::string(kCheckpointXattr));
@@ -160,6 +182,10 @@ Task<Result<InodeId>> copy_file(Run& run, const Item& item, std::string& name, b
   const Error error = done ? closed.error() : done.error();
   const bool has_changed = suggests_change(error.code), may_resume = transfer.has_checkpoint && !has_changed;
   if (!run.to_posix || may_resume || error.code == Errc::timed_out) co_return fail(error);
+  // An overlapping run may have put its own file there.
+  if (const Result<Entry> present = co_await item.to->stat(name).result();
+      present && present->inode.id != transfer.writer->entry().inode.id)
+    co_return fail(error);
   const Result<void> removed = co_await item.to->remove(transfer.writer->entry()).result();
   // A source that has vanished is no failure, but a fragment of it is.
   co_return fail(has_changed && !removed ? removed.error() : error);

@@ -8,6 +8,26 @@ namespace {
 
 using Partials = std::map<std::string, Entry>;  // by name
 
+// A directory of the source that is being compared.
+struct Branch {
+  const Item& item;
+  const Branch* parent;
+};
+
+Task<Result<void>> prune_directory(Run& run, Item item, const Branch* parent);
+
+// An open directory that was replaced and is being removed looks as if its files were deleted.
+Task<Result<void>> check_source_path(Run& run, const Branch* branch) {
+  for (; run.from_posix && branch->parent != nullptr; branch = branch->parent) {
+    const Entry& opened = branch->item.source;
+    const std::optional<Entry> now = co_await in_source(find_entry(branch->item.from, opened.name));
+    if (!is_same_directory(opened, now, true))
+      co_return fail(Errc::busy,
+                     "its source directory was moved, replaced or removed during the run; run again");
+  }
+  co_return co_await check_source_root(run).result();
+}
+
 bool is_protected(const Run& run, const std::string& path, const Entry& entry) {
   if (entry.name.starts_with(kPartialPrefix)) return false;
   return run.options.filter.excludes(path, entry.is_directory()) ||
@@ -22,7 +42,8 @@ Task<Result<void>> make_changeable(Run& run, Folder& parent, Entry& directory) {
   co_return co_await parent.change(directory, {.mode = directory.inode.mode}).result();
 }
 
-Task<Result<void>> prune_entry(Run& run, Folder& from, Folder& to, Entry copy, std::string path) {
+Task<Result<void>> prune_entry(Run& run, const Branch& branch, Folder& from, Folder& to, Entry copy,
+                               std::string path) {
   if (copy.error && copy.error->code == Errc::not_found) co_return Result<void>();
   if (copy.error) co_return fail(*copy.error);
   if (!copy.is_directory() && !run.is_mine(path)) co_return Result<void>();
@@ -31,18 +52,18 @@ Task<Result<void>> prune_entry(Run& run, Folder& from, Folder& to, Entry copy, s
   if (source && !run.to_posix && source->is_directory() != copy.is_directory()) source.reset();
   if (source && is_snapshots_directory(*source)) source.reset();
   if (!source && run.is_mine(path)) {
-    co_await check_source_root(run);
+    co_await check_source_path(run, &branch);
     co_await remove_tree(run, to, copy, path);
   }
   if (source && source->is_directory() && copy.is_directory() &&
       !is_same_directory(*source, run.destination_root, false))
-    co_await delete_extra(run, {&from, &to, std::move(*source), copy.name, path});
+    co_await prune_directory(run, {&from, &to, std::move(*source), copy.name, path}, &branch);
   co_return Result<void>();
 }
 
-Task<void> prune_or_report(Run& run, Folder& from, Folder& to, Entry copy, std::string path,
-                           [[maybe_unused]] runtime::Semaphore::Permit slot) {
-  const Result<void> done = co_await prune_entry(run, from, to, std::move(copy), path);
+Task<void> prune_or_report(Run& run, const Branch& branch, Folder& from, Folder& to, Entry copy,
+                           std::string path, [[maybe_unused]] runtime::Semaphore::Permit slot) {
+  const Result<void> done = co_await prune_entry(run, branch, from, to, std::move(copy), path);
   if (done) co_return;
   run.counts.deletion_skipped = true;
   co_await run.note_error(path, done.error());
@@ -73,8 +94,9 @@ Task<Result<void>> prune_partials(Run& run, Folder& from, Folder& to, const std:
   co_return Result<void>();
 }
 
-Task<Result<void>> prune_entries(Run& run, Folder& from, Folder& to, const std::string& parent,
+Task<Result<void>> prune_entries(Run& run, const Branch& branch, Folder& from, Folder& to,
                                  runtime::Scope& children) {
+  const std::string& parent = branch.item.path;
   for (Partials partials;;) {
     std::vector<Entry> page = co_await to.list();
     if (page.empty()) co_return co_await prune_partials(run, from, to, parent, std::move(partials)).result();
@@ -93,11 +115,35 @@ Task<Result<void>> prune_entries(Run& run, Folder& from, Folder& to, const std::
       else
         slot = co_await run.file_slots.acquire();
       if (slot)
-        children.spawn(prune_or_report(run, from, to, std::move(entry), std::move(path), std::move(*slot)));
+        children.spawn(
+            prune_or_report(run, branch, from, to, std::move(entry), std::move(path), std::move(*slot)));
       else
-        co_await prune_or_report(run, from, to, std::move(entry), std::move(path), {});
+        co_await prune_or_report(run, branch, from, to, std::move(entry), std::move(path), {});
     }
   }
+}
+
+Task<Result<void>> prune_directory(Run& run, Item item, const Branch* parent) {
+  std::optional<Entry> copy = co_await find_entry(item.to, item.name);
+  if (!copy || !copy->is_directory() || is_snapshots_directory(*copy)) co_return Result<void>();
+  if (!run.destination_root) run.destination_root = *copy;
+  const meta::Inode before = copy->inode;
+  const FolderPtr from = co_await item.from->open(item.source);
+  co_await make_changeable(run, *item.to, *copy);
+  const FolderPtr to = co_await item.to->open(*copy);
+  const Branch branch{item, parent};
+  runtime::Scope children(run.env.executor());
+  const Result<void> listed = co_await prune_entries(run, branch, *from, *to, children).result();
+  co_await children.join();
+  if (run.options.dry_run || !run.to_posix) co_return listed;
+  const Entry now = co_await to->stat(".");
+  Change restore;
+  if (now.inode.mode != before.mode && copy->inode.mode != before.mode) restore.mode = before.mode;
+  if (run.from_posix && !has_same_time(run, item.source.inode, now.inode))
+    restore.modified = item.source.inode.modified;
+  if (!restore.empty() && !meta::is_settled_s3_state(item.name, item.source.inode, now.inode))
+    co_await to->change(now, std::move(restore));
+  co_return listed;
 }
 
 }  // namespace
@@ -124,26 +170,8 @@ Task<Result<bool>> remove_tree(Run& run, Folder& parent, Entry entry, std::strin
   co_return true;
 }
 
-Task<Result<void>> delete_extra(Run& run, Item item) {
-  std::optional<Entry> copy = co_await find_entry(item.to, item.name);
-  if (!copy || !copy->is_directory() || is_snapshots_directory(*copy)) co_return Result<void>();
-  if (!run.destination_root) run.destination_root = *copy;
-  const meta::Inode before = copy->inode;
-  const FolderPtr from = co_await item.from->open(item.source);
-  co_await make_changeable(run, *item.to, *copy);
-  const FolderPtr to = co_await item.to->open(*copy);
-  runtime::Scope children(run.env.executor());
-  const Result<void> listed = co_await prune_entries(run, *from, *to, item.path, children).result();
-  co_await children.join();
-  if (run.options.dry_run || !run.to_posix) co_return listed;
-  const Entry now = co_await to->stat(".");
-  Change restore;
-  if (now.inode.mode != before.mode && copy->inode.mode != before.mode) restore.mode = before.mode;
-  if (run.from_posix && !has_same_time(run, item.source.inode, now.inode))
-    restore.modified = item.source.inode.modified;
-  if (!restore.empty() && !meta::is_settled_s3_state(item.name, item.source.inode, now.inode))
-    co_await to->change(now, std::move(restore));
-  co_return listed;
+Task<Result<void>> delete_extra(Run& run, Item directory) {
+  return prune_directory(run, std::move(directory), nullptr);
 }
 
 }  // namespace claudefs::migrate

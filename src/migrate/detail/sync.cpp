@@ -32,7 +32,7 @@ Task<Result<void>> open_source(Side source, Roots& roots) {
   const Place place = place_of(source.path);
   roots.from = co_await source.endpoint->open(place.directory, false);
   roots.item.from = roots.from.get();
-  roots.item.source = co_await roots.from->stat(place.name);
+  roots.item.source = co_await roots.from->stat_uncached(place.name);
   roots.item.name = place.name;
   roots.item.path = place.name == "." ? "" : place.name;
   co_return Result<void>();
@@ -97,11 +97,12 @@ Task<Result<void>> run_passes(Run& run, Item item) {
 
 // A tree that was replaced and is being removed would look like a source whose files were deleted.
 Task<Result<void>> check_source_root(Run& run) {
-  if (!run.from_posix || !run.source_root->is_directory()) co_return Result<void>();
+  if (!run.source_root->is_directory()) co_return Result<void>();
   Roots now;
   const Result<void> opened = co_await in_source(open_source(run.source, now)).result();
   if (!opened && opened.error().code != Errc::not_found) co_return opened;
-  if (opened && is_same_directory(now.item.source, run.source_root, true)) co_return Result<void>();
+  if (opened && (!run.from_posix || is_same_directory(now.item.source, run.source_root, true)))
+    co_return Result<void>();
   co_return fail(Errc::busy, "the source directory was moved, replaced or removed during the run; run again");
 }
 
