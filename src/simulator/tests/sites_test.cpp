@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "meta/pin.h"
 #include "meta/quota.h"
+#include "meta/replica.h"
 #include "meta/retention.h"
 #include "simulator/site_users.h"
 #include "simulator/tests/file_rig.h"
@@ -77,6 +78,18 @@ struct TwoSites : ::testing::Test {
     u64 count = 0;
     for (u16 shard = 0; shard < site.cluster.options().shards; ++shard)
       count += site.cluster.machine(*site.cluster.servers()[0], ShardId{shard})->applied().value;
+    return count;
+  }
+  // Each step of a batch reads all its inodes before it merges them, so this also counts the merges.
+  static std::shared_ptr<u64> count_inode_reads(Site& site) {
+    const auto count = std::make_shared<u64>();
+    const meta::OperationTable& table = site.cluster.servers()[0]->node->operations();
+    auto& query = const_cast<meta::OperationTable::Query&>(*table.find_query(meta::ReadInodeStates::kKind));
+    query = [count, read = query](const meta::ReadContext& state, const Buffer& body) {
+      Result<Buffer> reply = read(state, body);
+      if (reply) *count += wire::decode<meta::ReadInodeStates::Reply>(*reply).value().values.size();
+      return reply;
+    };
     return count;
   }
   std::string noise(std::size_t bytes) {
@@ -598,8 +611,10 @@ TEST_F(TwoSites, follow_a_chain_of_renames_with_linear_traffic) {
   ASSERT_TRUE(sites.pair());
   ASSERT_TRUE(sites.await_sync());
   const InodeId last = inode(b, std::to_string(count)).id;
+  const std::shared_ptr<u64> sender_reads = count_inode_reads(a), receiver_reads = count_inode_reads(b);
   for (const bool reversed : {false, true}) {
     set_paused(true);
+    *sender_reads = *receiver_reads = 0;
     const u64 top = count - (reversed ? 1 : 0), before = status(b).received_bytes;
     const u64 commands_before = commands(b);
     const std::string shift = reversed ? "-1" : "0";
@@ -614,6 +629,8 @@ TEST_F(TwoSites, follow_a_chain_of_renames_with_linear_traffic) {
     EXPECT_LT(status(b).received_bytes - before, count * 500);
     EXPECT_LT(sites.world().now() - began, 10s + count * 20ms);
     EXPECT_LT(commands(b) - commands_before, 100 + count / 10);
+    EXPECT_LT(*sender_reads, count * 2);
+    EXPECT_LT(*receiver_reads, count * (reversed ? 12 : 7));
     EXPECT_EQ(inode(b, std::to_string(top - 1)).id, last);
   }
   EXPECT_EQ(status(a).conflicts, 0U);
