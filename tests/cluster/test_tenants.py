@@ -107,14 +107,16 @@ def administrators(web: Gateway) -> None:
     web.api("POST", "/users", 404, name="ann", role="admin", password=PASSWORD, tenant="c")
     web.api("POST", "/users", name="ann", role="viewer", password=PASSWORD, tenant="a")
     web.api("POST", "/volumes/b1/snapshots", name="foreign")
+    foreign_token = web.api("POST", "/api-tokens", name="of the cluster", role="viewer")["id"]
     web.api("PATCH", "/users/ann", role="admin", password=PASSWORD)
     web.sign_in("ann", PASSWORD).api("PUT", "/session/password", old_password=PASSWORD, password=PASSWORD)
     web.sign_in("ann", PASSWORD)
-    lists = {"/volumes": ["a2"], "/tenants": ["a"], "/qos": ["a"], "/snapshots": []}
+    lists = {"/volumes": ["a2"], "/tenants": ["a"], "/qos": ["a"], "/snapshots": [], "/api-tokens": []}
+    web.api("DELETE", f"/api-tokens/{foreign_token}", 404)
     for method, path, operation in web.operations():
         if method == "GET" and path in lists:
             check([item["name"] for item in web.api(method, path)["items"]] == lists[path], f"{path} shows others")
-        elif not path.startswith(("/session", "/oidc", "/operations")) and path != "/volumes":
+        elif not path.startswith(("/session", "/oidc", "/operations", "/api-tokens")) and path != "/volumes":
             schema = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
             status, text = web.send(method, "/api/v1" + re.sub(r"{\w+}", "b1", path), sample_body(web, schema) or None)
             check(status in (403, 404) and b"tenant" in text, f"{method} {path} as another tenant: {status} {text!r}")
