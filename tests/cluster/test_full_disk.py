@@ -34,7 +34,7 @@ def fill_and_free(pg, others):
     pids = [pg.node_pid(n) for n in (1, 2, 3)]
     fill(others)
     status = wait_for(lambda: (lambda s: s if len(s["alerts"]) >= 4 else None)(pg.status()), 20, "an alert for each disk, and one for all", 0.5)
-    check(all("disk below node" in text or "cluster is full" in text for text in status["alerts"]), "the alerts name no disk: %s" % status["alerts"])
+    check(all("the disk of node" in text or "cluster is full" in text for text in status["alerts"]), "the alerts name no disk: %s" % status["alerts"])
     time.sleep(5)  # what mounts know of the room is that old
     about = os.statvfs(pg.mount)
     check(about.f_bavail == 0, "df shows %d free blocks on a full disk" % about.f_bavail)
