@@ -251,14 +251,7 @@ std::optional<meta::NameSync> name_sync_of(std::string_view text) {
 
 Result<PolicyWords> parse_policy(const std::vector<std::string>& words) {
   PolicyWords out;
-  for (const std::string& word : words) {
-    TRY(policy_table::take_word(word, out));
-    const std::string key = word.substr(0, word.find('=') + 1);
-    for (const std::string& other : words)
-      if (other != word && other.starts_with(key))
-        return fail(Errc::invalid_argument,
-                    fmt::format("'{}' contradicts '{}': give one of them", word, other));
-  }
+  for (const std::string& word : words) TRY(policy_table::take_word(word, out));
   return out;
 }
 

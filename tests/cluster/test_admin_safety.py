@@ -112,11 +112,14 @@ def trash(pg: Playground) -> None:
 def arguments(pg: Playground) -> None:
     admin(pg, "quota", "set", "--user", "", "--bytes", "1M", code=2)
     admin(pg, "quota", "set", "--directory", pg.mount, "--user", "1001", "--bytes", "1M", code=2)
-    for line in ("tier copies --keep 1d --bucket b", "site status --timeout 1",
-                 "changes v --list-consumers --since now", "changes v --delete-consumer c --resync"):
+    for line in ("tier copies --keep 1d --bucket b", "changes v --delete-consumer c --resync"):
         admin(pg, *line.split(), code=2)
     refused(pg, "--bucket", "tier", "copies", "--prefix", "p")
-    refused(pg, "contradicts", "volume", "set", "default", "trash=1d", "trash=off")
+    # Scripts for earlier releases may override a policy, or pass an unused option to a command that only reads.
+    admin(pg, "volume", "create", "overridden", "changes=on", "trash=off", "trash=3d")
+    check(listed(pg, "volume")["overridden"]["trash"] == "3d", "the last value of a policy does not apply")
+    admin(pg, "site", "status", "--timeout", "1")
+    admin(pg, "changes", "overridden", "--list-consumers", "--since", "now")
     refused(pg, "name the snapshot", "clone", "default@", "unmeant")
     (row,) = json.loads(admin(pg, "quota", "set", "--user", "1001", "--inodes", "1M", "--json").out)
     check(row["limit_inodes"] == 1_000_000, f"quota set prints {row}")

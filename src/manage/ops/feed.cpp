@@ -352,8 +352,7 @@ void add_feed_operations(Table& table) {
             arg::text("--webhook", "post the changes to this URL").needs("--consumer|--secret-file"),
             arg::text("--secret-file", "the key that signs the webhook's requests, in base64")
                 .needs("--webhook"),
-            arg::flag("--list-consumers", "show how far behind each is")
-                .excludes("--consumer|--follow|--since|--kind|--resync"),
+            arg::flag("--list-consumers", "show how far behind each is").excludes("--consumer|--follow"),
             arg::text("--delete-consumer", "forget its cursor")
                 .excludes("--consumer|--follow|--since|--kind|--resync|--list-consumers")},
        .confirm = consumer_deletion_consequence,

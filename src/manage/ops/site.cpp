@@ -283,15 +283,14 @@ void add_site_operations(Table& table) {
                      bandwidth, arg::text("--uid-map", "LOCAL:REMOTE[:COUNT],...").may_be_empty(),
                      arg::text("--gid-map", "the same for groups").may_be_empty()},
        .run = create_pair});
-  table.add(
-      {.command = "site status",
-       .route = {"GET /sites", "listPairs", "SitePairPage"},
-       .summary = "show state, lag and conflicts of the pairs",
-       .access = {Role::viewer, Tenants::refused, Audit::never},
-       .arguments = {volume, peer.command_only(),
-                     arg::flag("--wait", "until both sites have all changes").command_only(),
-                     timeout("seconds to wait before exit status 3; default: no limit").needs("--wait")},
-       .run = show_pairs});
+  table.add({.command = "site status",
+             .route = {"GET /sites", "listPairs", "SitePairPage"},
+             .summary = "show state, lag and conflicts of the pairs",
+             .access = {Role::viewer, Tenants::refused, Audit::never},
+             .arguments = {volume, peer.command_only(),
+                           arg::flag("--wait", "until both sites have all changes").command_only(),
+                           timeout("seconds to wait before exit status 3; default: no limit")},
+             .run = show_pairs});
   table.add({.command = "site pause",
              .route = {"POST /volumes/{volume}/sites/pause", "pausePair", "SitePairPage"},
              .summary = "stop both directions; changes queue up",
