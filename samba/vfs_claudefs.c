@@ -9,11 +9,29 @@
 #include "access/fuse/smb_ioctl.h"
 #include "leases.h"
 
+// A mount names its volume, and another tenant may have taken the name of a deleted one.
+static bool has_other_volume(const connection_struct* connection) {
+  const unsigned long long expected = lp_parm_ulonglong(SNUM(connection), "claudefs", "volume id", 0);
+  if (expected == 0) return false;
+  const int fd = open(connection->connectpath, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (fd < 0) return true;
+  unsigned long long mounted = 0;
+  const int error = ioctl(fd, CLAUDEFS_IOC_VOLUME_ID, &mounted) == 0 ? 0 : errno;
+  close(fd);
+  return error != ENOTTY && mounted != expected;
+}
+
 // Without its mount, a share would store files on the local disk.
 static int cfs_connect(vfs_handle_struct* handle, const char* service, const char* user) {
   struct statfs mount;
   if (statfs(handle->conn->connectpath, &mount) != 0 || mount.f_type != FUSE_SUPER_MAGIC) {
     DBG_ERR("ClaudeFS is not mounted at %s\n", handle->conn->connectpath);
+    errno = ENOENT;
+    return -1;
+  }
+  if (has_other_volume(handle->conn)) {
+    DBG_ERR("the volume of share %s is not mounted at %s; to share this one, repeat `claudefs smb share`\n",
+            service, handle->conn->connectpath);
     errno = ENOENT;
     return -1;
   }

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from lib import HERE, Failure, Playground, Skip, check, guest_command, must, noise, wait_for
 from smb_server import PASSWORD, USER, Samba, prepare
-from snapshot_tools import snapshot
+from snapshot_tools import admin, snapshot
 
-SCENARIO = {"area": "smb", "limit": 1500, "gate": ["files_and_streams", "locks_and_leases"]}
+SCENARIO = {"area": "smb", "limit": 1500, "gate": ["files_and_streams", "locks_and_leases", "reused_volume_name"]}
 SHARING_VIOLATION = "c0000043"
 
 
@@ -70,6 +70,26 @@ def configuration(s: Setup) -> None:
     s.smb.client("ls", share="our team", error="UNSUCCESSFUL")
     equal([s.smb.admin("unshare", "our team").code for _ in range(2)], [0, 1])
     equal(s.smb.config.read_text(), before)
+
+
+def reused_volume_name(s: Setup) -> None:
+    """A server sees only the mounts from before its start, so each volume gets its own."""
+    section = ""
+    for host in ("127.0.0.3", "127.0.0.4"):
+        admin(s.pg, "volume", "create", "reused")
+        where = Path(s.pg.mount_again("reused", volume="reused"))
+        smb = Samba(s.pg.work, host)
+        settings = smb.config.read_text()
+        if section:
+            smb.config.write_text(settings + section)
+            smb.client("ls", error="UNSUCCESSFUL")
+            time.sleep(1.1)  # Samba notices a changed file by its time in seconds
+        smb.share("data", where)
+        smb.client("ls")
+        section = smb.config.read_text().removeprefix(settings)
+        smb.stop()
+        s.pg.umount(where)
+        admin(s.pg, "volume", "delete", "reused", "--purge")
 
 
 def files_and_streams(s: Setup) -> None:
@@ -256,7 +276,7 @@ def run(context) -> None:
     os.umask(0)
     s.local.chmod(0o777)
     for step in (configuration, files_and_streams, share_modes, locks_and_leases, read_leases, acls, server_side_copy,
-                 case_insensitive, previous_versions, many_connections, kernel_client):
+                 case_insensitive, previous_versions, many_connections, reused_volume_name, kernel_client):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, s, limit=900)
     equal(s.pg.client_metrics()["claudefs_sessions_lost_total"], 0)

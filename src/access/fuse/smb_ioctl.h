@@ -20,3 +20,7 @@ struct claudefs_name {
 };
 // On a directory: replaces a name with that of an entry that differs at most in case. ENOENT: there is none.
 #define CLAUDEFS_IOC_FIND_NAME _IOWR(0xcf, 0x81, struct claudefs_name)
+
+// On a directory: the ID of the mounted volume. ENOTTY: an older mount, or one that can fail over to the
+// volume of another site.
+#define CLAUDEFS_IOC_VOLUME_ID _IOR(0xcf, 0x83, unsigned long long)

@@ -5,6 +5,7 @@
 #include <grp.h>
 #include <pwd.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 
 #include <filesystem>
@@ -13,6 +14,7 @@
 #include <nlohmann/json.hpp>
 
 #include "access/fuse/mount.h"
+#include "access/fuse/smb_ioctl.h"
 #include "app/gateways/smb_config.h"
 #include "app/process/process.h"
 #include "manage/reports/text.h"
@@ -61,6 +63,17 @@ Result<std::string> find_smb_directory(const std::string& given) {
                           given));
 }
 
+// 0 if the mount has no single volume to name.
+Result<u64> mounted_volume_id(const std::string& path) {
+  const std::unique_ptr<DIR, int (*)(DIR*)> directory(::opendir(path.c_str()), ::closedir);
+  unsigned long long id = 0;
+  if (directory != nullptr &&
+      (::ioctl(::dirfd(directory.get()), CLAUDEFS_IOC_VOLUME_ID, &id) == 0 || errno == ENOTTY))
+    return u64{id};
+  return fail(errc_of_errno(errno),
+              fmt::format("cannot find the volume of {}: {}", path, std::strerror(errno)));
+}
+
 nlohmann::json json_of_smb_share(const SmbShare& share) {
   return {{"name", share.name},
           {"path", share.path},
@@ -88,6 +101,7 @@ void warn_of_unusable_share(const SmbFlags& flags) {
 Result<void> run_smb_share(const SmbFlags& flags) {
   SmbShare share = flags.share;
   TRY_ASSIGN(share.path, find_smb_directory(share.path));
+  TRY_ASSIGN(share.volume_id, mounted_volume_id(share.path));
   TRY_ASSIGN(share.users, smb_user_list(flags.users));
   TRY(edit_smb_config(flags, [&](std::string text) { return with_smb_share(std::move(text), share); }));
   warn_of_unusable_share(flags);

@@ -77,11 +77,13 @@ Result<std::vector<SmbSection>> parse_smb_sections(std::string_view config) {
 
 // docs/architecture/smb.md has the reason for each setting.
 std::string format_smb_section(const SmbShare& share) {
-  return fmt::format(R"({}
+  return fmt::format(
+      R"({}
 [{}]
   path = {}
 {}  read only = {}
   vfs objects = streams_xattr claudefs
+  claudefs:volume id = {}
   kernel share modes = {}
   posix locking = yes
   oplocks = yes
@@ -94,9 +96,8 @@ std::string format_smb_section(const SmbShare& share) {
   hide files = /.claudefs-*/
 {}
 )",
-                     kSmbBegin, share.name, share.path,
-                     share.users.empty() ? "" : "  valid users = " + share.users + "\n",
-                     share.read_only ? "yes" : "no", share.share_modes ? "yes" : "no", kSmbEnd);
+      kSmbBegin, share.name, share.path, share.users.empty() ? "" : "  valid users = " + share.users + "\n",
+      share.read_only ? "yes" : "no", share.volume_id, share.share_modes ? "yes" : "no", kSmbEnd);
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "base/ids.h"
 #include "base/result.h"
 
 namespace claudefs::app {
@@ -13,6 +14,7 @@ struct SmbShare {
   std::string users;  // as Samba's `valid users`; empty: all
   bool read_only = false;
   bool share_modes = true;  // they also bind other protocols
+  u64 volume_id = 0;        // that must be mounted at `path`; 0: any. Only written, not listed
 };
 
 // Errors: invalid_argument, for text that Samba would interpret.

@@ -43,6 +43,12 @@ Task<Result<Reply>> ioctl_find_name(Context& context, Request request) {
   co_return reply;
 }
 
+Reply ioctl_volume_id(const Context& context) {
+  Reply reply = Reply::of(fuse_ioctl_out{});
+  reply.add(u64{context.fs.volume().id.value});
+  return reply;
+}
+
 // The two interfaces of chattr: FS_IOC_GETFLAGS has only the flags, and FS_IOC_FSGETXATTR a struct that
 // begins with them.
 struct ChattrInterface {
@@ -96,6 +102,7 @@ Task<Result<Reply>> ioctl(Context& context, Request request) {
     co_return co_await ioctl_check_writes_denied(context, std::move(request));
   if (in.cmd == CLAUDEFS_IOC_FIND_NAME && is_directory)
     co_return co_await ioctl_find_name(context, std::move(request));
+  if (in.cmd == CLAUDEFS_IOC_VOLUME_ID && is_directory) co_return ioctl_volume_id(context);
   if (in.cmd == FS_IOC_GETFLAGS || in.cmd == FS_IOC_FSGETXATTR)
     co_return co_await ioctl_get_flags(context, std::move(request),
                                        in.cmd == FS_IOC_GETFLAGS ? kChattrByFlags : kChattrByStruct);

@@ -4,6 +4,7 @@
 #include <cerrno>
 
 #include "access/fuse/detail/failover/proxy.h"
+#include "access/fuse/smb_ioctl.h"
 #include "base/log.h"
 
 namespace claudefs::access::fuse::detail::failover {
@@ -33,6 +34,10 @@ void Proxy::take(const Buffer& packet) {
       if (const auto found = handles_.find(request->as<fuse_release_in>().fh); found != handles_.end())
         return scope_.spawn(release(found->second, header.unique));
       return scope_.spawn(answer(header.unique, ESTALE));
+    case FUSE_IOCTL:
+      if (request->as<fuse_ioctl_in>().cmd == CLAUDEFS_IOC_VOLUME_ID)  // each site has its own
+        return scope_.spawn(answer(header.unique, ENOTTY));
+      return scope_.spawn(serve(std::move(*request)));
     case FUSE_INIT:
       init_ = request->fixed;
       [[fallthrough]];
