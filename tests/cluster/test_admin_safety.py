@@ -82,7 +82,8 @@ def reused_names(pg: Playground) -> None:
         token = admin(pg, "client", "token", "--name", "twin").out.strip()
         must([claudefs(), "enroll", pg.address(1), "--token", token, "--out", f"{pg.work}/twin{turn}.conf"],
              env=clean_environment(pg.work))
-    for client, stays in zip(json.loads(admin(pg, "client", "list", "--json").out)["enrolled"], (True, False)):
+    twins = json.loads(admin(pg, "client", "list", "--json").out)["enrolled"]
+    for client, stays in zip(twins, (True, False), strict=True):
         admin(pg, "client", "revoke", str(client["client"]))
         check(("twin" in listed(pg, "qos")) == stays, f"after revoking {client}, the rules are {listed(pg, 'qos')}")
 

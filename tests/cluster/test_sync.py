@@ -431,7 +431,7 @@ def overlapping_resume(pg):
     trees.noise(source + "/file", 112)
     for destination, copy in ((source + ".copy", source + ".copy"), (url, mounted)):
         with running(pg, "--bwlimit", "16M", source + "/", destination) as first:
-            wait_for(lambda: any(os.path.getsize(each) > 72 << 20 for each in partials(copy)), 120,
+            wait_for(lambda at=copy: any(os.path.getsize(each) > 72 << 20 for each in partials(at)), 120,
                      "data beyond a checkpoint", 0.1)
             with running(pg, "--bwlimit", "1", source + "/", destination):
                 first.communicate(timeout=120)
