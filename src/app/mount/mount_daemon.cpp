@@ -7,7 +7,6 @@
 
 #include "admin/activity.h"
 #include "app/mount/client_metrics.h"
-#include "app/mount/kernel_readahead.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_failover.h"
 #include "app/mount/mount_tracer.h"
@@ -596,8 +595,6 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
-  if (!taken && !set_kernel_readahead(mount.device, 1_MiB))
-    log::debug("mount", "the kernel keeps its default readahead");
   co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),
