@@ -1,5 +1,5 @@
-// What volumes want for segments and chunks beyond what the number of nodes gives: docs/data-path.md, "Who
-// asks for how much".
+// What volumes want for segments and chunks beyond what the number of nodes gives:
+// docs/data-path.md#redundancy-of-shared-chunks.
 #pragma once
 
 #include "data/operations.h"

@@ -1,4 +1,4 @@
-// claudefs-sim crashes: docs/simulator.md, "Power lost at every write".
+// claudefs-sim crashes: docs/simulator.md#crash-consistency.
 #include <cstdio>
 #include <map>
 

@@ -1,4 +1,4 @@
-// claudefs-sim damage: docs/simulator.md, "Damage at rest".
+// claudefs-sim damage: docs/simulator.md#disk-corruption.
 #include <cstdio>
 #include <map>
 
