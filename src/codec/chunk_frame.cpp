@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "base/check.h"
 #include "codec/aead.h"
 #include "codec/chunk_name.h"
 #include "codec/chunk_proof.h"
@@ -80,12 +81,23 @@ DomainKey unencrypted_domain(const DomainKey& domain) {
   return {detail::derive_key(domain, "claudefs unencrypted domain v1")};
 }
 
+std::size_t raw_stored_length(const ChunkCodecOptions& options, std::size_t plain_length) {
+  return plain_length + detail::stored_size({.encrypted = options.encrypt});
+}
+
 Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const ChunkKeys& keys, const ChunkHash& hash,
                           ByteSpan plain) {
   TRY(check_length(plain));
+  return seal_chunk_into(options, keys, hash, plain,
+                         Buffer::allocate(raw_stored_length(options, plain.size())));
+}
+
+Result<Buffer> seal_chunk_into(const ChunkCodecOptions& options, const ChunkKeys& keys, const ChunkHash& hash,
+                               ByteSpan plain, Buffer stored) {
+  TRY(check_length(plain));
+  CFS_CHECK(stored.size() >= raw_stored_length(options, plain.size()));
   const auto length = static_cast<std::uint32_t>(plain.size());
   ChunkHeader header{.encrypted = options.encrypt, .plain_length = length, .body_length = length};
-  Buffer stored = Buffer::allocate(detail::stored_size(header));
   const MutableByteSpan body = stored.mutable_span().subspan(detail::body_offset(header), length);
   const bool in_pieces = options.in_pieces && plain.size() > kPieceLength;
   const std::size_t packed = in_pieces ? compress_in_pieces(options.compression, plain, body)
@@ -115,8 +127,8 @@ Result<Buffer> seal_delta(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan
 }
 
 Result<Buffer> open_chunk(const ChunkKeys& keys, const ChunkHash& expected, const Buffer& stored,
-                          ByteSpan base) {
-  TRY_ASSIGN(const ChunkHeader header, check_chunk(stored));
+                          ByteSpan base, Checksum checksum) {
+  TRY_ASSIGN(const ChunkHeader header, check_chunk(stored, checksum));
   Buffer content = stored.slice(detail::body_offset(header), header.body_length);
   if (header.encrypted) {
     TRY_ASSIGN(content, decrypt(keys, expected, header, stored));

@@ -73,9 +73,12 @@ std::optional<ChunkHash> delta_base(ByteSpan stored);
 Result<Buffer> open_chunk(const DomainKey& domain, const ChunkHash& expected, const Buffer& stored,
                           ByteSpan base = {});
 
+// The checksum adds nothing to the tag and the hash, except that it tells damage from a newer format.
+enum class Checksum : std::uint8_t { verify, skip };
+
 // Checks everything that needs no key: format, version, checksum. Used by nodes, scrubbers and packers.
 // Errors: corrupt, wrong_version.
-Result<ChunkHeader> check_chunk(ByteSpan stored);
+Result<ChunkHeader> check_chunk(ByteSpan stored, Checksum checksum = Checksum::verify);
 // Returns the length of the stored chunk that begins here, as its header says; used to walk over packed
 // chunks. Checks only the magic number. Errors: corrupt.
 Result<std::size_t> stored_length(ByteSpan begin);

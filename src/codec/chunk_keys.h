@@ -27,7 +27,13 @@ Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const ChunkKeys& key
 Result<Buffer> seal_delta(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan plain, DeltaBase base,
                           bool encrypt = true);
 Result<Buffer> open_chunk(const ChunkKeys& keys, const ChunkHash& expected, const Buffer& stored,
-                          ByteSpan base = {});
+                          ByteSpan base = {}, Checksum checksum = Checksum::verify);
+
+// The stored length of content that does not compress.
+std::size_t raw_stored_length(const ChunkCodecOptions& options, std::size_t plain_length);
+// Like seal_chunk, but the result is the beginning of `stored`, which has at least raw_stored_length bytes.
+Result<Buffer> seal_chunk_into(const ChunkCodecOptions& options, const ChunkKeys& keys, const ChunkHash& hash,
+                               ByteSpan plain, Buffer stored);
 
 // `stored` is an encrypted chunk, perhaps followed by its proof. Encoding and length stay the same; a wrong
 // proof is dropped. Errors: corrupt, wrong_version.

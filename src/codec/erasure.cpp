@@ -9,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/mutant.h"
-#include "codec/stripe_layout.h"
 
 namespace claudefs::codec {
 namespace {
@@ -86,25 +85,32 @@ void ErasureCode::encode_parity(std::span<const ByteSpan> data,
     for (const MutableByteSpan& shard : parity) std::ranges::fill(shard, std::byte{0});
 }
 
+Buffer allocate_padded(std::size_t length) {
+  Buffer padded = Buffer::allocate(length + kSegmentPadding, StripeLayout::kShardAlignment);
+  std::fill_n(padded.data() + length, kSegmentPadding, std::byte{0});
+  return padded;
+}
+
 std::vector<Buffer> ErasureCode::encode(std::span<const Buffer> pieces) const {
   std::size_t size = 0;
   for (const Buffer& piece : pieces) size += piece.size();
-  const std::size_t length = StripeLayout::shard_length(data_, size);
-  const Buffer block = Buffer::allocate(shards() * length, StripeLayout::kShardAlignment);
+  Buffer padded = allocate_padded(size);
+  std::byte* end = padded.data();
+  for (const Buffer& piece : pieces) end = copy_bytes(piece.span(), end);
+  return encode_padded(padded);
+}
+
+std::vector<Buffer> ErasureCode::encode_padded(const Buffer& padded) const {
+  CFS_CHECK(padded.size() >= kSegmentPadding);
+  const std::size_t length = StripeLayout::shard_length(data_, padded.size() - kSegmentPadding);
+  const Buffer block = Buffer::allocate(parity_ * length, StripeLayout::kShardAlignment);
   std::vector<Buffer> out;
   std::vector<ByteSpan> data;
   std::vector<MutableByteSpan> parity;
-  for (unsigned i = 0; i < shards(); ++i) {
-    out.push_back(block.slice(i * length, length));
-    if (i < data_)
-      data.push_back(out.back().span());
-    else
-      parity.push_back(out.back().mutable_span());
-  }
-  // The data shards are adjacent in memory, so the segment is copied over their boundaries in one pass.
-  std::byte* end = out.front().data();
-  for (const Buffer& piece : pieces) end = copy_bytes(piece.span(), end);
-  std::fill_n(end, data_ * length - size, std::byte{0});
+  for (unsigned i = 0; i < data_; ++i)
+    data.push_back(out.emplace_back(padded.slice(i * length, length)).span());
+  for (unsigned i = 0; i < parity_; ++i)
+    parity.push_back(out.emplace_back(block.slice(i * length, length)).mutable_span());
   encode_parity(data, parity);
   return out;
 }

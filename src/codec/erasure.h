@@ -12,11 +12,17 @@
 
 #include "base/buffer.h"
 #include "base/result.h"
+#include "codec/stripe_layout.h"
 
 namespace claudefs::codec {
 
 inline constexpr unsigned kMaxDataShards = 16;
 inline constexpr unsigned kMaxParityShards = 4;
+// The max by which the data shards of any code are longer than their segment.
+inline constexpr std::size_t kSegmentPadding = kMaxDataShards * StripeLayout::kShardAlignment;
+
+// An uninitialised segment of `length` bytes, followed by kSegmentPadding zeros.
+Buffer allocate_padded(std::size_t length);
 
 // Data shards have the indices below k, parity shards k to k+m-1.
 struct Shard {
@@ -34,8 +40,10 @@ class ErasureCode {
   unsigned shards() const { return data_ + parity_; }
 
   // Returns all k+m shards of a segment, by index. The segment is given in pieces. Each shard has the length
-  // StripeLayout::shard_length(k, length of the segment). All shards share one block.
+  // StripeLayout::shard_length(k, length of the segment).
   std::vector<Buffer> encode(std::span<const Buffer> pieces) const;
+  // The same without a copy: the data shards share `padded`, which is the segment and kSegmentPadding zeros.
+  std::vector<Buffer> encode_padded(const Buffer& padded) const;
 
   // Writes the m parity shards of k data shards without copying the data. All shards must have the same
   // length.

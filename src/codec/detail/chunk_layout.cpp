@@ -152,11 +152,11 @@ Result<std::size_t> stored_length(ByteSpan begin) {
   return detail::stored_size(detail::read_header(begin));
 }
 
-Result<ChunkHeader> check_chunk(ByteSpan stored) {
+Result<ChunkHeader> check_chunk(ByteSpan stored, Checksum checksum) {
   if (stored.size() < detail::kHeader || as_text(stored.first(4)) != kMagic)
     return fail(Errc::corrupt, "not a stored chunk");
   // Check this before the versions, so that a flipped bit there does not look like a newer format.
-  if (get32(stored.subspan(detail::kBoundHeader)) != checksum_of(stored))
+  if (checksum == Checksum::verify && get32(stored.subspan(detail::kBoundHeader)) != checksum_of(stored))
     return fail(Errc::corrupt, "stored chunk: the checksum does not hold");
   const auto least = static_cast<std::uint8_t>(stored[5]);
   if (least > kVersion)

@@ -12,6 +12,7 @@
 
 #include "base/crc32c.h"
 #include "base/tests/with_mutant.h"
+#include "codec/chunk_keys.h"
 #include "codec/tests/bytes.h"
 
 namespace claudefs::codec {
@@ -100,6 +101,26 @@ TEST(ChunkFrame, EveryBitFlipIsDetected) {
         stored.data()[bit / 8] ^= mask;
       }
       ASSERT_TRUE(open_chunk(key, hash, stored));
+    }
+  }
+}
+
+TEST(ChunkFrame, WithoutTheChecksumNoBitFlipChangesTheContent) {
+  Rng rng(3);
+  const ChunkKeys keys(counting_key());
+  for (const Buffer& plain : {test::random_bytes(rng, 333), test::text_like(rng, 900)}) {
+    const ChunkHash hash = hash_chunk(keys.domain, plain);
+    for (const ChunkCodecOptions& options : kAllOptions) {
+      Buffer stored = seal_chunk(options, keys, hash, plain).value();
+      for (std::size_t bit = 0; bit < 8 * stored.size(); ++bit) {
+        const std::byte mask = std::byte{1} << (bit % 8);
+        stored.data()[bit / 8] ^= mask;
+        const Result<Buffer> opened = open_chunk(keys, hash, stored, {}, Checksum::skip);
+        const bool in_checksum = bit / 8 >= 16 && bit / 8 < 20;
+        if (in_checksum || options.encrypt) ASSERT_EQ(opened.has_value(), in_checksum) << "bit " << bit;
+        if (opened) ASSERT_EQ(*opened, plain) << "bit " << bit;
+        stored.data()[bit / 8] ^= mask;
+      }
     }
   }
 }
@@ -222,8 +243,8 @@ TEST(ChunkFrame, CiphertextDoesNotShowTheContent) {
 
 TEST(ChunkFrame, RefusesLengthsNoChunkHas) {
   const Buffer huge = Buffer::zeros(kMaxChunkLength + 1);
-  EXPECT_EQ(error_of(seal_chunk({}, {}, {}, {})), Errc::invalid_argument);
-  EXPECT_EQ(error_of(seal_chunk({}, {}, {}, huge)), Errc::invalid_argument);
+  EXPECT_EQ(error_of(seal_chunk({}, DomainKey(), {}, {})), Errc::invalid_argument);
+  EXPECT_EQ(error_of(seal_chunk({}, DomainKey(), {}, huge)), Errc::invalid_argument);
 }
 
 TEST(ChunkFrame, SaysWhenItNeedsANewerVersion) {

@@ -81,6 +81,21 @@ TEST(Erasure, DataShardsAreTheSegmentInOrder) {
   }
 }
 
+TEST(Erasure, APaddedSegmentIsEncodedWithoutACopy) {
+  Rng rng(9);
+  for (unsigned k = 1; k <= kMaxDataShards; ++k) {
+    const ErasureCode code = ErasureCode::create(k, 2).value();
+    for (const std::size_t length : {1u, 64 * k, 64 * k + 1, 5000u}) {
+      const Buffer segment = test::random_bytes(rng, length);
+      Buffer padded = allocate_padded(length);
+      copy_bytes(segment, padded.data());
+      const std::vector<Buffer> shards = code.encode_padded(padded);
+      EXPECT_EQ(shards, encode(code, segment));
+      for (unsigned i = 0; i < k; ++i) EXPECT_EQ(shards[i].data(), padded.data() + i * shards[0].size());
+    }
+  }
+}
+
 TEST(Erasure, AnyKShardsGiveTheOthers) {
   Rng rng(3);
   for (unsigned k = 1; k <= 6; ++k) {

@@ -58,7 +58,8 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<void>> write_new(BatchPtr batch);
   runtime::Task<Result<void>> write_to_journals(BatchPtr batch);
   runtime::Task<Result<void>> write_segments(BatchPtr batch);
-  runtime::Task<Result<WrittenSegment>> write_segment(BatchPtr batch, std::vector<std::size_t> chunks);
+  runtime::Task<Result<WrittenSegment>> write_segment(BatchPtr batch, std::vector<std::size_t> chunks,
+                                                      Buffer padded);
   runtime::Task<Result<void>> seal_segments(std::vector<WrittenSegment> written);
   StoredChunks answer(const Batch& batch);
   // chunk_read.cpp
@@ -71,7 +72,8 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<Result<Buffer>> base_of(meta::ChunkRef ref, Buffer stored, Use use);
   // With `pieces_at`, also makes the table of the chunk's pieces, which lie there.
   runtime::Task<Result<Buffer>> open(meta::ChunkRef ref, Buffer stored, Buffer base,
-                                     std::optional<Location> pieces_at = {});
+                                     std::optional<Location> pieces_at = {},
+                                     codec::Checksum checksum = codec::Checksum::verify);
   runtime::Task<Result<Buffer>> open_around_lies(meta::ChunkRef ref, SegmentPtr record, SegmentRange range,
                                                  Use use);
   runtime::Task<Result<ChunkPlace>> find_in_index(codec::ChunkHash hash);

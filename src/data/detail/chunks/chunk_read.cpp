@@ -118,7 +118,8 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   // use.
   const Buffer base = co_await base_of(ref, *stored, use);
   const std::optional<Location> pieces_at = use == Use::parts ? std::optional(at) : std::nullopt;
-  Result<Buffer> plain = co_await open(ref, *stored, base, pieces_at).result();
+  const codec::Checksum checksum = skips_checks ? codec::Checksum::skip : codec::Checksum::verify;
+  Result<Buffer> plain = co_await open(ref, *stored, base, pieces_at, checksum).result();
   if (plain && disk_ != nullptr) disk_->put(ref.hash, *stored);
   // Only a read with all checks tells a damaged disk or link from a copy that was written wrong.
   if (!plain && skips_checks) {
@@ -195,7 +196,7 @@ static bool lies_in(ByteSpan part, ByteSpan whole) {
 }
 
 Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer base,
-                                       std::optional<Location> pieces_at) {
+                                       std::optional<Location> pieces_at, codec::Checksum checksum) {
   struct Work {
     codec::ChunkKeys key;
     codec::ChunkHash hash;
@@ -209,8 +210,8 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
   auto work = std::make_shared<Work>(
       Work{key, ref.hash, std::move(stored), std::move(base), Buffer(), pieces_at.has_value(), {}});
   co_await runtime::compute(
-      env_, 1, std::max<u64>(work->stored.size(), ref.chunk_length), [work](std::size_t) {
-        work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span());
+      env_, 1, std::max<u64>(work->stored.size(), ref.chunk_length), [work, checksum](std::size_t) {
+        work->plain = codec::open_chunk(work->key, work->hash, work->stored, work->base.span(), checksum);
         // The stored form may be part of a larger answer, which the cache must not hold on to.
         if (work->plain && lies_in(*work->plain, work->stored)) work->plain = Buffer::copy_of(*work->plain);
         if (work->plain && work->wants_pieces)

@@ -32,6 +32,7 @@ struct ChunkIoImpl::Batch {
     Location location;
     std::vector<codec::BlockHash> blocks;  // only if it may get a proof
     Buffer stored, proof;                  // only for new chunks
+    Buffer slot;                           // where they are built
     u64 segment_bytes() const { return stored.size() + proof.size(); }
   };
   codec::ChunkKeys key;
@@ -43,6 +44,46 @@ struct ChunkIoImpl::Batch {
   std::vector<std::size_t> lost;  // those of `fresh` that the index has marked as lost
   Hlc valid_until = kForever;
   std::optional<Error> failed;
+  // The segments of `fresh`, with the chunks in place. Empty if compression has left gaps between them.
+  std::vector<Buffer> padded;
+
+  // Distributes `fresh` over as many segments as needed, as evenly filled as the chunks allow.
+  std::vector<std::vector<std::size_t>> split(auto bytes_of) const {
+    u64 total = 0;
+    for (const std::size_t i : fresh) total += bytes_of(chunks[i]);
+    const u64 count = (total + kSegmentMax - 1) / kSegmentMax;
+    std::vector<std::vector<std::size_t>> segments;
+    u64 bytes = 0;
+    for (const std::size_t i : fresh) {
+      const u64 length = bytes_of(chunks[i]);
+      if (segments.empty() || bytes * count >= total || bytes + length > kSegmentMax) {
+        segments.emplace_back();
+        bytes = 0;
+      }
+      segments.back().push_back(i);
+      bytes += length;
+    }
+    return segments;
+  }
+
+  // Gives each new chunk the place in a segment that it will have if nothing compresses.
+  void assign_slots() {
+    const auto raw_bytes = [this](const Chunk& chunk) {
+      const std::size_t length = chunk.plain.size();
+      return codec::raw_stored_length(options, length) +
+             (chunk.blocks.empty() ? 0 : codec::proof_length(length));
+    };
+    padded.clear();
+    for (const std::vector<std::size_t>& segment : split(raw_bytes)) {
+      std::size_t length = 0;
+      for (const std::size_t i : segment) length += raw_bytes(chunks[i]);
+      Buffer rest = padded.emplace_back(codec::allocate_padded(length));
+      for (const std::size_t i : segment) {
+        chunks[i].slot = rest.slice(0, raw_bytes(chunks[i]));
+        rest = rest.slice(chunks[i].slot.size());
+      }
+    }
+  }
 
   std::map<ShardId, ReplaceLostChunks> replacements(u16 shards) const {
     std::map<ShardId, ReplaceLostChunks> out;
@@ -154,18 +195,23 @@ Task<Result<void>> ChunkIoImpl::seal_and_write(BatchPtr batch) {
 Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {
   u64 bytes = 0;
   for (const std::size_t i : batch->fresh) bytes += batch->chunks[i].plain.size();
+  batch->assign_slots();
   auto results = std::make_shared<std::vector<Result<Buffer>>>(batch->fresh.size());
   co_await runtime::compute(env_, batch->fresh.size(), bytes, [batch, results](std::size_t n) {
     Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
     Result<Buffer>& stored = (*results)[n];
-    stored = codec::seal_chunk(batch->options, batch->key, chunk.hash, chunk.plain.span());
+    stored = codec::seal_chunk_into(batch->options, batch->key, chunk.hash, chunk.plain.span(), chunk.slot);
     if (stored && !chunk.blocks.empty())
       chunk.proof = codec::seal_proof(batch->key, chunk.hash, *stored, chunk.blocks);
   });
   for (std::size_t n = 0; n < results->size(); ++n) {
-    Buffer stored = co_await std::move((*results)[n]);
-    batch->stored_bytes += stored.size();
-    batch->chunks[batch->fresh[n]].stored = std::move(stored);
+    Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
+    chunk.stored = co_await std::move((*results)[n]);
+    batch->stored_bytes += chunk.stored.size();
+    if (chunk.segment_bytes() == chunk.slot.size())
+      copy_bytes(chunk.proof, chunk.slot.data() + chunk.stored.size());
+    else
+      batch->padded.clear();
   }
   co_return Result<void>();
 }
@@ -197,24 +243,12 @@ Task<Result<void>> ChunkIoImpl::write_to_journals(BatchPtr batch) {
 }
 
 Task<Result<void>> ChunkIoImpl::write_segments(BatchPtr batch) {
-  // Write as many segments as needed, as evenly filled as the chunks allow.
-  u64 total = 0;
-  for (const std::size_t i : batch->fresh) total += batch->chunks[i].segment_bytes();
-  const u64 segments = (total + kSegmentMax - 1) / kSegmentMax;
-  const u64 even = (total + segments - 1) / segments;
   std::vector<Task<Result<WrittenSegment>>> writes;
-  std::vector<std::size_t> chunks;
-  u64 bytes = 0;
-  for (const std::size_t i : batch->fresh) {
-    const u64 length = batch->chunks[i].segment_bytes();
-    if (bytes >= even || bytes + length > kSegmentMax) {
-      writes.push_back(write_segment(batch, std::exchange(chunks, {})));
-      bytes = 0;
-    }
-    chunks.push_back(i);
-    bytes += length;
+  for (std::vector<std::size_t>& chunks :
+       batch->split([](const Batch::Chunk& chunk) { return chunk.segment_bytes(); })) {
+    Buffer padded = batch->padded.empty() ? Buffer() : batch->padded[writes.size()];
+    writes.push_back(write_segment(batch, std::move(chunks), std::move(padded)));
   }
-  writes.push_back(write_segment(batch, std::move(chunks)));
   std::vector<Result<WrittenSegment>> results =
       co_await runtime::join_all(env_.executor(), std::move(writes));
   std::vector<WrittenSegment> written;
@@ -222,14 +256,15 @@ Task<Result<void>> ChunkIoImpl::write_segments(BatchPtr batch) {
   co_return co_await seal_segments(std::move(written)).result();
 }
 
-Task<Result<WrittenSegment>> ChunkIoImpl::write_segment(BatchPtr batch, std::vector<std::size_t> chunks) {
+Task<Result<WrittenSegment>> ChunkIoImpl::write_segment(BatchPtr batch, std::vector<std::size_t> chunks,
+                                                        Buffer padded) {
   const auto permit = co_await writing_.acquire();
   std::vector<Buffer> pieces;
   for (const std::size_t i : chunks) {
     pieces.push_back(batch->chunks[i].stored);
     if (!batch->chunks[i].proof.empty()) pieces.push_back(batch->chunks[i].proof);
   }
-  WrittenSegment written = co_await direct_.write(std::move(pieces));
+  WrittenSegment written = co_await direct_.write(std::move(pieces), {}, std::move(padded));
   u32 at = 0;
   for (const std::size_t i : chunks) {
     Batch::Chunk& chunk = batch->chunks[i];

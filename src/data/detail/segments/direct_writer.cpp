@@ -50,7 +50,8 @@ Task<Result<void>> PlaceSearch::next_round() {
   co_return Result<void>();
 }
 
-Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Redundancy wanted) {
+Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Redundancy wanted,
+                                                 Buffer padded) {
   u32 length = 0;
   for (const Buffer& piece : pieces) length += static_cast<u32>(piece.size());
   const bool encrypted = is_ciphertext(pieces);
@@ -72,7 +73,7 @@ Task<Result<WrittenSegment>> DirectWriter::write(std::vector<Buffer> pieces, Red
     }
     const std::optional<Layout> layout = widest_layout(granted->wanted, candidates.size(), nodes_.total());
     if (*layout != encoded_as) {
-      shards = co_await encode_segment(env_, *layout, pieces);
+      shards = co_await encode_segment(env_, *layout, pieces, padded);
       encoded_as = *layout;
     }
     // Every attempt has its own generation, so that shards of two attempts never mix.

@@ -27,9 +27,10 @@ class DirectWriter {
         nodes_(nodes),
         pool_(pool),
         window_(std::make_shared<TransferWindow>(env.executor(), kWriteWindow)) {}
-  // Tries other nodes and layouts until the time limit. `wanted`: see SegmentPool::take. Errors: no_space,
-  // unavailable.
-  runtime::Task<Result<WrittenSegment>> write(std::vector<Buffer> pieces, Redundancy wanted = {});
+  // Tries other nodes and layouts until the time limit. `wanted`: see SegmentPool::take. `padded`: see
+  // encode_segment. Errors: no_space, unavailable.
+  runtime::Task<Result<WrittenSegment>> write(std::vector<Buffer> pieces, Redundancy wanted = {},
+                                              Buffer padded = {});
 
  private:
   runtime::Env& env_;

@@ -10,19 +10,26 @@ namespace claudefs::data {
 using namespace std::chrono_literals;
 using runtime::Task;
 
-Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layout,
-                                                 std::vector<Buffer> pieces) {
+Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layout, std::vector<Buffer> pieces,
+                                                 Buffer padded) {
   struct Work {
     codec::ErasureCode code;
     std::vector<Buffer> pieces;
+    Buffer padded;
     std::vector<Buffer> shards;
   };
-  auto work = std::make_shared<Work>(Work{
-      co_await codec::ErasureCode::create(layout.data_shards, layout.parity_shards), std::move(pieces), {}});
+  auto work = std::make_shared<Work>(
+      Work{co_await codec::ErasureCode::create(layout.data_shards, layout.parity_shards),
+           std::move(pieces),
+           std::move(padded),
+           {}});
   u64 bytes = 0;
   for (const Buffer& piece : work->pieces) bytes += piece.size();
-  co_await runtime::compute(env, 1, bytes,
-                            [work](std::size_t) { work->shards = work->code.encode(work->pieces); });
+  CFS_CHECK(work->padded.empty() || work->padded.size() == bytes + codec::kSegmentPadding);
+  co_await runtime::compute(env, 1, bytes, [work](std::size_t) {
+    work->shards =
+        work->padded.empty() ? work->code.encode(work->pieces) : work->code.encode_padded(work->padded);
+  });
   co_return std::move(work->shards);
 }
 

@@ -7,9 +7,10 @@
 
 namespace claudefs::data {
 
-// The k+m shards of a segment whose content is given in pieces.
+// The k+m shards of a segment whose content is given in pieces. If these were built side by side in a block
+// from codec::allocate_padded, pass it as `padded` to save a copy.
 runtime::Task<Result<std::vector<Buffer>>> encode_segment(runtime::Env& env, Layout layout,
-                                                          std::vector<Buffer> pieces);
+                                                          std::vector<Buffer> pieces, Buffer padded = {});
 
 struct ShardFailure {
   NodeId node{};
