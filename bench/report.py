@@ -1,6 +1,7 @@
 """Turns results into the generated parts of the manual: Markdown tables and Mermaid plots."""
 import json
 import math
+import statistics
 import textwrap
 from pathlib import Path
 from typing import Any
@@ -10,10 +11,15 @@ PEER = "moosefs+fsync"
 HEADLINES = {
     "write a big file, fsync, MB/s, 1 thread": "sequential write",
     "cold read after remount, MB/s": "cold read",
-    "create empty files, ops/s, 1 thread": "create",
+    "write 4 KiB, fsync, ops/s, 1 thread": "4 KiB write with fsync",
+    "create empty files, ops/s, 1 thread": "create (asynchronous)",
     "git add of the tree, files/s": "git add",
-    "parallel easy write, MB/s": "four mounts, a file each",
-    "parallel hard write, MB/s": "four mounts, one file",
+    "parallel easy write, MB/s": "four mounts write a file each",
+    "parallel hard write, MB/s": "four mounts write one file",
+    "parallel hard read, MB/s": "four mounts read one file",
+    "parallel easy stat, files/s": "stat of another mount's files",
+    "parallel hard create, files/s": "create in a shared directory",
+    "parallel hard delete, files/s": "delete in a shared directory",
 }
 
 
@@ -48,11 +54,15 @@ def figures(results: Results, rows: dict[str, str], targets: list[str]) -> str:
                    *(number(speedup(results, row, name)) for name in bases)] for row, label in rows.items()])
 
 
+def preamble(results: Results) -> list[str]:
+    return [textwrap.fill(f"`{results['version']}` on {results['cores']} cores ({results['processor']}). Medians of "
+                          f"{results['runs']} rounds. Sizes: `{results['sizes']}`.", 120, break_on_hyphens=False),
+            *(f"**Failed, and left out:** {failure}." for failure in results["failures"])]
+
+
 def comparison(results: Results) -> str:
     rows = list(results["medians"]["claudefs"])
-    parts = [textwrap.fill(f"`{results['version']}` on {results['cores']} cores ({results['processor']}). Medians; "
-                           f"rounds: {results['runs']}. Sizes: `{results['sizes']}`.", 120, break_on_hyphens=False)]
-    parts += [f"**Failed, and left out:** {failure}." for failure in results["failures"]]
+    parts = preamble(results)
     if ratios := {label: ratio for row, label in HEADLINES.items() if (ratio := speedup(results, row, PEER))}:
         parts.append(plot("Speed relative to MooseFS", list(ratios),
                           [("bar", list(ratios.values())), ("line", [1.0] * len(ratios))], horizontal=True))
@@ -62,10 +72,43 @@ def comparison(results: Results) -> str:
     return "\n\n".join(parts)
 
 
+def paired_ratio(results: Results, row: str, other: str) -> float | None:
+    """The median of the rounds' ratios of ClaudeFS to `other`."""
+    rounds = zip(results["samples"]["claudefs"], results["samples"][other], strict=False)
+    ratios = [ours[row] / theirs[row] for ours, theirs in rounds if theirs.get(row)]
+    return float(statistics.median(ratios)) if ratios else None
+
+
+def streams(results: Results) -> str:
+    others = [name for name in ("previous", PEER) if name in results["medians"]]
+    titles = [results["titles"][name] for name in others]
+    return "\n\n".join([*preamble(results), table(
+        ["", "ClaudeFS", *titles, *(f"ratio to {title}" for title in titles)],
+        [[row, *(number(results["medians"][name].get(row)) for name in ["claudefs", *others]),
+          *(number(paired_ratio(results, row, name)) for name in others)] for row in results["medians"]["claudefs"]])])
+
+
+def counts(columns: dict[str, dict[str, float]]) -> str:
+    """`columns` is the part `streams` of `bench/cost --json`."""
+    labels = [label for label in next(iter(columns.values())) if "CPU" not in label and "/s" not in label]
+    return table(["for one GB", *columns],
+                 [[label, *(number(column[label]) for column in columns.values())] for label in labels])
+
+
+def reduction(rows: list[dict[str, Any]]) -> str:
+    """`rows` is the output of `bench/reduction --json`."""
+    columns = {"written": "written", "stored": "**stored**", "metadata": "metadata", "restic": "restic",
+               "restic_max": "restic, `max`", "zstd": "zstd"}
+    return table(["input, MB", *columns.values()],
+                 [[f"`{row['input']}`", *(f"{row[key] / 1e6:.1f}" for key in columns)] for row in rows])
+
+
 def summary(results: Results) -> str:
-    rows = {row: f"{label}, {'MB/s' if 'MB/s' in row else 'files/s'}" for row, label in HEADLINES.items()}
+    ours, theirs = (results["medians"].get(name, {}) for name in ("claudefs", PEER))
+    lines = [[f"{label}, {'MB/s' if 'MB/s' in row else 'per second'}", number(ours.get(row)), number(theirs.get(row)),
+              number(speedup(results, row, PEER))] for row, label in HEADLINES.items()]
     return (f"With default settings, including TLS. Three nodes, the clients and the workload share {results['cores']} "
-            f"cores.\n\n{figures(results, rows, ['claudefs', PEER])}")
+            f"cores.\n\n{table(['', 'ClaudeFS', 'MooseFS', 'ratio'], lines)}")
 
 
 def scaling(runs: list[dict[str, float]]) -> str:
