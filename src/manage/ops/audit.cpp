@@ -47,7 +47,8 @@ runtime::Task<Result<audit::Log>> open_log(runtime::Env& env, cluster::Router& r
   if ((co_await log.head()).next == 1)
     co_return fail(
         Errc::not_found,
-        fmt::format("no change of '{0}' is recorded; `claudefs volume set {0} audit=on` starts that", name));
+        fmt::format("no change of '{0}' is recorded yet; recording needs `claudefs volume set {0} audit=on`",
+                    name));
   co_return log;
 }
 
