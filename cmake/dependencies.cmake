@@ -24,8 +24,12 @@ target_link_libraries(rocksdb INTERFACE
   "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:WITHOUT_ROCKSDB>>>:${ROCKSDB_LIBRARY};${ROCKSDB_NEEDS}>")
 
 # BLAKE3 as LLVM ships it: the only packaged C implementation on Debian 12 and Ubuntu 24.04.
-find_library(LLVM_SUPPORT LLVMSupport PATHS /usr/lib/llvm-19/lib REQUIRED NO_DEFAULT_PATH)
-find_path(LLVM_INCLUDE llvm-c/blake3.h PATHS /usr/lib/llvm-19/include REQUIRED NO_DEFAULT_PATH)
+# Any version from 15 on has it. That of dependencies.txt comes first, then the newest, then the default directories.
+file(GLOB llvm_roots /usr/lib/llvm-* /usr/lib64/llvm*)
+list(SORT llvm_roots COMPARE NATURAL ORDER DESCENDING)
+find_path(LLVM_INCLUDE llvm-c/blake3.h HINTS /usr/lib/llvm-19 ${llvm_roots} PATH_SUFFIXES include REQUIRED)
+cmake_path(GET LLVM_INCLUDE PARENT_PATH llvm_root)
+find_library(LLVM_SUPPORT LLVMSupport PATHS ${llvm_root} PATH_SUFFIXES lib lib64 REQUIRED NO_DEFAULT_PATH)
 add_library(blake3 INTERFACE)
 target_include_directories(blake3 SYSTEM INTERFACE ${LLVM_INCLUDE})
 target_link_libraries(blake3 INTERFACE ${LLVM_SUPPORT})

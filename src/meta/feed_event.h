@@ -62,7 +62,8 @@ inline FeedEvent inode_event(EventKind kind, const Inode& inode, std::optional<u
 inline FeedEvent entry_event(EventKind kind, const Inode& parent, Dentry entry, u32 uid) {
   FeedEvent event{
       .kind = kind, .volume = parent.volume, .inode = entry.inode, .type = entry.type, .uid = uid};
-  (kind == EventKind::removed ? event.from : event.to) = {directory_of(parent), std::move(entry.name)};
+  EntryName& name = kind == EventKind::removed ? event.from : event.to;
+  name = {directory_of(parent), std::move(entry.name)};
   return event;
 }
 

@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 #include <boost/beast/http/basic_parser.hpp>
 #include <boost/beast/http/status.hpp>
+#include <boost/version.hpp>
 
 namespace claudefs::http::detail {
 namespace {
@@ -100,6 +101,9 @@ class BeastParser final : public Parser, private beast::http::basic_parser<true>
     const auto [field, is_first] = parsed_.request.headers.try_emplace(std::move(key));
     field->second.append(is_first ? "" : ",").append(value.data(), value.size());
   }
+#if BOOST_VERSION >= 109000  // before, trailers went to on_field_impl
+  void on_trailer_field_impl(beast::http::field, Text, Text, Code&) override {}
+#endif
   std::size_t on_body_impl(Text piece, Code&) override {
     parsed_.body.append(piece.data(), piece.size());
     return piece.size();
