@@ -21,13 +21,15 @@ install(DIRECTORY ${CMAKE_BINARY_DIR}/package/share DESTINATION . OPTIONAL)
 
 if(CLAUDEFS_PORTABLE)  # what it brings: the library that is not in the executable, and the licences of those that are
   set_target_properties(claudefs PROPERTIES INSTALL_RPATH "\$ORIGIN/../lib/claudefs")
-  install(TARGETS claudefs RUNTIME_DEPENDENCY_SET libraries RUNTIME DESTINATION bin)
-  install(RUNTIME_DEPENDENCY_SET libraries
-    PRE_INCLUDE_REGEXES "^libisal" PRE_EXCLUDE_REGEXES "." LIBRARY DESTINATION lib/claudefs)
+  cmake_path(REPLACE_FILENAME isal_LINK_LIBRARIES libisal.so.2 OUTPUT_VARIABLE isal_file)
+  file(REAL_PATH ${isal_file} isal_file)
+  install(FILES ${isal_file} RENAME libisal.so.2 DESTINATION lib/claudefs)
+  file(CREATE_LINK ${isal_file} ${CMAKE_BINARY_DIR}/lib/claudefs/libisal.so.2 SYMBOLIC)  # tools/package checks it
   foreach(package libbz2-dev libcli11-dev libcpp-jwt-dev libexpat1-dev libfmt-dev libgflags-dev libisal-dev
       libjemalloc-dev liblz4-dev librocksdb-dev libsnappy-dev libtomlplusplus-dev liburing-dev libzstd-dev llvm-19-dev
       nlohmann-json3-dev zlib1g-dev)
-    install(FILES /usr/share/doc/${package}/copyright RENAME ${package} DESTINATION share/doc/claudefs/libraries)
+    install(FILES ${CMAKE_SYSROOT}/usr/share/doc/${package}/copyright RENAME ${package}
+      DESTINATION share/doc/claudefs/libraries)
   endforeach()
 endif()
 
@@ -65,4 +67,14 @@ set(CPACK_RPM_SPEC_MORE_DEFINE "Recommends: fuse3, libcurl
 %global __provides_exclude_from /lib/claudefs/
 %global __requires_exclude ^libisal[.]so
 %global _build_id_links none")
+
+if(CMAKE_CROSSCOMPILING)
+  include(format_tests)
+  string(REPLACE aarch64 arm64 CPACK_DEBIAN_PACKAGE_ARCHITECTURE ${CMAKE_SYSTEM_PROCESSOR})
+  set(CPACK_RPM_PACKAGE_ARCHITECTURE ${CMAKE_SYSTEM_PROCESSOR})
+  # dpkg-shlibdeps knows only installed libraries. tools/package checks these versions. The last two are for DuckDB.
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS OFF)
+  set(CPACK_DEBIAN_PACKAGE_DEPENDS "libc6 (>= 2.34), libssl3 (>= 3.0.0), libgcc-s1, libstdc++6")
+  string(APPEND CPACK_RPM_SPEC_MORE_DEFINE "\n%global __strip ${CMAKE_STRIP}")
+endif()
 include(CPack)

@@ -5,13 +5,17 @@
 #   ISA-L      of which Debian has no static library: the package brings it
 option(CLAUDEFS_PORTABLE "Link an executable that runs wherever there are glibc 2.34 and OpenSSL 3" OFF)
 add_library(portable INTERFACE)  # for executables
+# A cluster may mix architectures, and its replicas must compute the same. These are the defaults of x86-64.
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+  add_compile_options(-fsigned-char -ffp-contract=off)
+endif()
 if(NOT CLAUDEFS_PORTABLE)
   find_package(fmt REQUIRED)
   return()
 endif()
 
 set(CMAKE_FIND_LIBRARY_SUFFIXES .a .so)
-foreach(name snappy gflags z bz2)
+foreach(name snappy gflags z bz2 lz4 zstd)
   find_library(LIBRARY_${name} ${name} REQUIRED)
   list(APPEND ROCKSDB_NEEDS ${LIBRARY_${name}})
 endforeach()

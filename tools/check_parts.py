@@ -25,6 +25,7 @@ SIM = "build/sim/bin/claudefs-sim"
 CLUSTER = 'tests/cluster/run --strict "$@"'
 WITHOUT_LAB = f"env -u CLAUDEFS_LAB {CLUSTER} --allow-skip CLAUDEFS_LAB"
 UNIT = 'tools/unit-tests "$@"'
+EMULATED = "ctest --test-dir build/arm64 --output-on-failure --no-tests=error -j 2 -R"
 # These take minutes each with a sanitizer. Smaller tests cover the same code.
 SLOW_TESTS = "Seeds.*once_*:Seeds.one_seed*:Crowd.InAnHour*:Crowd.ManyNodes*:Crowd/OfSize.*/4"
 SANITIZED = f"--allow-skip 'needs tail calls' --exclude '{SLOW_TESTS}'"
@@ -115,6 +116,12 @@ FULL = [
         f"{WITHOUT_LAB} --package build/package/*.deb --gate",
         f"{CLUSTER} --package build/package/*.deb main_job",
     ], needs=["samba", "csi"]),
+    Part("arm64", "cross-build the package for arm64, and run its codec and format tests under emulation", [
+        "tools/package --arch arm64",
+        "tools/build arm64 $NINJA_FLAGS format_tests",
+        f"QEMU_CPU=neoverse-n1 {EMULATED} '^(base|wire|codec|formats_.*)$'",
+        f"QEMU_CPU=max,sve256=on GTEST_FILTER='Erasure*' {EMULATED} '^codec$'",  # ISA-L has other code for SVE
+    ], needs=["setup"]),
     Part("shards", "the gate's scenarios with 256 metadata shards, as installed; a large simulated cluster", [
         f"CLAUDEFS_PLAYGROUND_SHARDS=256 {WITHOUT_LAB} --gate",
         f"{SIM} scale --servers 30 --clients 100",

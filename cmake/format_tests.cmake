@@ -1,0 +1,28 @@
+# Target `format_tests`, for a cross build: the tests that show whether this architecture stores and sends the same
+# bytes. Of the larger modules it has only the test files that read tests/golden, as the program `formats_MODULE`.
+add_custom_target(format_tests)
+add_dependencies(format_tests test_base test_wire test_codec)
+
+file(GLOB_RECURSE test_files RELATIVE ${CMAKE_SOURCE_DIR}/src CONFIGURE_DEPENDS src/*_test.cpp)
+list(FILTER test_files EXCLUDE REGEX "^(base|wire|codec)/")
+set(format_modules "")
+foreach(file ${test_files})
+  file(STRINGS src/${file} reads_golden REGEX "CLAUDEFS_GOLDEN_DIR|GoldenLines|tests/golden[.]h")
+  if(reads_golden)
+    string(REGEX REPLACE "/tests/.*" "" module ${file})
+    string(REPLACE "/" "_" module ${module})
+    list(APPEND format_modules ${module})
+    list(APPEND format_files_${module} ${CMAKE_SOURCE_DIR}/src/${file})
+  endif()
+endforeach()
+list(REMOVE_DUPLICATES format_modules)
+
+foreach(module ${format_modules})
+  claudefs_units(units formats_${module} ${format_files_${module}})
+  add_executable(formats_${module} EXCLUDE_FROM_ALL ${units})
+  target_link_libraries(formats_${module} PRIVATE cfs_${module} cfs_sim GTest::gtest GTest::gtest_main)
+  target_compile_definitions(formats_${module} PRIVATE CLAUDEFS_GOLDEN_DIR="${CMAKE_SOURCE_DIR}/tests/golden")
+  target_compile_options(formats_${module} PRIVATE -O0 -g0)
+  add_dependencies(format_tests formats_${module})
+  add_test(NAME formats_${module} COMMAND formats_${module})
+endforeach()
