@@ -17,6 +17,12 @@ add_compile_options(-fPIC -fno-semantic-interposition -ffunction-sections -fdata
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   # libstdc++ 12 offers std::expected to clang only when it claims full concepts support.
   add_compile_options(-Wno-unused-lambda-capture -Wno-builtin-macro-redefined -D__cpp_concepts=202002L)
+else()
+  add_compile_options(-Wno-subobject-linkage)  # it takes the files of a unity build for headers
+  if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
+    # With C++23's longer life of a range's temporaries, g++ crashes on `for (auto x : co_await f())`.
+    add_compile_options(-fno-range-for-ext-temps)
+  endif()
 endif()
 add_compile_definitions(CLAUDEFS_VERSION="${PROJECT_VERSION}")
 if(CLAUDEFS_SANITIZE)
