@@ -14,9 +14,10 @@ inline constexpr runtime::Duration kNameTrusted = std::chrono::seconds(1);  // t
 
 // Why the kernel wants a file's attributes.
 enum class AttributesFor : u8 {
-  status,  // stat, a lookup or a permission check
+  status,  // stat or a permission check
   read,
   change,  // Linux applies the reply to a change even if it has newer attributes
+  lookup,  // it may hold the directory's lock
 };
 
 // What Linux does with the size in a reply.

@@ -1,5 +1,6 @@
 // Goal: the kernel keeps cached pages and names exactly as long as they are valid. Method: a kernel that
 // records invalidations, under one of two clients of a simulated cluster.
+#include "client/detail/write/pending_writes.h"
 #include "client/tests/leases_fixture.h"
 
 namespace claudefs::client::testing {
@@ -22,8 +23,8 @@ struct KernelCacheTest : LeasesTest, KernelCaches {
   void TearDown() override { a.fs->set_kernel(nullptr); }
   void forget_attributes(InodeId) override {}
   Task<void> forget_content(InodeId) override {
+    while (a.node.now() < page_locked_until) co_await a.node.executor().sleep(10ms);
     has_pages = false;
-    co_return;
   }
   Task<void> forget_name(InodeId, std::string name) override {
     invalidated.push_back(std::move(name));
@@ -38,6 +39,7 @@ struct KernelCacheTest : LeasesTest, KernelCaches {
   InodeId file{};
   HandleId reader;
   bool has_pages = true;
+  runtime::Instant page_locked_until{};
   std::vector<std::string> invalidated;
 };
 
@@ -76,6 +78,33 @@ TEST_F(KernelCacheTest, pages_read_during_a_write_are_gone_before_it_returns) {
     ASSERT_TRUE(cluster.world.run_until([&] { return had_pages.has_value(); }, 1min));
     EXPECT_EQ(*had_pages, offset != 0);
   }
+}
+
+TEST_F(KernelCacheTest, a_write_waits_for_the_page_of_a_slow_read) {
+  const HandleId writer = open(a, file, writing());
+  size_of(b, file);  // so that the write must wait for its lease
+  has_pages = true;
+  page_locked_until = a.node.now() + 4s;
+  runtime::Scope scope(a.node.executor());
+  std::optional<bool> had_pages;
+  scope.spawn(write_and_look(writer, 0, &had_pages));
+  ASSERT_TRUE(cluster.run(a, a.fs->read(reader, 0, 3)));
+  ASSERT_TRUE(cluster.world.run_until([&] { return had_pages.has_value(); }, 1min));
+  EXPECT_FALSE(*had_pages);
+}
+
+// The reader may have been killed, and then the write itself may have locked the page.
+TEST(PendingWrites, a_read_from_before_the_write_is_not_waited_for) {
+  PendingWrites all;
+  const u64 older = all.begin_read();
+  const PendingWrites::Write write(all, 0, 10);
+  all.note_read(older, 10, 10);
+  EXPECT_FALSE(write.overlaps_older_read());
+  all.note_read(older, 0, 4096);
+  EXPECT_TRUE(write.overlaps_older_read());
+  EXPECT_FALSE(write.missed());
+  all.note_read(all.begin_read(), 0, 4096);
+  EXPECT_TRUE(write.missed());
 }
 
 TEST_F(KernelCacheTest, a_rename_into_a_shared_directory_invalidates_the_name_and_does_not_wait) {

@@ -130,14 +130,15 @@ Task<Result<void>> begin_cached_read(State& state, FilePtr file) {
   co_return Result<void>();
 }
 
-Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length, FillsPages fills) {
+Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u64 length, FillsPages fills,
+                                   u64 arrival) {
   Handle* const found = co_await state.files.find_usable_handle(handle);
   const FilePtr file = found->file;
   const bool keep_access_time = found->flags.keep_access_time;
   co_await (fills == FillsPages::yes ? begin_cached_read(state, file) : state.reader.ensure_current(file));
   if (offset > meta::kFileSizeMax) co_return ReadResult{};
   length = std::min(length, meta::kFileSizeMax - offset);
-  if (fills == FillsPages::yes) file->pending_writes.note_read(offset, length);
+  if (fills == FillsPages::yes) file->pending_writes.note_read(arrival, offset, length);
   u64 size = state.files.visible(*file).size;
   if (length == 0 || offset >= size) co_return ReadResult{};
   if (!keep_access_time) state.read_times.note(file->attributes);
@@ -156,6 +157,7 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
 Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 offset, u64 length,
                                            FillsPages fills) {
   const FilePtr file = co_await state.files.file_of(handle);
+  const u64 arrival = file->pending_writes.begin_read();
   const u64 size = state.files.visible(*file).size;
   const auto timer =
       co_await state.gate.admit(qos::Resource::read, std::min(length, size - std::min(size, offset)));
@@ -163,7 +165,7 @@ Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 of
   if (offset == 0) state.prefetch.on_first_read(*co_await state.files.file_of(handle));
   for (;;) {
     const SessionId session = state.session.id();
-    Result<ReadResult> got = co_await read_once(state, handle, offset, length, fills).result();
+    Result<ReadResult> got = co_await read_once(state, handle, offset, length, fills, arrival).result();
     // Bytes that went with the session would lie over what others have written since.
     if (got && session != state.session.id() && !CFS_MUTANT(read_outlives_its_session)) continue;
     if (got && got->size() < length && fills == FillsPages::yes)

@@ -51,7 +51,14 @@ Task<std::optional<Inode>> FileSystem::update_kernel(Inode inode, AttributesFor 
   if (file == nullptr) co_return std::nullopt;
   KernelFiles& kernel = state_->kernel.files();
   const bool must_apply = kernel.must_apply(inode, purpose);
-  if (!kernel.needs_refresh(inode) && (must_apply || !kernel.lags(inode))) co_return std::nullopt;
+  if (!kernel.needs_refresh(inode)) {
+    if (must_apply || !kernel.lags(inode)) co_return std::nullopt;
+    // A blocked write may have locked a page. The GETATTR that must follow waits for it instead.
+    if (purpose == AttributesFor::lookup) {
+      kernel.void_replies(inode.id);
+      co_return inode;
+    }
+  }
   co_return co_await state_->update_kernel(file, must_apply);
 }
 

@@ -130,7 +130,8 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   const u64 kernels_end = kernels_offset + needs.range.length;
   const bool is_misplaced = append && state.files.visible(*file).size != kernels_end;
   if (is_misplaced && !CFS_MUTANT(client_trusts_append_offset)) kernel.doubt_size(file->id());
-  if (!covers_reads || recalls != file->range_lease.recalls || is_misplaced) mark_pages_stale();
+  if (!covers_reads || recalls != file->range_lease.recalls || is_misplaced || pending.overlaps_older_read())
+    mark_pages_stale();
   if (mapped) co_return Result<void>();
   kernel.note_write(file->id(), kernels_end);
   // Other programs on this machine may have read the file, and their pages lack these bytes. If other mounts
@@ -138,7 +139,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (past_cache && !CFS_MUTANT(append_leaves_old_pages))
     co_await kernel.invalidate_range(file->id(), std::min(offset, kernels_offset), 0);
   if (const auto missed = pending.missed(); missed && !past_cache && !CFS_MUTANT(client_keeps_missed_pages))
-    co_await kernel.invalidate_for_write(file->id(), missed->offset, missed->end - missed->offset);
+    co_await kernel.invalidate_range(file->id(), missed->offset, missed->end - missed->offset);
   co_return Result<void>();
 }
 

@@ -32,7 +32,8 @@ struct Wire {
   std::map<u64, Answer> answers;  // by unique
   std::vector<Answer> notices;    // `error` is the code of the notice
   runtime::Duration notice_takes{0};
-  u32 notices_too_early = 0;  // so many come before the kernel knows what they are about
+  bool page_is_locked = false;  // invalidations of pages wait meanwhile
+  u32 notices_too_early = 0;    // so many come before the kernel knows what they are about
   bool closed = false;
   runtime::Condition arrived;
 
@@ -73,7 +74,12 @@ class FakeDevice : public runtime::PacketDevice, public runtime::PausableDevice 
         co_return fail(Errc::not_found);
       }
       if (wire_.notice_takes.count() != 0) co_await wire_.executor.sleep(wire_.notice_takes);
-      wire_.notices.push_back({header.error, whole.substr(sizeof(header))});
+      const Answer notice{header.error, whole.substr(sizeof(header))};
+      const bool of_pages =
+          notice.error == int{FUSE_NOTIFY_INVAL_INODE} && notice.as<fuse_notify_inval_inode_out>().off >= 0;
+      while (of_pages && wire_.page_is_locked && !wire_.closed)
+        co_await wire_.executor.sleep(std::chrono::milliseconds(10));
+      wire_.notices.push_back(notice);
       co_return Result<void>();
     }
     CFS_CHECK(!wire_.answers.contains(header.unique));

@@ -232,6 +232,7 @@ TEST_F(FuseSessionTest, ALongAppendInPiecesIsStoredInOrder) {
     if (i == 2) in.offset -= 100;
     in.size = static_cast<u32>(sizes[i]);
     in.flags = O_WRONLY | O_APPEND;
+    in.write_flags = FUSE_WRITE_LOCKOWNER;  // as for all direct I/O
     pieces.push_back(post(FUSE_WRITE, file.node, bytes_of(in) + expected.substr(in.offset, in.size)));
   }
   for (const u64 unique : pieces) ASSERT_TRUE(answered(unique, 1s));

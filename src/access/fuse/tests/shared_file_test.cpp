@@ -57,6 +57,39 @@ TEST_F(SharedFileTest, ALockSetsTheSize) {
   expect_size_notices();
 }
 
+// It holds the directory's lock, so nobody could delete a file to make room for the write that has the page.
+TEST_F(SharedFileTest, ALookupDoesNotWaitForALockedPage) {
+  grow_past_kernel();
+  wire_.page_is_locked = true;
+  const u64 lookup = post(FUSE_LOOKUP, FUSE_ROOT_ID, name("log"));
+  ASSERT_TRUE(answered(lookup));
+  EXPECT_EQ(wire_.answers[lookup].as<fuse_entry_out>().attr_valid, 0u);
+  ASSERT_EQ(wire_.notices.size(), 1u) << "Linux would apply the size before the old last page is gone";
+  EXPECT_EQ(wire_.notices[0].as<fuse_notify_inval_inode_out>().off, -1);
+
+  const u64 stat = post(FUSE_GETATTR, file_.node, bytes_of(fuse_getattr_in{}));
+  EXPECT_FALSE(answered(stat, 5s));
+  wire_.page_is_locked = false;
+  ASSERT_TRUE(answered(stat));
+  expect_size_notices();
+}
+
+// The writer of the first append was killed, so the second could take the inode's lock.
+TEST_F(SharedFileTest, AnAppendWithALockedPageDoesNotWaitForItsInvalidation) {
+  const Answer opened = ask(FUSE_OPEN, file_.node, bytes_of(fuse_open_in{.flags = O_WRONLY | O_APPEND}));
+  ASSERT_EQ(read(file_, 0, 4096).body, "one");
+  wire_.page_is_locked = true;
+  fuse_write_in in{.fh = opened.as<fuse_open_out>().fh, .offset = 3, .size = 3, .flags = O_APPEND | O_DIRECT};
+  const u64 direct = post(FUSE_WRITE, file_.node, bytes_of(in) + "two");
+  ASSERT_FALSE(answered(direct, 5s));
+  in.fh = file_.handle;
+  in.flags = O_APPEND;
+  ASSERT_TRUE(answered(post(FUSE_WRITE, file_.node, bytes_of(in) + "end")));
+  wire_.page_is_locked = false;
+  EXPECT_TRUE(answered(direct));
+  EXPECT_EQ(read(file_, 0, 4096).body, "onetwoend");
+}
+
 TEST_F(SharedFileTest, ACreateSucceedsIfTheFileInItsWayIsGoneAgain) {
   cluster_.router.fail_kind[meta::Create::kKind] = {Errc::exists, 3};
   EXPECT_NE(create("lock").node, 0u);

@@ -59,8 +59,12 @@ Task<Result<Reply>> write(Context& context, Request request) {
   const bool of_pages = (in.write_flags & FUSE_WRITE_CACHE) != 0;
   const bool append = (in.flags & O_APPEND) != 0 && !of_pages;
   std::optional<detail::DirectAppends::Turn> turn;
-  if (append && ((in.flags & O_DIRECT) != 0 || in.size > context.options.io_bytes_max / 2 ||
-                 context.direct_appends.any_under_way(request.node()))) {
+  // A write through the page cache comes in order. It may hold a page's lock, for which a turn's owner waits.
+  const bool is_direct_io = (in.flags & O_DIRECT) != 0 || (in.write_flags & FUSE_WRITE_LOCKOWNER) != 0 ||
+                            context.fs.is_past_cache(client::HandleId{in.fh});
+  if (append && is_direct_io &&
+      ((in.flags & O_DIRECT) != 0 || in.size > context.options.io_bytes_max / 2 ||
+       context.direct_appends.any_under_way(request.node()))) {
     const client::Inode now = co_await context.fs.get_attributes(request.node());
     turn.emplace(co_await context.direct_appends.turn(request.node(), in.offset, in.size, now.size));
   }

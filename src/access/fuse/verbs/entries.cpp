@@ -25,7 +25,7 @@ Task<Result<std::optional<detail::Shown>>> find_child(Context& context, const Re
     }
     inode = co_await ask();  // a lease may have been recalled meanwhile
   }
-  detail::Shown shown = co_await update_kernel(context, std::move(inode), client::AttributesFor::status);
+  detail::Shown shown = co_await update_kernel(context, std::move(inode), client::AttributesFor::lookup);
   context.rename_races.found(lookup, shown.inode.id);
   co_return std::optional(std::move(shown));
 }

@@ -1,7 +1,6 @@
 #include "client/detail/leases/kernel_files.h"
 
 #include <algorithm>
-#include <memory>
 
 #include "base/mutant.h"
 #include "base/probe.h"
@@ -12,7 +11,6 @@ namespace {
 // Lets the read that fetched stale pages copy them first. Only the age of mapped pages depends on it.
 constexpr runtime::Duration kStalePagesLifetime = std::chrono::milliseconds(10);
 constexpr runtime::Duration kReplyAppliedAfter = std::chrono::seconds(1);
-constexpr runtime::Duration kOwnPageTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -112,7 +110,8 @@ bool KernelFiles::must_apply(const Inode& current, AttributesFor purpose) {
     file.permissions_applied = runtime::Instant::never();
     file.cannot_refresh = false;
   }
-  if (purpose == AttributesFor::status && may_have_old_permissions(current.id) &&
+  const bool checks_permissions = purpose == AttributesFor::status || purpose == AttributesFor::lookup;
+  if (checks_permissions && may_have_old_permissions(current.id) &&
       !CFS_MUTANT(client_voids_new_permissions)) {
     file.permissions_applied = std::min(file.permissions_applied, common_.env.now() + kReplyAppliedAfter);
     return true;
@@ -217,14 +216,8 @@ Task<void> KernelFiles::invalidate_range(InodeId inode, u64 offset, u64 length) 
   if (kernel_ != nullptr && may_have_pages(inode)) co_await kernel_->forget_range(inode, offset, length);
 }
 
-// A read that was answered with EINTR goes on without its page locks, so the write may have locked that page.
-Task<void> KernelFiles::invalidate_for_write(InodeId inode, u64 offset, u64 length) {
-  const auto done = std::make_shared<runtime::Event>(common_.env.executor());
-  common_.scope.spawn([](Task<void> invalidation, std::shared_ptr<runtime::Event> event) -> Task<void> {
-    co_await std::move(invalidation);
-    event->set();
-  }(invalidate_range(inode, offset, length), done));
-  if (!co_await done->wait_until(common_.env.now() + kOwnPageTimeout)) mark_stale(inode);
+void KernelFiles::void_replies(InodeId inode) {
+  if (kernel_ != nullptr) kernel_->forget_attributes(inode);
 }
 
 void KernelFiles::retain(InodeId inode, u64 version) {

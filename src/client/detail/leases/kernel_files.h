@@ -70,8 +70,9 @@ class KernelFiles {
   Task<void> invalidate(InodeId inode);
   // A `length` of 0 means up to the end.
   Task<void> invalidate_range(InodeId inode, u64 offset, u64 length);
-  // For a write that may hold the lock of one of these pages. The invalidation then ends after the write.
-  Task<void> invalidate_for_write(InodeId inode, u64 offset, u64 length);
+  // Makes Linux ignore the attributes in all pending replies. Not allowed while needs_refresh() or
+  // must_apply().
+  void void_replies(InodeId inode);
 
   // The pages of a closed file may outlive its lease, because no program reaches them without an open. That
   // open must invalidate them, unless the content still has `version`, and then call end_retention().

@@ -17,26 +17,37 @@ class PendingWrites {
   };
   class [[nodiscard]] Write {
    public:
-    Write(PendingWrites& all, u64 offset, u64 length) : all_(all), offset_(offset), end_(offset + length) {
+    Write(PendingWrites& all, u64 offset, u64 length)
+        : all_(all), number_(all.begun_++), offset_(offset), end_(offset + length) {
       all_.writes_.push_back(this);
     }
     Write(const Write&) = delete;
     Write& operator=(const Write&) = delete;
     ~Write() { std::erase(all_.writes_, this); }
-    // Spans the bytes that were read meanwhile.
+    // Spans the bytes of the reads that arrived after this write. They held their pages' locks then, so this
+    // write holds none of them, and may wait for their invalidation.
     std::optional<Range> missed() const { return missed_; }
+    // An older read may have been answered with EINTR. This write could then hold the lock of its page.
+    bool overlaps_older_read() const { return overlaps_older_read_; }
 
    private:
     friend PendingWrites;
     PendingWrites& all_;
-    u64 offset_, end_;
+    u64 number_, offset_, end_;
     std::optional<Range> missed_;
+    bool overlaps_older_read_ = false;
   };
 
-  void note_read(u64 offset, u64 length) {
+  // Call this when a read arrives, and pass the result to note_read() when it takes its bytes.
+  u64 begin_read() const { return begun_; }
+  void note_read(u64 arrival, u64 offset, u64 length) {
     for (Write* write : writes_) {
       const Range both{std::max(offset, write->offset_), std::min(offset + length, write->end_)};
       if (both.offset >= both.end) continue;
+      if (arrival <= write->number_) {
+        write->overlaps_older_read_ = true;
+        continue;
+      }
       const Range before = write->missed_.value_or(both);
       write->missed_ = {std::min(before.offset, both.offset), std::max(before.end, both.end)};
     }
@@ -44,6 +55,7 @@ class PendingWrites {
 
  private:
   std::vector<Write*> writes_;
+  u64 begun_ = 0;  // writes
 };
 
 }  // namespace claudefs::client
