@@ -318,7 +318,9 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   daemon.log_level = options.log_level;
   daemon.pid_file = options.pid_file;
   std::string warnings;
+  bool was_mounted = false;
   daemon.on_mounted = [&] {
+    was_mounted = true;
     if (!options.pid_file.empty()) (void)write_file(options.pid_file, std::to_string(::getpid()));
     return background.ready(warnings) || daemon.taken.has_value();
   };
@@ -332,7 +334,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
         {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
-    log::error("mount", outcome.error().text);
+    if (!was_mounted) log::error("mount", outcome.error().text);  // else it precedes "ended"
     background.failed(outcome.error().text);
   }
   return outcome;

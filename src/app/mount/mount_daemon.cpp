@@ -682,6 +682,7 @@ runtime::Task<Result<void>> serve_mount(runtime::Reactor& reactor, MountDaemonOp
   if (mount.disk_cache) co_await mount.disk_cache->stop();
   reactor.on_signal(nullptr);
   co_await mount.unmounting.join();
+  if (!outcome && mount.session) log::error("mount", outcome.error().text);
   if (!flushed) {
     log::error("mount", "some writes could not be written back",
                {log::kv("error", flushed.error().to_string())});
