@@ -334,7 +334,9 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
         {.device_queues = daemon.session.uring != access::fuse::Uring::off, .polls_briefly = true});
   if (!outcome) {
     outcome = fail(explained(outcome.error(), options.cluster));
-    if (!was_mounted) log::error("mount", outcome.error().text);  // else it precedes "ended"
+    if (!was_mounted) log::error("mount", outcome.error().text);
+    // The log has it before "ended", so main() must not append it. Standard output is /dev/null.
+    if (was_mounted && !options.foreground) ::dup2(1, 2);
     background.failed(outcome.error().text);
   }
   return outcome;
