@@ -1,4 +1,5 @@
 """Space comes back: checkpoints replace each other, rewritten files shrink, and a full cluster refuses promptly."""
+import ctypes
 import errno
 import os
 import shutil
@@ -64,6 +65,15 @@ def fill(pg):
     raise Failure("the cluster does not fill")
 
 
+def holes_make_room(pg):
+    """Each chunk keeps a few bytes, so only repacking frees any."""
+    fallocate, punch_hole = ctypes.CDLL(None).fallocate, 3
+    with open(f"{pg.mount}/filler", "r+b") as file:
+        for offset in range(4096, 24 * MIB, 65536):
+            check(fallocate(file.fileno(), punch_hole, ctypes.c_long(offset), ctypes.c_long(61440)) == 0, "no hole")
+    save(f"{pg.mount}/after-holes", 8)
+
+
 def run(context):
     pg = Playground(context.work, size="256MiB").up()
     pg.wait_level()
@@ -71,5 +81,6 @@ def run(context):
     rewritten_tail(pg)
     checkpoints(pg)
     refused = fill(pg)
+    holes_make_room(pg)
     pg.fsck()
     return refused

@@ -1,14 +1,18 @@
 #include "data/detail/space/outlook.h"
 
+#include <set>
+
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
 #include "meta/deleted_content.h"
+#include "meta/partial_chunks.h"
 
 namespace claudefs::data {
 namespace {
 
 constexpr u64 kOutlookEnough = 256_MiB;  // more than any write needs
 constexpr std::size_t kOutlookRows = 2048;
+constexpr std::size_t kOutlookRegions = 16;
 constexpr runtime::Duration kPinAwaitedFor = std::chrono::seconds(30);
 
 void count_messages(const meta::ReadContext& state, SpaceOutlook::Reply& reply) {
@@ -24,6 +28,25 @@ void count_messages(const meta::ReadContext& state, SpaceOutlook::Reply& reply) 
     }
     return ++rows < kOutlookRows;
   });
+}
+
+// Regions that are still being written count too: they become idle while their writer waits.
+u64 repackable_bytes(const meta::ReadContext& state, Hlc now) {
+  meta::RegionCursor cursor;
+  std::set<codec::ChunkHash> chunks;
+  u64 stored = 0, live = 0;
+  std::size_t regions = 0;
+  for (const meta::QueuedRegion& region : meta::next_regions(state, cursor, Hlc{~u64{0}})) {
+    const std::optional<meta::RegionWork> work = meta::plan_region(state, region, now);
+    if (!work) continue;
+    for (const meta::Extent& extent : work->extents) {
+      const meta::ChunkRef& chunk = std::get<meta::ChunkRef>(extent.content);
+      if (chunks.insert(chunk.hash).second) stored += chunk.chunk_length;
+      live += extent.length;
+    }
+    if (++regions == kOutlookRegions) break;
+  }
+  return stored - std::min(stored, live);
 }
 
 u64 unreferenced_bytes(const meta::ReadContext& state, Hlc now) {
@@ -67,6 +90,8 @@ runtime::Task<Result<SpaceOutlook::Reply>> find_space_outlook(meta::ShardService
   if (state == nullptr) co_return fail(Errc::not_leader, "the shard has left this node");
   count_messages(*state, reply);
   if (!request.with_garbage) co_return SpaceOutlook::Reply{.arriving_bytes = reply.arriving_bytes};
+  if (reply.garbage_bytes < kOutlookEnough)
+    reply.garbage_bytes += repackable_bytes(*state, background->wall());
   if (reply.garbage_bytes < kOutlookEnough)
     reply.garbage_bytes += unreferenced_bytes(*state, background->wall());
   if (reply.garbage_bytes < kOutlookEnough) reply.garbage_bytes += empty_segment_bytes(*state, *background);
