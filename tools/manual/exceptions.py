@@ -3,6 +3,7 @@
 EXCEPTIONS: dict[str, str] = {
     "src/app/commands/server.cpp: outcome.error().text": "an error that ends a server, as any command prints it",
     "src/app/commands/mount.cpp: outcome.error().text": "an error that ends a mount, as any command prints it",
+    "src/app/mount/mount_daemon.cpp: outcome.error().text": "an error that ends a mount, as any command prints it",
     "src/access/fuse/detail/session.cpp: agreed.error().text": "the same error ends the mount",
     "src/manage/reports/rack_report.cpp: ...... metadata shards": "a part of the alert about racks",
 }
