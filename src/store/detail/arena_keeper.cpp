@@ -1,6 +1,7 @@
 #include "store/detail/arena_keeper.h"
 
 #include <algorithm>
+#include <array>
 
 #include <fmt/format.h>
 
@@ -39,21 +40,32 @@ void ArenaKeeper::found_free(const std::vector<Run>& runs) {
       found_free_.push_back({run.start, std::min(run.count, end - run.start)});
 }
 
-// The check would punch all strips of such a file. Unlike damaged or misdirected entries, its entries match
-// the strip headers in their units.
+static bool is_within_one_bit_of_valid(ByteSpan entry, u32 unit, const DeviceId& device) {
+  std::array<std::byte, kEntryBytes> copy{};
+  for (u32 bit = 0; bit < 8 * kEntryBytes; ++bit) {
+    std::ranges::copy(entry, copy.begin());
+    copy[bit / 8] ^= std::byte{1} << bit % 8;
+    if (parse_entry(copy, unit, device)) return true;
+  }
+  return parse_entry(entry, unit, device).has_value();
+}
+
+// The check would punch all strips of such a file. Unlike overwritten or misdirected entries, its entries
+// match the strip headers in their units.
 Task<Result<void>> ArenaKeeper::check_owner(Run group, Buffer table) {
-  constexpr u32 kMaxSamples = 16, kMinMatches = 2;
-  u32 samples = 0, matches = 0;
-  for (u32 i = 0; i < group.count && samples < kMaxSamples && matches < kMinMatches; ++i) {
-    const std::optional<Piece> piece =
-        parse_unverified_entry(table.span().subspan(u64{i} * kEntryBytes, kEntryBytes), group.start + i);
+  constexpr u32 kMaxSamples = 16;
+  bool is_foreign = false;
+  for (u32 i = 0, samples = 0; i < group.count && samples < kMaxSamples && !is_foreign; ++i) {
+    const ByteSpan entry = table.span().subspan(u64{i} * kEntryBytes, kEntryBytes);
+    const std::optional<Piece> piece = parse_unverified_entry(entry, group.start + i);
     if (!piece) continue;
+    if (is_within_one_bit_of_valid(entry, piece->start, device_)) break;
     ++samples;
     Buffer head = Buffer::allocate(shard_data_at(piece->shard.length), kShardBlock);
     const auto got = co_await files_.read_at(place_of_unit(piece->start), head.mutable_span()).result();
-    if (got && parse_shard_head_of(piece->shard, head)) ++matches;
+    is_foreign = got && parse_shard_head_of(piece->shard, head);
   }
-  if (matches < kMinMatches) co_return Result<void>();
+  if (!is_foreign) co_return Result<void>();
   co_return fail(
       Errc::invalid_argument,
       fmt::format("{} belongs to another data directory, or was renamed, and was left unchanged: move a "

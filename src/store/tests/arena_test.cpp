@@ -338,14 +338,26 @@ TEST(Arenas, AFileOfAnotherDirectoryOrNameIsLeftAlone) {
     EXPECT_TRUE(refused.error().text.starts_with(path + " belongs to another")) << refused.error().text;
   };
   rig.open();
-  rig.write_all(0, 2);
+  rig.write_all(0, 1);
   expect_refusal(DeviceId{std::byte{9}}, first);
   ASSERT_TRUE(rig.run(rig.node.disk().rename(first, second)));
   ASSERT_TRUE(rig.run(rig.node.disk().sync_directory("disk/arenas")));
   expect_refusal(kDevice, second);
   ASSERT_TRUE(rig.run(rig.node.disk().rename(second, first)));
   rig.open();
-  rig.expect_strips(0, 2);
+  rig.expect_strips(0, 1);
+}
+
+TEST(Arenas, AFlippedBitInTheOnlyEntryIsOnlyDamage) {
+  for (const u64 byte : {0, 26}) {  // the checksum and the sequence number
+    Rig rig;
+    rig.open();
+    rig.write_all(0, 1);
+    rig.crash();
+    ASSERT_TRUE(rig.node.flip_bit(std::string(kFirstArena), place_of_entry(0) + byte, 3));
+    rig.open();
+    rig.expect_strips(0, 0);
+  }
 }
 
 TEST(Arenas, AMisdirectedTablePageIsOnlyDamage) {
