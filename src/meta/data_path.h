@@ -2,6 +2,7 @@
 // the node map, and need level 4.
 #pragma once
 
+#include <chrono>
 #include <optional>
 
 #include "meta/operations.h"
@@ -10,6 +11,12 @@ namespace claudefs::meta {
 
 // From this level on, clients understand homed chunk names.
 inline constexpr u32 kDataPathLevel = 4;
+
+// As a min_client_level: older clients are still refused, but nobody writes homed names. It is the only way
+// to a lower level, and the leader returns to kDataPathLevel after a while.
+inline constexpr u32 kHomesPausedLevel = 3;
+// A writer of homed names has a map of at most this age.
+inline constexpr std::chrono::seconds kHomesConfirmedWithin{2};
 
 // To the leader of shard 0. A field without a value stays as it is.
 struct SetDataPath {

@@ -34,6 +34,7 @@ constexpr u16 kNodesMost = 65535;
 constexpr runtime::Duration kLookAtEmptyEvery = 3s;  // at the nodes that are to go
 // For so long nothing was seen there, before a node goes. Whoever still writes to it has heard by then.
 constexpr runtime::Duration kEmptyFor = 12s;
+constexpr runtime::Duration kMaxHomesPause = 1min;
 constexpr std::size_t kNodesLeast = 3;  // fewer survive no failure
 
 std::string maintenance_hint(const std::vector<NodeId>& maintained) {
@@ -64,8 +65,10 @@ Task<void> NodeKeeper::keep(ShardId shard) {
   if (shard != ShardId{0}) co_return;
   runtime::Instant look_at = service_.env().now();
   empty_since_.clear();
+  paused_since_.reset();
   for (;;) {
     runtime::report_outcome("node_list", co_await keep_once(shard).result());
+    runtime::report_outcome("min_client", co_await end_abandoned_pause(shard).result());
     if (service_.env().now() >= look_at) {
       runtime::report_outcome("node_removal", co_await take_off_empty(shard).result());
       look_at = service_.env().now() + kLookAtEmptyEvery;
@@ -86,6 +89,20 @@ Task<Result<void>> NodeKeeper::keep_once(ShardId shard) {
     node.joined = changed = true;
   }
   if (changed) co_await put(shard, std::move(map));
+  co_return Result<void>();
+}
+
+// The command that has paused homes may have been killed.
+Task<Result<void>> NodeKeeper::end_abandoned_pause(ShardId shard) {
+  if (nodes_->map().min_client_level != meta::kHomesPausedLevel) {
+    paused_since_.reset();
+    co_return Result<void>();
+  }
+  if (!paused_since_) paused_since_ = service_.env().now();
+  if (service_.env().now() - *paused_since_ < kMaxHomesPause) co_return Result<void>();
+  co_await edit_map(shard, [](NodeMap& map) {
+    if (map.min_client_level == meta::kHomesPausedLevel) map.min_client_level = meta::kDataPathLevel;
+  });
   co_return Result<void>();
 }
 
@@ -344,10 +361,18 @@ Task<Result<Buffer>> NodeKeeper::set_data_path(ShardId shard, Buffer body) {
   co_await service_.barrier(shard);
   if (meta::level_of(service_.machine(shard)->reader()) < meta::kDataPathLevel)
     co_return fail(Errc::unsupported, meta::kNeedsLevel);
-  co_return co_await edit_map(shard, [&](NodeMap& map) {
-    map.min_client_level = op.min_client_level.value_or(map.min_client_level);
+  bool skips_pause = false;
+  const Buffer reply = co_await edit_map(shard, [&](NodeMap& map) {
+    const u32 wanted = op.min_client_level.value_or(map.min_client_level);
+    skips_pause = wanted < meta::kHomesPausedLevel && map.min_client_level > meta::kHomesPausedLevel;
+    if (skips_pause) return;
+    // A pause must not lock out older clients that another command has just admitted.
+    if (wanted != meta::kHomesPausedLevel || map.min_client_level > wanted) map.min_client_level = wanted;
     map.strips_bypass_tls = op.strips_bypass_tls.value_or(map.strips_bypass_tls);
-  }).result();
+  });
+  if (skips_pause)
+    co_return fail(Errc::conflict, "the change took too long, or another one came between; repeat it");
+  co_return reply;
 }
 
 Task<Result<Buffer>> NodeKeeper::set_replicas(ShardId shard, Buffer body) {

@@ -1,5 +1,6 @@
 """A stream costs few requests and Raft entries, only ciphertext leaves TLS, and older clients are refused clearly."""
 import os
+import subprocess
 import time
 from pathlib import Path
 
@@ -89,6 +90,13 @@ def older_client(work):
              f"{pg.directory}/older.log"]
     refused = call(mount)
     check(refused.code != 0 and "upgrade this client" in refused.err, f"a new cluster answers: {refused.err}")
+    began = time.monotonic()
+    with subprocess.Popen([claudefs(), "cluster", "min-client", "any", "--cluster", pg.cluster_file],
+                          env=clean_environment(pg.work), stdout=subprocess.DEVNULL) as change:
+        time.sleep(2)
+        change.kill()
+    if time.monotonic() - began < 4:  # it waits so long for writers before it admits anybody
+        check(call(mount).code != 0, "an interrupted change has admitted an older client")
     pg.admit_older_clients()
     must(mount)
     content = noise("older", 12 * MIB)

@@ -15,6 +15,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr runtime::Duration kMapsFollowWithin = 4s;  // nodes and active clients have a changed map by then
+static_assert(kMapsFollowWithin >= meta::kHomesConfirmedWithin + 2s);
 
 Task<Result<void>> check_no_older_client(Context* context) {
   const std::vector<cluster::NodeView> nodes = context->router.map().nodes;
@@ -49,21 +50,23 @@ Task<Result<void>> change_data_path(Context* context, meta::SetDataPath change) 
   co_return Result<void>();
 }
 
-// A writer may use the old setting for a few seconds more, so the cluster must be empty before and after.
+// A writer may use homes for a few seconds more, so older clients are admitted only if the cluster is still
+// empty after that. An interruption leaves them refused.
 Task<Result<void>> admit_older_clients(Context* context) {
   co_await check_stores_nothing(context);
-  co_await change_data_path(context, {.min_client_level = 1});
+  co_await change_data_path(context, {.min_client_level = meta::kHomesPausedLevel});
   const Result<void> still_empty = co_await check_stores_nothing(context).result();
-  if (!still_empty) co_await change_data_path(context, {.min_client_level = meta::kDataPathLevel});
+  co_await change_data_path(context, {.min_client_level = still_empty ? 1 : meta::kDataPathLevel});
   co_return still_empty;
 }
 
 Reply set_min_client(Context* context, Call call) {
   co_await with_fresh_map(context);
-  const std::string before = context->router.map().min_client_level >= meta::kDataPathLevel ? "0.4.0" : "any";
+  const u32 level = context->router.map().min_client_level;
+  const std::string before = level >= meta::kHomesPausedLevel ? "0.4.0" : "any";
   const std::string wanted = call.text("release").value_or(before);
   if (wanted != before && wanted == "any") co_await admit_older_clients(context);
-  if (wanted != before && wanted != "any") {
+  if (call.text("release") == "0.4.0" && level < meta::kDataPathLevel) {
     co_await check_no_older_client(context);
     co_await change_data_path(context, {.min_client_level = meta::kDataPathLevel});
   }

@@ -26,7 +26,7 @@ struct Hello {
   bool traces = false;    // it serves a TracedRequest
   bool bulk = false;      // from the server: it knows bulk connections; from the client: this is one
   bool bypass = false;    // it sends and receives payloads outside TLS
-  u32 client_level = 3;   // Identity::client_level
+  u32 client_level = 1;   // Identity::client_level
   static auto fields(auto& self) {
     return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
                       self.reads, self.tls, self.birth, self.release, self.traces, self.bulk, self.bypass,

@@ -6,8 +6,10 @@
 #include <gtest/gtest.h>
 
 #include "base/log.h"
+#include "meta/data_path.h"
 #include "meta/level.h"
 #include "simulator/stage.h"
+#include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
 namespace {
@@ -60,6 +62,23 @@ TEST_F(Levels, three_releases_rise_to_what_all_can_read) {
   EXPECT_TRUE(all_at(2));
   install(0, kNewestFormat);
   EXPECT_TRUE(stage.reach("the newest level", 1min, [&] { return all_at(kNewestFormat); }));
+}
+
+TEST(MinClient, falls_only_during_a_pause_of_homes_which_ends_by_itself) {
+  FileRig rig{ClusterOptions()};
+  const auto set = [&](u32 level) { return rig.call(ShardId{0}, meta::SetDataPath{level}).has_value(); };
+  const auto level_after = [&](runtime::Duration time) {
+    rig.world.run_for(time);
+    cluster::Router& router = rig.machines.back().mount->router();
+    EXPECT_TRUE(rig.run(router.refresh()));
+    return router.map().min_client_level;
+  };
+  EXPECT_FALSE(set(1));
+  ASSERT_TRUE(set(meta::kHomesPausedLevel));
+  EXPECT_EQ(level_after(10s), meta::kHomesPausedLevel);
+  EXPECT_EQ(level_after(1min), meta::kDataPathLevel);
+  ASSERT_TRUE(set(meta::kHomesPausedLevel) && set(1) && set(meta::kHomesPausedLevel));
+  EXPECT_EQ(level_after(2min), 1u);
 }
 
 struct LevelsFrom : Levels, ::testing::WithParamInterface<u32> {};
