@@ -86,6 +86,7 @@ struct Core {
         blob_rewriter(background, cold, uploader),
         warmer(background, cold, rebuilder, evictor),
         flash_keeper(background, cold) {}
+  HomeClaims home_claims{kMaxHomeClaims};
   Nodes nodes;
   SegmentReader reader;
   NodeWatch watch;
@@ -190,9 +191,9 @@ Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, clus
   known.valid_until = Hlc{~u64{0}};  // no pin that could run out
   co_return wire::encode(known);
 }
-Task<Result<Buffer>> answer_find_home(CorePtr, meta::ShardService* service, ShardId shard, Buffer body) {
+Task<Result<Buffer>> answer_find_home(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const FindHome op = co_await wire::decode<FindHome>(body);
-  co_return wire::encode(find_home(service->machine(shard)->reader(), op));
+  co_return wire::encode(find_home(service->machine(shard)->reader(), op, core->home_claims));
 }
 // Most of what a pinned file needs is kept already.
 Task<Result<Buffer>> keep_segments(meta::ShardService* service, ShardId shard, cluster::RequestId id,

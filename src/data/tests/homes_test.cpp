@@ -18,14 +18,34 @@ struct HomesRig : ServiceRig {
     router.min_client_level = min_client_level;
     router.rebuild();
   }
+  // As if the leaders had changed since each earlier write.
+  void forget_claims() {
+    router.procedures[FindHome::kKind] = [this](ShardId shard, cluster::RequestId, const Buffer& body) {
+      HomeClaims none(1);
+      return reply_with(find_home(shards.shard(shard), wire::decode<FindHome>(body).value(), none));
+    };
+  }
+  static runtime::Task<Result<Buffer>> reply_with(FindHome::Reply reply) { co_return wire::encode(reply); }
+  // Unlike refer(), it sends one message to each shard, as a commit does.
+  void commit(const StoredChunks& stored) {
+    std::map<ShardId, meta::ChunkDeltas> messages;
+    for (const StoredChunk& each : stored.chunks)
+      messages[meta::shard_of_chunk(each.ref.hash, 4)].deltas.push_back(
+          {each.ref.hash, 1, each.ref.hint, each.ref.chunk_length});
+    for (auto& [shard, op] : messages) {
+      op.volume = volume;
+      ASSERT_TRUE(shards.call(shard, op, hlc_of(env.wall_now())));
+    }
+  }
   // As a new client writes and commits a file.
   StoredChunks write(const std::vector<Buffer>& plain, Source source = Source::large_file) {
     io = chunk_io();
+    forget_claims();
     StoredChunks all;
     for (auto from = plain.begin(); from != plain.end();) {
       const auto to = from + std::min<std::ptrdiff_t>(kPart, plain.end() - from);
       const StoredChunks part = wait(io->store({std::exchange(from, to), to}, source)).value();
-      refer(part);
+      commit(part);
       std::ranges::copy(part.chunks, std::back_inserter(all.chunks));
     }
     return all;
@@ -46,6 +66,12 @@ struct HomesRig : ServiceRig {
 std::size_t count_new(const StoredChunks& stored) {
   return std::ranges::count_if(stored.chunks,
                                [](const StoredChunk& each) { return each.new_stored_bytes != 0; });
+}
+
+std::vector<Buffer> without_hooks(std::vector<Buffer> plain) {
+  std::erase_if(plain,
+                [](const Buffer& each) { return is_hook(codec::hash_chunk(HomesRig::key_of({}), each)); });
+  return plain;
 }
 
 std::set<ShardId> shards_of(const StoredChunks& stored) {
@@ -88,6 +114,40 @@ TEST(Homes, AreNotUsedWhileOlderClientsAreAdmitted) {
     EXPECT_FALSE(codec::is_homed(each.ref.hash));
 }
 
+TEST(Homes, AreNotUsedByAClientWhoseMapIsStale) {
+  HomesRig rig;
+  rig.router.min_client_level = 1;
+  const std::vector<Buffer> plain = noises(kPart, 20'000, 1);
+  const StoredChunks stored = rig.write(plain);
+  for (const StoredChunk& each : stored.chunks) EXPECT_FALSE(codec::is_homed(each.ref.hash));
+  rig.expect_content(stored, plain);
+}
+
+TEST(Homes, ACopyIsFoundWithoutAHook) {
+  HomesRig rig;
+  for (u64 file = 0; file < 8; ++file) {
+    const std::vector<Buffer> plain = without_hooks(noises(kPart, 5000, 100 * file));
+    rig.write(plain);
+    EXPECT_EQ(count_new(rig.write(plain)), 0u) << file;
+  }
+}
+
+// No writer has committed when the others search.
+TEST(Homes, ConcurrentWritersOfTheSameContentChooseTheSameNames) {
+  HomesRig rig;
+  const std::vector<Buffer> plain = noises(2 * kPart, 5000, 1);
+  for (const std::vector<Buffer>& part : {std::vector(plain.begin(), plain.begin() + kPart),
+                                          without_hooks({plain.begin() + kPart, plain.end()})}) {
+    std::set<codec::ChunkHash> names;
+    for (int writer = 0; writer < 8; ++writer) {
+      rig.io = rig.chunk_io();
+      const StoredChunks stored = rig.wait(rig.io->store(part, Source::large_file)).value();
+      for (const StoredChunk& each : stored.chunks) names.insert(each.ref.hash);
+    }
+    EXPECT_EQ(names.size(), part.size());
+  }
+}
+
 TEST(Homes, EachVersionFromAnotherClientStoresOnlyItsChanges) {
   for (const Source first : {Source::large_file, Source::other}) {
     HomesRig rig;
@@ -107,9 +167,8 @@ TEST(Homes, EachVersionFromAnotherClientStoresOnlyItsChanges) {
 
 TEST(Homes, StoringALostChunkAgainRepairsItEvenWithoutAHook) {
   HomesRig rig;
-  std::vector<Buffer> plain = noises(2 * kPart, 20'000, 1);
-  std::erase_if(plain,
-                [](const Buffer& each) { return is_hook(codec::hash_chunk(HomesRig::key_of({}), each)); });
+  std::vector<Buffer> plain = without_hooks(noises(2 * kPart, 20'000, 1));
+  plain.resize(kMinChunksForHook - 1);
   const StoredChunks stored = rig.write(plain);
   MarkChunksLost mark;
   for (const StoredChunk& each : stored.chunks) mark.hashes.push_back(each.ref.hash);
@@ -123,8 +182,12 @@ TEST(Homes, StoringALostChunkAgainRepairsItEvenWithoutAHook) {
 TEST(Homes, HooksGoWithTheirChunks) {
   HomesRig rig;
   const StoredChunks stored = rig.write(noises(4 * kPart, 20'000, 1));
-  EXPECT_GT(rig.hook_rows(), 0u);
+  const std::size_t hooks = rig.hook_rows();
+  EXPECT_GT(hooks, 0u);
+  const StoredChunks substituted = rig.write(without_hooks(noises(kPart, 20'000, 1000)));
+  EXPECT_EQ(rig.hook_rows(), hooks + 2);
   rig.refer(stored, -1);
+  rig.refer(substituted, -1);
   rig.world.run_for(1min);
   EXPECT_EQ(rig.hook_rows(), 0u);
 }

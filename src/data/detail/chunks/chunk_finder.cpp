@@ -1,5 +1,8 @@
 #include "data/detail/chunks/chunk_finder.h"
 
+#include <algorithm>
+
+#include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
 #include "data/detail/index/hooks.h"
@@ -20,17 +23,31 @@ constexpr std::size_t kJoinShare = 4;
 
 static bool is_indexed(const ChunkPlace& place) { return place.found || is_marked_lost(place); }
 
+// By the order of their stems, so that batches that only overlap are likely to choose the same.
+static std::vector<codec::ChunkHash> choose_hooks(const std::vector<codec::ChunkHash>& hashes,
+                                                  Source source) {
+  std::vector<codec::ChunkHash> hooks;
+  std::ranges::copy_if(hashes, std::back_inserter(hooks), is_hook);
+  if (hooks.empty() && source == Source::large_file && hashes.size() >= kMinChunksForHook)
+    hooks.push_back(std::ranges::min(hashes));
+  std::ranges::sort(hooks);
+  hooks.resize(std::min(hooks.size(), kMaxHooksPerSearch));
+  return hooks;
+}
+
 struct ChunkFinder::Search {
   std::vector<codec::ChunkHash> hashes;
   std::vector<std::optional<Chunk>> indexed;  // for each hash
   std::map<Home, std::size_t> hits;           // has every home that was asked
   Hlc valid_until{~u64{0}};
+  Home joined;  // another writer's, which is storing the same content
 };
 
 bool ChunkFinder::uses_homes() const { return router_.map().min_client_level >= meta::kDataPathLevel; }
 
 ChunkFinder::Home ChunkFinder::home_for(Source source) {
   if (source != Source::large_file || !uses_homes()) return std::nullopt;
+  CFS_PROBE(data_home_chosen, "a writer names chunks by a home");
   if (!own_) own_ = ShardId{static_cast<u16>(env_.random().next() % router_.shard_count())};
   return own_;
 }
@@ -49,6 +66,15 @@ void ChunkFinder::note_stored(u64 bytes) {
   // Its last hooks are still on their way.
   if (own_) remember(std::exchange(own_, std::nullopt));
   own_bytes_ = 0;
+}
+
+// `cluster min-client any` waits longer than this map may be old before it looks for stored data. So it sees
+// these chunks, or this sees its change.
+Task<bool> ChunkFinder::confirm_homes() {
+  const runtime::Instant now = env_.now();
+  const bool is_old = !confirmed_ || now - *confirmed_ > meta::kHomesConfirmedWithin;
+  if (is_old && !CFS_MUTANT(data_homes_by_stale_map) && co_await router_.refresh().result()) confirmed_ = now;
+  co_return uses_homes();
 }
 
 // There is no lookup before the pin: if no chunk is found, the pin costs no more.
@@ -79,9 +105,15 @@ Task<Result<void>> ChunkFinder::pin_in(Home home, std::shared_ptr<Search> search
   co_return Result<void>();
 }
 
-Task<Result<void>> ChunkFinder::follow_hook(codec::ChunkHash hash, std::shared_ptr<Search> search) {
+Task<Result<void>> ChunkFinder::follow_hook(codec::ChunkHash hash, Home claim,
+                                            std::shared_ptr<Search> search) {
   const ShardId shard = meta::shard_of_chunk(hash, router_.shard_count());
-  const FindHome::Reply reply = co_await router_.call(shard, FindHome{hash});
+  const FindHome::Reply reply = co_await router_.call(shard, FindHome{hash, claim});
+  if (reply.claimed && reply.claimed != claim && reply.claimed->value < router_.shard_count()) {
+    CFS_PROBE(data_home_joined, "a writer joins the home of another that stores the same content");
+    own_ = search->joined = reply.claimed;
+    co_await pin_in(reply.claimed, search);
+  }
   if (reply.home && reply.home->value < router_.shard_count()) {
     CFS_PROBE(data_hook_followed, "a hook leads a writer to a home");
     co_await pin_in(reply.home, search);
@@ -132,9 +164,10 @@ Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::Ch
   if (uses_homes()) {
     for (const Recent& each : recent_) steps.push_back(pin_in(each.home, search));
     if (source == Source::large_file) steps.push_back(pin_in_lost_homes(search));
-    std::size_t hooks = 0;
-    for (const codec::ChunkHash& hash : search->hashes)
-      if (is_hook(hash) && ++hooks <= kMaxHooksPerSearch) steps.push_back(follow_hook(hash, search));
+    // Only the first hook claims, because two writers could each win one and exchange their homes.
+    Home claim = target;
+    for (const codec::ChunkHash& hash : choose_hooks(search->hashes, source))
+      steps.push_back(follow_hook(hash, std::exchange(claim, std::nullopt), search));
   }
   if (steps.size() == 1)
     co_await std::move(steps.front());
@@ -143,6 +176,7 @@ Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::Ch
       co_await std::move(step);
   remember_hits(*search, source);
 
+  if (search->joined) target = search->joined;
   std::size_t most = 0;
   for (const auto& [home, hits] : search->hits)
     if (source == Source::large_file && home && hits > most && hits * kJoinShare >= search->hashes.size()) {

@@ -28,6 +28,9 @@ class ChunkFinder {
   // For content that no other chunk has.
   codec::ChunkHash name_unique(const codec::ChunkHash& hash, Source source);
   void note_stored(u64 bytes);
+  // Call this after homed chunks have been written. False: they must get other names, because the cluster is
+  // about to admit older clients.
+  runtime::Task<bool> confirm_homes();
 
  private:
   using Home = std::optional<ShardId>;  // none: each chunk is in the shard of its hash
@@ -41,7 +44,7 @@ class ChunkFinder {
   Home home_for(Source source);
   codec::ChunkHash name_in(Home home, const codec::ChunkHash& hash) const;
   runtime::Task<Result<void>> pin_in(Home home, std::shared_ptr<Search> search);
-  runtime::Task<Result<void>> follow_hook(codec::ChunkHash hash, std::shared_ptr<Search> search);
+  runtime::Task<Result<void>> follow_hook(codec::ChunkHash hash, Home claim, std::shared_ptr<Search> search);
   runtime::Task<Result<void>> pin_in_lost_homes(std::shared_ptr<Search> search);
   void remember(Home home);
   void remember_hits(const Search& search, Source source);
@@ -50,6 +53,7 @@ class ChunkFinder {
   cluster::Router& router_;
   Home own_;  // for the new chunks of large files
   u64 own_bytes_ = 0;
+  std::optional<runtime::Instant> confirmed_;
   std::vector<Recent> recent_;  // the latest hit comes first
   runtime::Mutex asking_;
   std::vector<ShardId> lost_homes_;

@@ -87,6 +87,8 @@ Task<void> ChunkIoImpl::send_report(cluster::Router* router, ReportBadCopy bad) 
 // Fetches the map now and then, so that a node that comes back is used again. Nothing else would fetch it,
 // because no call fails then. Ends when there are no calls.
 Task<void> ChunkIoImpl::watch_map(ChunkIoImpl* self) {
+  // The cluster may have returned to full TLS while this client was idle.
+  if (self->nodes_.map().strips_bypass_tls) co_await self->nodes_.refresh();
   while (self->calls_ != 0) {
     self->calls_ = 0;
     co_await self->env_.executor().sleep(kMapAge);

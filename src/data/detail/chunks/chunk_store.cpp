@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "cluster/ask_shards.h"
 #include "cluster/formats.h"
+#include "codec/chunk_name.h"
 #include "data/detail/chunks/chunk_io_impl.h"
 #include "data/detail/index/lost_chunks.h"
 #include "data/detail/index/promises.h"
@@ -44,6 +45,9 @@ struct ChunkIoImpl::Batch {
   Hlc valid_until = kForever;
   std::optional<Error> failed;
 
+  bool has_new_homed_chunk() const {
+    return std::ranges::any_of(fresh, [this](std::size_t i) { return codec::is_homed(chunks[i].hash); });
+  }
   std::map<ShardId, ReplaceLostChunks> replacements(u16 shards) const {
     std::map<ShardId, ReplaceLostChunks> out;
     for (const std::size_t i : lost) {
@@ -78,13 +82,19 @@ Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, S
   co_await begin_call();
   const auto memory =
       co_await memory_.acquire(std::clamp<u64>(batch->plain_bytes / kMemoryUnit, 1, kMemoryUnits));
-  co_await hash_all(batch);
-  if (deduplicate) co_await find_and_pin(batch, source);
-  for (std::size_t i = 0; !deduplicate && i < batch->chunks.size(); ++i) {
-    batch->chunks[i].hash = finder_.name_unique(batch->chunks[i].hash, source);
-    batch->fresh.push_back(i);
+  for (bool is_repeated = false;; is_repeated = true) {
+    co_await hash_all(batch);
+    if (deduplicate) co_await find_and_pin(batch, source);
+    for (std::size_t i = 0; !deduplicate && i < batch->chunks.size(); ++i) {
+      batch->chunks[i].hash = finder_.name_unique(batch->chunks[i].hash, source);
+      batch->fresh.push_back(i);
+    }
+    co_await seal_and_write(batch);
+    if (is_repeated || !batch->has_new_homed_chunk()) break;
+    if (co_await finder_.confirm_homes()) break;
+    batch->fresh.clear();
+    batch->lost.clear();
   }
-  co_await seal_and_write(batch);
   finder_.note_stored(batch->stored_bytes);
   if (!batch->lost.empty())
     co_await cluster::ask_shards(env_, router_, batch->replacements(router_.shard_count()));

@@ -2,6 +2,7 @@
 // hints, so a missing or wrong one costs a duplicate.
 #pragma once
 
+#include "base/lru.h"
 #include "codec/chunk_name.h"
 #include "data/operations.h"
 #include "meta/operation_table.h"
@@ -10,6 +11,9 @@ namespace claudefs::data {
 
 // True for one chunk in 16. A hash, its stem and its homed names agree.
 inline bool is_hook(const codec::ChunkHash& hash) { return static_cast<u8>(hash.bytes[8]) % 16 == 0; }
+
+// Among so many chunks without a hook, the one with the smallest stem serves as one.
+inline constexpr std::size_t kMinChunksForHook = 4;
 
 inline constexpr std::string_view kHookPrefix = "h";
 struct HookRecord {
@@ -31,15 +35,21 @@ struct FindHome {
   static constexpr u16 kKind = 0x0237;
   struct Reply {
     std::optional<ShardId> home;
-    bool is_named_by_hash = false;  // this shard's own index has the chunk
-    static auto fields(auto& self) { return field_list(self.home, self.is_named_by_hash); }
+    bool is_named_by_hash = false;   // this shard's own index has the chunk
+    std::optional<ShardId> claimed;  // without a `home`: the first claim of any writer
+    static auto fields(auto& self) { return field_list(self.home, self.is_named_by_hash, self.claimed); }
   };
   codec::ChunkHash hash;
-  static auto fields(auto& self) { return field_list(self.hash); }
+  std::optional<ShardId> claim;  // where the writer would store the chunk
+  static auto fields(auto& self) { return field_list(self.hash, self.claim); }
 };
 
-FindHome::Reply find_home(const meta::ReadContext& context, const FindHome& op);
-// Tells the hooks' shards about those of these chunks that are hooks.
+// Concurrent writers of the same content agree on a home before any of them has committed. Only in memory.
+using HomeClaims = Lru<codec::ChunkHash, ShardId>;
+inline constexpr u64 kMaxHomeClaims = 16384;
+
+FindHome::Reply find_home(const meta::ReadContext& context, const FindHome& op, HomeClaims& claims);
+// Tells the hooks' shards about those of these chunks that are hooks, or serve as one.
 void emit_hooks(meta::ApplyContext& context, const std::vector<codec::ChunkHash>& added,
                 const std::vector<codec::ChunkHash>& removed);
 void register_hooks(meta::OperationTable& table);
