@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "meta/data_path.h"
 #include "meta/nodes.h"
 #include "meta/remove_node.h"
 
@@ -25,6 +26,7 @@ constexpr u32 kFirstNfsUser = 11'000'000;
 constexpr u32 kPowerCut = 12'000'000;
 constexpr u32 kFirstJob = 13'000'000;
 constexpr u32 kFirstReplicas = 14'000'000;
+constexpr u32 kFirstDataPath = 15'000'000;
 
 runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<NodeId> members) {
   (void)co_await host->change_members(shard, std::move(members), {}, 20s).result();
@@ -32,7 +34,8 @@ runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<
 runtime::Task<void> drain_node(meta::ShardService* service, meta::DrainNode op) {
   (void)co_await service->call_op(ShardId{0}, op).result();
 }
-runtime::Task<void> set_replicas(meta::ShardService* service, meta::SetMetadataReplicas op) {
+template <class Op>
+runtime::Task<void> change_setting(meta::ShardService* service, Op op) {
   (void)co_await service->call_op(ShardId{0}, op).result();
 }
 }  // namespace
@@ -92,6 +95,8 @@ void Chaos::begin_round(u32 round) {
   strike_often(round, "new server", kFirstNewServer, round < plan_.new_servers ? 1 : 0, &Chaos::add_server);
   strike_often(round, "drain", kFirstDrain, plan_.new_servers != 0 ? 3 : 0, &Chaos::drain_server);
   strike_often(round, "replicas", kFirstReplicas, plan_.replica_changes, &Chaos::change_replicas);
+  const bool is_upgraded = plan_.cluster.older_servers != 0 && round != 0;
+  strike_often(round, "data path", kFirstDataPath, is_upgraded ? 3 : 0, &Chaos::change_data_path);
   strike_often(round, "visitor", kFirstVisitor, plan_.visitors, &Chaos::admit_visitor);
   strike_often(round, "gateway", kFirstGateway, plan_.gateways, &Chaos::end_gateway);
   strike_often(round, "nfs user", kFirstNfsUser, plan_.nfs_users, &Chaos::begin_nfs);
@@ -141,7 +146,18 @@ void Chaos::change_replicas(sim::RandomStream random) {
     if (!asked->serves()) continue;
     cluster_.world().count_fault("replicas changed");
     workload_.note(fmt::format("REPLICAS {}", op.replicas));
-    return asked->scope->spawn(set_replicas(&asked->node->service(), op));
+    return asked->scope->spawn(change_setting(&asked->node->service(), op));
+  }
+}
+
+// The operator of an upgraded cluster chooses the new formats, which then mix with the stored ones.
+void Chaos::change_data_path(sim::RandomStream random) {
+  const meta::SetDataPath op{meta::kDataPathLevel, random.between(0, 3) != 0};
+  for (const auto& asked : cluster_.servers()) {
+    if (!asked->serves()) continue;
+    cluster_.world().count_fault("data path changed");
+    workload_.note(fmt::format("DATA PATH homes, strips {} TLS", *op.strips_bypass_tls ? "outside" : "in"));
+    return asked->scope->spawn(change_setting(&asked->node->service(), op));
   }
 }
 

@@ -63,6 +63,7 @@ class Chaos {
   void fill_disk(sim::RandomStream random);
   void add_server(sim::RandomStream random);
   void change_replicas(sim::RandomStream random);
+  void change_data_path(sim::RandomStream random);
   void drain_server(sim::RandomStream random);
   void admit_visitor(sim::RandomStream random);
   void end_gateway(sim::RandomStream random);

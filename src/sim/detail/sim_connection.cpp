@@ -73,7 +73,9 @@ void SimConnection::send(int side, Buffer data) {
     world_.count_fault("connection reset");
     return lose();
   }
-  if (!data.empty() && world_.network_stream().chance(world_.faults().segment_corrupted)) {
+  // Otherwise file data would hardly ever be hit among the many small messages.
+  const u32 weight = 1 + static_cast<u32>(data.size() / 4_KiB);
+  if (!data.empty() && world_.network_stream().chance(world_.faults().segment_corrupted * weight)) {
     world_.count_fault("segment corrupted");
     const u64 at = world_.network_stream().between(0, data.size() - 1);
     data.data()[at] ^= static_cast<std::byte>(1u << world_.network_stream().between(0, 7));

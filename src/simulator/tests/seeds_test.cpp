@@ -8,10 +8,14 @@
 
 #include "base/log.h"
 #include "base/probe.h"
+#include "meta/data_path.h"
 #include "simulator/run.h"
+#include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
 namespace {
+
+using namespace std::chrono_literals;
 
 std::string text_of(const Plan& plan, const Report& report) {
   std::string out = plan.to_string();
@@ -38,7 +42,8 @@ Report expect_good(const Plan& plan) {
 
 // A seed's course changes with the code. So further seeds follow these plans, until runs that were judged to
 // the end have reached each of the probes, which mark the circumstances of the bugs.
-void expect_reached(const std::vector<Plan>& plans, std::set<std::string> probes) {
+void expect_reached(const std::vector<Plan>& plans, std::set<std::string> probes,
+                    Plan (*draw)(u64) = draw_plan) {
   constexpr u64 kFurtherSeedsMax = 40;
   const auto judge = [&probes](const Plan& plan) {
 #ifdef CLAUDEFS_MUTANTS
@@ -55,7 +60,7 @@ void expect_reached(const std::vector<Plan>& plans, std::set<std::string> probes
   };
   for (const Plan& plan : plans) judge(plan);
   for (u64 seed = 1; seed <= kFurtherSeedsMax && !probes.empty(); ++seed)
-    judge(draw_plan(plans.back().seed + seed));
+    judge(draw(plans.back().seed + seed));
   EXPECT_TRUE(probes.empty()) << fmt::format("never reached: {}", fmt::join(probes, ", "));
 }
 
@@ -92,6 +97,69 @@ TEST_F(Seeds, whose_new_servers_once_found_bugs) {
 // The bug was: all servers crashed, and the one that had lost its log started first and asked nobody.
 TEST_F(Seeds, whose_damage_once_found_bugs) {
   expect_reached({draw_plan(186)}, {"raft_host_log_resumed", "raft_rejoined"});
+}
+
+// A cluster of the first release stores data, is upgraded, and chooses homes and strips outside TLS.
+Plan draw_mixed_formats_plan(u64 seed) {
+  Plan plan = draw_plan(seed);
+  plan.cluster.older_servers = 7;
+  plan.cluster.tls = true;
+  plan.cluster.enrolled = plan.loses_all = false;
+  plan.cluster.fabric.reset();
+  plan.cluster.second_policy.encrypt = true;
+  plan.cluster.flush_run_bytes = 256_KiB;
+  plan.cluster.server_bytes = 2_GiB;
+  plan.visitors = plan.nfs_users = 0;
+  plan.large_write_max = 1_MiB;
+  plan.rounds = 2;
+  plan.key_changes = plan.limits = 0;
+  plan.round_time = 40s;
+  plan.think_max = 4s;
+  plan.faults.segment_corrupted = plan.damage.segment_corrupted = 500;
+  return plan;
+}
+
+TEST_F(Seeds, with_old_and_new_formats_and_corruption_in_transit) {
+  expect_reached({draw_mixed_formats_plan(1)}, {"data_home_chosen", "net_payload_bypasses_tls"},
+                 draw_mixed_formats_plan);
+}
+
+// Nothing in a build without probes.
+std::optional<u64> hits_of([[maybe_unused]] std::string_view name) {
+#ifdef CLAUDEFS_MUTANTS
+  for (const Probe* probe : Probe::all())
+    if (probe->name() == name) return probe->hits();
+  ADD_FAILURE() << "no probe " << name;
+#endif
+  return std::nullopt;
+}
+
+// Random workloads read too little to meet a damaged strip in every run.
+TEST_F(Seeds, strips_that_are_damaged_outside_tls_are_sent_again) {
+  ClusterOptions options;
+  options.older_servers = 7;
+  options.tls = true;
+  FileRig rig(options);
+  const Buffer before = noise_for("before", 5_MiB), after = noise_for("after", 5_MiB);
+  rig.write("before", before);
+  for (const auto& server : rig.cluster.servers()) {
+    server->reads = store::kNewestFormat;
+    rig.cluster.restart_server(*server);
+  }
+  rig.world.run_for(1min);
+  rig.mount(meta::kDefaultVolumeName);
+  ASSERT_TRUE(rig.call(ShardId{0}, meta::SetDataPath{meta::kDataPathLevel, true}));
+  rig.world.run_for(5s);
+  rig.world.faults().segment_corrupted = 1000;
+  rig.mount(meta::kDefaultVolumeName);
+  rig.write("after", after);
+  const std::optional<u64> hits = hits_of("data_read_repeated_with_checks");
+  for (int reader = 0; reader < 2 || (hits && hits_of("data_read_repeated_with_checks") == hits); ++reader) {
+    ASSERT_LT(reader, 20) << "no read was damaged";
+    rig.mount(meta::kDefaultVolumeName);
+    EXPECT_TRUE(rig.read("before") == before);
+    EXPECT_TRUE(rig.read("after") == after);
+  }
 }
 
 TEST_F(Seeds, one_seed_is_one_run) {
