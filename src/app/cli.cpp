@@ -62,8 +62,9 @@ void add_network_options(CLI::App* command, NetworkFlags& flags) {
              "never RDMA")
       ->check(CLI::IsMember({"auto", "rdma", "tcp"}));
   add_option(command, "rdma-provider", flags.transport["rdma-provider"],
-             "of libfabric: verbs (default), or tcp for trials")
-      ->check(CLI::IsMember({"verbs", "tcp"}));
+             "of libfabric. auto (default): verbs, efa or cxi, whichever has a device; tcp and tcp-rdm are "
+             "for trials")
+      ->check(CLI::IsMember({"auto", "verbs", "efa", "cxi", "tcp", "tcp-rdm"}));
   add_option(command, "rdma-encryption", flags.transport["rdma-encryption"],
              "on (default). With off at both ends, unencrypted volumes are readable on the fabric")
       ->check(CLI::IsMember({"on", "off"}));

@@ -9,10 +9,10 @@
 namespace claudefs::runtime {
 
 struct TransportOptions {
-  std::string mode = "auto";       // auto, rdma or tcp
-  std::string provider = "verbs";  // of libfabric
-  bool encrypt = true;             // transfers are unencrypted only if both ends say false
-  std::string address;             // a server's IP address on the fabric; empty: the one that a peer called
+  std::string mode = "auto";      // auto, rdma or tcp
+  std::string provider = "auto";  // of libfabric; open_transport() replaces auto
+  bool encrypt = true;            // transfers are unencrypted only if both ends say false
+  std::string address;            // a server's IP address on the fabric; empty: the one that a peer called
   static auto fields(auto& self) { return field_list(self.mode, self.provider, self.encrypt, self.address); }
 };
 

@@ -7,7 +7,8 @@ using runtime::RemoteAccess;
 using runtime::RemoteBuffer;
 using runtime::Task;
 
-// As on a real fabric after a reset, one end is not told that the other has closed.
+// As on a real fabric after a reset, one end is not told that the other has closed. Links with an odd
+// token are connectionless: the server reaches the caller only after set_peer().
 class SimFabricLink final : public runtime::FabricLink {
  public:
   SimFabricLink(Node& node, std::shared_ptr<FabricSwitch> fabric, u64 id)
@@ -20,6 +21,19 @@ class SimFabricLink final : public runtime::FabricLink {
     peer_memory_ = peer->memory_;
   }
 
+  void await_address_from(const std::shared_ptr<SimFabricLink>& caller) {
+    caller->own_address_ = caller->node_.name();
+    awaited_ = caller;
+  }
+
+  std::string own_address() const override { return own_address_; }
+  Result<void> set_peer(const std::string& address, const std::string& /*connected_from*/) override {
+    const auto caller = std::exchange(awaited_, {}).lock();
+    if (!caller || caller->own_address_ != address)
+      return fail(Errc::invalid_argument, "the peer's RDMA address is unknown");
+    connect_to(caller);
+    return {};
+  }
   Task<Result<std::unique_ptr<runtime::FabricRegion>>> expose(Buffer buffer, RemoteAccess access) override {
     co_await register_memory();
     co_return std::make_unique<Region>(*this, Exposed{std::move(buffer), access});
@@ -123,6 +137,8 @@ class SimFabricLink final : public runtime::FabricLink {
   RandomStream random_;
   runtime::Condition closing_{node_.executor()};
   std::shared_ptr<Memory> memory_ = std::make_shared<Memory>();  // null once closed
+  std::string own_address_;
+  std::weak_ptr<SimFabricLink> awaited_;
   Node* peer_node_ = nullptr;
   std::weak_ptr<Memory> peer_memory_;
 };
@@ -136,7 +152,7 @@ class SimFabric final : public runtime::Fabric, public runtime::FabricListener {
     return std::make_unique<SimFabric>(node_, switch_);
   }
   std::string address() const override { return node_.name() + ":0"; }
-  std::shared_ptr<runtime::FabricLink> expect(u64 token) override {
+  Result<std::shared_ptr<runtime::FabricLink>> expect(u64 token) override {
     auto link = std::make_shared<SimFabricLink>(node_, switch_, token);
     switch_->expected[token] = link;
     return link;
@@ -148,7 +164,10 @@ class SimFabric final : public runtime::Fabric, public runtime::FabricListener {
     if (!peer) co_return fail(Errc::unavailable, "RDMA connection: refused");
     const auto link = std::make_shared<SimFabricLink>(node_, switch_, ~token);
     link->connect_to(peer);
-    peer->connect_to(link);
+    if (token % 2 == 0)
+      peer->connect_to(link);
+    else
+      peer->await_address_from(link);
     co_return link;
   }
 

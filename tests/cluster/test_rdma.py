@@ -1,14 +1,18 @@
-"""Strips move by one-sided transfers over libfabric's tcp provider, through a node's death and beside TCP clients."""
+"""Strips move by one-sided transfers over libfabric's tcp provider, with and without connections, as peers die."""
 import json
 import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
+from threading import Event
 from typing import Any
 
-from lib import Playground, call, check, claudefs, clean_environment, metrics, mount_metrics, must, noise, wait_for
+from lib import (Failure, Playground, call, check, claudefs, clean_environment, metrics, mount_metrics, must, noise,
+                 wait_for)
 from s3_gateways import S3Gateway
 
-SCENARIO = {"area": "client", "limit": 300, "gate": True}
+SCENARIO = {"area": "client", "limit": 500, "gate": True}
 
 MIB = 1 << 20
 RDMA = "transport=rdma,rdma-provider=tcp,cache=4MiB"
@@ -46,6 +50,78 @@ def kill_during_write(pg: Playground, mount: str, size: int) -> None:
     connect(pg, mount, 3)
 
 
+def stop_during_read(pg: Playground, mount: str, size: int, then: signal.Signals) -> None:
+    """Stops the mount while nodes write to its memory, until one of them has given up a transfer."""
+    def failures() -> float:
+        return float(sum(pg.node_metrics(node)["claudefs_rdma_failures_total"] for node in (1, 2, 3)))
+
+    def read() -> bool:
+        with open(f"{mount}/known", "rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            return file.read() == known
+
+    def keep_reading() -> None:
+        while not done.is_set():
+            check(read(), "a late transfer changed what a mount reads")
+
+    def caught() -> bool:
+        os.kill(pid, signal.SIGCONT)
+        received = figure(pg, mount, "received_bytes_total")
+        wait_for(lambda: figure(pg, mount, "received_bytes_total") > received, 90, "reads by RDMA", 0.01)
+        os.kill(pid, signal.SIGSTOP)
+        with suppress(Failure):  # no transfer was under way
+            wait_for(lambda: failures() > before, 5, "a transfer's timeout")
+        return failures() > before
+
+    known, done, before = noise("known", size), Event(), failures()
+    pid = int(Path(pg.directory, Path(mount).stem + ".pid").read_text())
+    with ThreadPoolExecutor() as pool:
+        job = pool.submit(keep_reading)
+        try:
+            wait_for(caught, 120, "a stop during a transfer")
+        finally:
+            done.set()
+            os.kill(pid, then)
+        if then == signal.SIGCONT:
+            job.result()
+            check(read(), "a mount reads other bytes after its stop")
+
+
+def lose_a_reader(pg: Playground, steady: str, options: str, size: int) -> None:
+    """A mount stalls, and later dies, during transfers. The links of another one stay open."""
+    Path(steady, "known").write_bytes(noise("known", size))
+    victim = pg.mount_again("victim", options=options)
+    failures = figure(pg, steady, "failures_total")
+    for then in (signal.SIGCONT, signal.SIGKILL):
+        connect(pg, victim, 3)
+        stop_during_read(pg, victim, size, then)
+        check("fell back to TCP" in str(pg.status()["alerts"]), "no alert tells of the fallback")
+    connect(pg, steady, 3)
+    check(figure(pg, steady, "failures_total") == failures, "the loss of one mount closed links of another")
+
+
+def without_connections(context: Any, size: int) -> None:
+    """As on EFA and Slingshot. Each node has one endpoint, which must survive its peers."""
+    options = RDMA.replace("=tcp", "=tcp-rdm")
+    pg = Playground(context.work, name="rdm", mount=False, size="2GiB")
+    pg.variables = {"CLAUDEFS_TRANSPORT": "rdma", "CLAUDEFS_RDMA_PROVIDER": "tcp-rdm"}
+    pg.up()
+    steady = pg.mount_again("steady", options=options)
+    connect(pg, steady, 3)
+    kill_during_write(pg, steady, size)
+    node = pg.node_metrics(1)
+    check(node["claudefs_rdma_registered_bytes"] > 0, "a node keeps no buffer registered")
+    check(node["claudefs_rdma_registration_seconds_total"] > 0, "registration took no time")
+    if context.size != "quick":
+        lose_a_reader(pg, steady, options, 24 * MIB)
+    received = figure(pg, steady, "received_bytes_total")
+    fio(pg, steady, size, "--verify_only")
+    check(figure(pg, steady, "received_bytes_total") > received, "nothing was read by RDMA")
+    pg.fsck()
+    pg.umount(steady)
+    pg.down()
+
+
 def through_gateway(pg: Playground, mount: str) -> None:
     """The gateway reads what a mount wrote, and the mount what the gateway wrote."""
     def admin(*words: str) -> str:
@@ -70,7 +146,7 @@ def through_gateway(pg: Playground, mount: str) -> None:
 
 
 def mount_without_rdma(pg: Playground) -> None:
-    """Verbs finds no device, or nodes with another provider."""
+    """`auto` finds no device, or nodes with another provider."""
     def is_reported() -> bool:
         return "a mount on 127.0.0.1 does not use RDMA" in str(pg.status()["alerts"])
 
@@ -96,6 +172,7 @@ def without_library(pg: Playground) -> None:
 def run(context: Any) -> str:
     size = context.pick(24, 96, 256) * MIB
     check("libfabric" not in must(["ldd", claudefs()]).out, "the executable links libfabric")
+    without_connections(context, size)
     pg = Playground(context.work, mount=False, size="2GiB")
     pg.variables = {"CLAUDEFS_TRANSPORT": "rdma", "CLAUDEFS_RDMA_PROVIDER": "tcp", "CLAUDEFS_RDMA_ENCRYPTION": "off"}
     pg.variables["CLAUDEFS_REACTORS"] = "3"  # so that the gate has disk I/O on I/O reactors

@@ -23,7 +23,8 @@ Result<runtime::TransportOptions> parse_transport(const NetworkFlags& flags) {
       if (value != "auto" && value != "rdma" && value != "tcp") return wrong("auto, rdma or tcp");
       out.mode = value;
     } else if (name == "rdma-provider") {
-      if (value != "verbs" && value != "tcp") return wrong("verbs or tcp");
+      static const std::set<std::string> providers = {"auto", "verbs", "efa", "cxi", "tcp", "tcp-rdm"};
+      if (!providers.contains(value)) return wrong("auto, verbs, efa, cxi, tcp or tcp-rdm");
       out.provider = value;
     } else if (name == "rdma-encryption") {
       if (value != "on" && value != "off") return wrong("on or off");
@@ -105,6 +106,13 @@ void collect_transport(runtime::Env& env, admin::MetricSet& set) {
   counter("claudefs_rdma_fallbacks_total", "Calls that began on RDMA and continued over TCP.",
           transport.fallbacks);
   counter("claudefs_rdma_failures_total", "RDMA links that failed or did not open.", transport.failures);
+  const runtime::FabricMemory none;
+  const runtime::FabricMemory& memory = transport.fabric ? transport.fabric->memory : none;
+  counter("claudefs_rdma_registrations_total", "Buffers registered for RDMA.", memory.registrations);
+  set.add(admin::MetricKind::counter, "claudefs_rdma_registration_seconds_total",
+          "Time spent to register and deregister buffers.", static_cast<double>(memory.nanoseconds) / 1e9);
+  set.add(admin::MetricKind::gauge, "claudefs_rdma_registered_bytes", "Memory registered for RDMA.",
+          static_cast<double>(memory.bytes));
 }
 
 }  // namespace claudefs::app

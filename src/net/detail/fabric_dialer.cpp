@@ -114,8 +114,8 @@ Task<Result<std::shared_ptr<FabricSession>>> FabricDialer::dial(std::shared_ptr<
                                                     transport_.fabric->connect(terms.address, terms.token));
   auto session = std::make_shared<FabricSession>(env_, std::move(connection), link, std::move(terms));
   // A fabric may connect and yet lose transfers. Real calls must not wait to find that out.
-  co_await session->call(FabricCall::kProbe, Buffer(), Buffer::zeros(kFabricProbeBytes), kFabricProbeBytes,
-                         kFabricDialTimeout);
+  co_await session->call(FabricCall::kProbe, Buffer::adopt(link->own_address()),
+                         Buffer::zeros(kFabricProbeBytes), kFabricProbeBytes, kFabricDialTimeout);
   if (link->is_closed()) co_return fail(Errc::unavailable, link->reason());
   co_return session;
 }

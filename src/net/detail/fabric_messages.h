@@ -31,7 +31,8 @@ struct TransferSeal {
 
 struct FabricCall {
   static constexpr u16 kMethod = 0x01cb;
-  static constexpr u16 kProbe = 0;  // as `method`: the reply has the request's payload
+  // As `method`: the reply has the request's payload. The body has the caller's FabricLink::own_address().
+  static constexpr u16 kProbe = 0;
   struct Reply {
     std::string fabric_error;  // not empty: the server has closed the link
     bool handled = false;

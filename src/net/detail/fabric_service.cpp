@@ -90,11 +90,19 @@ FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Reques
   if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
   runtime::FabricListener* const listener = co_await listener_for(connection->local_address());
   close_link(*connection);
+  u64 token = 0;
+  env_.random().fill_secret(std::as_writable_bytes(std::span(&token, 1)));
+  Result<std::shared_ptr<runtime::FabricLink>> link = listener->expect(token);
+  if (!link) {
+    transport_.note_failure(env_.now(), "all peers: " + link.error().text);
+    co_return fail(link.error());
+  }
   Caller& caller = *(callers_[connection.get()] = std::make_shared<Caller>());
   caller.name =
       request.peer == NodeId{} ? "client " + peer_host(*connection) : fmt::format("node {}", request.peer);
-  env_.random().fill_secret(std::as_writable_bytes(std::span(&caller.token, 1)));
-  caller.link = listener->expect(caller.token);
+  caller.address = connection->peer_address();
+  caller.token = token;
+  caller.link = std::move(*link);
   caller.encrypt = message.encrypt || transport_.options.encrypt;
   co_return TypedReply<OpenFabric::Reply>{{listener->address(), caller.token, caller.encrypt}, {}};
 }
@@ -133,6 +141,8 @@ runtime::Instant FabricService::transfer_deadline(runtime::Instant of_call) {
 
 Task<Result<Buffer>> FabricService::pull(Caller* caller, const FabricCall* message,
                                          runtime::Instant deadline) {
+  if (message->method == FabricCall::kProbe && !message->body.empty())
+    co_await caller->link->set_peer(std::string(message->body.text()), caller->address);
   if (message->source.length == 0) co_return Buffer();
   Buffer bytes = co_await runtime::with_deadline(env_.executor(), transfer_deadline(deadline),
                                                  caller->link->read(message->source));

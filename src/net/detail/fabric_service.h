@@ -17,6 +17,7 @@ class FabricService {
  private:
   struct Caller {
     std::string name;
+    std::string address;  // of its connection
     std::shared_ptr<runtime::FabricLink> link;
     u64 token = 0;
     bool encrypt = true;

@@ -57,6 +57,7 @@ Task<Result<std::optional<Reply>>> FabricSession::attempt(FabricCall request, Bu
   transport_.sent_bytes += payload.size();
   if (reply.code != Errc::ok) co_return fail(reply.code, std::move(reply.error));
   if (reply.written == 0) co_return Reply{std::move(reply.body), std::move(frame->payload)};
+  if (link_->is_closed()) co_return fall_back(link_->reason());  // its key may still be valid
   if (reply.written > sink.size()) co_return fall_back("the reply exceeds its buffer");
   Result<Buffer> bytes =
       co_await open_transfer(&env_, sink.slice(0, reply.written), reply.seal, terms_.encrypt).result();

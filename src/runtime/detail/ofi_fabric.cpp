@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "runtime/detail/network.h"
+#include "runtime/detail/ofi_address.h"
 #include "runtime/detail/ofi_link.h"
 
 namespace claudefs::runtime {
@@ -15,30 +16,29 @@ namespace {
 
 constexpr u64 kMinMemlock = 256_MiB;
 
-class OfiListener final : public FabricListener {
+// Accepts an endpoint for each link. They share a domain, and so its registered buffers.
+class OfiConnectedListener final : public FabricListener {
  public:
-  OfiListener(UringLoop& loop, Offload& workers) : loop_(loop), workers_(workers), scope_(loop) {}
+  explicit OfiConnectedListener(OfiContext& context) : context_(context), scope_(context.loop) {}
 
-  Result<void> open(const std::string& provider, const std::string& host) {
-    TRY_ASSIGN(info_, find_ofi_device(provider, {host, 0}, FI_SOURCE));
+  Result<void> open(const std::string& host) {
+    TRY_ASSIGN(info_, find_ofi_device(context_.provider, {host, 0}, FI_SOURCE));
     TRY_ASSIGN(fabric_, open_ofi_fabric(*info_));
-    TRY_ASSIGN(events_, open_ofi_events(*fabric_));
+    TRY_ASSIGN(events_, open_ofi_events(*fabric_, FI_WAIT_FD));
     const std::string action = fmt::format("listen on {} (see --rdma-address)", host);
     TRY_ASSIGN(endpoint_, open_ofi<fid_pep>(action, [&](auto** out) {
                  return fi_passive_ep(fabric_.get(), info_.get(), out, nullptr);
                }));
     TRY(check_ofi(fi_pep_bind(endpoint_.get(), &events_->fid, 0), action));
     TRY(check_ofi(fi_listen(endpoint_.get()), action));
-    std::size_t size = sizeof address_.storage;
-    TRY(check_ofi(fi_getname(&endpoint_->fid, &address_.storage, &size), action));
-    address_.size = static_cast<socklen_t>(size);
+    TRY_ASSIGN(address_, ofi_address_of(context_.provider, endpoint_->fid));
     scope_.spawn(accept_loop());
     return {};
   }
-  std::string address() const override { return to_text(address_); }
-  std::shared_ptr<FabricLink> expect(u64 token) override {
+  std::string address() const override { return address_; }
+  Result<std::shared_ptr<FabricLink>> expect(u64 token) override {
     std::erase_if(expected_, [](const auto& entry) { return entry.second.expired(); });
-    auto link = std::make_shared<OfiLink>(loop_, workers_);
+    auto link = std::make_shared<OfiLink>(context_);
     expected_[token] = link;
     return link;
   }
@@ -49,54 +49,99 @@ class OfiListener final : public FabricListener {
       const Result<std::optional<OfiEvent>> event = read_ofi_event(*events_);
       if (event && *event && (*event)->kind == FI_CONNREQ) answer(**event);
       // An error usually concerns one peer. The pause keeps a lasting one from spinning.
-      if (!event || !co_await wait_for_ofi(&loop_, fabric_.get(), &events_->fid)) co_await loop_.sleep(100ms);
+      if (!event || !co_await wait_for_ofi(&context_.loop, fabric_.get(), &events_->fid))
+        co_await context_.loop.sleep(100ms);
     }
   }
   void answer(const OfiEvent& request) {
     const auto entry = expected_.extract(request.token);
     const std::shared_ptr<OfiLink> link = entry ? entry.mapped().lock() : nullptr;
-    if (link && !link->is_closed()) return link->accept(fabric_, *endpoint_, *request.info);
+    if (link && !link->is_closed()) return link->accept(domain_for(*request.info), *endpoint_, *request.info);
     (void)fi_reject(endpoint_.get(), request.info->handle, nullptr, 0);
   }
+  Result<std::shared_ptr<OfiDomain>> domain_for(fi_info& request) {
+    const char* const device = request.domain_attr->name;
+    std::weak_ptr<OfiDomain>& known = domains_[device != nullptr ? device : ""];
+    if (auto domain = known.lock()) return domain;
+    TRY_ASSIGN(auto domain, OfiDomain::open(context_.memory, fabric_, request));
+    known = domain;
+    return domain;
+  }
 
-  UringLoop& loop_;
-  Offload& workers_;
+  OfiContext& context_;
   OfiPtr<fi_info> info_;
   std::shared_ptr<fid_fabric> fabric_;
   OfiPtr<fid_eq> events_;
   OfiPtr<fid_pep> endpoint_;
-  SocketAddress address_;
+  std::string address_;
+  std::map<std::string, std::weak_ptr<OfiDomain>> domains_;  // by device
   std::map<u64, std::weak_ptr<OfiLink>> expected_;
   Scope scope_;
 };
 
+// One endpoint serves all links, because a card has only a few hundred.
+class OfiConnectionlessListener final : public FabricListener {
+ public:
+  explicit OfiConnectionlessListener(OfiContext& context) : context_(context) {}
+  ~OfiConnectionlessListener() override {
+    if (endpoint_) endpoint_->close("the server has stopped");
+  }
+
+  Result<void> open(const std::string& host) {
+    TRY_ASSIGN(info_, find_ofi_device(context_.provider, {host, 0}, FI_SOURCE));
+    return open_endpoint();
+  }
+  std::string address() const override { return address_; }
+  Result<std::shared_ptr<FabricLink>> expect(u64 /*token*/) override {
+    if (endpoint_->is_closed()) TRY(open_endpoint());
+    return std::make_shared<OfiLink>(context_, endpoint_);
+  }
+
+ private:
+  Result<void> open_endpoint() {
+    TRY_ASSIGN(auto fabric, open_ofi_fabric(*info_));
+    TRY_ASSIGN(auto domain, OfiDomain::open(context_.memory, std::move(fabric), *info_));
+    auto endpoint = std::make_shared<OfiEndpoint>(context_, true);
+    TRY(endpoint->open(std::move(domain), *info_));
+    TRY_ASSIGN(address_, ofi_address_of(context_.provider, endpoint->handle()->fid));
+    endpoint_ = std::move(endpoint);
+    endpoint_->start();
+    return {};
+  }
+
+  OfiContext& context_;
+  OfiPtr<fi_info> info_;
+  std::shared_ptr<OfiEndpoint> endpoint_;
+  std::string address_;
+};
+
 class OfiFabric final : public Fabric {
  public:
-  OfiFabric(UringLoop& loop, Offload& workers, std::string provider)
-      : loop_(loop), workers_(workers), provider_(std::move(provider)) {}
+  OfiFabric(UringLoop& loop, Offload& workers, const std::string& provider)
+      : context_{loop, workers, ofi_provider(provider), memory} {}
   Result<std::unique_ptr<FabricListener>> listen(const std::string& address) override {
-    TRY_ASSIGN(HostPort at, parse_host_port(address));
-    if (constexpr std::string_view kMappedIpv4 = "::ffff:"; at.host.starts_with(kMappedIpv4))
-      at.host.erase(0, kMappedIpv4.size());
+    TRY_ASSIGN(const std::string host, ip_host_of(address));
     // libfabric would pick any device, and so open a local cluster to the network.
-    if (provider_ != "tcp" && (at.host.starts_with("127.") || at.host == "::1"))
+    if (context_.provider.hardware && (host.starts_with("127.") || host == "::1"))
       return fail(Errc::unsupported, "the loopback interface has no RDMA device");
-    auto listener = std::make_unique<OfiListener>(loop_, workers_);
-    TRY(listener->open(provider_, at.host));
-    return listener;
+    return context_.provider.connected ? listen_with<OfiConnectedListener>(host)
+                                       : listen_with<OfiConnectionlessListener>(host);
   }
   Task<Result<std::shared_ptr<FabricLink>>> connect(std::string address, u64 token) override {
-    const HostPort to = co_await parse_host_port(address);
-    if (to.host.empty()) co_return fail(Errc::invalid_argument, "the peer's RDMA address has no host");
-    const auto link = std::make_shared<OfiLink>(loop_, workers_);
-    co_await link->connect(provider_, to, token);
+    const auto link = std::make_shared<OfiLink>(context_);
+    co_await link->connect(std::move(address), token);
     co_return std::shared_ptr<FabricLink>(link);
   }
 
  private:
-  UringLoop& loop_;
-  Offload& workers_;
-  std::string provider_;
+  template <class Listener>
+  Result<std::unique_ptr<FabricListener>> listen_with(const std::string& host) {
+    auto listener = std::make_unique<Listener>(context_);
+    TRY(listener->open(host));
+    return listener;
+  }
+
+  OfiContext context_;
 };
 
 // CAP_IPC_LOCK lifts the limit, but not in a user namespace. So ask the kernel, without touching a page.
@@ -116,12 +161,22 @@ Result<void> check_memlock() {
                           limit.rlim_cur / 1_KiB, kMinMemlock / 1_MiB));
 }
 
-Result<void> probe_fabric(const std::string& provider) {
-  if (provider != "tcp") TRY(check_memlock());
+// Returns the provider. verbs comes first, because peers of 0.3.0 have no other.
+Result<std::string> probe_fabric(const std::string& option) {
+  if (option == "auto" || ofi_provider(option).hardware) TRY(check_memlock());
   TRY(load_ofi());
-  TRY(find_ofi_device(provider, {}, 0));
-  return {};
+  if (option != "auto") {
+    TRY(find_ofi_device(ofi_provider(option), {}, 0));
+    return option;
+  }
+  for (const char* const candidate : {"verbs", "efa", "cxi"})
+    if (find_ofi_device(ofi_provider(candidate), {}, 0)) return candidate;
+  return fail(Errc::unavailable,
+              "libfabric finds no active verbs, efa or cxi device; see `fi_info -p NAME`, and for EFA or "
+              "Slingshot put the vendor's libfabric in LD_LIBRARY_PATH");
 }
+
+bool has_rdma_device() { return ::access("/dev/infiniband", F_OK) == 0 || ::access("/dev/cxi0", F_OK) == 0; }
 
 }  // namespace
 
@@ -136,15 +191,16 @@ void open_transport(Env& env, const TransportOptions& options) {
   transport.options = options;
   transport.unused.rdma_requested = options.mode == "rdma";
   // Loading libfabric takes tenths of a second, which a machine without a device must not pay.
-  const bool expected =
-      options.mode == "rdma" || (options.mode == "auto" && ::access("/dev/infiniband", F_OK) == 0);
+  const bool expected = options.mode == "rdma" || (options.mode == "auto" && detail::has_rdma_device());
   if (!expected) {
-    transport.why_off = options.mode == "tcp" ? "--transport is tcp" : "no RDMA device in /dev/infiniband";
-  } else if (const Result<void> usable = detail::probe_fabric(options.provider); !usable) {
+    transport.why_off =
+        options.mode == "tcp" ? "--transport is tcp" : "no RDMA device in /dev/infiniband or /dev/cxi0";
+  } else if (const Result<std::string> usable = detail::probe_fabric(options.provider); !usable) {
     transport.why_off = transport.unused.rdma = usable.error().text;
     log::warn("rdma", "RDMA is off, using TCP: " + transport.why_off);
   } else {
-    transport.fabric = dynamic_cast<detail::UringNetwork&>(env.network()).make_fabric(options.provider);
+    transport.options.provider = *usable;
+    transport.fabric = dynamic_cast<detail::UringNetwork&>(env.network()).make_fabric(*usable);
   }
 }
 

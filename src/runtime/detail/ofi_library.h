@@ -18,13 +18,22 @@ using OfiPtr = std::unique_ptr<T, OfiDeleter>;
 
 inline constexpr std::size_t kOfiQueueDepth = 32;  // transfers in flight on a link
 
+struct OfiProvider {
+  std::string name;        // libfabric's
+  bool connected = false;  // FI_EP_MSG; otherwise FI_EP_RDM
+  bool hardware = false;
+  bool uses_ip = true;
+};
+// For a value of --rdma-provider. Any other name means that software provider, without connections.
+OfiProvider ofi_provider(const std::string& option);
+
 Result<void> load_ofi();  // the functions below require its success
 
 // Fails if `status` is negative.
 Result<void> check_ofi(i64 status, std::string_view action);
 // Finds the device with the local address (`flags` FI_SOURCE), or with a route to the remote one. With an
-// empty host, any device. May block.
-Result<OfiPtr<fi_info>> find_ofi_device(const std::string& provider, const HostPort& at, u64 flags);
+// empty host, or a provider without IP, any device. May block.
+Result<OfiPtr<fi_info>> find_ofi_device(const OfiProvider& provider, const HostPort& at, u64 flags);
 Result<std::shared_ptr<fid_fabric>> open_ofi_fabric(const fi_info& info);
 
 // `open` stores a new object through its argument and returns a status.

@@ -2,82 +2,116 @@
 
 #include <endian.h>
 #include <rdma/fi_cm.h>
-#include <rdma/fi_errno.h>
-#include <rdma/fi_rma.h>
+
+#include "runtime/detail/ofi_address.h"
 
 namespace claudefs::runtime::detail {
 
+// The endpoint owns the registration, so that it outlasts an abandoned region.
 class OfiLink::Region final : public FabricRegion {
  public:
-  Region(OfiLink& link, Buffer buffer, OfiPtr<fid_mr> registration)
-      : link_(link), buffer_(std::move(buffer)), registration_(std::move(registration)) {}
+  Region(OfiLink& link, std::unique_ptr<OfiRegistration> memory)
+      : link_(link), memory_(memory.get()), remote_(link.endpoint_->domain().remote(*memory)) {
+    link_.endpoint_->keep_exposed(std::move(memory));
+  }
   ~Region() override {
-    if (registration_) link_.close("a transfer was abandoned");
+    if (memory_ != nullptr) link_.close("a transfer was abandoned");
   }
-  RemoteBuffer remote() const override {
-    return {link_.virtual_addresses_ ? reinterpret_cast<u64>(buffer_.data()) : 0,
-            fi_mr_key(registration_.get()), static_cast<u32>(buffer_.size())};
-  }
+  RemoteBuffer remote() const override { return remote_; }
   Task<void> release() override {
-    OfiPtr<fid_mr> registration = std::move(registration_);
-    co_await link_.workers_.run([&] { registration.reset(); });
+    if (link_.is_closed()) co_return;
+    const OfiEndpoint::Use use(*link_.endpoint_);
+    std::unique_ptr<OfiRegistration> memory = link_.endpoint_->take_exposed(std::exchange(memory_, nullptr));
+    co_await link_.context_.workers.run([&] { memory.reset(); });
   }
-  void* descriptor() const { return fi_mr_desc(registration_.get()); }
 
  private:
   OfiLink& link_;
-  Buffer buffer_;
-  OfiPtr<fid_mr> registration_;
+  const OfiRegistration* memory_;
+  RemoteBuffer remote_;
 };
 
-Result<void> OfiLink::open_endpoint(fi_info& info) {
-  virtual_addresses_ = (info.domain_attr->mr_mode & FI_MR_VIRT_ADDR) != 0;
-  TRY_ASSIGN(events_, open_ofi_events(*fabric_));
-  TRY_ASSIGN(domain_, open_ofi<fid_domain>("open a protection domain", [&](auto** out) {
-               return fi_domain(fabric_.get(), &info, out, nullptr);
-             }));
-  fi_cq_attr attributes{.size = 2 * kOfiQueueDepth, .format = FI_CQ_FORMAT_CONTEXT, .wait_obj = FI_WAIT_FD};
-  TRY_ASSIGN(completions_, open_ofi<fid_cq>("open a completion queue", [&](auto** out) {
-               return fi_cq_open(domain_.get(), &attributes, out, nullptr);
-             }));
-  TRY_ASSIGN(endpoint_, open_ofi<fid_ep>("open an endpoint", [&](auto** out) {
-               return fi_endpoint(domain_.get(), &info, out, nullptr);
-             }));
-  TRY(check_ofi(fi_ep_bind(endpoint_.get(), &events_->fid, 0), "bind an endpoint"));
-  TRY(check_ofi(fi_ep_bind(endpoint_.get(), &completions_->fid, FI_TRANSMIT | FI_RECV), "bind an endpoint"));
-  return check_ofi(fi_enable(endpoint_.get()), "enable an endpoint");
+// Leaves a transfer that has not completed to the endpoint.
+class OfiLink::Posted {
+ public:
+  Posted(OfiLink& link, OfiTransfer& transfer) : link_(link), transfer_(transfer) {}
+  ~Posted() {
+    if (transfer_.outcome) return;
+    link_.close("a transfer was abandoned");
+    link_.endpoint_->abandon(transfer_);
+  }
+
+ private:
+  OfiLink& link_;
+  OfiTransfer& transfer_;
+};
+
+OfiLink::OfiLink(OfiContext& context, std::shared_ptr<OfiEndpoint> shared)
+    : FabricLink(context.loop),
+      context_(context),
+      endpoint_(shared ? std::move(shared) : std::make_shared<OfiEndpoint>(context, false)) {
+  endpoint_->attach(*this);
 }
 
-Result<void> OfiLink::send_request(const std::string& provider, const HostPort& to, u64 token) {
+OfiLink::~OfiLink() {
+  close("the link is no longer used");
+  endpoint_->detach(*this);
+}
+
+Result<void> OfiLink::open_endpoint(const std::string& address, u64 token) {
+  const OfiProvider& provider = context_.provider;
+  TRY(parse_ofi_address(provider, address));
+  TRY_ASSIGN(const HostPort to, provider.uses_ip ? parse_host_port(address) : HostPort());
   TRY_ASSIGN(const OfiPtr<fi_info> info, find_ofi_device(provider, to, 0));
-  TRY_ASSIGN(fabric_, open_ofi_fabric(*info));
-  TRY(open_endpoint(*info));
-  token = htole64(token);
-  return check_ofi(fi_connect(endpoint_.get(), info->dest_addr, &token, sizeof token), "RDMA connection");
+  TRY_ASSIGN(auto fabric, open_ofi_fabric(*info));
+  TRY_ASSIGN(auto domain, OfiDomain::open(context_.memory, std::move(fabric), *info));
+  TRY(endpoint_->open(std::move(domain), *info));
+  if (provider.connected) {
+    token = htole64(token);
+    return check_ofi(fi_connect(endpoint_->handle(), info->dest_addr, &token, sizeof token),
+                     "RDMA connection");
+  }
+  TRY_ASSIGN(own_address_, ofi_address_of(provider, endpoint_->handle()->fid));
+  TRY_ASSIGN(peer_, endpoint_->add_peer(address));  // EFA serves only initiators in the address vector
+  return {};
 }
 
-Task<Result<void>> OfiLink::connect(std::string provider, HostPort to, u64 token) {
-  Result<void> sent;
-  co_await workers_.run([&] { sent = send_request(provider, to, token); });  // route resolution blocks
-  co_await std::move(sent);
-  start_watching();
-  co_return co_await wait_for(&connected_).result();
+Task<Result<void>> OfiLink::connect(std::string address, u64 token) {
+  Result<void> opened;
+  co_await context_.workers.run([&] { opened = open_endpoint(address, token); });  // route resolution blocks
+  co_await std::move(opened);
+  endpoint_->start();
+  co_await endpoint_->wait_until_connected();
+  co_return check_open();
 }
 
-void OfiLink::accept(std::shared_ptr<fid_fabric> fabric, fid_pep& listener, fi_info& request) {
-  fabric_ = std::move(fabric);
-  Result<void> done = open_endpoint(request);
-  if (done) done = check_ofi(fi_accept(endpoint_.get(), nullptr, 0), "accept an RDMA connection");
-  if (done) return start_watching();
+void OfiLink::accept(Result<std::shared_ptr<OfiDomain>> domain, fid_pep& listener, fi_info& request) {
+  Result<void> done = domain ? endpoint_->open(std::move(*domain), request) : fail(domain.error());
+  if (done) done = check_ofi(fi_accept(endpoint_->handle(), nullptr, 0), "accept an RDMA connection");
+  if (done) return endpoint_->start();
   // fi_endpoint() may consume the handle even if it fails.
-  if (!completions_) (void)fi_reject(&listener, request.handle, nullptr, 0);
+  if (!endpoint_->has_queues()) (void)fi_reject(&listener, request.handle, nullptr, 0);
   close(done.error().text);
 }
 
-// Closing an endpoint discards its operations. The queues are never read again, so their contexts may go.
+Result<void> OfiLink::set_peer(const std::string& address, const std::string& connected_from) {
+  TRY(check_open());
+  if (!endpoint_->is_shared() || peer_) return fail(Errc::invalid_argument, "the link already has a peer");
+  // Otherwise a client could make the node open TCP connections to any host.
+  if (context_.provider.uses_ip) {
+    TRY_ASSIGN(const std::string host, ip_host_of(address));
+    TRY_ASSIGN(const std::string expected, ip_host_of(connected_from));
+    if (host != expected)
+      return fail(Errc::invalid_argument,
+                  "the peer's RDMA address is not on " + expected + "; remove the node's --rdma-address");
+  }
+  TRY_ASSIGN(peer_, endpoint_->add_peer(address));
+  return {};
+}
+
 void OfiLink::disconnect() {
-  if (connected_) (void)fi_shutdown(endpoint_.get(), 0);
-  endpoint_.reset();
+  if (!endpoint_->is_shared()) endpoint_->close(reason());
+  peer_.reset();
   changed_.notify_all();
 }
 
@@ -86,56 +120,62 @@ Result<void> OfiLink::check_open() const {
   return {};
 }
 
-Task<Result<void>> OfiLink::wait_for(const bool* flag) {
-  while (!*flag && !is_closed()) co_await changed_.wait();
-  co_return check_open();
-}
-
-Task<Result<std::unique_ptr<OfiLink::Region>>> OfiLink::register_memory(Buffer buffer, u64 access) {
-  co_await wait_for(&connected_);
-  Result<OfiPtr<fid_mr>> registration;
-  const u64 key = ++last_key_;  // for providers that do not choose keys
-  co_await workers_.run([&] {
-    registration = open_ofi<fid_mr>("register memory (see `ulimit -l`)", [&](auto** out) {
-      return fi_mr_reg(domain_.get(), buffer.data(), buffer.size(), access, 0, key, 0, out, nullptr);
-    });
-  });
+// The caller holds a Use.
+Task<Result<std::unique_ptr<OfiRegistration>>> OfiLink::register_memory(Buffer buffer, u64 access) {
+  Result<std::unique_ptr<OfiRegistration>> memory;
+  const OfiDomain& domain = endpoint_->domain();
+  fid_ep* const endpoint = endpoint_->handle();
+  co_await context_.workers.run([&] { memory = domain.register_memory(buffer, access, endpoint); });
   co_await check_open();
-  if (!registration) co_return fail(registration.error());
-  co_return std::make_unique<Region>(*this, std::move(buffer), std::move(*registration));
+  co_return std::move(memory);
 }
 
 Task<Result<std::unique_ptr<FabricRegion>>> OfiLink::expose(Buffer buffer, RemoteAccess access) {
+  CFS_CHECK(!endpoint_->is_shared());
+  co_await check_open();
+  const OfiEndpoint::Use use(*endpoint_);
   const u64 flags = access == RemoteAccess::read ? FI_REMOTE_READ : FI_REMOTE_WRITE;
-  co_return std::unique_ptr<FabricRegion>(co_await register_memory(std::move(buffer), flags));
+  std::unique_ptr<OfiRegistration> memory = co_await register_memory(std::move(buffer), flags);
+  co_return std::unique_ptr<FabricRegion>(std::make_unique<Region>(*this, std::move(memory)));
 }
 
-Task<Result<void>> OfiLink::transfer(Buffer local, RemoteBuffer remote, u64 direction) {
-  bool done = false;
-  const std::unique_ptr<Region> region = co_await register_memory(local, direction);
-  const iovec here{local.data(), local.size()};
-  const fi_rma_iov there{remote.address, local.size(), remote.key};
-  void* descriptor = region->descriptor();
-  const fi_msg_rma message{.msg_iov = &here,
-                           .desc = &descriptor,
-                           .iov_count = 1,
-                           .rma_iov = &there,
-                           .rma_iov_count = 1,
-                           .context = &done};
-  for (;;) {
-    // The reply follows on another connection, so a write must have arrived, and not only left. verbs
-    // ignores the flag, but on InfiniBand and RoCE a write completes only when the peer's card has
-    // acknowledged it.
-    const ssize_t status = direction == FI_READ
-                               ? fi_readmsg(endpoint_.get(), &message, FI_COMPLETION)
-                               : fi_writemsg(endpoint_.get(), &message, FI_COMPLETION | FI_DELIVERY_COMPLETE);
-    if (status == 0) break;
-    if (status != -FI_EAGAIN) co_return check_ofi(status, "start an RDMA transfer");
-    co_await loop_.sleep(1ms);
+Task<void> OfiLink::copy(ByteSpan from, std::byte* to) {
+  constexpr std::size_t kMaxCopyOnReactor = 128_KiB;
+  if (from.size() <= kMaxCopyOnReactor)
+    copy_bytes(from, to);
+  else
+    co_await context_.workers.run([=] { copy_bytes(from, to); });
+}
+
+Task<Result<void>> OfiLink::run_transfer(std::shared_ptr<OfiTransfer> transfer, std::size_t bytes,
+                                         RemoteBuffer remote, u64 direction) {
+  for (;; co_await context_.loop.sleep(1ms)) {
     co_await check_open();
+    if (co_await endpoint_->post(transfer, bytes, remote, direction)) break;
   }
-  co_await wait_for(&done);
-  co_await region->release();
+  const Posted posted(*this, *transfer);
+  while (!transfer->outcome && !is_closed()) co_await changed_.wait();
+  if (transfer->outcome && !*transfer->outcome) close(transfer->outcome->error().text);
+  co_return check_open();
+}
+
+// The provider sees only pooled buffers, so a late transfer cannot reach `local`.
+Task<Result<void>> OfiLink::transfer(Buffer local, RemoteBuffer remote, u64 direction) {
+  co_await endpoint_->wait_until_connected();
+  co_await check_open();
+  if (!context_.provider.connected && !peer_)
+    co_return fail(Errc::invalid_argument, "the peer has not sent its RDMA address");
+  const OfiEndpoint::Use use(*endpoint_);
+  const std::size_t size = OfiDomain::pooled_size(local.size());
+  const auto transfer = std::make_shared<OfiTransfer>(endpoint_->domain().take_idle(size), peer_, &changed_);
+  if (!transfer->memory)
+    transfer->memory = co_await register_memory(Buffer::allocate(size, 4_KiB), FI_READ | FI_WRITE);
+  const MutableByteSpan pooled = transfer->memory->buffer().mutable_span().first(local.size());
+  if (direction == FI_WRITE) co_await copy(local, pooled.data());
+  co_await run_transfer(transfer, local.size(), remote, direction);
+  if (direction == FI_READ) co_await copy(pooled, local.data());
+  OfiRegistrations surplus = endpoint_->domain().keep_idle(std::move(transfer->memory));
+  if (!surplus.empty()) co_await context_.workers.run([&] { surplus.clear(); });
   co_return Result<void>();
 }
 
@@ -149,44 +189,6 @@ Task<Result<Buffer>> OfiLink::read(RemoteBuffer from) {
 Task<Result<void>> OfiLink::write(Buffer bytes, RemoteBuffer to) {
   const Semaphore::Permit slot = co_await slots_.acquire();
   co_return co_await transfer(std::move(bytes), to, FI_WRITE).result();
-}
-
-void OfiLink::start_watching() {
-  watchers_.spawn(watch(&events_->fid, &OfiLink::drain_events));
-  // Software providers serve the peer's transfers while this queue is read.
-  watchers_.spawn(watch(&completions_->fid, &OfiLink::drain_completions));
-}
-
-Task<void> OfiLink::watch(fid* queue, Result<void> (OfiLink::*drain)()) {
-  while (!is_closed()) {
-    Result<void> fine = (this->*drain)();
-    if (fine) fine = co_await wait_for_ofi(&loop_, fabric_.get(), queue);
-    if (!fine) close(fine.error().text);
-  }
-}
-
-Result<void> OfiLink::drain_events() {
-  for (;;) {
-    TRY_ASSIGN(const std::optional<OfiEvent> event, read_ofi_event(*events_));
-    if (!event) return {};
-    if (event->kind == FI_SHUTDOWN) return fail(Errc::connection_lost, "the peer closed the RDMA connection");
-    connected_ |= event->kind == FI_CONNECTED;
-    changed_.notify_all();
-  }
-}
-
-Result<void> OfiLink::drain_completions() {
-  std::array<fi_cq_entry, kOfiQueueDepth> entries{};
-  ssize_t count = fi_cq_read(completions_.get(), entries.data(), entries.size());
-  if (count == -FI_EAGAIN) return {};
-  if (fi_cq_err_entry error{};
-      count == -FI_EAVAIL && fi_cq_readerr(completions_.get(), &error, 0) > 0 && error.err != 0)
-    count = -std::abs(error.err);
-  TRY(check_ofi(count, "RDMA transfer"));
-  for (const fi_cq_entry& entry : std::span(entries).first(static_cast<std::size_t>(count)))
-    if (entry.op_context != nullptr) *static_cast<bool*>(entry.op_context) = true;
-  changed_.notify_all();
-  return {};
 }
 
 }  // namespace claudefs::runtime::detail

@@ -1,52 +1,45 @@
-// A connected endpoint of libfabric. It has its own protection domain, so its keys are void on other links.
+// A link over libfabric. The caller's end has its own endpoint and protection domain, so its keys are void on
+// other links. A server's ends expose nothing, and share a domain, or without connections an endpoint.
 #pragma once
 
-#include <rdma/fi_endpoint.h>
-
-#include "runtime/detail/ofi_queues.h"
-#include "runtime/fabric.h"
+#include "runtime/detail/ofi_endpoint.h"
 
 namespace claudefs::runtime::detail {
 
 class OfiLink final : public FabricLink {
  public:
-  OfiLink(UringLoop& loop, Offload& workers) : FabricLink(loop), loop_(loop), workers_(workers) {}
+  // Without `shared`, the link has its own endpoint, which connect() or accept() opens.
+  explicit OfiLink(OfiContext& context, std::shared_ptr<OfiEndpoint> shared = nullptr);
+  ~OfiLink() override;
 
-  Task<Result<void>> connect(std::string provider, HostPort to, u64 token);
-  void accept(std::shared_ptr<fid_fabric> fabric, fid_pep& listener, fi_info& request);
+  Task<Result<void>> connect(std::string address, u64 token);
+  void accept(Result<std::shared_ptr<OfiDomain>> domain, fid_pep& listener, fi_info& request);
 
+  std::string own_address() const override { return own_address_; }
+  Result<void> set_peer(const std::string& address, const std::string& connected_from) override;
   Task<Result<std::unique_ptr<FabricRegion>>> expose(Buffer buffer, RemoteAccess access) override;
   Task<Result<Buffer>> read(RemoteBuffer from) override;
   Task<Result<void>> write(Buffer bytes, RemoteBuffer to) override;
 
  private:
   class Region;
+  class Posted;
 
   void disconnect() override;
   Result<void> check_open() const;
-  Result<void> open_endpoint(fi_info& info);
-  Result<void> send_request(const std::string& provider, const HostPort& to, u64 token);
-  Task<Result<void>> wait_for(const bool* flag);
-  Task<Result<std::unique_ptr<Region>>> register_memory(Buffer buffer, u64 access);
+  Result<void> open_endpoint(const std::string& address, u64 token);
+  Task<Result<std::unique_ptr<OfiRegistration>>> register_memory(Buffer buffer, u64 access);
+  Task<void> copy(ByteSpan from, std::byte* to);
+  Task<Result<void>> run_transfer(std::shared_ptr<OfiTransfer> transfer, std::size_t bytes,
+                                  RemoteBuffer remote, u64 direction);
   Task<Result<void>> transfer(Buffer local, RemoteBuffer remote, u64 direction);
-  void start_watching();
-  Task<void> watch(fid* queue, Result<void> (OfiLink::*drain)());
-  Result<void> drain_events();
-  Result<void> drain_completions();
 
-  UringLoop& loop_;
-  Offload& workers_;
-  std::shared_ptr<fid_fabric> fabric_;
-  OfiPtr<fid_eq> events_;
-  OfiPtr<fid_domain> domain_;
-  OfiPtr<fid_cq> completions_;
-  OfiPtr<fid_ep> endpoint_;
-  bool virtual_addresses_ = false;  // otherwise peers address a region by offset
-  bool connected_ = false;
-  u64 last_key_ = 0;
-  Semaphore slots_{loop_, kOfiQueueDepth};
-  Condition changed_{loop_};
-  Scope watchers_{loop_};
+  OfiContext& context_;
+  std::shared_ptr<OfiEndpoint> endpoint_;
+  std::string own_address_;
+  OfiPeer peer_;
+  Semaphore slots_{context_.loop, kOfiQueueDepth};
+  Condition changed_{context_.loop};
 };
 
 }  // namespace claudefs::runtime::detail

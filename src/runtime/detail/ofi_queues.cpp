@@ -8,8 +8,8 @@
 
 namespace claudefs::runtime::detail {
 
-Result<OfiPtr<fid_eq>> open_ofi_events(fid_fabric& fabric) {
-  fi_eq_attr attributes{.wait_obj = FI_WAIT_FD};
+Result<OfiPtr<fid_eq>> open_ofi_events(fid_fabric& fabric, fi_wait_obj wait) {
+  fi_eq_attr attributes{.wait_obj = wait};
   return open_ofi<fid_eq>("open an event queue",
                           [&](auto** out) { return fi_eq_open(&fabric, &attributes, out, nullptr); });
 }

@@ -14,7 +14,7 @@ struct OfiEvent {
   u64 token = 0;         // of a request
 };
 
-Result<OfiPtr<fid_eq>> open_ofi_events(fid_fabric& fabric);
+Result<OfiPtr<fid_eq>> open_ofi_events(fid_fabric& fabric, fi_wait_obj wait);
 // Nothing if the queue is empty.
 Result<std::optional<OfiEvent>> read_ofi_event(fid_eq& queue);
 // Returns when the queue may have entries, or the provider has work to do. Always yields.
