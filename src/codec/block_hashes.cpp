@@ -15,6 +15,15 @@ std::vector<BlockHash> hash_blocks(const DomainKey& domain, ByteSpan content, st
   return nodes;
 }
 
+std::vector<BlockHash> merge_blocks(const DomainKey& domain, std::vector<BlockHash> blocks,
+                                    std::size_t length) {
+  if (length == kBlockLength) return blocks;
+  const SecretKey key = detail::derive_key(domain, detail::kHashPurpose);
+  for (std::size_t covered = kBlockLength; covered < length; covered *= 2)
+    blocks = detail::level_above(key, blocks);
+  return blocks;
+}
+
 ChunkHash hash_of_blocks(const DomainKey& domain, std::span<const BlockHash> blocks) {
   return {detail::root_above(detail::derive_key(domain, detail::kHashPurpose), blocks)};
 }

@@ -20,7 +20,12 @@ constexpr std::size_t blocks_in(std::size_t length) { return (length + kBlockLen
 // `content` begins with the block of this number, and ends with a block or with the chunk.
 std::vector<BlockHash> hash_blocks(const DomainKey& domain, ByteSpan content, std::size_t first_block = 0);
 
-// Returns what hash_chunk() does. `blocks` are all of a chunk that has two or more.
+// The nodes that cover `length` bytes each, which is kBlockLength times a power of two. `blocks` begin at a
+// multiple of it, in a chunk that is longer.
+std::vector<BlockHash> merge_blocks(const DomainKey& domain, std::vector<BlockHash> blocks,
+                                    std::size_t length);
+
+// Returns what hash_chunk() does. `blocks` are all of a chunk, merged or not, and two or more.
 ChunkHash hash_of_blocks(const DomainKey& domain, std::span<const BlockHash> blocks);
 
 }  // namespace claudefs::codec

@@ -81,14 +81,14 @@ DomainKey unencrypted_domain(const DomainKey& domain) {
 }
 
 Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const ChunkKeys& keys, const ChunkHash& hash,
-                          ByteSpan plain) {
+                          ByteSpan plain, PieceIndex* pieces) {
   TRY(check_length(plain));
   const auto length = static_cast<std::uint32_t>(plain.size());
   ChunkHeader header{.encrypted = options.encrypt, .plain_length = length, .body_length = length};
   Buffer stored = Buffer::allocate(detail::stored_size(header));
   const MutableByteSpan body = stored.mutable_span().subspan(detail::body_offset(header), length);
   const bool in_pieces = options.in_pieces && plain.size() > kPieceLength;
-  const std::size_t packed = in_pieces ? compress_in_pieces(options.compression, plain, body)
+  const std::size_t packed = in_pieces ? compress_in_pieces(options.compression, plain, body, pieces)
                                        : compress(options.compression, plain, body);
   if (packed == 0) return finish(keys, hash, header, plain, std::move(stored));
   header.encoding = options.compression.by == Compressor::zstd ? ChunkEncoding::zstd : ChunkEncoding::lz4;
@@ -147,9 +147,8 @@ Result<Buffer> reencrypt_chunk(const ChunkKeys& from, const ChunkKeys& to, const
     return damaged(hash, "the content has another hash");
   Buffer chunk = finish(to, hash, header, content, Buffer::allocate(length));
   if (length == stored.size()) return chunk;
-  const Result<ChunkProof> proof = open_proof(from, hash, header, stored.slice(length));
-  if (!proof) return chunk;
-  return Buffer::join(std::vector{chunk, seal_proof(to, hash, chunk, proof->blocks)});
+  const Buffer proof = reencrypt_proof(from, to, hash, chunk, stored.slice(length));
+  return proof.empty() ? chunk : Buffer::join(std::vector{chunk, proof});
 }
 
 Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const DomainKey& domain, const ChunkHash& hash,

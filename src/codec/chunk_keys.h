@@ -23,7 +23,7 @@ KeyEpoch key_epoch_of(ByteSpan stored);
 
 // Like those in chunk_frame.h, which use epoch 0.
 Result<Buffer> seal_chunk(const ChunkCodecOptions& options, const ChunkKeys& keys, const ChunkHash& hash,
-                          ByteSpan plain);
+                          ByteSpan plain, PieceIndex* pieces = nullptr);
 Result<Buffer> seal_delta(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan plain, DeltaBase base,
                           bool encrypt = true);
 Result<Buffer> open_chunk(const ChunkKeys& keys, const ChunkHash& expected, const Buffer& stored,

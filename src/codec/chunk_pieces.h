@@ -11,8 +11,7 @@
 
 #include "base/buffer.h"
 #include "base/result.h"
-#include "codec/chunk_proof.h"
-#include "codec/detail/lz4_pieces.h"
+#include "codec/piece_proof.h"
 
 namespace claudefs::codec {
 
@@ -24,12 +23,10 @@ class PieceTable {
                                           ByteSpan plain);
   // For a chunk that is stored raw. `proof` comes from open_proof().
   PieceTable(const ChunkHeader& header, ChunkProof proof);
+  // For a compressed chunk. `proof` comes from open_piece_proof().
+  PieceTable(const PieceLayout& layout, PieceProof proof);
 
-  struct Range {
-    std::uint32_t offset = 0;
-    std::uint32_t length = 0;
-    bool operator==(const Range&) const = default;
-  };
+  using Range = ByteRange;
   // The bytes of the stored chunk that open() needs for a part of the content. The part is not empty, and
   // lies within the content.
   Range stored_range(Range part) const;
@@ -41,24 +38,19 @@ class PieceTable {
   bool is_encrypted() const { return header_.encrypted; }
   std::uint32_t plain_length() const { return header_.plain_length; }
   std::size_t memory() const {
-    return sizeof *this + proof_.blocks.size() * sizeof(BlockHash) + ends_.size() * sizeof(std::uint32_t) +
-           lz4_.size() * sizeof(detail::Lz4Piece);
+    return sizeof *this + proof_.blocks.size() * sizeof(BlockHash) +
+           pieces_.ends.size() * sizeof(std::uint32_t) + pieces_.lz4.size() * sizeof(detail::Lz4Piece);
   }
 
  private:
   void find_pieces(ByteSpan body);
-  std::size_t first_piece(Range part) const { return part.offset / piece_length_; }
-  std::size_t last_piece(Range part) const { return (part.offset + part.length - 1) / piece_length_; }
-  std::uint32_t begin_of(std::size_t piece) const { return piece == 0 ? 0 : ends_[piece - 1]; }
   void decrypt(const SecretKey& key, std::size_t body_offset, ByteSpan stored, MutableByteSpan out) const;
   Result<> unpack(const SecretKey& key, Range part, ByteSpan stored, MutableByteSpan out) const;
 
   ChunkHeader header_;
   ChunkProof proof_;
-  // Only of compressed chunks:
-  std::uint32_t piece_length_ = 0;
-  std::vector<std::uint32_t> ends_;    // of the pieces, in the body
-  std::vector<detail::Lz4Piece> lz4_;  // of an LZ4 block, what the pieces' bytes do not say
+  std::uint32_t hashed_length_ = kBlockLength;  // what each of its hashes covers
+  PieceIndex pieces_;                           // only of compressed chunks
 };
 
 }  // namespace claudefs::codec

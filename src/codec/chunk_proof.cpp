@@ -4,7 +4,8 @@
 
 #include "base/mutant.h"
 #include "codec/chunk_name.h"
-#include "codec/detail/chunk_layout.h"
+#include "codec/detail/proof_frame.h"
+#include "codec/piece_proof.h"
 
 namespace claudefs::codec {
 namespace {
@@ -24,7 +25,7 @@ ChunkHeader raw_header(std::size_t length, bool encrypted) {
 }
 
 ChunkHeader header_of_proof(const ChunkHeader& chunk) {
-  return raw_header(proof_length(chunk.plain_length) - kMaxChunkOverhead, true);
+  return detail::proof_header(proof_length(chunk.plain_length));
 }
 
 }  // namespace
@@ -40,18 +41,8 @@ Buffer seal_proof(const ChunkKeys& keys, const ChunkHash& hash, ByteSpan stored,
                   std::span<const BlockHash> blocks) {
   const ChunkHeader chunk = detail::read_header(stored);
   if (!is_provable(chunk)) return {};
-  const ChunkHeader header = header_of_proof(chunk);
-  Buffer proof = Buffer::allocate(detail::stored_size(header));
-  const MutableByteSpan out = proof.mutable_span();
-  detail::put_header(header, key_epoch_of(stored), out);
   // Any nonce is safe: the key comes from the chunk's hash, and only one list of blocks gives that hash.
-  const AeadNonce nonce = detail::nonce_in(chunk, stored);
-  const AeadTag tag = aead_seal({key_of_proof(keys, hash), nonce, {}}, std::as_bytes(blocks),
-                                out.subspan(detail::body_offset(header), header.body_length));
-  std::ranges::copy(nonce, out.subspan(detail::nonce_offset(header)).begin());
-  std::ranges::copy(tag, out.last(detail::kTag).begin());
-  detail::put_checksum(out);
-  return proof;
+  return detail::seal_proof_frame(key_of_proof(keys, hash), stored, {}, std::as_bytes(blocks));
 }
 
 Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, const ChunkHeader& chunk,
@@ -59,9 +50,8 @@ Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, cons
   TRY_ASSIGN(const ChunkHeader header, check_chunk(proof));
   if (header != header_of_proof(chunk)) return detail::damaged(hash, "no proof lies behind it");
   ChunkProof out{detail::nonce_in(header, proof), std::vector<BlockHash>(blocks_in(chunk.plain_length))};
-  if (!aead_open({key_of_proof(keys, hash), out.nonce, {}},
-                 proof.subspan(detail::body_offset(header), header.body_length), detail::tag_in(proof),
-                 std::as_writable_bytes(std::span(out.blocks))))
+  if (!detail::open_proof_frame(key_of_proof(keys, hash), proof,
+                                std::as_writable_bytes(std::span(out.blocks))))
     return detail::damaged(hash, "its proof does not decrypt");
   // The tag is not enough: each writer of the domain has the key.
   if (!is_name_of(hash, hash_of_blocks(keys.domain, out.blocks)) && !CFS_MUTANT(codec_proof_believed))
@@ -69,8 +59,21 @@ Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, cons
   return out;
 }
 
+Buffer reencrypt_proof(const ChunkKeys& from, const ChunkKeys& to, const ChunkHash& hash, ByteSpan stored,
+                       ByteSpan proof) {
+  if (const std::optional<PieceLayout> layout = find_piece_proof(stored.size(), proof)) {
+    const Result<PieceProof> opened = open_piece_proof(from, hash, *layout, proof);
+    return opened ? seal_piece_proof(to, hash, stored, *opened) : Buffer();
+  }
+  const Result<ChunkProof> opened = open_proof(from, hash, detail::read_header(stored), proof);
+  return opened ? seal_proof(to, hash, stored, opened->blocks) : Buffer();
+}
+
 std::size_t find_proof(ByteSpan stored, ByteSpan behind) {
   const ChunkHeader chunk = detail::read_header(stored);
+  if (const std::optional<PieceLayout> layout = find_piece_proof(stored.size(), behind))
+    return layout->chunk == chunk && layout->nonce == detail::nonce_in(chunk, stored) ? layout->proof_length()
+                                                                                      : 0;
   const std::size_t length = proof_length(chunk.plain_length);
   if (!is_provable(chunk) || behind.size() < length) return 0;
   const Result<ChunkHeader> header = check_chunk(behind.first(length));

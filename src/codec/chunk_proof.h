@@ -17,8 +17,8 @@ constexpr std::size_t proof_length(std::size_t plain_length) {
   return kMaxChunkOverhead + blocks_in(plain_length) * sizeof(BlockHash);
 }
 
-// Only long chunks that are stored raw have proofs. Returns the header of such a chunk, if these can be its
-// lengths.
+// Long chunks that are stored raw have these proofs; for compressed ones see piece_proof.h. Returns the
+// header of such a chunk, if these can be its lengths.
 std::optional<ChunkHeader> provable_header(std::size_t plain_length, std::size_t stored_length);
 
 // `stored` comes from seal_chunk(), and `blocks` are those of its content. Empty if such a chunk has no
@@ -34,8 +34,12 @@ struct ChunkProof {
 Result<ChunkProof> open_proof(const ChunkKeys& keys, const ChunkHash& hash, const ChunkHeader& chunk,
                               ByteSpan proof);
 
-// For nodes that move chunks, so it needs no key. Returns the length of the proof that `behind` begins with,
-// or 0. `stored` must have passed check_chunk().
+// For a proof of either kind. `stored` is its chunk under the new key. Empty if the proof is wrong.
+Buffer reencrypt_proof(const ChunkKeys& from, const ChunkKeys& to, const ChunkHash& hash, ByteSpan stored,
+                       ByteSpan proof);
+
+// For nodes that move chunks, so it needs no key. Returns the length of the proof of either kind that
+// `behind` begins with, or 0. `stored` must have passed check_chunk().
 std::size_t find_proof(ByteSpan stored, ByteSpan behind);
 
 }  // namespace claudefs::codec

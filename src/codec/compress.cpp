@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "codec/detail/lz4_pieces.h"
 #include "codec/detail/zstd_pieces.h"
+#include "codec/piece_index.h"
 
 namespace claudefs::codec {
 
@@ -58,12 +59,22 @@ std::size_t compress(const Compression& how, ByteSpan plain, MutableByteSpan out
   return how.by == Compressor::zstd ? compress_zstd(how.level, plain, room) : compress_lz4(plain, room);
 }
 
-std::size_t compress_in_pieces(const Compression& how, ByteSpan plain, MutableByteSpan out) {
+std::size_t compress_in_pieces(const Compression& how, ByteSpan plain, MutableByteSpan out,
+                               PieceIndex* index) {
   CFS_CHECK(out.size() >= compressed_room(plain.size()));
   if (plain.empty() || how.by == Compressor::none) return 0;
   const MutableByteSpan room = out.first(compressed_room(plain.size()));
-  if (how.by == Compressor::zstd) return detail::pack_zstd_pieces(how.level, kPieceLength, plain, room);
-  return looks_compressible(plain) ? detail::pack_lz4_pieces(kPieceLength, plain, room) : 0;
+  if (how.by == Compressor::zstd) {
+    const std::size_t size = detail::pack_zstd_pieces(how.level, kPieceLength, plain, room);
+    if (index != nullptr && size != 0)
+      *index = {kPieceLength, detail::find_zstd_pieces(room.first(size), plain.size()).ends, {}};
+    return size;
+  }
+  if (!looks_compressible(plain)) return 0;
+  std::vector<detail::Lz4Piece> pieces;
+  const std::size_t size = detail::pack_lz4_pieces(kLz4PieceLength, plain, room, &pieces);
+  if (index != nullptr && size != 0) *index = PieceIndex::of_lz4(kLz4PieceLength, std::move(pieces));
+  return size;
 }
 
 Result<> decompress_lz4(ByteSpan packed, MutableByteSpan out) {

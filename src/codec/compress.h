@@ -30,11 +30,14 @@ struct Compression {
 std::size_t compress(const Compression& how, ByteSpan plain, MutableByteSpan out);
 std::size_t compressed_room(std::size_t plain_size);
 
-// Long content is compressed in pieces of this length, which can be unpacked alone. Shorter pieces are read
-// faster, and compress worse: those of 32 KiB need up to a tenth more space than the whole, these hardly any.
+// Longer content is compressed in pieces, which can be unpacked alone. No piece is longer.
 inline constexpr std::size_t kPieceLength = 64 << 10;
-// Like compress(). The decompressors below see no difference.
-std::size_t compress_in_pieces(const Compression& how, ByteSpan plain, MutableByteSpan out);
+// Shorter pieces are read faster, and need up to a tenth more space until they are recompressed.
+inline constexpr std::size_t kLz4PieceLength = 32 << 10;
+struct PieceIndex;
+// Like compress(). The decompressors below see no difference. `index` is valid unless the result is 0.
+std::size_t compress_in_pieces(const Compression& how, ByteSpan plain, MutableByteSpan out,
+                               PieceIndex* index = nullptr);
 
 // Errors: corrupt if `packed` does not give exactly out.size() bytes; `out` is then undefined.
 Result<> decompress_lz4(ByteSpan packed, MutableByteSpan out);

@@ -112,11 +112,51 @@ class BlockWriter {
   bool fits_ = true;
 };
 
+class PieceCutter {
+ public:
+  PieceCutter(std::size_t piece_length, std::size_t plain_length)
+      : piece_length_(piece_length), plain_length_(plain_length) {}
+  // Needs the last sequence, and each that has a border. `plain`: the content before it.
+  void note(const Sequence& sequence, std::size_t plain) {
+    for (; border_ <= plain + sequence.literals && border_ < plain_length_; border_ += piece_length_) {
+      const std::size_t before = border_ - plain;
+      const std::size_t here = border_ == 0 ? 0 : sequence.literals_at + before;
+      if (border_ != 0) complete(here, sequence, before);
+      begin_ = here;
+      piece_ = {};
+      piece_.literals_at = static_cast<std::uint32_t>(sequence.literals_at + before - begin_);
+      piece_.literals = static_cast<std::uint32_t>(sequence.literals - before);
+      piece_.match = sequence.match;
+    }
+    if (sequence.match_length == 0) complete(sequence.end, sequence, sequence.literals);
+  }
+  std::vector<Lz4Piece> take() { return std::move(pieces_); }
+
+ private:
+  void complete(std::size_t end, const Sequence& last, std::size_t literals) {
+    piece_.end = static_cast<std::uint32_t>(end);
+    piece_.last_token = static_cast<std::uint32_t>(std::max(last.token, begin_) - begin_);
+    piece_.last_literals = static_cast<std::uint32_t>(literals);
+    pieces_.push_back(piece_);
+  }
+  std::size_t piece_length_, plain_length_;
+  std::vector<Lz4Piece> pieces_;
+  Lz4Piece piece_;          // the one that is not complete yet
+  std::size_t begin_ = 0;   // where it begins in the block
+  std::size_t border_ = 0;  // in the content: the next one that is not yet found
+};
+
 }  // namespace
 
-std::size_t pack_lz4_pieces(std::size_t piece_length, ByteSpan plain, MutableByteSpan out) {
+std::size_t pack_lz4_pieces(std::size_t piece_length, ByteSpan plain, MutableByteSpan out,
+                            std::vector<Lz4Piece>* pieces) {
   CFS_CHECK(piece_length <= kPieceLength);
   BlockWriter writer(out);
+  PieceCutter cutter(piece_length, plain.size());
+  // `token`: the place of a sequence that has just been written.
+  const auto note = [&](std::size_t token, std::size_t before) {
+    if (writer.size() != 0) cutter.note(*read_sequence(out.first(writer.size()), token), before);
+  };
   // On the stack, because the system takes long to give new memory.
   std::array<std::byte, LZ4_COMPRESSBOUND(kPieceLength)> alone;
   std::size_t waiting = 0;  // literals before this piece that belong to its first sequence
@@ -129,58 +169,41 @@ std::size_t pack_lz4_pieces(std::size_t piece_length, ByteSpan plain, MutableByt
     const ByteSpan block = ByteSpan(alone).first(static_cast<std::size_t>(size));
     const Sequence first = *read_sequence(block, 0), last = *read_sequence(block, last_token_of(block));
     if (first.match_length != 0) {
+      const std::size_t token = writer.size();
       writer.token(waiting + first.literals, first.match);
       writer.bytes(plain.subspan(begin - waiting, waiting + first.literals));
       const std::size_t rest = first.literals_at + first.literals;
       writer.bytes(block.subspan(rest, last.token - rest));
+      note(token, begin - waiting);
       waiting = 0;
     }
     waiting += last.literals;
   }
+  const std::size_t token = writer.size();
   writer.token(waiting, 0);
   writer.bytes(plain.last(waiting));
+  note(token, plain.size() - waiting);
+  if (pieces != nullptr) *pieces = cutter.take();
   return writer.size();
 }
 
 std::vector<Lz4Piece> find_lz4_pieces(std::size_t piece_length, ByteSpan packed, std::size_t plain_length) {
-  std::vector<Lz4Piece> out;
-  Lz4Piece piece;          // the one that is not complete yet
-  std::size_t begin = 0;   // where it begins in the block
-  std::size_t border = 0;  // and in the content: the next border that is not yet found
+  PieceCutter cutter(piece_length, plain_length);
   std::size_t plain = 0;
-  const auto complete = [&](std::size_t end, const Sequence& last, std::size_t literals) {
-    piece.end = static_cast<std::uint32_t>(end);
-    piece.last_token = static_cast<std::uint32_t>(std::max(last.token, begin) - begin);
-    piece.last_literals = static_cast<std::uint32_t>(literals);
-    out.push_back(piece);
-  };
   for (std::size_t at = 0; at < packed.size();) {
     const std::optional<Sequence> sequence = read_sequence(packed, at);
     if (!sequence || sequence->literals > plain_length - plain) return {};
-    const std::size_t literals_end = plain + sequence->literals;
-    for (; border <= literals_end && border < plain_length; border += piece_length) {
-      const std::size_t before = border - plain;
-      const std::size_t here = border == 0 ? 0 : sequence->literals_at + before;
-      if (border != 0) complete(here, *sequence, before);
-      begin = here;
-      piece = {};
-      piece.literals_at = static_cast<std::uint32_t>(sequence->literals_at + before - begin);
-      piece.literals = static_cast<std::uint32_t>(sequence->literals - before);
-      piece.match = sequence->match;
-    }
-    plain = literals_end;
+    cutter.note(*sequence, plain);
+    plain += sequence->literals;
     at = sequence->end;
-    if (sequence->match_length == 0) {
-      complete(at, *sequence, sequence->literals);
-      break;
-    }
+    if (sequence->match_length == 0) break;
     const std::size_t in_piece = plain % piece_length;
     if (sequence->distance == 0 || sequence->distance > in_piece ||
         sequence->match_length > piece_length - in_piece || sequence->match_length > plain_length - plain)
       return {};
     plain += sequence->match_length;
   }
-  return plain == plain_length ? out : std::vector<Lz4Piece>();
+  return plain == plain_length ? cutter.take() : std::vector<Lz4Piece>();
 }
 
 Result<> unpack_lz4_piece(const Lz4Piece& piece, ByteSpan packed, MutableByteSpan out) {

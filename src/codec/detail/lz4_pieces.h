@@ -15,9 +15,6 @@
 
 namespace claudefs::codec::detail {
 
-// Returns the length, or 0 if the block does not fit into `out`.
-std::size_t pack_lz4_pieces(std::size_t piece_length, ByteSpan plain, MutableByteSpan out);
-
 struct Lz4Piece {
   std::uint32_t end = 0;  // in the block; the next piece begins there
   // Of the first sequence; places are counted from where the piece begins.
@@ -27,7 +24,14 @@ struct Lz4Piece {
   // Of the last sequence; its literals end with the piece.
   std::uint32_t last_token = 0;
   std::uint32_t last_literals = 0;
+  bool operator==(const Lz4Piece&) const = default;
 };
+
+// Returns the length, or 0 if the block does not fit into `out`. Else `pieces` gets what find_lz4_pieces()
+// would return.
+std::size_t pack_lz4_pieces(std::size_t piece_length, ByteSpan plain, MutableByteSpan out,
+                            std::vector<Lz4Piece>* pieces = nullptr);
+
 // Returns nothing if something in the block refers from one piece to another, or if it does not give
 // `plain_length` bytes.
 std::vector<Lz4Piece> find_lz4_pieces(std::size_t piece_length, ByteSpan packed, std::size_t plain_length);

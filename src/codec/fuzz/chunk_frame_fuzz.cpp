@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <cstdlib>
+#include <cstring>
 
 #include "base/crc32c.h"
 #include "codec/chunk_frame.h"
 #include "codec/chunk_pieces.h"
+#include "codec/detail/chunk_layout.h"
 
 namespace {
 
@@ -46,12 +48,39 @@ void open_forged_proof(const Buffer& proof) {
   const std::size_t plain_length = length / sizeof(BlockHash) * kBlockLength;
   if (const auto chunk = provable_header(plain_length, plain_length + kMaxChunkOverhead))
     require(!open_proof({}, {}, *chunk, proof));
+  // The last end of a piece proof's layout gives the length of its chunk, so try each place as that.
+  for (std::size_t at = 38; at + 4 <= std::min<std::size_t>(proof.size(), 170); at += 4) {
+    std::uint32_t body = 0;
+    std::memcpy(&body, proof.data() + at, sizeof body);
+    const auto layout = find_piece_proof(std::size_t{body} + kMaxChunkOverhead, proof);
+    if (!layout) continue;
+    const ByteRange range = layout->stored_range({layout->chunk.plain_length - 1, 1}).value();
+    require(range.offset + range.length <= body + kMaxChunkOverhead &&
+            !open_piece_proof({}, {}, *layout, proof));
+  }
 }
 
 void seal_open_proof(const DomainKey& key, const ChunkHash& hash, const Buffer& stored, ByteSpan plain) {
   const Buffer proof = seal_proof(key, hash, stored, hash_blocks(key, plain));
   require(find_proof(stored, proof) == proof.size() && find_proof(stored, plain) <= plain.size());
   if (!proof.empty()) require(open_proof(key, hash, check_chunk(stored).value(), proof).has_value());
+}
+
+void open_with_piece_proof(const ChunkCodecOptions& how, const ChunkHash& hash, std::size_t where,
+                           ByteSpan plain) {
+  const ChunkKeys keys;
+  PieceProof parts;
+  const Buffer stored = seal_chunk(how, keys, hash, plain, &parts.pieces).value();
+  if (parts.pieces.ends.empty()) return;
+  parts.hashes = merge_blocks(keys.domain, hash_blocks(keys.domain, plain), parts.pieces.piece_length);
+  // Most inputs compress too well to get a stored proof.
+  const PieceLayout layout{check_chunk(stored).value(), detail::nonce_in(check_chunk(stored).value(), stored),
+                           parts.pieces};
+  const ByteRange part{static_cast<std::uint32_t>(where * 2 % plain.size()), 1};
+  const ByteRange range = layout.stored_range(part).value();
+  const Result<Buffer> got =
+      PieceTable(layout, std::move(parts)).open(keys, hash, part, stored.slice(range.offset, range.length));
+  require(got && got->span()[0] == plain[part.offset]);
 }
 
 void open_forged(Buffer stored, bool mend) {
@@ -84,8 +113,9 @@ void seal_damage_open(ByteSpan plain, std::uint8_t mode) {
   }
   const DomainKey key;
   const ChunkHash hash = hash_chunk(key, plain);
-  Buffer stored =
-      seal_chunk({{static_cast<Compressor>(mode / 16 % 3), 1}, (mode & 8) != 0}, key, hash, plain).value();
+  const ChunkCodecOptions how{{static_cast<Compressor>(mode / 16 % 3), 1}, (mode & 8) != 0};
+  Buffer stored = seal_chunk(how, key, hash, plain).value();
+  open_with_piece_proof(how, hash, where, plain);
   const Result<Buffer> back = open_chunk(key, hash, stored);
   require(back && std::ranges::equal(back->span(), plain));
   open_part(key, hash, stored, where, plain);

@@ -229,7 +229,9 @@ TEST(ChunkPieces, NoBlockIsTooStrangeToLookAt) {
   Rng rng(7);
   const Buffer plain = test::text_like(rng, 3 * 1000 + 7);
   Buffer block = Buffer::allocate(4000);
-  const std::size_t size = detail::pack_lz4_pieces(1000, plain, block.mutable_span());
+  std::vector<detail::Lz4Piece> packed;
+  const std::size_t size = detail::pack_lz4_pieces(1000, plain, block.mutable_span(), &packed);
+  EXPECT_EQ(detail::find_lz4_pieces(1000, block.span().first(size), plain.size()), packed);
   ASSERT_EQ(detail::find_lz4_pieces(1000, block.span().first(size), plain.size()).size(), 4u);
   for (int round = 0; round < 20'000; ++round) {
     Buffer strange =
