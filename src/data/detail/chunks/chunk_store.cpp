@@ -155,12 +155,20 @@ Task<Result<void>> ChunkIoImpl::seal_new(BatchPtr batch) {
   u64 bytes = 0;
   for (const std::size_t i : batch->fresh) bytes += batch->chunks[i].plain.size();
   auto results = std::make_shared<std::vector<Result<Buffer>>>(batch->fresh.size());
-  co_await runtime::compute(env_, batch->fresh.size(), bytes, [batch, results](std::size_t n) {
+  // The compaction of older nodes would drop piece proofs.
+  const bool proves_pieces = nodes_.is_at_data_path_level();
+  co_await runtime::compute(env_, batch->fresh.size(), bytes, [batch, results, proves_pieces](std::size_t n) {
     Batch::Chunk& chunk = batch->chunks[batch->fresh[n]];
     Result<Buffer>& stored = (*results)[n];
-    stored = codec::seal_chunk(batch->options, batch->key, chunk.hash, chunk.plain.span());
-    if (stored && !chunk.blocks.empty())
+    codec::PieceProof proof;
+    stored = codec::seal_chunk(batch->options, batch->key, chunk.hash, chunk.plain.span(), &proof.pieces);
+    if (!stored || chunk.blocks.empty()) return;
+    if (proves_pieces && !proof.pieces.ends.empty()) {
+      proof.hashes = codec::merge_blocks(batch->key.domain, chunk.blocks, proof.pieces.piece_length);
+      chunk.proof = codec::seal_piece_proof(batch->key, chunk.hash, *stored, proof);
+    } else {
       chunk.proof = codec::seal_proof(batch->key, chunk.hash, *stored, chunk.blocks);
+    }
   });
   for (std::size_t n = 0; n < results->size(); ++n) {
     Buffer stored = co_await std::move((*results)[n]);

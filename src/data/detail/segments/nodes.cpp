@@ -1,5 +1,8 @@
 #include "data/detail/segments/nodes.h"
 
+#include "cluster/formats.h"
+#include "meta/data_path.h"
+
 namespace claudefs::data {
 
 using namespace std::chrono_literals;
@@ -63,6 +66,12 @@ runtime::Task<void> Nodes::refresh() {
   refreshed_ = env_.now();
   // An old map is good enough: what is missing in it shows when it is used.
   (void)co_await router_.refresh().result();
+}
+
+bool Nodes::is_at_data_path_level() {
+  if (!is_at_data_path_level_)
+    is_at_data_path_level_ = cluster::formats_of(map()).level >= meta::kDataPathLevel;
+  return is_at_data_path_level_;
 }
 
 void Nodes::avoid(NodeId node) { avoided_[node] = env_.now() + kAvoidTime; }

@@ -48,6 +48,7 @@ class Nodes {
   std::vector<NodeId> up() const;               // as the map says
   std::map<NodeId, u64> sizes() const;          // how many bytes of shards each may hold
   const cluster::ClusterMap& map() const { return router_.map(); }
+  bool is_at_data_path_level();  // cheap enough for each read
   cluster::Racks racks() const { return router_.map().racks_of_nodes(); }
   std::size_t total() const { return router_.map().nodes.size(); }
   // Fetches the map again, unless that was done within the last second.
@@ -79,6 +80,7 @@ class Nodes {
   cluster::Router& router_;
   SessionId writer_;
   AvoidedUntil avoided_, avoided_for_store_;
+  bool is_at_data_path_level_ = false;  // a level never falls
   runtime::Instant refreshed_{INT64_MIN / 2};
 };
 

@@ -198,7 +198,7 @@ std::vector<StoredRun> runs_of(const Chunks& chunks, u32 segment_length) {
       out.push_back({i, i, {at.offset, 0}});
     out.back().end = i + 1;
     const u32 end = at.offset + at.length;
-    const auto proof = static_cast<u32>(at.length < codec::kProvedLeast ? 0 : codec::proof_length(at.length));
+    const u32 proof = at.length / kProofShare;
     SegmentRange& range = out.back().range;
     range.length =
         std::max({range.offset + range.length, end, std::min(end + proof, segment_length)}) - range.offset;
