@@ -88,11 +88,16 @@ struct ShardRead {  // reply payload: the bytes
   // From level 4: a second range, whose bytes follow those of the first.
   u32 second_offset = 0;
   u32 second_length = 0;
+  // From level 4: the first range is a compressed chunk, of whose content the reader wants this part. If the
+  // second range begins with its piece proof, the holder trims the first to the pieces of the part.
+  u32 part_offset = 0;
+  u32 part_length = 0;
+  bool may_be_trimmed() const { return part_length != 0; }
   u64 total_length() const { return u64{length} + second_length; }
-  u64 bulk_bytes(const Buffer&) const { return total_length(); }
+  u64 bulk_bytes(const Buffer&) const { return may_be_trimmed() ? 0 : total_length(); }
   static auto fields(auto& self) {
     return field_list(self.key, self.offset, self.length, self.payer, self.skip_checksums, self.second_offset,
-                      self.second_length);
+                      self.second_length, self.part_offset, self.part_length);
   }
 };
 struct ShardRemove {

@@ -17,7 +17,8 @@ struct ReportReads {  // from clients
     static auto fields(auto& self) { return field_list(self.wanted); }
   };
   std::vector<SegmentId> segments;
-  static auto fields(auto& self) { return field_list(self.segments); }
+  std::vector<SegmentId> read_in_parts;  // from level 4: recompression spares these
+  static auto fields(auto& self) { return field_list(self.segments, self.read_in_parts); }
 };
 
 // All reads of one in `one_in` segments, chosen by hash.

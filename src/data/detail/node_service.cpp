@@ -163,6 +163,7 @@ Task<Result<Buffer>> warm(CorePtr core, meta::ShardService* service, ShardId sha
 // Only hints, so no read barrier wakes a quiescent group for them.
 Task<Result<Buffer>> count_reads(CorePtr core, meta::ShardService*, ShardId shard, Buffer body) {
   const ReportReads op = co_await wire::decode<ReportReads>(body);
+  core->reducer.spare(op.read_in_parts);
   if (core->cold.of(core->background, shard) == nullptr) co_return wire::encode(ReportReads::Reply{false});
   WarmSegments repeated;
   repeated.segments =

@@ -3,6 +3,7 @@
 // disappear.
 #include "codec/chunk_proof.h"
 #include "data/tests/service_rig.h"
+#include "meta/data_path.h"
 
 namespace claudefs::data {
 namespace piece_read_test {
@@ -22,7 +23,9 @@ Buffer text(std::size_t size, u64 seed) {
 struct PieceRig : ServiceRig {
   std::vector<Buffer> plain;
   StoredChunks stored;
-  PieceRig(u16 nodes, std::size_t chunks, bool compressible = false, u32 level = 2) : ServiceRig(nodes) {
+  PieceRig(u16 nodes, std::size_t chunks, bool compressible = false, u32 level = 2,
+           runtime::Duration reduce_after = kReduceAfter)
+      : ServiceRig(nodes, 1, kScrubEvery, reduce_after) {
     router.level = level;
     router.rebuild();
     for (std::size_t i = 0; i < chunks; ++i)
@@ -72,6 +75,165 @@ TEST(PieceRead, WithAProofEvenTheFirstReadIsSmall) {
     EXPECT_EQ(rig.client.received, 40 * (codec::kBlockLength + codec::proof_length(kChunk)));
     rig.expect_parts();
     EXPECT_EQ(rig.io->stats().chunks_read, 0u);
+  }
+}
+
+// About 2:1 with LZ4, and more with zstd.
+std::vector<Buffer> tables(std::size_t count) {
+  std::vector<Buffer> out;
+  for (std::mt19937_64 random(count); out.size() < count;) {
+    std::string rows;
+    while (rows.size() < kChunk) rows += fmt::format("{:016x}, a row of the table\n", random());
+    rows.resize(kChunk);
+    out.push_back(Buffer::adopt(std::move(rows)));
+  }
+  return out;
+}
+
+struct CompressedRig : PieceRig {
+  explicit CompressedRig(std::size_t chunks, codec::ChunkCodecOptions how = {},
+                         runtime::Duration reduce_after = kReduceAfter)
+      : PieceRig(3, 0, true, meta::kDataPathLevel, reduce_after) {
+    give_key();
+    io->set_codec(how);
+    stored = store(plain = tables(chunks));
+    restart_client();
+  }
+  // The new client knows where the chunks lie, as it does after it has fetched their extents.
+  void restart_client(u64 cache_bytes = 0) {
+    io = chunk_io(cache_bytes);
+    std::vector<meta::ChunkRef> refs;
+    for (const StoredChunk& each : stored.chunks) refs.push_back(each.ref);
+    io->prefetch_places(refs);
+    world.run_for(10ms);
+    client.calls = client.received = 0;
+    for (auto& [id, each] : nodes) each->shards.reads = 0;
+  }
+  void expect_part_of_each(u32 offset) {
+    for (std::size_t chunk = 0; chunk < plain.size(); ++chunk) expect_part(chunk, offset, 4096);
+  }
+  u64 disk_reads() { return node(1).shards.reads + node(2).shards.reads + node(3).shards.reads; }
+};
+
+TEST(PieceRead, TheFirstReadOfACompressedChunkIsOneRequestForOnePiece) {
+  for (const codec::ChunkCodecOptions how :
+       {codec::ChunkCodecOptions{}, {{}, false}, {{codec::Compressor::zstd, 1}}}) {
+    CompressedRig rig(30, how);
+    const u64 piece =
+        how.compression.by == codec::Compressor::lz4 ? codec::kLz4PieceLength : codec::kPieceLength;
+    const u64 stored = rig.stored.chunks[0].ref.hint.length;
+    rig.expect_part_of_each(70'000);
+    EXPECT_EQ(rig.io->stats().chunks_read, 1u) << "that which spans two strips";
+    EXPECT_EQ(rig.client.calls, 29u + 2);
+    EXPECT_EQ(rig.disk_reads(), 2 * 30u);
+    EXPECT_LT(rig.client.received, 29 * (stored * piece / kChunk + 1_KiB) + stored + 1_KiB);
+    rig.expect_part_of_each(1'000);
+    EXPECT_LE(rig.client.calls, 2 * 31u);
+    EXPECT_LE(rig.disk_reads(), 3 * 30u + 1);
+    rig.expect_parts(30'011);
+    EXPECT_EQ(rig.io->stats().chunks_read, 1u);
+    rig.world.run_for(10s);
+    EXPECT_EQ(rig.status().reclaimable_bytes, 0u);
+  }
+}
+
+TEST(PieceRead, ACompressedChunkWithoutAProofIsOneRequestToo) {
+  CompressedRig rig(20, {.in_pieces = false});
+  rig.refer({{rig.stored.chunks.back()}}, -1);  // so that the segment seems to have room for proofs
+  rig.stored.chunks.pop_back();
+  rig.plain.pop_back();
+  rig.world.run_for(8s);
+  rig.restart_client();
+  rig.expect_part_of_each(70'000);
+  EXPECT_EQ(rig.io->stats().chunks_read, 19u);
+  EXPECT_LE(rig.client.calls, 20u);
+}
+
+TEST(PieceRead, PieceProofsMoveWithTheirChunks) {
+  CompressedRig rig(40);
+  const SegmentId first = rig.stored.chunks[0].ref.hint.segment;
+  rig.refer({{rig.stored.chunks.begin() + 15, rig.stored.chunks.end()}}, -1);
+  rig.stored.chunks.resize(15);
+  rig.plain.resize(15);
+  rig.world.run_for(40s);
+  ASSERT_EQ(rig.shards.segment(first).state, SegmentState::dead);
+  rig.restart_client();
+  rig.expect_part_of_each(70'000);
+  EXPECT_LE(rig.io->stats().chunks_read, 1u);
+}
+
+TEST(PieceRead, CompressedPartsSurviveDamageAndOutages) {
+  for (const int fault : {0, 1, 2, 3}) {
+    CompressedRig rig(10);
+    const SegmentRecord record = rig.segment_of(rig.stored);
+    const u32 length = rig.stored.chunks[0].ref.hint.length;
+    if (fault == 3)
+      rig.node(record.nodes[0].value).down = true;
+    else
+      rig.bytes_of(record, 0)[std::array{100u, length + 40, length + 100}[fault]] ^= 1;
+    rig.expect_part_of_each(0);
+  }
+}
+
+TEST(PieceRead, RecompressionWaitsWhilePartsAreRead) {
+  CompressedRig rig(20, {}, 60s);
+  for (u32 round = 0; round < 15; ++round) {
+    rig.expect_part_of_each(round * 7'000);
+    rig.world.run_for(20s);
+  }
+  EXPECT_EQ(rig.status().saved_bytes, 0u);
+  rig.world.run_for(200s);
+  EXPECT_GT(rig.status().saved_bytes, 0u);
+  rig.restart_client();
+  rig.expect_part_of_each(70'000);
+  EXPECT_LE(rig.client.calls, 21u);
+}
+
+TEST(PieceRead, ADeltaAndItsBaseComeInOneRoundTrip) {
+  CompressedRig rig(0, {}, 3s);
+  const std::vector<Buffer> bases = noises(8, kChunk, 1);
+  rig.store(bases);
+  rig.world.run_for(20s);
+  rig.stored = rig.store(rig.plain = edited(bases, 50));
+  rig.world.run_for(60s);
+  ASSERT_EQ(rig.shards.segment(rig.stored.chunks[0].ref.hint.segment).state, SegmentState::dead);
+  rig.restart_client(16_MiB);
+  const auto time_of = [&rig](auto read) {
+    const runtime::Instant began = rig.env.now();
+    read();
+    return rig.env.now() - began;
+  };
+  ASSERT_TRUE(rig.shards.chunk(rig.stored.chunks[0].ref.hash)->base);
+  const runtime::Duration of_delta = time_of([&rig] { rig.expect_part(0, 70'000, 4096); });
+  EXPECT_EQ(rig.client.calls, 2u);
+  rig.stored = rig.store(rig.plain = noises(8, kChunk, 900));
+  rig.restart_client();
+  EXPECT_LT(of_delta,
+            time_of([&rig] { EXPECT_TRUE(rig.wait(rig.io->read(rig.stored.chunks[0].ref))); }) * 3 / 2);
+}
+
+TEST(PieceRead, TheSegmentsOf100GiBAreFetchedInBatchesAndStayCached) {
+  constexpr u64 kSegments = 100_GiB / (3500_KiB), kPerReply = 19;  // a reply has the extents of 64 MiB
+  FakeCluster rig(3);
+  u64 questions = 0;
+  rig.shards.handle(FindSegments::kKind, [&questions](MiniShard&, const Buffer& body) -> Result<Buffer> {
+    ++questions;
+    SegmentsReply reply;
+    const FindSegments op = wire::decode<FindSegments>(body).value();
+    for (const SegmentId id : op.segments) reply.records.push_back({.id = id, .state = SegmentState::sealed});
+    return wire::encode(reply);
+  });
+  // A mount's default with 16 GiB of memory.
+  const auto io =
+      ChunkIo::create({rig.env, rig.client, rig.router, SessionId{7}, {}}, {.pieces_bytes = 128_MiB});
+  for (int pass = 0; pass < 2; ++pass) {
+    for (u64 first = 1; first <= kSegments; first += kPerReply) {
+      std::vector<meta::ChunkRef> refs(kPerReply);
+      for (u64 i = 0; i < kPerReply; ++i) refs[i].hint.segment = SegmentId{first + i};
+      io->prefetch_places(std::move(refs));
+      rig.world.run_for(1ms);
+    }
+    EXPECT_EQ(questions, (kSegments + kPerReply - 1) / kPerReply) << pass;
   }
 }
 

@@ -39,10 +39,27 @@ Task<void> ChunkIoImpl::follow_moved(std::vector<meta::ChunkRef> chunks) {
   for (const meta::ChunkRef& ref : chunks)
     if (dead.contains(last_known_place(ref).segment)) hashes.push_back(ref.hash);
   if (hashes.empty()) co_return;
-  const Result<Places> places = co_await find_places(&env_, &router_, std::move(hashes)).result();
-  if (!places) co_return;
-  for (const auto& [hash, place] : *places) moved_.put(hash, place.location, 1);
+  std::vector<codec::ChunkHash> bases;
+  for (const meta::ChunkRef& base : co_await learn_places(std::move(hashes))) {
+    if (moved_.find(base.hash) == nullptr) bases.push_back(base.hash);
+    chunks.push_back(base);
+  }
+  if (!bases.empty()) (void)co_await learn_places(std::move(bases));
   co_await prefetch_records(std::move(chunks));
+}
+
+// Returns the bases of the deltas among them, without hints.
+Task<std::vector<meta::ChunkRef>> ChunkIoImpl::learn_places(std::vector<codec::ChunkHash> hashes) {
+  std::vector<meta::ChunkRef> bases;
+  const Result<Places> places = co_await find_places(&env_, &router_, std::move(hashes)).result();
+  if (!places) co_return bases;
+  for (const auto& [hash, place] : *places) {
+    moved_.put(hash, place.location, 1);
+    if (!place.base) continue;
+    bases_.put(hash, *place.base, 1);
+    bases.emplace_back().hash = *place.base;
+  }
+  co_return bases;
 }
 
 Task<std::set<SegmentId>> ChunkIoImpl::segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks) {

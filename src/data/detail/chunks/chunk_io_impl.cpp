@@ -13,7 +13,7 @@ static std::size_t parallel_writers(runtime::Env& env) {
   return std::clamp(env.network().io_reactors(), 1u, 16u);
 }
 // For so many of Options::pieces_bytes, one more is cached. Both then cover as much as extents of that size.
-constexpr u64 kBytesPerRecord = 2_KiB, kBytesPerMove = 256;
+constexpr u64 kBytesPerRecord = 2_KiB, kBytesPerMove = 160;
 constexpr u64 kMinMoves = 16384;
 constexpr runtime::Duration kMapAge = 3s;
 constexpr runtime::Duration kReportAgain = 20s;
@@ -50,6 +50,7 @@ ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
       fetching_(scope_),
       fetching_bases_(scope_),
       moved_(std::max(options.pieces_bytes / kBytesPerMove, kMinMoves)),
+      bases_(std::max(options.pieces_bytes / kBytesPerMove, kMinMoves)),
       scope_(parts.env.executor()) {
   // Each put has its own segments, and the blocks of a prefix are read in the order of their puts.
   if (meta::is_cache_volume(meta::volume_of(parts.session))) directory_.enable_prefetch();

@@ -69,6 +69,8 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<std::optional<Buffer>> fetch_from_disk(meta::ChunkRef ref, Use use);
   runtime::Task<Result<Buffer>> fetch_from(meta::ChunkRef ref, meta::Location at, bool fresh, Use use);
   runtime::Task<Result<Buffer>> base_of(meta::ChunkRef ref, Buffer stored, Use use);
+  runtime::Task<Result<Buffer>> fetch_base(codec::ChunkHash base, u32 chunk_length);
+  runtime::Task<void> prefetch_base(codec::ChunkHash base, u32 chunk_length);
   // With `pieces_at`, also makes the table of the chunk's pieces, which lie there.
   runtime::Task<Result<Buffer>> open(meta::ChunkRef ref, Buffer stored, Buffer base,
                                      std::optional<Location> pieces_at = {});
@@ -80,6 +82,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<void> prepare_reads(std::vector<meta::ChunkRef> chunks);
   runtime::Task<void> prefetch_records(std::vector<meta::ChunkRef> chunks);
   runtime::Task<void> follow_moved(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<std::vector<meta::ChunkRef>> learn_places(std::vector<codec::ChunkHash> hashes);
   // Those segments of the chunks that are in this state.
   runtime::Task<std::set<SegmentId>> segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks);
   // piece_read.cpp
@@ -97,6 +100,11 @@ class ChunkIoImpl final : public ChunkIo {
                                             codec::PieceTable::Range part);
   runtime::Task<Result<Location>> locate(meta::ChunkRef ref);
   runtime::Task<Result<Buffer>> read_with_proof(meta::ChunkRef ref, codec::PieceTable::Range part);
+  runtime::Task<Result<Buffer>> read_raw_part(meta::ChunkRef ref, SegmentPtr record, Location at,
+                                              codec::ChunkHeader header, codec::PieceTable::Range part);
+  runtime::Task<Result<Buffer>> read_compressed_part(meta::ChunkRef ref, SegmentPtr record, Location at,
+                                                     codec::PieceTable::Range part);
+  void note_part_read(const SegmentRecord& record);
 
   void report(const ReportBadCopy& bad);
   static runtime::Task<void> send_report(cluster::Router* router, ReportBadCopy bad);
@@ -134,7 +142,8 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Flights<codec::ChunkHash, Buffer> fetching_bases_;
   Lru<store::ShardKey, runtime::Instant> reported_{1024};
   Lru<codec::ChunkHash, Location> moved_;  // where the index found chunks that were not at their hints
-  runtime::Scope scope_;                   // last, so that its tasks are destroyed before what they use
+  Lru<codec::ChunkHash, codec::ChunkHash> bases_;  // of those of them that are deltas
+  runtime::Scope scope_;  // last, so that its tasks are destroyed before what they use
 };
 
 }  // namespace claudefs::data

@@ -32,6 +32,9 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
     const std::optional<Buffer> plain = co_await self->fetch_from_disk(ref, use);
     if (plain) co_return *plain;
   }
+  const codec::ChunkHash* base = use == Use::base ? nullptr : self->bases_.find(ref.hash);
+  if (base != nullptr && self->cache_bytes_ >= codec::kMaxChunkLength)
+    self->scope_.spawn(self->prefetch_base(*base, ref.chunk_length));
   const bool has_hint = ref.hint.segment != SegmentId{};
   runtime::Backoff backoff(20ms, 1s);
   for (u32 round = 0;; ++round) {
@@ -146,16 +149,24 @@ Task<Result<Buffer>> ChunkIoImpl::base_of(meta::ChunkRef ref, Buffer stored, Use
                                               hash->to_hex()));
   CFS_PROBE(data_delta_read, "a chunk is read that is stored as a delta");
   if (const Buffer* cached = cache_.find(*hash)) co_return *cached;
-  meta::ChunkRef wanted;
-  wanted.hash = *hash;
-  wanted.chunk_length = ref.chunk_length;
-  Result<Buffer> base =
-      co_await fetching_bases_.get(*hash, [this, &wanted] { return fetch(this, wanted, Use::base); })
-          .result();
+  Result<Buffer> base = co_await fetch_base(*hash, ref.chunk_length).result();
   if (!base)
     co_return fail(base.error().code, fmt::format("it is stored as a delta, and its base cannot be read: {}",
                                                   base.error().text));
   co_return base;
+}
+
+Task<Result<Buffer>> ChunkIoImpl::fetch_base(codec::ChunkHash base, u32 chunk_length) {
+  meta::ChunkRef wanted;
+  wanted.hash = base;
+  wanted.chunk_length = chunk_length;
+  co_return co_await fetching_bases_.get(base, [this, &wanted] { return fetch(this, wanted, Use::base); })
+      .result();
+}
+
+// The read of the delta joins this one, or finds the base in the cache.
+Task<void> ChunkIoImpl::prefetch_base(codec::ChunkHash base, u32 chunk_length) {
+  if (cache_.find(base) == nullptr) (void)co_await fetch_base(base, chunk_length).result();
 }
 
 // Some copy is wrong although its checksums match. Reads without each suspect in turn, until the others give

@@ -16,6 +16,13 @@ static Result<Buffer> part_of(const Buffer& chunk, u32 offset, u32 length) {
   return chunk.slice(offset, length);
 }
 
+static_assert(codec::kStoredPerProofByte == kProofShare);
+
+static bool may_have_piece_proof(u32 plain_length, u32 stored_length) {
+  return plain_length > codec::kPieceLength && stored_length < plain_length &&
+         codec::piece_proof_length(codec::ChunkEncoding::zstd, plain_length) <= stored_length / kProofShare;
+}
+
 Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 length) {
   if (length == 0) co_return Buffer();
   ++parts_asked_;
@@ -72,7 +79,7 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
     if (plain) co_return plain;
   }
   const SegmentPtr record = co_await directory_.find(pieces->at.segment);
-  read_reporter_.note(record->id);
+  note_part_read(*record);
   const Buffer stored =
       co_await reader_.read(record, {pieces->at.offset + range.offset, range.length}, 0, Verifier::caller);
   // A piece is opened sooner than another thread wakes up.
@@ -92,21 +99,61 @@ Task<Result<Location>> ChunkIoImpl::locate(meta::ChunkRef ref) {
   co_return place.location;
 }
 
+void ChunkIoImpl::note_part_read(const SegmentRecord& record) {
+  read_reporter_.note(record.id);
+  if (!record.reduced && nodes_.is_at_data_path_level()) read_reporter_.note_part(record.id);
+}
+
 // No record says whether a chunk has a proof, so this tries. After any error the caller reads the whole
 // chunk.
 Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::PieceTable::Range part) {
-  if (!codec::provable_header(ref.chunk_length, ref.hint.length)) co_return fail(Errc::not_found);
+  if (!codec::provable_header(ref.chunk_length, ref.hint.length) &&
+      !(nodes_.is_at_data_path_level() && may_have_piece_proof(ref.chunk_length, ref.hint.length)))
+    co_return fail(Errc::not_found);
   const Location at = co_await locate(ref);
   const SegmentPtr record = co_await directory_.find(at.segment);
-  const std::optional<codec::ChunkHeader> header = codec::provable_header(ref.chunk_length, at.length);
-  const SegmentRange behind{at.offset + at.length, static_cast<u32>(codec::proof_length(ref.chunk_length))};
   const bool has_room =
-      record->live_bytes < i64{record->length} && behind.offset + behind.length <= record->length;
-  if (!header || !has_room || record->state != SegmentState::sealed) co_return fail(Errc::not_found);
+      record->live_bytes < i64{record->length} && u64{at.offset} + at.length < record->length;
+  if (!has_room || record->state != SegmentState::sealed) co_return fail(Errc::not_found);
+  if (const std::optional<codec::ChunkHeader> header = codec::provable_header(ref.chunk_length, at.length))
+    co_return co_await read_raw_part(ref, record, at, *header, part).result();
+  if (!may_have_piece_proof(ref.chunk_length, at.length) || !nodes_.is_at_data_path_level())
+    co_return fail(Errc::not_found);
+  co_return co_await read_compressed_part(ref, record, at, part).result();
+}
 
-  const codec::PieceTable::Range range = codec::PieceTable::raw_range(*header, part);
+// Only the proof says where the pieces lie, so the holder selects them. Without a proof it sends the chunk.
+Task<Result<Buffer>> ChunkIoImpl::read_compressed_part(meta::ChunkRef ref, SegmentPtr record, Location at,
+                                                       codec::PieceTable::Range part) {
+  const u32 longest =
+      static_cast<u32>(codec::piece_proof_length(codec::ChunkEncoding::lz4, ref.chunk_length));
+  const u32 room = std::min(longest, record->length - at.offset - at.length);
+  note_part_read(*record);
+  const Buffer reply =
+      co_await reader_.read_trimmed(record, {at.offset, at.length}, room, {part.offset, part.length});
+  const Buffer stored = reply.slice(0, reply.size() - room), behind = reply.slice(stored.size());
+  const std::optional<codec::PieceLayout> layout = codec::find_piece_proof(at.length, behind);
+  if (!layout) {
+    const Buffer base = co_await base_of(ref, stored, Use::parts);
+    co_return part_of(co_await open(ref, stored, base, at), part.offset, part.length);
+  }
+  if (!layout->stored_range(part)) co_return fail(Errc::corrupt);
+  codec::ChunkKeys key = unencrypted_key_;
+  if (layout->chunk.encrypted) key = co_await epochs_.at(codec::key_epoch_of(behind));
+  codec::PieceTable table(*layout, co_await codec::open_piece_proof(key, ref.hash, *layout, behind));
+  const Buffer plain = co_await table.open(key, ref.hash, part, stored);
+  ++stats_.parts_read;
+  keep_pieces(ref.hash, std::move(table), key.epoch, at);
+  co_return plain;
+}
+
+Task<Result<Buffer>> ChunkIoImpl::read_raw_part(meta::ChunkRef ref, SegmentPtr record, Location at,
+                                                codec::ChunkHeader header, codec::PieceTable::Range part) {
+  const SegmentRange behind{at.offset + at.length, static_cast<u32>(codec::proof_length(ref.chunk_length))};
+  if (behind.offset + behind.length > record->length) co_return fail(Errc::not_found);
+  const codec::PieceTable::Range range = codec::PieceTable::raw_range(header, part);
   std::vector<Task<Result<Buffer>>> reads;
-  read_reporter_.note(record->id);
+  note_part_read(*record);
   reads.push_back(reader_.read(record, behind, 0, Verifier::caller));
   reads.push_back(reader_.read(record, {at.offset + range.offset, range.length}, 0, Verifier::caller));
   std::vector<Result<Buffer>> got = co_await runtime::join_all(env_.executor(), std::move(reads));
@@ -114,8 +161,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   const Buffer stored = co_await std::move(got[1]);
 
   codec::ChunkKeys key = unencrypted_key_;
-  if (header->encrypted) key = co_await epochs_.at(codec::key_epoch_of(proof));
-  codec::PieceTable table(*header, co_await codec::open_proof(key, ref.hash, *header, proof));
+  if (header.encrypted) key = co_await epochs_.at(codec::key_epoch_of(proof));
+  codec::PieceTable table(header, co_await codec::open_proof(key, ref.hash, header, proof));
   const Buffer plain = co_await table.open(key, ref.hash, part, stored);
   CFS_PROBE(data_read_with_proof, "the first read of a chunk takes only a part and the proof");
   ++stats_.parts_read;

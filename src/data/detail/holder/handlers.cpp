@@ -1,6 +1,7 @@
 #include "data/detail/holder/handlers.h"
 
 #include "base/log.h"
+#include "codec/piece_proof.h"
 #include "data/detail/segments/direct_writer.h"
 #include "data/detail/segments/segment_content.h"
 
@@ -173,6 +174,14 @@ Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request r
 
 Task<Result<Buffer>> Handlers::read_ranges(ShardRead message) {
   const auto read = message.skip_checksums ? &store::ShardStore::read_unverified : &store::ShardStore::read;
+  if (message.may_be_trimmed()) {
+    const Buffer behind = co_await (shards_.*read)(message.key, message.second_offset, message.second_length);
+    codec::ByteRange range{0, message.length};
+    if (const auto layout = codec::find_piece_proof(message.length, behind))
+      range = layout->stored_range({message.part_offset, message.part_length}).value_or(range);
+    const Buffer pieces = co_await (shards_.*read)(message.key, message.offset + range.offset, range.length);
+    co_return Buffer::join(std::vector{pieces, behind});
+  }
   Task<Result<Buffer>> first = (shards_.*read)(message.key, message.offset, message.length);
   if (message.second_length == 0) co_return co_await std::move(first).result();
   std::vector<Task<Result<Buffer>>> reads;

@@ -8,6 +8,7 @@
 #include "data/detail/background/queues.h"
 #include "data/detail/index/promises.h"
 #include "data/detail/tier/cold_store.h"
+#include "data/read_trace.h"
 #include "runtime/compute.h"
 #include "runtime/pacer.h"
 #include "runtime/periodic.h"
@@ -58,6 +59,16 @@ void Reducer::summarize(ShardId shard, StorageSummaryReply& reply) const {
     reply.unreduced_bytes = waiting->second;
 }
 
+void Reducer::spare(std::span<const SegmentId> segments) {
+  for (const SegmentId segment : segments.first(std::min(segments.size(), ReportReads::kSegmentsMax)))
+    read_in_parts_.put(segment, background_.env.now(), 1);
+}
+
+bool Reducer::is_spared(SegmentId segment) {
+  const runtime::Instant* reported = read_in_parts_.find(segment);
+  return reported != nullptr && background_.env.now() - *reported < after_;
+}
+
 // `retry` belongs to the awaiting run().
 Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes<SegmentId>& retry) {
   std::vector<SegmentRecord> out;
@@ -74,7 +85,7 @@ Task<std::vector<SegmentRecord>> Reducer::choose(ShardId shard, const RetryTimes
     for (SegmentRecord& record : walk.segments) {
       if (record.state != SegmentState::sealed || record.reduced || record.live_bytes <= 0 ||
           !settled(record, now) || later(record.changed, after_) >= now || retry.contains(record.id) ||
-          background_.cold.awaits_upload(background_, record))
+          is_spared(record.id) || background_.cold.awaits_upload(background_, record))
         continue;
       due += static_cast<u64>(record.live_bytes);
       long_due |= later(record.changed, 2 * after_) < now;

@@ -6,7 +6,9 @@
 
 #include <map>
 #include <memory>
+#include <span>
 
+#include "base/lru.h"
 #include "data/detail/background/repack.h"
 #include "data/detail/reduction/reduction_batch.h"
 #include "data/detail/reduction/server_chunks.h"
@@ -24,6 +26,9 @@ class Reducer {
         permits_(background.env.executor(), 1) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   void set_after(runtime::Duration after) { after_ = after; }
+  // Clients read parts of their chunks, which the shorter forms do not allow. They wait as if they had
+  // changed.
+  void spare(std::span<const SegmentId> segments);
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply) const;
   u64 saved_bytes() const { return saved_; }  // by this node since it started
@@ -31,6 +36,7 @@ class Reducer {
  private:
   using BatchPtr = std::shared_ptr<ReductionBatch>;
   runtime::Task<std::vector<SegmentRecord>> choose(ShardId shard, const RetryTimes<SegmentId>& retry);
+  bool is_spared(SegmentId segment);
   runtime::Task<void> wait_for_turn(u64 bytes);
   runtime::Task<Result<void>> reduce(ShardId shard, std::vector<SegmentId> segments, KeptAs kept);
   runtime::Task<Result<std::vector<BatchPtr>>> find_chunks(std::vector<SegmentId> segments);
@@ -54,6 +60,7 @@ class Reducer {
   ChunkPacker packer_;
   runtime::Semaphore permits_;  // over all shards of this node
   std::map<ShardId, u64> unreduced_;
+  Lru<SegmentId, runtime::Instant> read_in_parts_{1 << 18};  // when that was last reported
   u64 saved_ = 0;
 };
 

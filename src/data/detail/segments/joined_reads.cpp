@@ -2,8 +2,6 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "cluster/formats.h"
-#include "meta/data_path.h"
 
 namespace claudefs::data {
 
@@ -18,7 +16,8 @@ Task<Result<Buffer>> read_from_holder(Nodes* nodes, NodeId holder, ShardRead rea
   const net::Protection of_ciphertext = read.skip_checksums ? net::Protection::none : net::Protection::mac;
   auto reply =
       co_await nodes->call(holder, read, timeout, {}, encrypted ? of_ciphertext : net::Protection::tls);
-  if (reply.payload.size() != read.total_length())
+  const u64 least = read.may_be_trimmed() ? read.second_length : read.total_length();
+  if (reply.payload.size() < least || reply.payload.size() > read.total_length())
     co_return fail(Errc::corrupt, fmt::format("node {} answered with another length", holder));
   co_return std::move(reply.payload);
 }
@@ -27,7 +26,8 @@ struct JoinedReads::Call {
   Call(runtime::Executor& executor, NodeId to, const ShardRead& first)
       : holder(to), read(first), answered(executor) {}
   bool is_open_to(NodeId to, const ShardRead& next) const {
-    return to == holder && next.skip_checksums == read.skip_checksums && read.second_length == 0;
+    return to == holder && next.skip_checksums == read.skip_checksums && read.second_length == 0 &&
+           next.second_length == 0;
   }
   bool is_continued_by(const ShardRead& next) const {
     const u64 end = u64{read.offset} + read.length;
@@ -52,7 +52,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, bool encry
     call->read.length = read.offset + read.length - call->read.offset;
     in_reply = read.offset - call->read.offset;
   } else if (may_join && std::max(read.length, call->read.length) <= kMaxSecondRange && read.length != 0 &&
-             cluster::formats_of(nodes_.map()).level >= meta::kDataPathLevel) {
+             nodes_.is_at_data_path_level()) {
     CFS_PROBE(data_read_of_two_ranges, "two small reads of a strip share a call");
     call->read.second_offset = read.offset;
     call->read.second_length = read.length;
@@ -68,7 +68,7 @@ Task<Result<Buffer>> JoinedReads::read(NodeId holder, ShardRead read, bool encry
     nodes_.avoid(holder);
     co_return fail(Errc::timed_out, fmt::format("node {} is slow to answer", holder));
   }
-  if (!call->bytes) co_return call->bytes;
+  if (!call->bytes || read.may_be_trimmed()) co_return call->bytes;
   co_return call->bytes->slice(in_reply, read.length);
 }
 

@@ -183,7 +183,34 @@ Task<Result<Buffer>> SegmentReader::ask_holder(SegmentPtr record, Place place, T
   message.offset = static_cast<u32>(place.offset);
   message.length = static_cast<u32>(place.length);
   message.skip_checksums = verifier == Verifier::caller;
-  const NodeId node = record->nodes[place.shard];
+  return send_read(std::move(record), message, which);
+}
+
+Task<Result<Buffer>> SegmentReader::read_trimmed(SegmentPtr record, SegmentRange chunk, u32 behind,
+                                                 SegmentRange part) {
+  const codec::StripeLayout layout =
+      co_await codec::StripeLayout::create(record->layout.data_shards, record->length);
+  const std::vector<Place> places = co_await layout.places(chunk.offset, chunk.length + behind);
+  if (places.size() != 1 || !nodes_.usable(record->nodes[places.front().shard]))
+    co_return fail(Errc::not_found);
+  const auto offset = static_cast<u32>(places.front().offset);
+  const ShardRead message{.key = record->key_of(places.front().shard),
+                          .offset = offset,
+                          .length = chunk.length,
+                          .skip_checksums = true,
+                          .second_offset = offset + chunk.length,
+                          .second_length = behind,
+                          .part_offset = part.offset,
+                          .part_length = part.length};
+  const TransferWindow::Slot slot = co_await TransferWindow::enter(window_, message.total_length());
+  const Try which = record->layout.parity_shards != 0 ? Try::first : Try::last;
+  Buffer bytes = co_await send_read(record, message, which);
+  window_->note_arrived(bytes.size());
+  co_return bytes;
+}
+
+Task<Result<Buffer>> SegmentReader::send_read(SegmentPtr record, ShardRead message, Try which) {
+  const NodeId node = record->nodes[message.key.index];
   const runtime::Instant began = env_.now();
   const Duration timeout = which == Try::first ? patience_.limit() : kReadTimeout;
   Task<Result<Buffer>> call = which == Try::first && joined_ != nullptr

@@ -48,6 +48,11 @@ class SegmentReader {
   runtime::Task<Result<std::vector<Buffer>>> read_pieces(SegmentPtr record, SegmentRange range,
                                                          ShardMask without = 0,
                                                          Verifier verifier = Verifier::holder);
+  // Reads a compressed chunk and `behind` further bytes from one holder, which may trim the chunk to the
+  // pieces with `part` of its content: see ShardRead. The caller verifies them. Nothing is rebuilt or tried
+  // again.
+  runtime::Task<Result<Buffer>> read_trimmed(SegmentPtr record, SegmentRange chunk, u32 behind,
+                                             SegmentRange part);
   // Reads a whole shard of a sealed segment. If its holder does not give it, makes it from others. Errors: as
   // read().
   runtime::Task<Result<Buffer>> read_shard(SegmentPtr record, unsigned index);
@@ -68,6 +73,7 @@ class SegmentReader {
   enum class Try : u8 { first, last };  // the first one gives up early, since other shards can help
   runtime::Task<Result<Buffer>> ask_holder(SegmentPtr record, Place place, Try which = Try::last,
                                            Verifier verifier = Verifier::holder);
+  runtime::Task<Result<Buffer>> send_read(SegmentPtr record, ShardRead message, Try which);
   runtime::Task<Result<Buffer>> rebuild(SegmentPtr record, Place place, ShardMask without);
   runtime::Task<Result<std::vector<Buffer>>> reconstruct(SegmentPtr record, Place stretch,
                                                          std::vector<unsigned> wanted, ShardMask without);

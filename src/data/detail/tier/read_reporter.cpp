@@ -33,4 +33,23 @@ runtime::Task<void> ReadReporter::send(ShardId shard) {
     paused_until_ = scope_.executor().now() + kPause;
 }
 
+void ReadReporter::note_part(SegmentId segment) {
+  constexpr u32 kWorthSparing = 8;  // fewer are programs that look at the heads of files
+  const u32* before = parts_.find(segment);
+  const u32 reads = (before != nullptr ? *before : 0) + 1;
+  parts_.put(segment, reads % kWorthSparing, 1);
+  if (reads < kWorthSparing) return;
+  const auto [report, is_first] = unsent_parts_.try_emplace(shard_of(segment));
+  if (report->second.size() < ReportReads::kSegmentsMax) report->second.insert(segment);
+  if (is_first) scope_.spawn(send_parts(shard_of(segment)));
+}
+
+runtime::Task<void> ReadReporter::send_parts(ShardId shard) {
+  co_await scope_.executor().sleep(std::chrono::seconds(30));
+  const std::set<SegmentId> segments = std::move(unsent_parts_.extract(shard).mapped());
+  ReportReads report;
+  report.read_in_parts.assign(segments.begin(), segments.end());
+  (void)co_await router_.call(shard, std::move(report)).result();
+}
+
 }  // namespace claudefs::data
