@@ -104,10 +104,37 @@ TEST(ExtentCache, QuestionsGrowUntilTheFileChanges) {
     const u64 from = std::exchange(at, at + cache.worth_asking_for(4_GiB));
     cache.learn(from, at, {});
   }
-  EXPECT_LT(questions, 300);
+  EXPECT_LT(questions, 100);
   EXPECT_EQ(cache.worth_asking_for(100_GiB), 128_KiB);
   cache.reset(1);
   EXPECT_EQ(cache.worth_asking_for(4_GiB), 128_KiB);
+}
+
+TEST(ExtentCache, RandomReadsLearnAFileOf100GiBOnce) {
+  constexpr u64 kSize = 100_GiB, kExtent = 128_KiB;
+  constexpr u64 kLimit = 128_MiB;  // a mount's default with 16 GiB of memory
+  ExtentCache cache;
+  std::mt19937_64 random(1);
+  u64 questions = 0;
+  const auto read = [&](u64 offset) {  // as Reader does
+    if (!cache.first_unknown(offset, offset + 4_KiB)) return;
+    ++questions;
+    cache.make_room(kLimit);
+    const auto asked =
+        cache.to_ask_for({offset, offset + 4_KiB}, cache.worth_asking_for(kSize, kLimit), 4_MiB);
+    std::vector<meta::Extent> extents;
+    for (u64 at = asked.offset / kExtent * kExtent; at < std::min(asked.end, kSize); at += kExtent)
+      extents.push_back({at, kExtent, meta::ChunkRef()});
+    cache.learn(asked.offset, asked.end, std::move(extents));
+  };
+  for (int i = 0; i < 100'000; ++i) read(random() % (kSize / 4_KiB) * 4_KiB);
+  while (const std::optional<u64> rest = cache.first_unknown(0, kSize)) {
+    ASSERT_LT(questions, 5'000u);
+    read(*rest);
+  }
+  EXPECT_LT(questions, 5'000u);
+  cache.make_room(kLimit);
+  EXPECT_EQ(cache.size(), kSize / kExtent);
 }
 
 TEST(ExtentCache, ContentInExtentsCountsTowardsTheLimit) {

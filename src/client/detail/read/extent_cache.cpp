@@ -13,6 +13,7 @@ constexpr u64 kOwnExtentsMost = 256_KiB;
 constexpr u64 kTimesLearnt = 4;
 constexpr u64 kExtentMemory = 160;
 constexpr u64 kAskedLeast = 128_KiB, kAskedMost = 64_MiB, kAskedPart = 32;
+constexpr u64 kLearntPerAsked = 4;  // each question costs a read two more round trips
 constexpr u64 kUsualExtent = 128_KiB;
 
 static u64 memory_of(const meta::Extent& extent) {
@@ -121,7 +122,7 @@ ExtentCache::Range ExtentCache::to_ask_for(Range needed, u64 length, u64 back) c
 
 u64 ExtentCache::worth_asking_for(u64 allocated_bytes, u64 limit) const {
   if (has_overflowed_ || allocated_bytes > limit / kExtentMemory * kUsualExtent) return kAskedLeast;
-  return std::clamp(learnt_length_ / kAskedPart, kAskedLeast, kAskedMost);
+  return std::clamp(learnt_length_ / kLearntPerAsked, kAskedLeast, kAskedMost);
 }
 
 const meta::Extent* ExtentCache::first_from(u64 offset) const {
