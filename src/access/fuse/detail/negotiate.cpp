@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstring>
 
 #include "access/fuse/detail/newer.h"
@@ -45,7 +46,7 @@ Result<fuse_init_out> negotiate(const fuse_init_in& in, const SessionOptions& op
   // A depth of 1 leaves room for overlayfs above the mount.
   const u32 stack_depth = (out.flags2 & kPassthrough) != 0 ? 1 : 0;
   std::memcpy(reinterpret_cast<char*>(&out) + kMaxStackDepthOffset, &stack_depth, sizeof stack_depth);
-  out.max_readahead = in.max_readahead;
+  out.max_readahead = std::max(in.max_readahead, options.io_bytes_max);  // the mount may raise it
   out.max_background = 128;
   out.congestion_threshold = 96;
   out.max_write = options.io_bytes_max;
