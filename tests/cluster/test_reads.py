@@ -2,7 +2,7 @@
 import os
 import time
 
-from lib import Failure, Playground, check, claudefs, mount_metrics, must, note
+from lib import Failure, Playground, check, claudefs, mount_metrics, must, note, wait_for
 from read_patterns import FILES, heads, make_files, merge, records, stream
 
 SCENARIO = {"area": "client", "limit": 90, "gate": False}
@@ -63,6 +63,30 @@ def du_asks_for_few_names(pg):
     check(calls < 0.75 * count, "du of %d files took %d calls" % (count, calls))
 
 
+def readahead_follows_the_reads(pg):
+    where = pg.mount_again("readahead")
+    device = os.stat(where).st_dev
+    setting = "/sys/class/bdi/%d:%d/read_ahead_kb" % (os.major(device), os.minor(device))
+
+    def kib():
+        with open(setting) as f:
+            return int(f.read())
+
+    def stream_again():
+        for number in range(FILES):
+            with open("%s/file%d" % (where, number), "rb") as f:
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        stream(where)
+        return kib()
+
+    if os.access(setting, os.W_OK):
+        check(kib() == 1020, "a new mount reads %d KiB ahead" % kib())
+        records(where)
+        wait_for(lambda: kib() == 128, 20, "scattered reads lower the kernel's readahead")
+        wait_for(lambda: stream_again() == 1020, 20, "streams raise the kernel's readahead")
+    pg.umount(where)
+
+
 def run(context):
     pg = Playground(context.work).up()
     pg.admit_older_clients()
@@ -87,6 +111,8 @@ def run(context):
         taken = whole_chunks_for(pattern)
         note("%s: %d whole chunks of %d" % (pattern.__name__, taken, stored))
         check(taken <= most, "%s took %d whole chunks, and may take %d" % (pattern.__name__, taken, most))
+
+    readahead_follows_the_reads(pg)
 
     older, newer = os.environ.get("CLAUDEFS_OLDER"), claudefs()
     if not older:

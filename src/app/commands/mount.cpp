@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "app/cli.h"
+#include "app/mount/mount_budgets.h"
 #include "app/mount/mount_daemon.h"
 #include "app/mount/mount_options.h"
 #include "app/mount/passthrough_directory.h"
@@ -35,8 +36,7 @@ struct MountFlags {
   std::vector<std::string> mount_options;  // -o a,b=c
   std::string cluster = kClusterFile;
   MetricsOptions metrics{.address = "127.0.0.1:9821"};
-  std::string cache = "64MiB";
-  std::string dirty = "64MiB";
+  std::string cache, dirty;  // empty: by the hardware
   std::string cache_directory;
   std::string cache_size;
   std::string passthrough_directory;
@@ -215,8 +215,12 @@ Result<MountDaemonOptions> daemon_options(const MountFlags& options, const Mount
   out.volume = source.volume;
   for (const std::string& address : addresses_of(out.spec))
     if (address != source.address) out.seeds.push_back(address);
-  TRY_ASSIGN(out.cache_bytes, parse_memory("--cache", options.cache, kMemoryLeast));
-  TRY_ASSIGN(out.dirty_bytes, parse_memory("--dirty", options.dirty, kMemoryLeast));
+  const MountBudget budget = mount_budget(probe_hardware());
+  const auto memory = [](std::string_view option, const std::string& text, u64 otherwise) -> Result<u64> {
+    return text.empty() ? otherwise : parse_memory(option, text, kMemoryLeast);
+  };
+  TRY_ASSIGN(out.cache_bytes, memory("--cache", options.cache, budget.cache_bytes));
+  TRY_ASSIGN(out.dirty_bytes, memory("--dirty", options.dirty, budget.dirty_bytes));
   out.metrics = options.metrics;
   out.tracing = options.tracing;
   out.connect_within = std::chrono::seconds(options.timeout_seconds);
@@ -455,10 +459,11 @@ void add_mount(Cli& cli) {
              "send traces to this OpenTelemetry collector, such as http://collector:4318");
   add_option(command, "trace-sample", options->tracing.one_in, "trace one operation in so many")
       ->capture_default_str();
-  add_option(command, "cache", options->cache, "memory for content that was read or just written")
-      ->capture_default_str();
+  add_option(command, "cache", options->cache,
+             "memory for content that was read or just written (default: by memory and cores)");
   add_network_options(command, options->network);
-  add_option(command, "dirty", options->dirty, "memory for writes not yet committed")->capture_default_str();
+  add_option(command, "dirty", options->dirty,
+             "memory for writes not yet committed (default: by memory and cores)");
   add_option(command, "cache-dir", options->cache_directory,
              "keep content that was read in this directory, for the next time");
   add_option(command, "cache-size", options->cache_size, "how much that may take; 100GiB by default");

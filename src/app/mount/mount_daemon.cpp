@@ -7,6 +7,8 @@
 
 #include "admin/activity.h"
 #include "app/mount/client_metrics.h"
+#include "app/mount/kernel_readahead.h"
+#include "app/mount/mount_budgets.h"
 #include "app/mount/mount_caller.h"
 #include "app/mount/mount_failover.h"
 #include "app/mount/mount_tracer.h"
@@ -91,7 +93,7 @@ client::ClusterMount::Settings settings_of(const Mount& mount) {
   out.connect_within = options.connect_within;
   out.patience = kForever;
   out.chunks.cache_bytes = options.cache_bytes;
-  out.chunks.pieces_bytes = std::clamp<u64>(probe_hardware().memory / 128, 32_MiB, 4_GiB);
+  out.chunks.pieces_bytes = mount_budget(probe_hardware()).map_bytes;
   out.chunks.disk = mount.disk_cache.get();
   out.chunks.signed_gets = mount.signed_gets.get();
   out.files.dirty_bytes_total = options.dirty_bytes;
@@ -572,6 +574,21 @@ void create_fuse_session(Mount& mount, int device) {
   });
 }
 
+runtime::Task<void> adapt_readahead(Mount& mount) {
+  for (data::ChunkIoStats before; !mount.device.empty() && mount.owns_session;) {
+    const data::ChunkIo* chunks = mount.client->chunks();
+    const data::ChunkIoStats now = chunks != nullptr ? chunks->stats() : before;
+    // A new session counts from zero.
+    if (now.chunks_read < before.chunks_read || now.parts_read < before.parts_read) before = {};
+    if (const auto bytes =
+            readahead_for(now.chunks_read - before.chunks_read, now.parts_read - before.parts_read)) {
+      (void)set_kernel_readahead(mount.device, *bytes);
+      before = now;
+    }
+    co_await mount.reactor.env().executor().sleep(1s);
+  }
+}
+
 runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   const std::optional<TakenMount>& taken = mount.options.taken;
   co_await open_metrics(mount);
@@ -595,6 +612,8 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
+  if (taken || set_kernel_readahead(mount.device, kStreamReadahead))
+    mount.background.spawn(adapt_readahead(mount));
   co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",
             {log::kv("volume", mount.options.volume), log::kv("at", mount.options.mount.mount_point),

@@ -3,6 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include "app/mount/kernel_readahead.h"
+#include "app/mount/mount_budgets.h"
+
 namespace claudefs::app {
 namespace {
 
@@ -22,6 +25,24 @@ TEST(ServerBudgets, AnExplicitCacheAlsoBoundsTheWriteBuffers) {
   const store::RocksOptions rocks = rocks_budget({512_GiB, 64, 15'000_GiB}, 1_MiB);
   EXPECT_EQ(rocks.cache_bytes, 1_MiB);
   EXPECT_EQ(rocks.write_buffer_bytes, 16_MiB);
+}
+
+TEST(MountBudgets, FollowTheHardware) {
+  const MountBudget large = mount_budget({512_GiB, 32}), usual = mount_budget({16_GiB, 2});
+  EXPECT_EQ(large.cache_bytes, 1_GiB);
+  EXPECT_EQ(large.dirty_bytes, 512_MiB);
+  EXPECT_EQ(usual.cache_bytes, 64_MiB);
+  EXPECT_EQ(usual.dirty_bytes, 64_MiB);
+  EXPECT_EQ(usual.map_bytes, 128_MiB) << "which the tests of a file of 100 GiB assume";
+  EXPECT_EQ(mount_budget({4_GiB, 64}).cache_bytes, 128_MiB);
+  EXPECT_EQ(mount_budget({512_MiB, 64}).dirty_bytes, 32_MiB);
+}
+
+TEST(MountBudgets, KernelReadaheadFollowsTheReads) {
+  EXPECT_EQ(readahead_for(1000, 20), kStreamReadahead);
+  EXPECT_EQ(readahead_for(800, 100), kScatteredReadahead);
+  EXPECT_EQ(readahead_for(0, 16), kScatteredReadahead);
+  EXPECT_EQ(readahead_for(10, 3), std::nullopt);
 }
 
 }  // namespace
