@@ -117,7 +117,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_with_proof(meta::ChunkRef ref, codec::Pie
   if (!has_room || record->state != SegmentState::sealed) co_return fail(Errc::not_found);
   if (const std::optional<codec::ChunkHeader> header = codec::provable_header(ref.chunk_length, at.length))
     co_return co_await read_raw_part(ref, record, at, *header, part).result();
-  if (!may_have_piece_proof(ref.chunk_length, at.length) || !nodes_.is_at_data_path_level())
+  const bool is_delta = bases_.find(ref.hash) != nullptr;
+  if (is_delta || !may_have_piece_proof(ref.chunk_length, at.length) || !nodes_.is_at_data_path_level())
     co_return fail(Errc::not_found);
   co_return co_await read_compressed_part(ref, record, at, part).result();
 }
