@@ -1,45 +1,73 @@
-# Test builds optimise less where optimising takes longer than running the code.
-if(NOT CMAKE_CXX_COMPILER_ID STREQUAL Clang OR NOT (CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS))
+# How much each module is optimised, and why: docs/decisions/0108-build-time.md.
+if(NOT CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   return()
 endif()
+get_directory_property(targets BUILDSYSTEM_TARGETS)
+list(FILTER targets INCLUDE REGEX "^(cfs_|test_|claudefs$|claudefs-sim$)")
+list(FILTER targets EXCLUDE REGEX "^cfs_(wire|.*_fuzz)$")
+
+# claudefs_options(REGEX options...) adds options to the targets that match; claudefs_options_except, to the others.
+function(claudefs_options regex)
+  list(FILTER targets INCLUDE REGEX "^(${regex})$")
+  foreach(target ${targets})
+    target_compile_options(${target} PRIVATE ${ARGN})
+  endforeach()
+endfunction()
+function(claudefs_options_except regex)
+  list(FILTER targets EXCLUDE REGEX "^(${regex})$")
+  claudefs_options(".*" ${ARGN})
+endfunction()
+
 set(light_optimisation -O1)
 if(NOT CLAUDEFS_SANITIZE)
   # Accessors are still inlined. Larger functions would be optimised again in each of their callers.
   list(APPEND light_optimisation "SHELL:-mllvm -inline-threshold=25" "SHELL:-mllvm -inlinehint-threshold=50")
 endif()
 
-get_directory_property(tested_modules TESTS)
-foreach(module ${tested_modules})
-  if(module MATCHES "^(base|runtime|sim|codec|store|raft)$")  # these tests have long loops of their own
-    target_compile_options(test_${module} PRIVATE ${light_optimisation})
-  else()
-    target_compile_options(test_${module} PRIVATE -O0)
-  endif()
-endforeach()
+if(CLAUDEFS_SANITIZE OR CLAUDEFS_MUTANTS)
+  set(long_tests "test_(base|runtime|sim|codec|store|raft)")  # these have long loops of their own
+  claudefs_options(${long_tests} ${light_optimisation})
+  claudefs_options_except("${long_tests}|cfs_.*|claudefs.*" -O0)
+endif()
 
-if(NOT CLAUDEFS_SANITIZE)
-  get_directory_property(targets BUILDSYSTEM_TARGETS)
-  list(FILTER targets INCLUDE REGEX "^(cfs_|test_|claudefs$|claudefs-sim$)")
-  list(FILTER targets EXCLUDE REGEX "^cfs_(base|runtime|sim|wire|codec|.*_fuzz)$")  # the inner loops of all tests
-  foreach(target ${targets})
-    if(NOT target MATCHES "^test_")
-      target_compile_options(${target} PRIVATE ${light_optimisation})
-    endif()
-    if(CLAUDEFS_UNITY)  # the preset `dev` keeps its line numbers
-      target_compile_options(${target} PRIVATE -g0)
-      # Neither these modules nor their libraries catch exceptions, so they need no unwinding code.
-      if(target MATCHES "_(net|store|raft|cluster|meta|data|site|node|client|kv|feed|access_nfs|simulator)$")
-        target_compile_options(${target} PRIVATE -fignore-exceptions)
-      endif()
-    endif()
-  endforeach()
-elseif(CLAUDEFS_SANITIZE STREQUAL thread)
-  get_directory_property(targets BUILDSYSTEM_TARGETS)
-  list(FILTER targets INCLUDE REGEX "^cfs_(app|manage|admin|web|site|search|migrate|kv|feed|qos|access_(nfs|s3|path))$")
-  foreach(target ${targets})  # not on the path of a mount's I/O
-    target_compile_options(${target} PRIVATE -O0)
-  endforeach()
-elseif(NOT CLAUDEFS_FUZZ)
-  target_compile_options(cfs_app PRIVATE -O0)
-  target_compile_options(cfs_manage PRIVATE -O0)
+if(CLAUDEFS_SANITIZE STREQUAL thread)  # not on the path of a mount's I/O:
+  claudefs_options("cfs_(app|manage|admin|web|site|search|migrate|kv|feed|qos|access_(nfs|s3|path))" -O0)
+elseif(CLAUDEFS_SANITIZE AND NOT CLAUDEFS_FUZZ)
+  claudefs_options("cfs_(app|manage)" -O0)
+endif()
+if(CLAUDEFS_SANITIZE)
+  return()
+endif()
+
+set(inner_loops "cfs_(base|runtime|sim|codec)")
+set(commands "cfs_(app|bootstrap|events|search|trace)|claudefs")
+set(administration "cfs_(manage|web)")
+if(CLAUDEFS_MUTANTS)
+  claudefs_options_except("${inner_loops}|test_.*" ${light_optimisation})
+elseif(NOT CLAUDEFS_PROFILE)  # a profile says itself what is worth inlining
+  claudefs_options("${commands}|${administration}" ${light_optimisation})
+  claudefs_options_except("${inner_loops}|${commands}|${administration}"
+    "SHELL:-mllvm -inline-threshold=75" "SHELL:-mllvm -inlinehint-threshold=150")
+endif()
+if(NOT CLAUDEFS_UNITY)  # the preset `dev`
+  return()
+endif()
+
+# The linker keeps the first copy of an inline function, so the optimised modules must precede the unoptimised ones.
+# Only mold goes by the order of the libraries; other linkers go by the order in which they need them.
+if(MOLD AND NOT CLAUDEFS_PROFILE)
+  claudefs_options(${administration} -O0)
+  set(below_web cfs_base cfs_runtime cfs_codec cfs_net cfs_http)
+  set_property(TARGET cfs_web PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_web})
+  set_property(TARGET cfs_manage PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_web} cfs_objects cfs_store cfs_raft
+    cfs_cluster cfs_meta cfs_data cfs_qos cfs_client cfs_access_path cfs_access_fuse cfs_access_nfs cfs_admin
+    cfs_access_s3 cfs_site cfs_node cfs_feed cfs_events cfs_bootstrap cfs_search)
+  set_property(TARGET cfs_app PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT cfs_migrate cfs_trace)
+endif()
+
+# Only these catch exceptions, themselves or in CLI11, Beast or cpp-jwt. The others need no unwinding code.
+set(catching "(cfs|test)_(base|runtime|sim|http|web|search|libclaudefs|simtool|app)|test_access_fuse|claudefs.*")
+claudefs_options_except(${catching} -fignore-exceptions)
+if(NOT CLAUDEFS_MUTANTS)
+  claudefs_options(".*" -DFMT_CONSTEVAL=)  # the gate's build checks the format strings
 endif()

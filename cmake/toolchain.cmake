@@ -7,7 +7,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
-set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1")
+set(CMAKE_CXX_FLAGS_RELEASE "-O2")  # optimisation.cmake lowers it by module
 set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1")
 set(CLAUDEFS_SANITIZE "" CACHE STRING "Sanitizers: address,undefined or thread")
 

@@ -65,6 +65,19 @@ constexpr u64 operator""_KiB(unsigned long long n) { return n << 10; }
 constexpr u64 operator""_MiB(unsigned long long n) { return n << 20; }
 constexpr u64 operator""_GiB(unsigned long long n) { return n << 30; }
 
+// Out of line, because fmt's code for integers would else be compiled again in every unit.
+struct IdFormatter : fmt::formatter<u64> {
+  constexpr auto parse(fmt::format_parse_context& context) -> decltype(context.begin()) {
+    if consteval {
+      return fmt::formatter<u64>::parse(context);
+    } else {
+      return parse_at_run_time(context);
+    }
+  }
+  fmt::format_parse_context::iterator parse_at_run_time(fmt::format_parse_context& context);
+  fmt::appender format_number(u64 number, fmt::format_context& context) const;
+};
+
 }  // namespace claudefs
 
 template <class T>
@@ -72,9 +85,10 @@ template <class T>
     typename T::rep;
     t.value;
   }
-struct fmt::formatter<T> : fmt::formatter<typename T::rep> {
-  auto format(const T& id, fmt::format_context& ctx) const {
-    return fmt::formatter<typename T::rep>::format(id.value, ctx);
+struct fmt::formatter<T> : claudefs::IdFormatter {
+  auto format(const T& id, fmt::format_context& context) const {
+    static_assert(std::is_unsigned_v<typename T::rep>);
+    return format_number(id.value, context);
   }
 };
 

@@ -27,7 +27,7 @@ struct Field {
 };
 // kv("node", id), kv("error", error.to_string())
 template <class T>
-Field kv(std::string_view key, const T& value) {
+[[gnu::noinline]] Field kv(std::string_view key, const T& value) {
   return {key, fmt::format("{}", value)};
 }
 

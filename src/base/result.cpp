@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <stdexcept>
 
 namespace claudefs {
 namespace {
@@ -145,6 +146,9 @@ std::unexpected<Error> fail(Errc code, std::string text) {
   return std::unexpected<Error>(std::in_place, code, std::move(text));
 }
 std::unexpected<Error> fail(Errc code, const char* text) { return fail(code, std::string(text)); }
-std::unexpected<Error> fail(Error error) { return std::unexpected<Error>(std::move(error)); }
+std::unexpected<Error> fail(Error&& error) { return std::unexpected<Error>(std::move(error)); }
+std::unexpected<Error> fail(const Error& error) { return std::unexpected<Error>(error); }
+
+void result_detail::throw_no_value(const Error& error) { throw std::runtime_error(error.to_string()); }
 
 }  // namespace claudefs

@@ -1,14 +1,16 @@
 // The type for errors that a disk, a peer, a client or an operator can cause.
 //
-// `Result<T>` is std::expected<T, Error>, made [[nodiscard]]. Our own bugs (broken invariants) are not
+// `Result<T>` is a [[nodiscard]] subset of std::expected<T, Error>. Our own bugs (broken invariants) are not
 // Results: see check.h. A missing value is std::optional, not an error. A code exists only if some caller
 // acts on it. Details go to the text, which names the object and, if there is one, the remedy.
 #pragma once
 
 #include <cstdint>
 #include <expected>
+#include <new>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 
 namespace claudefs {
@@ -87,18 +89,210 @@ struct Error {
 };
 
 template <class T = void>
-class [[nodiscard]] Result : public std::expected<T, Error> {
+class Result;
+
+template <class T>
+inline constexpr bool is_result = false;
+template <class T>
+inline constexpr bool is_result<Result<T>> = true;
+
+namespace result_detail {
+// The standard traits instantiate several classes for each question.
+template <class T, class... From>
+concept Constructible = __is_constructible(T, From...);
+template <class From, class To>
+concept Convertible = requires(void (*take)(To), From&& from) { take(static_cast<From&&>(from)); };
+template <class T>
+concept Nullable = requires(const T& t) { t.has_value(); };
+
+// False for the arguments of Result<T>'s other constructors.
+template <class Argument, class T>
+inline constexpr bool is_value = true;
+template <class T>
+inline constexpr bool is_value<Result<T>, T> = false;
+template <class E, class T>
+inline constexpr bool is_value<std::unexpected<E>, T> = false;
+template <class T>
+inline constexpr bool is_value<std::in_place_t, T> = false;
+
+[[noreturn]] void throw_no_value(const Error& error);
+}  // namespace result_detail
+
+// Not derived from std::expected, which is slow to compile for hundreds of types in every unit.
+template <class T>
+class [[nodiscard]] Result {
  public:
   using value_type = T;
-  using std::expected<T, Error>::expected;
+
+  Result() : value_() {}
+  explicit Result(std::in_place_t) : value_() {}
+  template <class U = T>
+    requires result_detail::is_value<std::remove_cvref_t<U>, T> && result_detail::Constructible<T, U>
+  explicit(!result_detail::Convertible<U, T>) Result(U&& value) : value_(std::forward<U>(value)) {}
+  // A template, so that a braced list always means the value.
+  template <class E>
+  Result(std::unexpected<E>&& failure) : error_(std::move(failure.error())), has_value_(false) {}
+  template <class E>
+  Result(const std::unexpected<E>& failure) : error_(failure.error()), has_value_(false) {}
+
+  Result(Result&& other) noexcept { construct(std::move(other)); }
+  Result(const Result& other)
+    requires result_detail::Constructible<T, const T&>
+  {
+    construct(other);
+  }
+  template <class U>
+    requires(!__is_same(T, U) && result_detail::Constructible<T, U> &&
+             !result_detail::Constructible<T, Result<U>>)
+  explicit(!result_detail::Convertible<U, T>) Result(Result<U>&& other) {
+    construct(std::move(other));
+  }
+  template <class U>
+    requires(!__is_same(T, U) && result_detail::Constructible<T, const U&> &&
+             !result_detail::Constructible<T, Result<U>>)
+  explicit(!result_detail::Convertible<const U&, T>) Result(const Result<U>& other) {
+    construct(other);
+  }
+
+  Result& operator=(Result&& other) noexcept {
+    if (has_value_ && other.has_value_) {
+      value_ = std::move(other.value_);
+    } else if (this != &other) {
+      this->~Result();
+      ::new (this) Result(std::move(other));
+    }
+    return *this;
+  }
+  Result& operator=(const Result& other)
+    requires result_detail::Constructible<T, const T&>
+  {
+    *this = Result(other);
+    return *this;
+  }
+  ~Result() {
+    if (has_value_)
+      value_.~T();
+    else
+      error_.~Error();
+  }
+
+  bool has_value() const noexcept { return has_value_; }
+  explicit operator bool() const noexcept { return has_value_; }
+
+  // These require a value.
+  T& operator*() & noexcept { return value_; }
+  const T& operator*() const& noexcept { return value_; }
+  T&& operator*() && noexcept { return std::move(value_); }
+  T* operator->() noexcept { return &value_; }
+  const T* operator->() const noexcept { return &value_; }
+  // These require an error.
+  Error& error() & noexcept { return error_; }
+  const Error& error() const& noexcept { return error_; }
+  Error&& error() && noexcept { return std::move(error_); }
+
+  // For tests: an error is thrown.
+  T& value() & {
+    if (!has_value_) result_detail::throw_no_value(error_);
+    return value_;
+  }
+  const T& value() const& {
+    if (!has_value_) result_detail::throw_no_value(error_);
+    return value_;
+  }
+  T&& value() && { return std::move(value()); }
+
+  template <class U>
+  T value_or(U&& other) const& {
+    return has_value_ ? value_ : static_cast<T>(std::forward<U>(other));
+  }
+  template <class U>
+  T value_or(U&& other) && {
+    return has_value_ ? std::move(value_) : static_cast<T>(std::forward<U>(other));
+  }
+
+  template <class U>
+  bool operator==(const Result<U>& other) const {
+    return has_value_ == other.has_value() && (has_value_ ? value_ == *other : error_ == other.error());
+  }
+  template <class U>
+    requires(!result_detail::Nullable<U>)  // std::optional brings its own
+  bool operator==(const U& other) const {
+    return has_value_ && value_ == other;
+  }
+
+ private:
+  template <class U>
+  friend class Result;
+
+  template <class Other>
+  void construct(Other&& other) {
+    has_value_ = other.has_value_;
+    if (has_value_)
+      ::new (static_cast<void*>(&value_)) T(static_cast<Other&&>(other).value_);
+    else
+      ::new (&error_) Error(static_cast<Other&&>(other).error_);
+  }
+
+  union {
+    T value_;
+    Error error_;
+  };
+  bool has_value_ = true;
+};
+
+template <>
+class [[nodiscard]] Result<void> {
+ public:
+  using value_type = void;
+
+  Result() noexcept {}
+  template <class E>
+  Result(std::unexpected<E>&& failure) : error_(std::move(failure.error())), has_value_(false) {}
+  template <class E>
+  Result(const std::unexpected<E>& failure) : error_(failure.error()), has_value_(false) {}
+  Result(Result&& other) noexcept : has_value_(other.has_value_) {
+    if (!has_value_) ::new (&error_) Error(std::move(other.error_));
+  }
+  Result(const Result& other) : has_value_(other.has_value_) {
+    if (!has_value_) ::new (&error_) Error(other.error_);
+  }
+  Result& operator=(Result other) noexcept {
+    this->~Result();
+    ::new (this) Result(std::move(other));
+    return *this;
+  }
+  ~Result() {
+    if (!has_value_) error_.~Error();
+  }
+
+  bool has_value() const noexcept { return has_value_; }
+  explicit operator bool() const noexcept { return has_value_; }
+  void operator*() const noexcept {}
+  Error& error() & noexcept { return error_; }
+  const Error& error() const& noexcept { return error_; }
+  Error&& error() && noexcept { return std::move(error_); }
+  void value() const {
+    if (!has_value_) result_detail::throw_no_value(error_);
+  }
+  bool operator==(const Result& other) const {
+    return has_value_ == other.has_value_ && (has_value_ || error_ == other.error_);
+  }
+
+ private:
+  union {
+    Error error_;
+  };
+  bool has_value_ = true;
 };
 
 // return fail(Errc::not_found, "volume 'x' does not exist");
-[[nodiscard]] std::unexpected<Error> fail(Errc code, std::string text);
-[[nodiscard]] std::unexpected<Error> fail(Errc code, const char* text = "");
-[[nodiscard]] std::unexpected<Error> fail(Error error);
+// Cold, so that the compiler does not inline the code that composes the text.
+[[nodiscard, gnu::cold]] std::unexpected<Error> fail(Errc code, std::string text);
+[[nodiscard, gnu::cold]] std::unexpected<Error> fail(Errc code, const char* text = "");
+[[nodiscard, gnu::cold]] std::unexpected<Error> fail(Error&& error);
+[[nodiscard, gnu::cold]] std::unexpected<Error> fail(const Error& error);
 // Converts an errno and names the failed action: fail_errno(EIO, "read /data/1/log.3").
-[[nodiscard]] std::unexpected<Error> fail_errno(int value, std::string_view doing);
+[[nodiscard, gnu::cold]] std::unexpected<Error> fail_errno(int value, std::string_view doing);
 
 }  // namespace claudefs
 

@@ -97,9 +97,7 @@ class Router {
   // `Op` has kKind, Reply, fields(). auto attr = co_await router.call(shard, GetAttr{ino});
   template <class Op>
   runtime::Task<Result<typename Op::Reply>> call(ShardId shard, Op op, RequestId id = {}) {
-    Buffer body = wire::encode(op);
-    Buffer reply = co_await call_raw(shard, Op::kKind, id, std::move(body));
-    co_return wire::decode<typename Op::Reply>(reply);
+    return call_and_decode<typename Op::Reply>(shard, Op::kKind, id, wire::encode(op));
   }
 
   // The highest clock in any reply. Requests carry it, so that change feeds order effects after their causes.
@@ -107,6 +105,13 @@ class Router {
   void observe_hlc(u64 hlc) { seen_hlc_ = std::max(seen_hlc_, hlc); }
 
  private:
+  // Coroutines are slow to compile, so operations with the same reply share one.
+  template <class Reply>
+  runtime::Task<Result<Reply>> call_and_decode(ShardId shard, u16 kind, RequestId id, Buffer body) {
+    const Buffer reply = co_await call_raw(shard, kind, id, std::move(body));
+    co_return wire::decode<Reply>(reply);
+  }
+
   u64 seen_hlc_ = 0;
 };
 

@@ -134,12 +134,7 @@ class OperationTable {
   template <class Op>
   void command(Apply<Op> apply, ClaimsNothing) {
     name_kind(Op::kKind, type_name<Op>());
-    add_command(Op::kKind, [apply](ApplyContext& context, const Buffer& body) -> Result<Buffer> {
-      TRY_ASSIGN(Op op, wire::decode<Op>(body));
-      if constexpr (requires { op.caller; }) squash_in(context.request().session, op.caller);
-      TRY_ASSIGN(const auto reply, apply(context, op));
-      return wire::encode(reply);
-    });
+    add_command(Op::kKind, Execution<ApplyContext>{run_command<Op>, reinterpret_cast<AnyFunction>(apply)});
   }
   template <class Op>
   void query(Read<Op> read, Claim<Op> claim, Extras<Op> extras = {}) {
@@ -149,11 +144,7 @@ class OperationTable {
   template <class Op>
   void query(Read<Op> read, ClaimsNothing) {
     name_kind(Op::kKind, type_name<Op>());
-    add_query(Op::kKind, [read](const ReadContext& context, const Buffer& body) -> Result<Buffer> {
-      TRY_ASSIGN(const Op op, wire::decode<Op>(body));
-      TRY_ASSIGN(const auto reply, read(context, op));
-      return wire::encode(reply);
-    });
+    add_query(Op::kKind, Execution<const ReadContext>{run_query<Op>, reinterpret_cast<AnyFunction>(read)});
   }
   // An operation that is no command itself.
   template <class Op>
@@ -183,19 +174,52 @@ class OperationTable {
     Claim<Op> claim;
     Extras<Op> extras;
   };
+  class Decodable : public DecodedRequest {
+   public:
+    // Returns a new request of the same operation, which the caller owns.
+    virtual Decodable* make_another() const = 0;
+    virtual Result<void> decode(const Buffer& body) = 0;
+  };
   template <class Op>
   class Decoded;
 
   void name_kind(u16 kind, std::string_view name);
   void check_unregistered(u16 kind) const;
+  // All operations share this callable type. A lambda would instantiate std::function for each.
+  using AnyFunction = void (*)();
+  template <class Context>
+  struct Execution {
+    Result<Buffer> (*run)(AnyFunction function, Context& context, const Buffer& body);
+    AnyFunction function;
+    Result<Buffer> operator()(Context& context, const Buffer& body) const {
+      return run(function, context, body);
+    }
+  };
+
+  template <class Op>
+  static Result<Buffer> run_command(AnyFunction apply, ApplyContext& context, const Buffer& body) {
+    Op op{};
+    TRY(wire::decode_into(wire::Reader(body), op));
+    if constexpr (requires { op.caller; }) squash_in(context.request().session, op.caller);
+    return encoded(reinterpret_cast<Apply<Op>>(apply)(context, op));
+  }
+  template <class Op>
+  static Result<Buffer> run_query(AnyFunction read, const ReadContext& context, const Buffer& body) {
+    Op op{};
+    TRY(wire::decode_into(wire::Reader(body), op));
+    return encoded(reinterpret_cast<Read<Op>>(read)(context, op));
+  }
+  template <class Reply>
+  static Result<Buffer> encoded(Result<Reply>&& reply) {
+    if (!reply) return fail(std::move(reply.error()));
+    return wire::encode(*reply);
+  }
   template <class Op>
   void add_row(Row<Op> row) {
     name_kind(Op::kKind, type_name<Op>());
-    decoders_[Op::kKind] = [row](const Buffer& body) -> Result<std::shared_ptr<const DecodedRequest>> {
-      TRY_ASSIGN(Op op, wire::decode<Op>(body));
-      return std::make_shared<const Decoded<Op>>(row, std::move(op));
-    };
+    add_decoder(Op::kKind, new Decoded<Op>(row));
   }
+  void add_decoder(u16 kind, const Decodable* prototype);  // takes ownership
 
   std::map<u16, Command> commands_;
   std::map<u16, Query> queries_;
@@ -205,9 +229,12 @@ class OperationTable {
 };
 
 template <class Op>
-class OperationTable::Decoded final : public DecodedRequest {
+class OperationTable::Decoded final : public Decodable {
  public:
-  Decoded(const Row<Op>& row, Op op) : row_(row), op_(std::move(op)) {}
+  explicit Decoded(const Row<Op>& row) : row_(row) {}
+
+  Decodable* make_another() const override { return new Decoded(row_); }
+  Result<void> decode(const Buffer& body) override { return wire::decode_into(wire::Reader(body), op_); }
 
   Claims claims(const ReadContext& state) const override {
     ClaimCollector out(state);
@@ -229,7 +256,7 @@ class OperationTable::Decoded final : public DecodedRequest {
     if (reply && row_.extras.leave_out != nullptr) row_.extras.leave_out(*reply, may_show);
     if (row_.extras.shows != nullptr && (reply || reply.error().code == Errc::not_found))
       out.shown = row_.extras.shows(op_, reply ? &*reply : nullptr);
-    out.reply = reply ? Result<Buffer>(wire::encode(*reply)) : fail(std::move(reply.error()));
+    out.reply = encoded(std::move(reply));
     return out;
   }
   bool has_procedure() const override { return row_.extras.procedure != nullptr; }
@@ -239,9 +266,9 @@ class OperationTable::Decoded final : public DecodedRequest {
     if constexpr (requires { asked.op.caller; }) squash_in(id.session, asked.op.caller);
     return row_.extras.procedure(leader, std::move(asked));
   }
-  Effect effect_of(const Buffer& encoded) const override {
+  Effect effect_of(const Buffer& body) const override {
     if (row_.extras.shows == nullptr && row_.extras.changed == nullptr) return {};
-    const Result<Reply> reply = wire::decode<Reply>(encoded);
+    const Result<Reply> reply = wire::decode<Reply>(body);
     if (!reply) return {};
     Effect out;
     if (row_.extras.shows != nullptr) out.shown = row_.extras.shows(op_, &*reply);
@@ -253,7 +280,7 @@ class OperationTable::Decoded final : public DecodedRequest {
  private:
   using Reply = typename Op::Reply;
   Row<Op> row_;
-  Op op_;
+  Op op_{};
 };
 
 }  // namespace claudefs::meta

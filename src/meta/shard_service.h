@@ -66,15 +66,11 @@ class ShardService {
   virtual runtime::Task<Result<Buffer>> call(ShardId shard, u16 kind, Buffer body) = 0;
   template <class Op>
   runtime::Task<Result<typename Op::Reply>> call_op(ShardId shard, Op op) {
-    Buffer body = wire::encode(op);
-    const Buffer reply = co_await call(shard, Op::kKind, std::move(body));
-    co_return wire::decode<typename Op::Reply>(reply);
+    return call_and_decode<typename Op::Reply>(shard, Op::kKind, wire::encode(op));
   }
   template <class Op>
   runtime::Task<Result<typename Op::Reply>> propose_op(ShardId shard, Op op) {
-    Buffer body = wire::encode(op);
-    const Buffer reply = co_await propose(shard, Op::kKind, cluster::RequestId(), std::move(body));
-    co_return wire::decode<typename Op::Reply>(reply);
+    return propose_and_decode<typename Op::Reply>(shard, Op::kKind, wire::encode(op));
   }
   virtual runtime::Env& env() = 0;
   virtual u16 shard_count() const = 0;
@@ -99,6 +95,18 @@ class ShardService {
   }
 
  private:
+  // Coroutines are slow to compile, so operations with the same reply share one.
+  template <class Reply>
+  runtime::Task<Result<Reply>> call_and_decode(ShardId shard, u16 kind, Buffer body) {
+    const Buffer reply = co_await call(shard, kind, std::move(body));
+    co_return wire::decode<Reply>(reply);
+  }
+  template <class Reply>
+  runtime::Task<Result<Reply>> propose_and_decode(ShardId shard, u16 kind, Buffer body) {
+    const Buffer reply = co_await propose(shard, kind, cluster::RequestId(), std::move(body));
+    co_return wire::decode<Reply>(reply);
+  }
+
   std::vector<cluster::AlertSource> alert_sources_;
 };
 

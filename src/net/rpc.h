@@ -186,21 +186,32 @@ struct TypedReply {
 
 inline constexpr u64 kBulkBytes = 64_KiB;  // for less, the hops between threads cost more than the transfer
 
+namespace detail {
+// Coroutines are slow to compile, so messages with the same reply share one.
+template <class R>
+runtime::Task<Result<TypedReply<R>>> call_and_decode(Client& client, bool is_bulk, std::string address,
+                                                     u16 method, Buffer body, Buffer payload,
+                                                     runtime::Duration timeout) {
+  const auto how = is_bulk ? &Client::call_bulk : &Client::call;
+  Reply reply =
+      co_await (client.*how)(std::move(address), method, std::move(body), std::move(payload), timeout);
+  TypedReply<R> typed{};
+  co_await wire::decode_into(wire::Reader(reply.body), typed.message);
+  typed.payload = std::move(reply.payload);
+  co_return typed;
+}
+}  // namespace detail
+
 // auto reply = co_await net::call(client, address, ReadShard{...}, 2s);
 // A message that needs no order may have bulk_bytes(payload): the size of its transfer.
 template <class M>
 runtime::Task<Result<TypedReply<typename M::Reply>>> call(Client& client, std::string address, M message,
                                                           runtime::Duration timeout, Buffer payload = {}) {
-  Buffer body = wire::encode(message);
-  auto how = &Client::call;
+  bool is_bulk = false;
   if constexpr (requires { message.bulk_bytes(payload); })
-    if (message.bulk_bytes(payload) >= kBulkBytes) how = &Client::call_bulk;
-  Reply reply =
-      co_await (client.*how)(std::move(address), M::kMethod, std::move(body), std::move(payload), timeout);
-  TypedReply<typename M::Reply> typed;
-  typed.message = co_await wire::decode<typename M::Reply>(reply.body);
-  typed.payload = std::move(reply.payload);
-  co_return typed;
+    is_bulk = message.bulk_bytes(payload) >= kBulkBytes;
+  return detail::call_and_decode<typename M::Reply>(client, is_bulk, std::move(address), M::kMethod,
+                                                    wire::encode(message), std::move(payload), timeout);
 }
 
 // Sends one way: M's handler runs there, and its reply is dropped.
@@ -213,22 +224,29 @@ runtime::Task<Result<void>> send(Client& client, std::string address, M message,
 
 namespace detail {
 template <class M, class F>
-runtime::Task<Result<Reply>> answer(const F* handler, Request request) {
-  M message = co_await wire::decode<M>(request.body);
-  Result<TypedReply<typename M::Reply>> typed =
-      co_await (*handler)(std::move(message), std::move(request)).result();
-  if (!typed) co_return fail(std::move(typed.error()));
-  co_return Reply{wire::encode(typed->message), std::move(typed->payload)};
+runtime::Task<Result<Reply>> answer(const void* handler, Request request) {
+  M message{};
+  co_await wire::decode_into(wire::Reader(request.body), message);
+  TypedReply<typename M::Reply> typed =
+      co_await (*static_cast<const F*>(handler))(std::move(message), std::move(request));
+  co_return Reply{wire::encode(typed.message), std::move(typed.payload)};
 }
+// All typed handlers share this callable type. A lambda would instantiate std::function for each.
+struct TypedHandler {
+  std::shared_ptr<const void> handler;
+  runtime::Task<Result<Reply>> (*answer)(const void* handler, Request request);
+  runtime::Task<Result<Reply>> operator()(Request request) const {
+    return answer(handler.get(), std::move(request));
+  }
+};
 }  // namespace detail
 
 // The handler returns Task<Result<TypedReply<M::Reply>>>. The table stores it, so it outlives its calls.
 template <class M, class F>
 void MethodTable::on(F handler, Subject::Kind least) {
-  auto kept = std::make_shared<F>(std::move(handler));
-  add(
-      M::kMethod, [kept](Request request) { return detail::answer<M, F>(kept.get(), std::move(request)); },
-      least);
+  const void* const kept = new F(std::move(handler));
+  void (*const destroy)(const void*) = [](const void* it) { delete static_cast<const F*>(it); };
+  add(M::kMethod, detail::TypedHandler{{kept, destroy}, detail::answer<M, F>}, least);
   rows_[M::kMethod].name = type_name<M>();
 }
 

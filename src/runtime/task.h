@@ -28,90 +28,110 @@ namespace claudefs::runtime {
 template <class T>
 class Task;
 
-template <class T>
-inline constexpr bool is_result = false;
-template <class T>
-inline constexpr bool is_result<Result<T>> = true;
-
+// Every unit has hundreds of coroutine types, so as little as possible here depends on the result type.
 namespace detail {
 
 struct PromiseBase {
-  std::coroutine_handle<> continuation = std::noop_coroutine();
+  std::coroutine_handle<> self;
+  std::coroutine_handle<> continuation;
   // The awaiting promise, if an error of this one must end it.
   PromiseBase* propagate_to = nullptr;
-
-  virtual Error* error() noexcept { return nullptr; }
-  virtual void set_error(Error) noexcept { CFS_CHECK(!"a plain task cannot carry an error"); }
+  // The error that has ended this coroutine. It stays in the frame where it arose until it is taken.
+  Error* failure = nullptr;
+  bool has_returned = false;
 
   // This coroutine has its result: returns who runs next.
   [[gnu::noinline]] std::coroutine_handle<> finish() noexcept {
-    PromiseBase* at = this;
-    while (at->propagate_to != nullptr) {
-      Error* e = at->error();
-      if (e == nullptr) break;
-      PromiseBase* up = at->propagate_to;
-      up->set_error(std::move(*e));
-      at = up;
+    if (failure == nullptr) {
+      CFS_CHECK(has_returned);
+      return continuation;
     }
-    return at->continuation;
+    PromiseBase* last = this;
+    while (last->propagate_to != nullptr) last = last->propagate_to;
+    last->failure = failure;
+    return last->continuation;
   }
 
   std::suspend_always initial_suspend() noexcept { return {}; }
   struct FinalAwaiter {
+    PromiseBase* promise;
     bool await_ready() noexcept { return false; }
-    template <class P>
-    std::coroutine_handle<> await_suspend(std::coroutine_handle<P> self) noexcept {
-      return self.promise().finish();
-    }
+    std::coroutine_handle<> await_suspend(std::coroutine_handle<>) noexcept { return promise->finish(); }
     void await_resume() noexcept {}
   };
-  FinalAwaiter final_suspend() noexcept { return {}; }
+  FinalAwaiter final_suspend() noexcept { return {this}; }
   void unhandled_exception() noexcept { std::terminate(); }
-
- protected:
-  ~PromiseBase() = default;
 };
 
-// If clang sees a frame's end, it puts that frame into the caller's, and so on for all that a coroutine might
-// ever await. Common calls would then allocate up to 86 KiB, mostly for rare paths, and too much for the
-// heap's fast path.
-[[gnu::noinline]] inline void destroy_frame(std::coroutine_handle<> frame) noexcept { frame.destroy(); }
+// Owns the frame of a coroutine.
+class Frame {
+ public:
+  Frame() = default;
+  explicit Frame(PromiseBase* promise) noexcept : promise_(promise) {}
+  Frame(Frame&& other) noexcept : promise_(other.release()) {}
+  Frame& operator=(Frame&& other) noexcept {
+    if (this != &other) {
+      if (promise_ != nullptr) destroy(release());
+      promise_ = other.release();
+    }
+    return *this;
+  }
+  ~Frame() {
+    if (promise_ != nullptr) destroy(release());
+  }
+  PromiseBase* promise() const noexcept { return promise_; }
+
+ private:
+  PromiseBase* release() noexcept { return std::exchange(promise_, nullptr); }
+  // If clang sees a frame's end, it puts that frame into the caller's, and so on for all that a coroutine
+  // might ever await. Common calls would then allocate up to 86 KiB, mostly for rare paths, and too much for
+  // the heap's fast path.
+  [[gnu::noinline]] static void destroy(PromiseBase* promise) noexcept { promise->self.destroy(); }
+
+  PromiseBase* promise_ = nullptr;
+};
 
 template <class T>
 struct Promise;
 
-// If `result` is an error, ends the awaiting coroutine. Otherwise returns the value.
-template <class U, class T>
+// If `result` is an error, ends the awaiting coroutine. Otherwise returns the value. `Held` is a reference to
+// an rvalue, or the copy of an lvalue.
+template <class Held>
 struct ResultAwaiter {
-  Result<T> result;
+  Held result;
+  PromiseBase* parent;
   bool await_ready() const noexcept { return result.has_value(); }
-  std::coroutine_handle<> await_suspend(std::coroutine_handle<Promise<U>> parent) noexcept {
-    parent.promise().set_error(std::move(result.error()));
-    return parent.promise().finish();
+  std::coroutine_handle<> await_suspend(std::coroutine_handle<>) noexcept {
+    parent->failure = &result.error();
+    return parent->finish();
   }
-  T await_resume() {
-    if constexpr (!std::is_void_v<T>) return std::move(*result);
-  }
+  auto await_resume() { return *std::move(result); }
 };
 
-template <class T, bool kPropagate>
-struct TaskAwaiter {
-  std::coroutine_handle<Promise<T>> child;
+// Runs a task, and gives nothing.
+struct ChildAwaiter {
+  PromiseBase* child;
   bool await_ready() const noexcept { return false; }
-  template <class P>
-  std::coroutine_handle<> await_suspend(std::coroutine_handle<P> parent) noexcept {
-    child.promise().continuation = parent;
-    if constexpr (kPropagate) child.promise().propagate_to = &parent.promise();
-    return child;
+  std::coroutine_handle<> await_suspend(std::coroutine_handle<> parent) noexcept {
+    child->continuation = parent;
+    return child->self;
   }
-  auto await_resume() {
-    if constexpr (kPropagate) {
-      auto result = std::move(child.promise()).take();
-      if constexpr (!std::is_void_v<typename decltype(result)::value_type>) return std::move(*result);
-    } else {
-      return std::move(child.promise()).take();
-    }
+  void await_resume() noexcept {}
+};
+// Gives what the task returns.
+template <class T>
+struct TaskAwaiter : ChildAwaiter {
+  T await_resume() {
+    auto* const promise = static_cast<Promise<T>*>(child);
+    if constexpr (is_result<T>)
+      if (!promise->has_returned) return fail(std::move(*promise->failure));
+    return std::move(promise->value);
   }
+};
+// Gives the value in the task's Result. After an error it is not resumed.
+template <class T>
+struct ValueAwaiter : ChildAwaiter {
+  typename T::value_type await_resume() { return *std::move(static_cast<Promise<T>*>(child)->value); }
 };
 
 // g++ 12 copies an awaiter that await_transform returns by reference, so it gets this instead.
@@ -119,65 +139,33 @@ template <class A>
 struct AwaiterReference {
   A& awaiter;
   bool await_ready() { return awaiter.await_ready(); }
-  template <class P>
-  decltype(auto) await_suspend(std::coroutine_handle<P> handle) {
-    return awaiter.await_suspend(handle);
-  }
+  decltype(auto) await_suspend(std::coroutine_handle<> handle) { return awaiter.await_suspend(handle); }
   decltype(auto) await_resume() { return awaiter.await_resume(); }
 };
 
-// A union, because std::optional of every result type is slow to compile.
-template <class T>
-struct PromiseValue : PromiseBase {
-  union {
-    T value;
-  };
-  bool has_value = false;
-
-  PromiseValue() {}
-  ~PromiseValue() {
-    if (has_value) value.~T();
-  }
-  template <class V>
-    requires std::is_constructible_v<T, V&&>
-  void return_value(V&& v) {
-    ::new (static_cast<void*>(&value)) T(std::forward<V>(v));
-    has_value = true;
-  }
-  void return_value(T v) { return_value<T>(std::move(v)); }
-  T take() && {
-    CFS_CHECK(has_value);
-    return std::move(value);
-  }
-};
-
-template <class T>
-struct PromiseResult : PromiseValue<T> {};
-template <>
-struct PromiseResult<void> : PromiseBase {
-  void return_void() noexcept {}
-  void take() && {}
-};
-template <class V>
-struct PromiseResult<Result<V>> : PromiseValue<Result<V>> {
-  Error* error() noexcept override {
-    return this->has_value && !this->value.has_value() ? &this->value.error() : nullptr;
-  }
-  void set_error(Error e) noexcept override { this->return_value(fail(std::move(e))); }
-};
-
-template <class T>
-struct Promise final : PromiseResult<T> {
-  Task<T> get_return_object() noexcept;
+// `kFallible`: the coroutine returns a Result.
+template <bool kFallible>
+struct AwaitingPromise : PromiseBase {
   template <class A>
   decltype(auto) await_transform(A&& awaitable) noexcept {
     using Plain = std::remove_cvref_t<A>;
-    if constexpr (is_result<Plain> && is_result<T>) {
-      return ResultAwaiter<T, typename Plain::value_type>{std::forward<A>(awaitable)};
+    if constexpr (is_result<Plain> && kFallible) {
+      if constexpr (std::is_same_v<A, Plain>)
+        return ResultAwaiter<Plain&>{awaitable, this};
+      else
+        return ResultAwaiter<Plain>{awaitable, this};
     } else if constexpr (requires { typename Plain::task_value; }) {
       using V = typename Plain::task_value;
       static_assert(!std::is_lvalue_reference_v<A>, "await a task once: std::move it");
-      return TaskAwaiter<V, is_result<V> && is_result<T>>{awaitable.handle()};
+      const ChildAwaiter runs{awaitable.promise()};
+      constexpr bool kPropagates = is_result<V> && kFallible;
+      if constexpr (kPropagates) runs.child->propagate_to = this;
+      if constexpr (std::is_void_v<V> || (kPropagates && std::is_same_v<V, Result<void>>))
+        return ChildAwaiter{runs};
+      else if constexpr (kPropagates)
+        return ValueAwaiter<V>{runs};
+      else
+        return TaskAwaiter<V>{runs};
     } else if constexpr (requires { awaitable.await_ready(); }) {
       return AwaiterReference<std::remove_reference_t<A>>{awaitable};
     } else {
@@ -186,11 +174,45 @@ struct Promise final : PromiseResult<T> {
   }
 };
 
+template <class T>
+struct Promise final : AwaitingPromise<is_result<T>> {
+  // A union, because std::optional of every result type is slow to compile.
+  union {
+    T value;
+  };
+
+  Promise() {}
+  ~Promise() {
+    if (this->has_returned) value.~T();
+  }
+  Task<T> get_return_object() noexcept {
+    this->self = std::coroutine_handle<Promise>::from_promise(*this);
+    return Task<T>(this);
+  }
+  template <class V = T>
+    requires result_detail::Constructible<T, V>
+  void return_value(V&& v) {
+    ::new (static_cast<void*>(&value)) T(std::forward<V>(v));
+    this->has_returned = true;
+    if constexpr (is_result<T>)
+      if (!value.has_value()) this->failure = &value.error();
+  }
+};
+
+template <>
+struct Promise<void> final : AwaitingPromise<false> {
+  Task<void> get_return_object() noexcept;
+  void return_void() noexcept { has_returned = true; }
+};
+
 }  // namespace detail
 
 // Asks for the Result itself: co_await task.result().
 template <class T>
-struct RawTask;
+struct RawTask {
+  detail::Frame frame;
+  auto operator co_await() && { return detail::TaskAwaiter<T>{{frame.promise()}}; }
+};
 
 template <class T = void>
 class [[nodiscard]] Task {
@@ -199,45 +221,27 @@ class [[nodiscard]] Task {
   using task_value = T;
 
   Task() = default;
-  Task(Task&& other) noexcept : handle_(std::exchange(other.handle_, {})) {}
-  Task& operator=(Task&& other) noexcept {
-    if (this != &other) {
-      reset();
-      handle_ = std::exchange(other.handle_, {});
-    }
-    return *this;
-  }
-  ~Task() { reset(); }
 
-  explicit operator bool() const { return static_cast<bool>(handle_); }
-  std::coroutine_handle<promise_type> handle() const { return handle_; }
+  explicit operator bool() const { return frame_.promise() != nullptr; }
+  detail::PromiseBase* promise() const { return frame_.promise(); }
 
   // Awaits the task and returns its Result, also if it is an error. Keeps the frame alive until the
   // expression ends.
   auto result() && {
     static_assert(is_result<T>, "result() is for Task<Result<...>>");
-    return RawTask<T>{std::move(*this)};
+    return RawTask<T>{std::move(frame_)};
   }
   auto result() & = delete;
 
  private:
   friend promise_type;
-  explicit Task(std::coroutine_handle<promise_type> handle) : handle_(handle) {}
-  void reset() {
-    if (handle_) detail::destroy_frame(std::exchange(handle_, {}));
-  }
-  std::coroutine_handle<promise_type> handle_;
+  explicit Task(detail::PromiseBase* promise) : frame_(promise) {}
+  detail::Frame frame_;
 };
 
-template <class T>
-struct RawTask {
-  Task<T> task;
-  auto operator co_await() && { return detail::TaskAwaiter<T, false>{task.handle()}; }
-};
-
-template <class T>
-Task<T> detail::Promise<T>::get_return_object() noexcept {
-  return Task<T>(std::coroutine_handle<Promise>::from_promise(*this));
+inline Task<void> detail::Promise<void>::get_return_object() noexcept {
+  self = std::coroutine_handle<Promise>::from_promise(*this);
+  return Task<void>(this);
 }
 
 }  // namespace claudefs::runtime

@@ -253,19 +253,16 @@ struct GetFields {
 };
 
 template <class T>
-u8 version_of() {
-  if constexpr (requires { T::kVersion; })
-    return T::kVersion;
-  else
-    return 1;
-}
+inline constexpr u8 kVersionOf = 1;
 template <class T>
-u8 least_version_of() {
-  if constexpr (requires { T::kLeastVersion; })
-    return T::kLeastVersion;
-  else
-    return 1;
-}
+  requires requires { T::kVersion; }
+inline constexpr u8 kVersionOf<T> = T::kVersion;
+template <class T>
+inline constexpr u8 kLeastVersionOf = 1;
+template <class T>
+  requires requires { T::kLeastVersion; }
+inline constexpr u8 kLeastVersionOf<T> = T::kLeastVersion;
+
 template <std::size_t I = 0, class V>
 void get_alternative(Reader& in, V& v, std::size_t index) {
   if constexpr (I < std::variant_size_v<V>) {
@@ -378,47 +375,80 @@ void Reader::get(T& v) {
   }
 }
 
-template <Fielded T>
-void put_with_envelope(Writer& out, const T& message) {
-  out.byte(detail::version_of<T>());
-  out.byte(detail::least_version_of<T>());
-  out.fixed32(0);
-  out.put(message);
-  out.patch32(2, static_cast<u32>(out.size() - 6));
+// The envelope is compiled once, and reaches a message's fields through a function pointer.
+namespace detail {
+struct Encodable {
+  const void* message;
+  void (*put)(Writer& out, const void* message);
+  u8 version;
+  u8 least_version;
+
+  [[gnu::noinline]] Buffer to_buffer() const {
+    Writer out;
+    put_with_envelope(out);
+    return std::move(out).finish();
+  }
+  [[gnu::noinline]] std::string to_text() const {
+    Writer out;
+    put_with_envelope(out);
+    return std::move(out).take();
+  }
+  [[gnu::always_inline]] void put_with_envelope(Writer& out) const {
+    const std::array<u8, 6> header{version, least_version};
+    out.raw(std::as_bytes(std::span(header)));
+    put(out, message);
+    out.patch32(2, static_cast<u32>(out.size() - header.size()));
+  }
+};
+template <class T>
+void put_message(Writer& out, const void* message) {
+  T::fields (*static_cast<const T*>(message))(PutFields{out});
 }
+
+template <class T>
+void get_message(Reader& in, void* message) {
+  T::fields (*static_cast<T*>(message))(GetFields{in});
+}
+[[gnu::noinline]] inline Result<void> get_with_envelope(Reader& in, void* message,
+                                                        void (*get)(Reader& in, void* message), u8 version) {
+  in.byte();
+  const u8 least = in.byte();
+  const u32 length = in.fixed32();
+  if (!in.ok() || length > in.left()) return fail(Errc::corrupt, "message is truncated");
+  if (least > version) return fail(Errc::wrong_version, "message needs a newer claudefs; upgrade this node");
+  in.limit_to(length);
+  get(in, message);
+  if (!in.ok()) return fail(Errc::corrupt, "message does not decode");
+  return {};
+}
+}  // namespace detail
 
 // Encodes one message or stored value, with its envelope.
 template <Fielded T>
 Buffer encode(const T& message) {
-  Writer out;
-  put_with_envelope(out, message);
-  return std::move(out).finish();
+  return detail::Encodable{&message, detail::put_message<T>, detail::kVersionOf<T>,
+                           detail::kLeastVersionOf<T>}
+      .to_buffer();
 }
 template <Fielded T>
 std::string encode_text(const T& message) {
-  Writer out;
-  put_with_envelope(out, message);
-  return std::move(out).take();
+  return detail::Encodable{&message, detail::put_message<T>, detail::kVersionOf<T>,
+                           detail::kLeastVersionOf<T>}
+      .to_text();
 }
 
 // Fills a message that has its defaults. This saves moving a large one from result to result.
 template <Fielded T>
 Result<void> decode_into(Reader in, T& message) {
-  in.byte();
-  const u8 least = in.byte();
-  const u32 length = in.fixed32();
-  if (!in.ok() || length > in.left()) return fail(Errc::corrupt, "message is truncated");
-  if (least > detail::version_of<T>())
-    return fail(Errc::wrong_version, "message needs a newer claudefs; upgrade this node");
-  in.limit_to(length);
-  in.get(message);
-  if (!in.ok()) return fail(Errc::corrupt, "message does not decode");
-  return {};
+  return detail::get_with_envelope(in, &message, detail::get_message<T>, detail::kVersionOf<T>);
 }
 template <Fielded T>
 Result<T> decode(Reader in) {
   Result<T> message{std::in_place};
-  if (Result<void> read = decode_into(in, *message); !read) message = fail(std::move(read.error()));
+  if (Result<void> read = decode_into(in, *message); !read) {
+    message.~Result();  // an assignment would instantiate that of T, and its move constructor
+    ::new (&message) Result<T>(fail(std::move(read.error())));
+  }
   return message;
 }
 // Buffers inside the result share the block of `bytes`.

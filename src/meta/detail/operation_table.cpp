@@ -24,6 +24,15 @@ void OperationTable::add_query(u16 kind, Query query) {
   queries_[kind] = std::move(query);
 }
 
+void OperationTable::add_decoder(u16 kind, const Decodable* prototype) {
+  decoders_[kind] = [kept = std::shared_ptr<const Decodable>(prototype)](
+                        const Buffer& body) -> Result<std::shared_ptr<const DecodedRequest>> {
+    std::shared_ptr<Decodable> request(kept->make_another());
+    TRY(request->decode(body));
+    return std::shared_ptr<const DecodedRequest>(std::move(request));
+  };
+}
+
 const OperationTable::Command* OperationTable::find_command(u16 kind) const {
   const auto found = commands_.find(kind);
   return found == commands_.end() ? nullptr : &found->second;

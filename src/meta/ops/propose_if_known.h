@@ -6,13 +6,16 @@
 
 namespace claudefs::meta {
 
+inline runtime::Task<Result<Buffer>> propose_from_level(NamespaceService& leader, u32 level, ShardId shard,
+                                                        u16 kind, cluster::RequestId id, Buffer body) {
+  if (level_of(leader.state(shard)) < level) co_return fail(Errc::unsupported, kNeedsLevel);
+  co_return co_await leader.service().propose(shard, kind, id, std::move(body)).result();
+}
+
 // The procedure of a command that replicas of an older release do not know.
 template <class Op, u32 kLevel = 2>
 runtime::Task<Result<Buffer>> propose_if_known(NamespaceService& leader, Asked<Op> asked) {
-  if (level_of(leader.state(asked.shard)) < kLevel) co_return fail(Errc::unsupported, kNeedsLevel);
-  co_return co_await leader.service()
-      .propose(asked.shard, Op::kKind, asked.id, std::move(asked.body))
-      .result();
+  return propose_from_level(leader, kLevel, asked.shard, Op::kKind, asked.id, std::move(asked.body));
 }
 
 }  // namespace claudefs::meta

@@ -39,7 +39,7 @@ struct Scope::RootPromise {
   Final final_suspend() noexcept { return {}; }
   void return_void() {}
   void unhandled_exception() noexcept { std::terminate(); }
-  auto await_transform(Task<void>&& inner) { return detail::TaskAwaiter<void, false>{inner.handle()}; }
+  auto await_transform(Task<void>&& inner) { return detail::ChildAwaiter{inner.promise()}; }
 };
 
 struct Scope::Root {
