@@ -40,14 +40,18 @@ if(CLAUDEFS_SANITIZE)
 endif()
 
 set(inner_loops "cfs_(base|runtime|sim|codec)")
-set(commands "cfs_(app|bootstrap|events|search|trace)|claudefs")
+set(background "cfs_(migrate|node|site)")
+set(commands "cfs_(app|bootstrap|events|feed|search|trace)")
 set(administration "cfs_(manage|web)")
 if(CLAUDEFS_MUTANTS)
   claudefs_options_except("${inner_loops}|test_.*" ${light_optimisation})
 elseif(NOT CLAUDEFS_PROFILE)  # a profile says itself what is worth inlining
   claudefs_options("${commands}|${administration}" ${light_optimisation})
-  claudefs_options_except("${inner_loops}|${commands}|${administration}"
-    "SHELL:-mllvm -inline-threshold=75" "SHELL:-mllvm -inlinehint-threshold=150")
+  claudefs_options(${background} "SHELL:-mllvm -inline-threshold=50" "SHELL:-mllvm -inlinehint-threshold=150")
+  # Calls that a function makes less than every other time count as cold. Of a shared_ptr's destructor, only the test
+  # for null is inlined.
+  claudefs_options_except("${inner_loops}|${commands}|${administration}" "SHELL:-mllvm -cold-callsite-rel-freq=45"
+    "SHELL:-mllvm -force-attribute=_ZNSt16_Sp_counted_baseILN9__gnu_cxx12_Lock_policyE2EE10_M_releaseEv:noinline")
 endif()
 if(NOT CLAUDEFS_UNITY)  # the preset `dev`
   return()
@@ -58,11 +62,12 @@ endif()
 if(MOLD AND NOT CLAUDEFS_PROFILE)
   claudefs_options(${administration} -O0)
   set(below_web cfs_base cfs_runtime cfs_codec cfs_net cfs_http)
+  set(below_manage ${below_web} cfs_objects cfs_store cfs_raft cfs_cluster cfs_meta cfs_data cfs_qos cfs_client
+    cfs_access_path cfs_access_fuse cfs_access_nfs cfs_admin cfs_access_s3 cfs_node cfs_site cfs_feed cfs_events
+    cfs_bootstrap cfs_search)
   set_property(TARGET cfs_web PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_web})
-  set_property(TARGET cfs_manage PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_web} cfs_objects cfs_store cfs_raft
-    cfs_cluster cfs_meta cfs_data cfs_qos cfs_client cfs_access_path cfs_access_fuse cfs_access_nfs cfs_admin
-    cfs_access_s3 cfs_site cfs_node cfs_feed cfs_events cfs_bootstrap cfs_search)
-  set_property(TARGET cfs_app PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT cfs_migrate cfs_trace)
+  set_property(TARGET cfs_manage PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_manage})
+  set_property(TARGET cfs_app PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_manage} cfs_migrate cfs_trace)
 endif()
 
 # Only these catch exceptions, themselves or in CLI11, Beast or cpp-jwt. The others need no unwinding code.
