@@ -65,6 +65,9 @@ if(MOLD AND NOT CLAUDEFS_PROFILE)
   set(below_manage ${below_web} cfs_objects cfs_store cfs_raft cfs_cluster cfs_meta cfs_data cfs_qos cfs_client
     cfs_access_path cfs_access_fuse cfs_access_nfs cfs_admin cfs_access_s3 cfs_node cfs_site cfs_feed cfs_events
     cfs_bootstrap cfs_search)
+  # claudefs-sim links these three whole, so it must name them only once.
+  list(TRANSFORM below_manage REPLACE "^cfs_(access_fuse|access_nfs|events)$"
+    "$<$<NOT:$<STREQUAL:$<TARGET_PROPERTY:NAME>,claudefs-sim>>:\\0>")
   set_property(TARGET cfs_web PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_web})
   set_property(TARGET cfs_manage PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_manage})
   set_property(TARGET cfs_app PROPERTY INTERFACE_LINK_LIBRARIES_DIRECT ${below_manage} cfs_migrate cfs_trace)
