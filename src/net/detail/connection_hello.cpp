@@ -50,6 +50,11 @@ Task<Result<void>> Connection::open(Dialled dialled) {
   ++context_->stats.connections_open;
   bulk_ = bulk_ && peer_knows_bulk_;
   if (bypass_ != nullptr) reader_.accept_bypass(bypass_->enable_bypass());
+  // TLS authenticates every byte. Older peers, which offer no bypass, know that only for bulk connections.
+  if (uses_tls_ && (bulk_ || bypass_ != nullptr)) {
+    reader_.skip_content_crc();
+    queue_.skip_content_crc();
+  }
   if (bulk_) begin_bulk();
   io_.spawn(write_loop());
   io_.spawn(remote_ != nullptr ? receive_loop() : read_loop());
@@ -57,10 +62,6 @@ Task<Result<void>> Connection::open(Dialled dialled) {
 }
 
 void Connection::begin_bulk() {
-  if (uses_tls_) {  // which authenticates every byte
-    reader_.skip_content_crc();
-    queue_.skip_content_crc();
-  }
   std::string peer = stream_->peer();
   runtime::IoReactor* const reactor = context_->env.network().next_io_reactor();
   if (reactor == nullptr || !stream_->move_to(*reactor)) return;
