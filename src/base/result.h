@@ -142,13 +142,13 @@ class [[nodiscard]] Result {
     construct(other);
   }
   template <class U>
-    requires(!__is_same(T, U) && result_detail::Constructible<T, U> &&
+    requires(!std::is_same_v<T, U> && result_detail::Constructible<T, U> &&
              !result_detail::Constructible<T, Result<U>>)
   explicit(!result_detail::Convertible<U, T>) Result(Result<U>&& other) {
     construct(std::move(other));
   }
   template <class U>
-    requires(!__is_same(T, U) && result_detail::Constructible<T, const U&> &&
+    requires(!std::is_same_v<T, U> && result_detail::Constructible<T, const U&> &&
              !result_detail::Constructible<T, Result<U>>)
   explicit(!result_detail::Convertible<const U&, T>) Result(const Result<U>& other) {
     construct(other);
