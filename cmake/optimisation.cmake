@@ -48,8 +48,8 @@ if(CLAUDEFS_MUTANTS)
 elseif(NOT CLAUDEFS_PROFILE)  # a profile says itself what is worth inlining
   claudefs_options("${commands}|${administration}" ${light_optimisation})
   claudefs_options(${background} "SHELL:-mllvm -inline-threshold=50" "SHELL:-mllvm -inlinehint-threshold=150")
-  # Calls that a function makes less than every other time count as cold. Of a shared_ptr's destructor, only the test
-  # for null is inlined.
+  # A call counts as cold if under 45 % of its caller's runs reach it. Of a shared_ptr's destructor, only the test for
+  # null is inlined.
   claudefs_options_except("${inner_loops}|${commands}|${administration}" "SHELL:-mllvm -cold-callsite-rel-freq=45"
     "SHELL:-mllvm -force-attribute=_ZNSt16_Sp_counted_baseILN9__gnu_cxx12_Lock_policyE2EE10_M_releaseEv:noinline")
 endif()
