@@ -2,6 +2,7 @@
 #pragma once
 
 #include <rdma/fabric.h>
+#undef count_of  // libfabric defines it for its own sources, and we have functions of that name
 
 #include <memory>
 
