@@ -48,6 +48,7 @@ class Issuer(ThreadingHTTPServer):
     def __init__(self, work, lifetime):
         super().__init__(("127.0.0.2", 0), IssuerHandler)
         self.work, self.lifetime, self.requests, self.issued, self.has_role = work, lifetime, 0, 0, True
+        self.time_format = "%Y-%m-%dT%H:%M:%SZ"
         self.url = f"http://127.0.0.2:{self.server_port}"
         self.variables = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url, "AWS_ENDPOINT_URL_STS": self.url,
                           "no_proxy": "*"}
@@ -56,7 +57,7 @@ class Issuer(ThreadingHTTPServer):
     def issue(self, token_name):
         self.issued += 1
         return {"AccessKeyId": f"KEY{self.issued}", "SecretAccessKey": "secret", token_name: f"token+/{self.issued}",
-                "Expiration": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + self.lifetime))}
+                "Expiration": time.strftime(self.time_format, time.gmtime(time.time() + self.lifetime))}
 
     def profile(self, lines):
         path = Path(self.work, "profile")
@@ -98,18 +99,34 @@ def commands(work):
     token.write_text("expired")
     one_line(test(f"{web}\nrole_arn = {ROLE}"), "InvalidIdentityToken")
 
+    issuer.has_role, issuer.time_format = True, "%Y-%m-%d %H:%M:%S+00:00"
+    signs_with("KEY4", test(instance))
+    issuer.time_format = "%d %b %Y"
+    one_line(test(instance), "Expiration must have the form")
 
-def long_command(work):
+
+def long_command(work, also=""):
     """The bucket holds back its first answer until the command has run its credential_process again."""
     bucket, issuer, runs = MockBucket(work), Issuer(work, 4), Path(work, "runs")
     script = Path(work, "print-keys")
+    runs.write_text("")
     script.write_text(f"""echo >> {runs}
+{also}
 printf '{{"AccessKeyId": "RUN%s", "SecretAccessKey": "s", "Expiration": "%s"}}' \\
     $(wc -l < {runs}) $(date -u -d '4 sec' +%FT%TZ)
 """)
     bucket.before_put = lambda: wait_for(lambda: len(runs.read_text()) >= 3, 60, "two renewals")
     done = issuer.run("tier", "test", *bucket.options(), "--size", "4KiB", profile=f"credential_process = sh {script}")
     check(done.code == 0 and bucket.last_signer not in ("RUN1", None), f"signed by {bucket.last_signer}: {done.err}")
+
+
+def lingering_child(work):
+    """The first renewal leaves a process behind that holds its output open, as an agent may."""
+    child = f"timeout 150 sh -c 'while [ -f {work}/runs ]; do sleep 1; done' 2> /dev/null"
+    try:
+        long_command(work, f"if [ $(wc -l < {work}/runs) = 2 ]; then {child} & fi")
+    finally:
+        Path(work, "runs").unlink()
 
 
 def server(work):
@@ -133,7 +150,7 @@ def server(work):
 
 
 def run(context):
-    for step in (commands, long_command, server):
+    for step in (commands, long_command, server) + (() if context.size == "quick" else (lingering_child,)):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=240)
     return ""

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <cstring>
 #include <ctime>
-#include <future>
 #include <nlohmann/json.hpp>
 
 #include <fmt/format.h>
 
 #include "base/log.h"
 #include "base/percent_encode.h"
+#include "manage/local/own_thread.h"
 #include "manage/local/process.h"
 #include "runtime/thread_signals.h"
 
@@ -19,6 +19,7 @@ using runtime::Task;
 namespace {
 
 constexpr runtime::Duration kIssuerTimeout = 10s;
+constexpr runtime::Duration kCredentialOutputTimeout = 22s;  // the command itself is killed after 20 s
 constexpr runtime::Duration kRenewalRetry = 5s;
 constexpr runtime::Duration kRenewalWaitMin = 1s;
 constexpr runtime::Duration kRenewalWaitMax = 1h;  // limits the effect of a clock step
@@ -42,7 +43,9 @@ std::string sts_element(std::string_view xml, std::string_view name) {
 }
 
 // RFC 3339. A time without a zone is UTC.
-std::optional<runtime::WallTime> parse_expiration(const std::string& text) {
+std::optional<runtime::WallTime> parse_expiration(std::string text) {
+  constexpr std::size_t kDateLength = 10;
+  if (text.size() > kDateLength && text[kDateLength] == ' ') text[kDateLength] = 'T';  // as Python prints it
   std::tm time{}, zone{};
   const char* rest = ::strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S", &time);
   if (rest == nullptr) return std::nullopt;
@@ -58,21 +61,43 @@ bool are_usable_keys(const objects::S3Credentials& keys) {
          (keys.key + keys.secret + keys.token).find_first_of("\r\n") == std::string::npos;
 }
 
-// On a thread of its own: a command that hangs must not hold one of those that encode data.
+// With `for_renewal`, an unreadable Expiration is an error, because nothing would ever renew such keys.
+Result<IssuedCredentials> parse_issued_json(const std::string& text, bool for_renewal) {
+  const nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
+  const auto find = [&all](const char* name) {
+    const auto found = all.is_object() ? all.find(name) : all.end();
+    return found != all.end() && found->is_string() ? found->get<std::string>() : std::string();
+  };
+  IssuedCredentials out{{find("AccessKeyId"), find("SecretAccessKey"), find("SessionToken")},
+                        parse_expiration(find("Expiration"))};
+  if (out.keys.token.empty()) out.keys.token = find("Token");
+  if (!are_usable_keys(out.keys))
+    return fail(Errc::not_configured, "it does not print JSON with AccessKeyId and SecretAccessKey");
+  const auto stated = all.find("Expiration");
+  if (for_renewal && !out.expires && stated != all.end() && !stated->is_null() && *stated != "")
+    return fail(Errc::not_configured, "its Expiration must have the form 2027-01-31T12:00:00Z");
+  return out;
+}
+
+// A child of the command may keep the output open, long after the command has ended.
+Task<Result<std::string>> credential_process_output(runtime::Env& env, std::string command) {
+  const auto printed = std::make_shared<Result<std::string>>();
+  const auto run = [printed, command] {
+    const sigset_t blocked = runtime::all_signals_but_faults();
+    ::pthread_sigmask(SIG_SETMASK, &blocked, nullptr);
+    *printed = unattended_output_of(command);
+  };
+  if (co_await run_on_own_thread(env, kCredentialOutputTimeout, run)) co_return std::move(*printed);
+  co_return fail(Errc::timed_out, "a process that it started keeps its output open; redirect that");
+}
+
 Task<Result<IssuedCredentials>> fetch_from_process(runtime::Env& env, std::string command, bool attended) {
   Result<std::string> printed;
-  if (attended) {
+  if (attended)
     printed = output_of(command);
-  } else {
-    const sigset_t blocked = runtime::all_signals_but_faults();
-    sigset_t before;
-    ::pthread_sigmask(SIG_SETMASK, &blocked, &before);
-    auto running = std::async(std::launch::async, unattended_output_of, std::move(command));
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    while (running.wait_for(0s) != std::future_status::ready) co_await env.executor().sleep(20ms);
-    printed = running.get();
-  }
-  Result<IssuedCredentials> issued = printed ? parse_json_credentials(*printed) : fail(printed.error());
+  else
+    printed = co_await credential_process_output(env, std::move(command)).result();
+  Result<IssuedCredentials> issued = printed ? parse_issued_json(*printed, !attended) : fail(printed.error());
   co_return issued ? issued : fail(Errc::not_configured, "credential_process: " + issued.error().text);
 }
 
@@ -134,16 +159,7 @@ Task<Result<IssuedCredentials>> fetch_instance_role(runtime::Env& env, std::stri
 }  // namespace
 
 Result<IssuedCredentials> parse_json_credentials(const std::string& text) {
-  const nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
-  const auto find = [&all](const char* name) {
-    const auto found = all.is_object() ? all.find(name) : all.end();
-    return found != all.end() && found->is_string() ? found->get<std::string>() : std::string();
-  };
-  IssuedCredentials out{{find("AccessKeyId"), find("SecretAccessKey"), find("SessionToken")},
-                        parse_expiration(find("Expiration"))};
-  if (out.keys.token.empty()) out.keys.token = find("Token");
-  if (are_usable_keys(out.keys)) return out;
-  return fail(Errc::not_configured, "it does not print JSON with AccessKeyId and SecretAccessKey");
+  return parse_issued_json(text, true);
 }
 
 Result<IssuedCredentials> parse_sts_credentials(std::string_view text) {

@@ -96,8 +96,11 @@ Result<std::string> output_of(const std::string& line) {
   if (from == nullptr) return fail_errno(errno, "start " + line);
   std::string out;
   char piece[4096];
-  while (const std::size_t got = std::fread(piece, 1, sizeof piece, from))
-    if (out.size() < kMost) out.append(piece, got);
+  // Not fread(): newer glibcs wait in exit() for a stream's lock, which a detached thread would hold.
+  while (const ssize_t got = ::read(::fileno(from), piece, sizeof piece)) {
+    if (got < 0 && errno != EINTR) break;
+    if (got > 0 && out.size() < kMost) out.append(piece, static_cast<std::size_t>(got));
+  }
   if (const int status = ::pclose(from); status != 0)
     return fail(Errc::not_configured, fmt::format("`{}` has failed (status {})", line,
                                                   WIFEXITED(status) ? WEXITSTATUS(status) : -1));
