@@ -18,6 +18,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   # libstdc++ 12 offers std::expected to clang only when it claims full concepts support.
   add_compile_options(-Wno-unused-lambda-capture -Wno-builtin-macro-redefined -D__cpp_concepts=202002L)
 else()
+  if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
+    message(FATAL_ERROR "GCC 12 and older miscompile ClaudeFS's coroutines: use clang 19 (docs/install.md)")
+  endif()
   add_compile_options(-Wno-subobject-linkage)  # it takes the files of a unity build for headers
   if(CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 15)
     # With C++23's longer life of a range's temporaries, g++ crashes on `for (auto x : co_await f())`.
