@@ -25,7 +25,10 @@ template <class Read>
 RequestCost read_cost(const Buffer& body) {
   const auto read = decode_or_empty<Read>(body);
   RequestCost cost{.read = std::min(read.length, kMaxReadCost)};
-  if constexpr (requires { read.second_length; }) cost.read += std::min(read.second_length, kMaxReadCost);
+  if constexpr (std::same_as<Read, data::ShardRead>) {
+    if (read.may_be_trimmed()) cost.read = std::min<u64>(cost.read, read.part_length);
+    cost.read += std::min(read.second_length, kMaxReadCost);
+  }
   if constexpr (requires { read.payer; }) cost.session = read.payer;
   return cost;
 }

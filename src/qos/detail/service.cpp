@@ -173,9 +173,16 @@ class ServiceImpl final : public Service {
 
   Task<Result<net::Reply>> serve_metered(const net::MethodTable::Handler* next, net::Request request) {
     const RequestCost cost = cost_of(request, parts_.shards);
-    if (std::optional<Payer> payer = connections_.payer_of(request, cost.session))
-      co_await enforcer_.admit(std::move(*payer), cost, connections_.has_gate(request));
-    co_return co_await (*next)(std::move(request)).result();
+    const std::optional<Payer> payer = connections_.payer_of(request, cost.session);
+    if (!payer) co_return co_await (*next)(std::move(request)).result();
+    const bool has_gate = connections_.has_gate(request);
+    const bool reads_strip = request.method == data::ShardRead::kMethod;
+    co_await enforcer_.admit(*payer, cost, has_gate);
+    net::Reply reply = co_await (*next)(std::move(request));
+    // A read that may be trimmed has paid only for its part, because its length was not known.
+    if (reads_strip && reply.payload.size() > cost.read)
+      co_await enforcer_.admit(*payer, {.read = reply.payload.size() - cost.read}, has_gate);
+    co_return reply;
   }
 
   Task<Result<Buffer>> get_status(ShardId shard, cluster::RequestId, Buffer) {

@@ -1,5 +1,8 @@
 // Goal: the rules hold for clients that do not wait for credit, and cost the others nothing extra.
 // Method: simulated mounts whose gate is stopped, with data that neither compresses nor deduplicates.
+#include "codec/piece_proof.h"
+#include "data/messages.h"
+#include "data/operations.h"
 #include "qos/tests/load_rig.h"
 
 namespace claudefs::qos::qos_test {
@@ -16,6 +19,13 @@ Task<Result<void>> write_unique(client::FileSystem* files, client::HandleId file
 
 Task<Result<void>> list_root(cluster::Router* router, InodeId root) {
   return succeeds(router->call({}, meta::ReadDirectory{root}));
+}
+
+Task<Result<void>> read_strip(client::ClusterMount* mount, const data::ShardRead* read, u64* received) {
+  const auto reply =
+      co_await net::call(mount->rpc(), mount->router().map().nodes.front().address, *read, 10s);
+  *received += reply.payload.size();
+  co_return Result<void>();
 }
 
 struct EnforcementRig : QosRig {
@@ -84,6 +94,39 @@ TEST(Enforcement, reads_keep_the_cap) {
   });
   rig.run_until_done("read", 130_MiB);
   EXPECT_RATE(rig.rates(10)["read"], 8_MiB);
+}
+
+TEST(Enforcement, a_read_that_may_be_trimmed_costs_what_the_node_sends) {
+  data::ShardRead read;
+  EnforcementRig rig({.servers = 1, .clients = 0, .shards = 1});
+  rig.mount("a1");
+  Buffer content = simulator::noise_for("compressible", 2_MiB);
+  for (std::size_t at = 0; at < content.size(); at += 128)
+    std::memcpy(content.data() + at + 64, content.data() + at, 64);
+  meta::GetExtents get;
+  get.inode = rig.write("compressible", content);
+  get.length = content.size();
+  const meta::Extent longest = std::ranges::max(rig.call({}, get).value().extents, {}, &meta::Extent::length);
+  const auto& chunk = std::get<meta::ChunkRef>(longest.content);
+  read.key = rig.call({}, data::FindSegments{{chunk.hint.segment}}).value().records.at(0).key_of(0);
+  read.offset = chunk.hint.offset;
+  read.length = chunk.hint.length;
+  read.part_length = 4096;
+  rig.limit({{max_read, 2_MiB}});
+  rig.mount_without_gate("a1");
+
+  // Without a proof, the node sends the whole chunk.
+  rig.start("read", 0, std::bind_front(read_strip, &*rig.machines.back().mount, &read, &rig.done["read"]));
+  rig.run_until_done("read", 130_MiB);
+  EXPECT_RATE(rig.rates()["read"], 2_MiB);
+
+  read.second_offset = read.offset + read.length;
+  read.second_length =
+      static_cast<u32>(codec::piece_proof_length(codec::ChunkEncoding::lz4, chunk.chunk_length));
+  u64 trimmed = 0;
+  ASSERT_TRUE(rig.run(read_strip(&*rig.machines.back().mount, &read, &trimmed)));
+  ASSERT_LT(trimmed, read.length / 2);
+  EXPECT_RATE(rig.rates()["read"], 2_MiB);
 }
 
 TEST(Enforcement, more_requests_connections_and_sessions_gain_an_enrolled_client_nothing) {
