@@ -3,7 +3,7 @@ import test_main_job
 from lib import IS_ROOT, Skip
 from test_without_io_uring import refuse_io_uring
 
-SCENARIO = {"area": "store", "limit": 1200, "gate": False}
+SCENARIO = {"area": "store", "limit": 1200, "gate": True}
 
 
 def run(context):

@@ -22,7 +22,7 @@ constexpr runtime::Duration kIssuerTimeout = 10s;
 constexpr runtime::Duration kCredentialOutputTimeout = 22s;  // the command itself is killed after 20 s
 constexpr runtime::Duration kRenewalRetry = 5s;
 constexpr runtime::Duration kRenewalWaitMin = 1s;
-constexpr runtime::Duration kRenewalWaitMax = 1h;  // limits the effect of a clock step
+constexpr runtime::Duration kRenewalWaitMax = 5min;  // in case of a clock step, or keys that end early
 constexpr std::size_t kIssuerErrorMax = 300;
 
 bool is_printable_line(std::string_view text) {

@@ -35,7 +35,7 @@ Result<IssuedCredentials> parse_sts_credentials(std::string_view text);
 runtime::Task<Result<IssuedCredentials>> fetch_credentials(runtime::Env& env, StoreProfile source,
                                                            bool attended);
 
-// Fetches credentials again whenever half of their remaining lifetime has passed.
+// Fetches credentials again whenever half of their remaining lifetime has passed, or five minutes.
 class RenewedCredentials {
  public:
   // Without `first`, it starts with a fetch.
