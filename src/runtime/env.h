@@ -69,7 +69,7 @@ class Network {
   // `address` is "host:port". Errors: unavailable, timed_out, invalid_argument, address_in_use (listen).
   virtual Task<Result<std::unique_ptr<Stream>>> connect(std::string address) = 0;
   virtual Result<std::unique_ptr<Listener>> listen(std::string address) = 0;
-  // The process's reactors besides the main one.
+  // The process's reactors besides the main one. Only the main reactor's Env hands work to them.
   virtual unsigned io_reactors() const { return 0; }
   // Returns them in turn. Null: there is none, or the system refuses its thread.
   virtual IoReactor* next_io_reactor() { return nullptr; }

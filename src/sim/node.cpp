@@ -50,6 +50,11 @@ void Node::restart() {
   paused_until_ = watchdog_paused_until_ = world_.now();
 }
 
+void Node::block_reactor(unsigned index, runtime::Duration time) {
+  world_.count_fault("one reactor blocked");
+  network_->at(index)->executor().block_until(world_.now() + time);
+}
+
 void Node::jump_clock(runtime::Duration by) {
   world_.count_fault("clock jump");
   executor_->jump_clock(by);

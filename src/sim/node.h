@@ -58,6 +58,8 @@ class Node final : public runtime::Env {
     paused_until_ = world_.now() + time;
     world_.count_fault("blocked reactor");
   }
+  // Only that reactor runs nothing.
+  void block_reactor(unsigned index, runtime::Duration time);
   // From now on every step of its coroutines takes `times` as long.
   void slow_down(u32 times) {
     slowness_ = times;

@@ -2,15 +2,16 @@
 
 #include <system_error>
 
+#include "runtime/detail/loop_env.h"
 #include "runtime/detail/worker_thread.h"
 
 namespace claudefs::runtime::detail {
 
-std::unique_ptr<IoThread> IoThread::start(UringLoop& main, const std::string& name) {
-  std::unique_ptr<IoThread> self(new IoThread(main));
+std::unique_ptr<IoThread> IoThread::start(ReactorSet& set, unsigned index, const std::string& name) {
+  std::unique_ptr<IoThread> self(new IoThread(set));
   std::future<bool> started = self->started_.get_future();
   try {
-    self->thread_ = start_worker([at = self.get(), name] { at->serve(name); });
+    self->thread_ = start_worker([at = self.get(), index, name] { at->serve(index, name); });
   } catch (const std::system_error&) {
     return nullptr;
   }
@@ -18,26 +19,41 @@ std::unique_ptr<IoThread> IoThread::start(UringLoop& main, const std::string& na
   return self;
 }
 
+void IoThread::stop() {
+  if (loop_ == nullptr || !has_stopped_.valid()) return;
+  loop_->post_remote([this] { stopping_ = true; });
+  has_stopped_.get();
+}
+
 IoThread::~IoThread() {
-  if (loop_ != nullptr) loop_->post_remote([this] { stopping_ = true; });
-  stop_posted_.set_value();
+  stop();
+  released_.set_value();
   if (thread_.joinable()) thread_.join();
 }
 
-void IoThread::serve(const std::string& name) {
+Executor& IoThread::main() { return set_.main(); }
+
+void IoThread::serve(unsigned index, const std::string& name) {
   constexpr unsigned kQueueEntries = 256;  // rings count against the memlock limit
   (void)::pthread_setname_np(::pthread_self(), name.c_str());
-  const std::future<void> stop_posted = stop_posted_.get_future();
+  const std::future<void> released = released_.get_future();
+  UringLoop& main = set_.main();
   const auto loop = UringLoop::create({.queue_entries = kQueueEntries,
-                                       .device_queues = main_.takes_device_commands(),
-                                       .io_uring = main_.on_io_uring()});
+                                       .device_queues = main.takes_device_commands(),
+                                       .io_uring = main.on_io_uring()});
   if (!loop) return started_.set_value(false);
-  Scope scope(**loop);
   loop_ = loop->get();
-  scope_ = &scope;
-  started_.set_value(true);
-  loop_->run_until(stopping_);
-  stop_posted.wait();  // post_remote() may still use the loop
+  loop_->belongs_to(main);
+  {
+    LoopEnv env(set_, *loop_, *this, index);
+    Scope scope(*loop_);
+    env_ = &env;
+    scope_ = &scope;
+    started_.set_value(true);
+    loop_->run_until(stopping_);
+  }
+  stopped_.set_value();
+  released.wait();  // post_remote() may still use the loop
 }
 
 void IoThread::spawn(Task<void> task) {

@@ -1,4 +1,4 @@
-// The IoReactor of real processes: a thread with its own ring.
+// A further reactor of a real process: a thread with its own ring.
 #pragma once
 
 #include <future>
@@ -9,23 +9,31 @@
 
 namespace claudefs::runtime::detail {
 
+class ReactorSet;
+
 class IoThread final : public IoReactor {
  public:
   // Null if the system refuses the thread or its descriptors.
-  static std::unique_ptr<IoThread> start(UringLoop& main, const std::string& name);
+  static std::unique_ptr<IoThread> start(ReactorSet& set, unsigned index, const std::string& name);
+  // Returns when its tasks are destroyed. Others may still post to it, without effect.
+  void stop();
   ~IoThread() override;
   void spawn(Task<void> task) override;
   UringLoop& executor() override { return *loop_; }
-  Executor& main() override { return main_; }
+  Executor& main() override;
+  Env& env() override { return *env_; }
 
  private:
-  explicit IoThread(UringLoop& main) : main_(main) {}
-  void serve(const std::string& name);
+  explicit IoThread(ReactorSet& set) : set_(set) {}
+  void serve(unsigned index, const std::string& name);
 
-  UringLoop& main_;
+  ReactorSet& set_;
   std::promise<bool> started_;
-  std::promise<void> stop_posted_;
+  std::promise<void> stopped_;
+  std::future<void> has_stopped_ = stopped_.get_future();
+  std::promise<void> released_;
   UringLoop* loop_ = nullptr;
+  Env* env_ = nullptr;
   Scope* scope_ = nullptr;  // this and `stopping_` belong to the thread
   bool stopping_ = false;
   std::thread thread_;

@@ -33,17 +33,7 @@ Result<std::unique_ptr<Listener>> UringNetwork::listen(std::string address) {
 }
 
 IoReactor* UringNetwork::next_io_reactor() {
-  return io_threads_.empty() ? nullptr : io_reactor(next_io_thread_++ % io_reactors());
-}
-
-IoReactor* UringNetwork::watchdog_reactor() {
-  if (!watchdog_) watchdog_ = IoThread::start(loop_, "watchdog");
-  return watchdog_.get();
-}
-
-IoThread* UringNetwork::io_reactor(unsigned index) {
-  if (!io_threads_[index]) io_threads_[index] = IoThread::start(loop_, fmt::format("reactor-{}", index + 1));
-  return io_threads_[index].get();
+  return io_reactors() == 0 ? nullptr : set_.thread(1 + next_io_thread_++ % io_reactors());
 }
 
 Task<Result<std::vector<SocketAddress>>> UringNetwork::addresses_of(std::string address) {

@@ -2,26 +2,30 @@
 #pragma once
 
 #include "runtime/detail/address.h"
-#include "runtime/detail/io_thread.h"
+#include "runtime/detail/reactor_set.h"
 #include "runtime/detail/uring_loop.h"
 #include "runtime/env.h"
 #include "runtime/host_sockets.h"
+#include "runtime/reactors.h"
 #include "runtime/transport.h"
 
 namespace claudefs::runtime::detail {
 
-class UringNetwork final : public Network, public HostSockets, public Transport {
+class UringNetwork final : public Network, public HostSockets, public Transport, public Reactors {
  public:
-  UringNetwork(UringLoop& loop, Offload& offload, unsigned io_reactors)
-      : loop_(loop), offload_(offload), io_threads_(io_reactors) {}
+  UringNetwork(UringLoop& loop, Offload& offload, ReactorSet& set, IoReactor& own, unsigned index)
+      : loop_(loop), offload_(offload), set_(set), own_(own), index_(index) {}
   Task<Result<std::unique_ptr<Stream>>> connect(std::string address) override;
   Result<std::unique_ptr<Listener>> listen(std::string address) override;
   Result<std::unique_ptr<DatagramSocket>> listen_udp(std::string numeric_address) override;
   Task<Result<std::unique_ptr<Stream>>> connect_unix(std::string path) override;
-  unsigned io_reactors() const override { return static_cast<unsigned>(io_threads_.size()); }
+  unsigned io_reactors() const override { return index_ == 0 ? count() - 1 : 0; }
   IoReactor* next_io_reactor() override;
-  IoReactor* watchdog_reactor() override;
-  IoThread* io_reactor(unsigned index);  // starts it if necessary; null if that fails
+  IoReactor* watchdog_reactor() override { return set_.watchdog(); }
+  unsigned count() const override { return set_.count(); }
+  unsigned own_index() const override { return index_; }
+  IoReactor* at(unsigned index) override { return set_.at(index); }
+  IoReactor& own() override { return own_; }
   std::unique_ptr<Fabric> make_fabric(const std::string& provider);
 
  private:
@@ -29,9 +33,10 @@ class UringNetwork final : public Network, public HostSockets, public Transport 
   Task<Result<std::unique_ptr<Stream>>> connect_one(SocketAddress to, Instant deadline);
   UringLoop& loop_;
   Offload& offload_;
-  std::vector<std::unique_ptr<IoThread>> io_threads_;  // null: not started
+  ReactorSet& set_;
+  IoReactor& own_;
+  unsigned index_;
   unsigned next_io_thread_ = 0;
-  std::unique_ptr<IoThread> watchdog_;
 };
 
 }  // namespace claudefs::runtime::detail

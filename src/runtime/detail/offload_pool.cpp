@@ -28,12 +28,52 @@ class OffloadPool::FrameJob final : public Job {
   WaitNode node_;
 };
 
+OffloadPool::OffloadPool(Executor& executor, std::shared_ptr<WorkerThreads> threads)
+    : executor_(executor), threads_(std::move(threads)) {}
 OffloadPool::OffloadPool(Executor& executor, unsigned threads, unsigned threads_max)
-    : executor_(executor), threads_max_(threads_max) {
+    : OffloadPool(executor, std::make_shared<WorkerThreads>(threads, threads_max)) {}
+
+OffloadPool::~OffloadPool() {
+  std::unique_lock lock(threads_->lock_);
+  threads_->work_ended_.wait(lock, [this] { return posting_ == 0; });
+}
+
+Task<void> OffloadPool::run(std::function<void()> work) { co_await FrameJob(*this, std::move(work)); }
+
+void OffloadPool::start(Job& job) {
+  WorkerThreads& shared = *threads_;
+  std::unique_lock lock(shared.lock_);
+  job.state_ = Job::State::queued;
+  job.pool_ = this;
+  shared.queued_.push_back(&job);
+  if (shared.queued_.size() > shared.idle_ && shared.threads_.size() < shared.threads_max_)
+    shared.add_thread();
+  lock.unlock();  // a thread that wakes at once would sleep again on the lock
+  shared.work_arrived_.notify_one();
+}
+
+void OffloadPool::deliver() {
+  std::list<Job*> finished;
+  {
+    std::lock_guard lock(threads_->lock_);
+    finished.swap(finished_);
+    for (Job* job : finished) job->state_ = Job::State::delivered;
+  }
+  for (Job* job : finished) job->done();
+}
+
+void OffloadPool::take_back(Job& job) {
+  std::unique_lock lock(threads_->lock_);
+  if (job.state_ == Job::State::queued) threads_->queued_.remove(&job);
+  threads_->work_ended_.wait(lock, [&] { return job.state_ != Job::State::running; });
+  if (job.state_ == Job::State::finished) finished_.remove(&job);
+}
+
+WorkerThreads::WorkerThreads(unsigned threads, unsigned threads_max) : threads_max_(threads_max) {
   for (unsigned i = 0; i < std::max(threads, 1u); ++i) add_thread();
 }
 
-OffloadPool::~OffloadPool() {
+WorkerThreads::~WorkerThreads() {
   {
     std::lock_guard lock(lock_);
     CFS_CHECK(queued_.empty());
@@ -43,9 +83,7 @@ OffloadPool::~OffloadPool() {
   for (std::thread& thread : threads_) thread.join();
 }
 
-Task<void> OffloadPool::run(std::function<void()> work) { co_await FrameJob(*this, std::move(work)); }
-
-void OffloadPool::add_thread() {
+void WorkerThreads::add_thread() {
   try {
     threads_.push_back(start_worker([this] { work_loop(); }));
   } catch (const std::system_error&) {
@@ -53,16 +91,7 @@ void OffloadPool::add_thread() {
   }
 }
 
-void OffloadPool::start(Job& job) {
-  std::unique_lock lock(lock_);
-  job.state_ = Job::State::queued;
-  queued_.push_back(&job);
-  if (queued_.size() > idle_ && threads_.size() < threads_max_) add_thread();
-  lock.unlock();  // a thread that wakes at once would sleep again on the lock
-  work_arrived_.notify_one();
-}
-
-void OffloadPool::work_loop() {
+void WorkerThreads::work_loop() {
   std::unique_lock lock(lock_);
   for (;;) {
     ++idle_;
@@ -70,39 +99,26 @@ void OffloadPool::work_loop() {
     --idle_;
     if (stopping_) return;
     Job& job = *queued_.front();
+    OffloadPool& pool = *job.pool_;
     queued_.pop_front();
     job.state_ = Job::State::running;
     lock.unlock();
     job.work();
     lock.lock();
     job.state_ = Job::State::finished;
-    const bool first = finished_.empty();
-    finished_.push_back(&job);
+    const bool first = pool.finished_.empty();
+    pool.finished_.push_back(&job);
+    if (first) {
+      ++pool.posting_;
+      lock.unlock();  // or the executor, which may wake on this core, would wait for it
+      pool.executor_.post_remote([&pool, alive = std::weak_ptr(pool.alive_)] {
+        if (!alive.expired()) pool.deliver();
+      });
+      lock.lock();
+      --pool.posting_;
+    }
     work_ended_.notify_all();
-    if (!first) continue;
-    lock.unlock();  // or the executor, which may wake on this core, would wait for it
-    executor_.post_remote([this, alive = std::weak_ptr(alive_)] {
-      if (!alive.expired()) deliver();
-    });
-    lock.lock();
   }
-}
-
-void OffloadPool::deliver() {
-  std::list<Job*> finished;
-  {
-    std::lock_guard lock(lock_);
-    finished.swap(finished_);
-    for (Job* job : finished) job->state_ = Job::State::delivered;
-  }
-  for (Job* job : finished) job->done();
-}
-
-void OffloadPool::take_back(Job& job) {
-  std::unique_lock lock(lock_);
-  if (job.state_ == Job::State::queued) queued_.remove(&job);
-  work_ended_.wait(lock, [&] { return job.state_ != Job::State::running; });
-  if (job.state_ == Job::State::finished) finished_.remove(&job);
 }
 
 }  // namespace claudefs::runtime::detail

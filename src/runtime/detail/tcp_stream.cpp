@@ -7,8 +7,8 @@
 
 #include <cerrno>
 
-#include "runtime/detail/io_thread.h"
 #include "runtime/detail/iovecs.h"
+#include "runtime/io_reactor.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -87,7 +87,7 @@ void TcpStream::close() { state_->shut(); }
 bool TcpStream::move_to(IoReactor& reactor) {
   CFS_CHECK(state_.use_count() == 1);
   state_->loop->disarm(*state_);
-  state_->loop = &dynamic_cast<IoThread&>(reactor).executor();
+  state_->loop = &dynamic_cast<UringLoop&>(reactor.executor());
   return true;
 }
 

@@ -137,7 +137,7 @@ Task<int> UringLoop::send_zero_copy(int socket, msghdr message, unsigned flags, 
 }
 
 void UringLoop::arm(TimerNode& node) {
-  CFS_CHECK(!node.armed_);
+  CFS_CHECK(!node.armed_ && !is_sibling_of_running(id_));
   node.armed_ = true;
   node.sequence = ++timer_sequence_;
   timers_.emplace(std::pair(node.due, node.sequence), &node);
@@ -192,6 +192,7 @@ void UringLoop::reserve_sqes(unsigned count) {
 }
 
 void UringLoop::track(Operation& operation, io_uring_sqe* sqe) {
+  CFS_CHECK(!is_sibling_of_running(id_));
   sqe->user_data = operation.tag_ = tag_of(operation);
   operation.in_ = this;
   operation.previous_ = nullptr;
@@ -350,6 +351,7 @@ void UringLoop::reap() {
 }
 
 void UringLoop::run_until(const bool& done) {
+  const RunningAs running(id_);
   while (!done) {
     fire_due_timers();
     run_ready();

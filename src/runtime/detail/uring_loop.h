@@ -23,6 +23,7 @@
 #include "runtime/detail/epoll_calls.h"
 #include "runtime/detail/zero_copy_sends.h"
 #include "runtime/reactor.h"
+#include "runtime/running_reactor.h"
 #include "runtime/scope.h"
 
 namespace claudefs::runtime::detail {
@@ -68,13 +69,17 @@ class UringLoop final : public Executor {
   // Cancels what is still in flight and waits for it. No coroutine is resumed any more.
   ~UringLoop() override;
 
-  void post(WaitNode& node) override { ready_.push_back(node); }
+  void post(WaitNode& node) override {
+    CFS_CHECK(!is_sibling_of_running(id_));
+    ready_.push_back(node);
+  }
   void arm(TimerNode& node) override;
   void disarm(TimerNode& node) override;
   Instant now() const override;
   WallTime wall_now() const override;
   void post_remote(std::function<void()> work) override;
 
+  void belongs_to(UringLoop& main) { id_.main = &main; }  // makes it a further reactor of that process
   void run_until(const bool& done);
 
   // const int result = co_await loop.submit([&](io_uring_sqe* sqe) { io_uring_prep_...(sqe, ...); });
@@ -128,6 +133,7 @@ class UringLoop final : public Executor {
   void take_remote();
   Task<void> watch_mailbox();
 
+  ReactorId id_{this, this};
   io_uring ring_{};
   bool ring_open_ = false;
   std::unique_ptr<EpollCalls> epoll_;  // in place of the ring, where there is none

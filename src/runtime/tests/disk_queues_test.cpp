@@ -8,6 +8,7 @@
 #include <atomic>
 
 #include "runtime/detail/descriptor.h"
+#include "runtime/detail/reactor_set.h"
 #include "runtime/disk_stats.h"
 #include "runtime/tests/make_reactor.h"
 
@@ -84,7 +85,8 @@ struct SlowDiskRead : ::testing::Test {
 
   std::atomic<bool> may_go_on = false;
   std::unique_ptr<UringLoop> main = UringLoop::create({}).value();
-  std::unique_ptr<IoThread> reactor = IoThread::start(*main, "reactor-1");
+  ReactorSet set{*main, {.reactors = 2}};
+  std::unique_ptr<IoThread> reactor = IoThread::start(set, 1, "reactor-1");
   DiskQueues queues{*main, 1, [this](unsigned) { return reactor.get(); }};
   Descriptor source, sink;
   char byte = 0;

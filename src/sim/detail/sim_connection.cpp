@@ -12,9 +12,18 @@ constexpr std::size_t kLargestSegment = 64_KiB;
 }  // namespace
 
 SimConnection::SimConnection(World& world, Node& from, Node& to, std::string from_name, std::string to_name)
-    : world_(world),
-      ends_{{from, std::move(from_name), Condition(from.executor()), Condition(from.executor()), {}},
-            {to, std::move(to_name), Condition(to.executor()), Condition(to.executor()), {}}} {}
+    : world_(world), ends_{{from, std::move(from_name)}, {to, std::move(to_name)}} {
+  move_to(0, from.executor());
+  move_to(1, to.executor());
+}
+
+void SimConnection::move_to(int side, Executor& executor) {
+  End& end = ends_[side];
+  CFS_CHECK(!end.changed || !(end.changed->has_waiters() || end.has_room->has_waiters()));
+  end.executor = &dynamic_cast<SimExecutor&>(executor);
+  end.changed.emplace(executor);
+  end.has_room.emplace(executor);
+}
 
 bool SimConnection::joins(const Node& one, const Node& other) const {
   return (&ends_[0].node == &one && &ends_[1].node == &other) ||
@@ -29,8 +38,9 @@ std::unexpected<Error> SimConnection::closed_error(const End& end) const {
 Task<Result<std::size_t>> SimConnection::read(int side, MutableByteSpan into) {
   const std::shared_ptr<SimConnection> self = shared_from_this();
   End& end = ends_[side];
+  end.executor->check_owner();
   if (into.empty()) co_return std::size_t{0};
-  while (!end.closed && !end.lost && end.arrived.empty() && !end.peer_closed) co_await end.changed.wait();
+  while (!end.closed && !end.lost && end.arrived.empty() && !end.peer_closed) co_await end.changed->wait();
   if (end.closed || end.lost) co_return closed_error(end);
   if (end.arrived.empty()) co_return std::size_t{0};
   std::size_t done = 0;
@@ -45,7 +55,7 @@ Task<Result<std::size_t>> SimConnection::read(int side, MutableByteSpan into) {
       front = front.slice(count);
   }
   end.unread_or_under_way -= done;
-  ends_[1 - side].has_room.notify_all();
+  wake_from_kernel(*ends_[1 - side].has_room);
   co_return done;
 }
 
@@ -53,10 +63,11 @@ Task<Result<void>> SimConnection::write(int side, std::vector<Buffer> pieces) {
   const std::shared_ptr<SimConnection> self = shared_from_this();
   End& end = ends_[side];
   End& peer = ends_[1 - side];
+  end.executor->check_owner();
   end.node.count_message();
   for (const Buffer& piece : pieces) {
     for (std::size_t at = 0; at < piece.size();) {
-      while (!end.closed && !end.lost && peer.unread_or_under_way >= kWindow) co_await end.has_room.wait();
+      while (!end.closed && !end.lost && peer.unread_or_under_way >= kWindow) co_await end.has_room->wait();
       if (end.closed || end.lost) co_return closed_error(end);
       const std::size_t count = std::min(piece.size() - at, kLargestSegment);
       // Copy the bytes, as the kernel does: the caller may change them afterwards.
@@ -109,7 +120,7 @@ void SimConnection::deliver(int side) {
     to.peer_closed = true;
   else
     to.arrived.push_back(std::move(data));
-  to.changed.notify_all();
+  wake_from_kernel(*to.changed);
   plan_delivery(side);
 }
 
@@ -117,16 +128,16 @@ void SimConnection::close(int side) {
   End& end = ends_[side];
   if (end.closed) return;
   end.closed = true;
-  end.changed.notify_all();
-  end.has_room.notify_all();
+  wake_from_kernel(*end.changed);
+  wake_from_kernel(*end.has_room);
   if (!end.lost) send(side, {});
 }
 
 void SimConnection::lose_end(int side) {
   ends_[side].lost = true;
   ends_[side].arrived.clear();
-  ends_[side].changed.notify_all();
-  ends_[side].has_room.notify_all();
+  wake_from_kernel(*ends_[side].changed);
+  wake_from_kernel(*ends_[side].has_room);
 }
 void SimConnection::lose() {
   under_way_[0].clear();

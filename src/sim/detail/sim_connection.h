@@ -3,9 +3,9 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 
-#include "runtime/sync.h"
-#include "sim/node.h"
+#include "sim/detail/sim_executor.h"
 
 namespace claudefs::sim {
 
@@ -17,6 +17,7 @@ class SimConnection : public std::enable_shared_from_this<SimConnection> {
   runtime::Task<Result<std::size_t>> read(int side, MutableByteSpan into);
   runtime::Task<Result<void>> write(int side, std::vector<Buffer> pieces);
   void close(int side);
+  void move_to(int side, runtime::Executor& executor);
   const std::string& peer_of(int side) const { return ends_[1 - side].name; }
   bool joins(const Node& one, const Node& other) const;
 
@@ -29,8 +30,9 @@ class SimConnection : public std::enable_shared_from_this<SimConnection> {
   struct End {
     Node& node;
     std::string name;
-    runtime::Condition changed;   // for the reader
-    runtime::Condition has_room;  // in the window of the other end; for the writer
+    SimExecutor* executor = nullptr;
+    std::optional<runtime::Condition> changed;   // for the reader
+    std::optional<runtime::Condition> has_room;  // in the window of the other end; for the writer
     std::deque<Buffer> arrived;
     bool peer_closed = false;  // its FIN has arrived
     bool lost = false;

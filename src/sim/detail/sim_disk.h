@@ -6,6 +6,7 @@
 #include <memory>
 #include <set>
 
+#include "sim/detail/sim_executor.h"
 #include "sim/detail/sim_inode.h"
 #include "sim/disk_image.h"
 #include "sim/node.h"
@@ -89,7 +90,7 @@ class SimDisk final : public runtime::Disk {
       node_.world().count_fault("hung I/O");
       time = stream_.between_times(std::chrono::seconds(1), std::chrono::seconds(30));
     }
-    return node_.executor().sleep(time);
+    return running_executor(node_).sleep(time);
   }
 
   Node& node_;

@@ -1,15 +1,19 @@
 // A node's view of the world's event queue.
 #pragma once
 
+#include <deque>
 #include <unordered_map>
 
+#include "runtime/running_reactor.h"
+#include "runtime/sync.h"
 #include "sim/node.h"
 
 namespace claudefs::sim {
 
 class SimExecutor final : public runtime::Executor {
  public:
-  SimExecutor(Node& node, u64 seed, bool is_watchdog = false);
+  static constexpr unsigned kWatchdog = 1u << 16;
+  SimExecutor(Node& node, u64 seed, unsigned reactor = 0);
   void post(runtime::WaitNode& node) override;
   void arm(runtime::TimerNode& node) override;
   void disarm(runtime::TimerNode& node) override;
@@ -18,8 +22,10 @@ class SimExecutor final : public runtime::Executor {
   void post_remote(std::function<void()> work) override;
 
   void jump_clock(runtime::Duration by) { skew_ += by; }
+  void block_until(runtime::Instant world_time) { blocked_until_ = world_time; }
+  void check_owner() const { CFS_CHECK(!runtime::detail::is_sibling_of_running(id_)); }
 
-  // Forgets everything that is ready or armed. Do not call this inside a coroutine of the node.
+  // Forgets everything that is ready, armed or posted. Do not call this inside a coroutine of the node.
   void crash();
 
  private:
@@ -30,27 +36,44 @@ class SimExecutor final : public runtime::Executor {
   }
   runtime::Instant when_it_shows(runtime::Instant due) const;
   World::EventKind kind(World::EventKind usual) const {
-    return is_watchdog_ ? World::EventKind::watchdog : usual;
+    return reactor_ == kWatchdog ? World::EventKind::watchdog : usual;
   }
   void plan_turn();
   void take_turn();
   void fire(u64 sequence);
+  void take_remote();
+  bool is_blocked() const { return blocked_until_ > owner_.world().now(); }
 
   struct Armed {
     runtime::TimerNode* node;
     World::Scheduled event;
   };
   Node& owner_;
-  bool is_watchdog_;
+  unsigned reactor_;
+  runtime::detail::ReactorId id_;
+  runtime::Instant blocked_until_;
   RandomStream schedule_;
   runtime::Duration skew_;
   i64 drift_;  // millionths
   runtime::WaitList ready_;
   std::unordered_map<u64, Armed> timers_;  // by TimerNode::sequence
+  std::deque<std::function<void()>> mailbox_;
   u64 timer_sequence_ = 0;
   bool turn_planned_ = false;
   bool running_ = false;
 };
+
+// That of the node's running reactor; otherwise that of its main reactor.
+inline runtime::Executor& running_executor(Node& node) {
+  const runtime::detail::ReactorId& running = runtime::detail::running_reactor;
+  return running.main == &node.executor() ? *running.executor : node.executor();
+}
+
+// The kernel may wake any reactor's task.
+inline void wake_from_kernel(runtime::Condition& condition) {
+  const runtime::detail::RunningAs kernel({});
+  condition.notify_all();
+}
 
 class SimOffload final : public runtime::Offload {
  public:

@@ -22,7 +22,10 @@ class SimStream final : public Stream {
   }
   void close() override { connection_->close(side_); }
   std::string peer() const override { return connection_->peer_of(side_); }
-  bool move_to(IoReactor&) override { return true; }
+  bool move_to(IoReactor& reactor) override {
+    connection_->move_to(side_, reactor.executor());
+    return true;
+  }
 
  private:
   std::shared_ptr<SimConnection> connection_;
@@ -38,9 +41,10 @@ bool means_this_machine(const std::string& host) {
 
 class SimNetwork::AcceptQueue {
  public:
-  AcceptQueue(SimNetwork& network, u16 port)
-      : network(network), port(port), changed(network.node_.executor()) {}
+  AcceptQueue(SimNetwork& network, Executor& executor, u16 port)
+      : network(network), executor(executor), port(port), changed(executor) {}
   SimNetwork& network;
+  Executor& executor;
   u16 port;
   Condition changed;
   std::deque<std::shared_ptr<SimConnection>> waiting;
@@ -77,6 +81,7 @@ class SimNetwork::ListenerDoor final : public Listener {
     }
     auto connection = std::move(queue->waiting.front());
     queue->waiting.pop_front();
+    connection->move_to(1, queue->executor);
     co_return std::unique_ptr<Stream>(new SimStream(std::move(connection), 1));
   }
   std::shared_ptr<AcceptQueue> queue_;
@@ -102,7 +107,7 @@ u16 SimNetwork::next_port() {
   return last_port_;
 }
 
-Result<std::unique_ptr<Listener>> SimNetwork::listen(std::string address) {
+Result<std::unique_ptr<Listener>> SimNetwork::listen_on(Executor& executor, const std::string& address) {
   TRY_ASSIGN(Target at, find_target(address));
   if (at.node != &node_)
     return fail(Errc::invalid_argument, fmt::format("listen on {}: not an address of this machine", address));
@@ -111,7 +116,7 @@ Result<std::unique_ptr<Listener>> SimNetwork::listen(std::string address) {
   if (listening_.contains(at.port))
     return fail(Errc::address_in_use,
                 fmt::format("listen on {}: the port is taken; choose another", address));
-  auto queue = std::make_shared<AcceptQueue>(*this, at.port);
+  auto queue = std::make_shared<AcceptQueue>(*this, executor, at.port);
   listening_[at.port] = queue;
   return std::unique_ptr<Listener>(new ListenerDoor(std::move(queue)));
 }
@@ -127,13 +132,13 @@ std::shared_ptr<SimConnection> SimNetwork::make_connection(Node& to, u16 port) {
   return made;
 }
 
-Task<Result<std::unique_ptr<Stream>>> SimNetwork::connect(std::string address) {
+Task<Result<std::unique_ptr<Stream>>> SimNetwork::connect_on(Executor* executor, std::string address) {
   World& world = node_.world();
   const Instant deadline = world.now() + kConnectLimit;
-  const auto sleep_until = [&](Instant at) { return node_.executor().sleep(at - world.now()); };
+  const auto sleep_until = [&](Instant at) { return executor->sleep(at - world.now()); };
   Target to = co_await find_target(address);
   if (to.node == nullptr) {
-    co_await node_.executor().sleep(1ms);
+    co_await executor->sleep(1ms);
     co_return fail(Errc::unavailable, fmt::format("connect to {}: the host has no address", address));
   }
   if (to.node != &node_ && world.network_stream().chance(world.faults().astray_connect))
@@ -160,11 +165,19 @@ Task<Result<std::unique_ptr<Stream>>> SimNetwork::connect(std::string address) {
   }
   const std::shared_ptr<AcceptQueue> queue = found->second;
   auto connection = make_connection(*to.node, to.port);
+  connection->move_to(0, *executor);
   std::unique_ptr<Stream> mine(new SimStream(connection, 0));
   queue->waiting.push_back(std::move(connection));
-  queue->changed.notify_one();
+  wake_from_kernel(queue->changed);
   co_await sleep_until(back);
   co_return mine;
+}
+
+void SimNetwork::stop_io_reactors() {
+  (void)own();
+  for (auto& [index, reactor] : reactors_) reactor.executor().crash();
+  for (auto& [index, reactor] : reactors_) reactor.destroy_tasks();
+  for (auto& [index, reactor] : reactors_) reactor.executor().crash();  // destructors may have posted
 }
 
 void SimNetwork::crash() {

@@ -1,0 +1,38 @@
+// The Env of one real reactor.
+#pragma once
+
+#include "runtime/detail/disk.h"
+#include "runtime/detail/network.h"
+#include "runtime/detail/reactor_set.h"
+#include "runtime/detail/system_random.h"
+
+namespace claudefs::runtime::detail {
+
+class LoopEnv final : public Env {
+ public:
+  LoopEnv(ReactorSet& set, UringLoop& loop, IoReactor& own, unsigned index)
+      : loop_(loop),
+        pool_(loop, set.workers()),
+        system_calls_(loop, set.system_calls()),
+        network_(loop, system_calls_, set, own, index),
+        disk_queues_(loop, offloads_copies(network_) ? network_.io_reactors() : 0,
+                     [&set](unsigned io_reactor) { return set.thread(io_reactor + 1); }),
+        disk_(disk_queues_, system_calls_) {}
+
+  UringLoop& executor() override { return loop_; }
+  Random& random() override { return random_; }
+  OffloadPool& offload() override { return pool_; }
+  Network& network() override { return network_; }
+  Disk& disk() override { return disk_; }
+
+ private:
+  UringLoop& loop_;
+  SystemRandom random_;
+  OffloadPool pool_;
+  OffloadPool system_calls_;
+  UringNetwork network_;
+  DiskQueues disk_queues_;
+  UringDisk disk_;
+};
+
+}  // namespace claudefs::runtime::detail
