@@ -76,8 +76,8 @@ def noise(name, size):
 
 
 def clean_environment(work):
-    """Programs find neither the user's settings nor another playground."""
-    env = {k: v for k, v in os.environ.items() if not k.startswith(("GIT_", "CLAUDEFS_", "PG"))}
+    """Programs find neither the user's settings nor another playground. Only the number of reactors passes."""
+    env = {k: v for k, v in os.environ.items() if k == "CLAUDEFS_REACTORS" or not k.startswith(("GIT_", "CLAUDEFS_", "PG"))}
     env.update(HOME=work, LC_ALL="C", GIT_CONFIG_NOSYSTEM="1", GIT_TERMINAL_PROMPT="0", TZ="UTC")
     return env
 
@@ -324,7 +324,7 @@ class Playground:
 
     def verb(self, *arguments, limit=120):
         # Older releases lack these flags, and ignore the variables.
-        variables = {name: value for name, value in os.environ.items() if name in ("CLAUDEFS_PLAYGROUND_SHARDS", "CLAUDEFS_REACTORS")}
+        variables = {name: value for name, value in os.environ.items() if name == "CLAUDEFS_PLAYGROUND_SHARDS"}
         variables |= self.variables
         variables["CLAUDEFS_FIRST_PORT"] = str(self.first_port)
         return must([claudefs(), "playground", arguments[0], "--dir", self.directory] + list(arguments[1:]), limit,
