@@ -55,8 +55,13 @@ void add_network_options(CLI::App* command, NetworkFlags& flags) {
   command->add_flag("--kernel-tls", flags.kernel_tls, "let the kernel encrypt cluster connections, if it can")
       ->envname("CLAUDEFS_KERNEL_TLS");
   add_option(command, "reactors", flags.reactors,
-             "event loops, each a thread (default: one for each core of the CPU set and cgroup limit)")
+             "event loops, each a thread (default: one for each usable core, up to 33; a mount without "
+             "--cpus takes fewer)")
       ->check(CLI::Range(1u, kMaxReactors));
+  add_option(command, "cpus", flags.pinning.cpus,
+             "run only on these CPUs, such as 0-3,8, and pin each reactor to one of them");
+  add_option(command, "numa-nodes", flags.pinning.numa_nodes,
+             "run only on these NUMA nodes, such as 0-1, and pin each reactor to one of them");
   add_option(command, "transport", flags.transport["transport"],
              "for file content. auto (default): RDMA if there is a device; rdma: also warn without it; tcp: "
              "never RDMA")

@@ -37,7 +37,8 @@ bool is_mount_helper(const std::vector<std::string>& arguments, const char* call
 // cost more than to copy its data; to keep all memory that was ever used would take it from the machine's
 // other programs. So unused pages are returned after some seconds, also those of the largest buffers.
 extern "C" const char* malloc_conf =
-    "background_thread:true,narenas:2,dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0";
+    "background_thread:true,max_background_threads:2,narenas:2,"
+    "dirty_decay_ms:5000,muzzy_decay_ms:0,oversize_threshold:0";
 
 int main(int argc, char** argv) {
   using namespace claudefs::app;

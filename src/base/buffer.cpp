@@ -27,10 +27,11 @@ Buffer Buffer::allocate(std::size_t size, std::size_t alignment) {
     auto* const begin = reinterpret_cast<std::byte*>(small.get());
     return Buffer(std::move(small), begin, size);
   }
-  if (size >= kLargeBlock && large_blocks != 0) {
-    auto* large = static_cast<std::byte*>(mallocx(size, large_blocks | std::countr_zero(alignment)));
+  if (size >= kLargeBlock && large_block_flags != nullptr) {
+    const int flags = large_block_flags();
+    auto* large = static_cast<std::byte*>(mallocx(size, flags | std::countr_zero(alignment)));
     if (large == nullptr) throw std::bad_alloc();
-    return Buffer({large, [](void* p) { dallocx(p, large_blocks); }}, large, size);
+    return Buffer({large, [flags](void* p) { dallocx(p, flags); }}, large, size);
   }
   auto* raw = static_cast<std::byte*>(::operator new(size, std::align_val_t{alignment}));
   std::shared_ptr<void> block(raw,

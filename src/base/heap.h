@@ -12,10 +12,10 @@ extern "C" __attribute__((weak)) void dallocx(void* block, int flags) noexcept;
 
 namespace claudefs {
 
-// Buffers from this size on come from an arena of their own, if the executable has made one. These are its
-// flags for mallocx().
+// Buffers from this size on come from arenas of their own, if the executable has made them. The function
+// gives the calling thread's flags for mallocx().
 inline constexpr std::size_t kLargeBlock = 128 << 10;
-inline int large_blocks = 0;
+inline int (*large_block_flags)() = nullptr;
 
 // jemalloc returns freed extents of 8 MiB and more to the kernel at once, whatever `dirty_decay_ms` says.
 // Free neighbours merge into such extents, so megabyte buffers would be mapped and faulted anew each time.

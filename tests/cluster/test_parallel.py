@@ -1,10 +1,11 @@
 """Four reactors carry a stream through a node's death, and ranks on several mounts write one file."""
+import contextlib
 import mmap
 import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lib import Playground, check, mount_metrics, noise
+from lib import Playground, call, check, claudefs, clean_environment, living, mount_metrics, must, noise
 
 SCENARIO = {"area": "client", "limit": 240, "gate": True}
 
@@ -108,6 +109,31 @@ def read_after_msync(mounts):
             os.close(file)
 
 
+def check_pinned(pid, cpus):
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            name, own = (thread / "comm").read_text().strip(), os.sched_getaffinity(int(thread.name))
+            if thread.name == str(pid) or name.startswith("reactor-"):
+                check(len(own) == 1 and own <= cpus, f"reactor {name} runs on CPUs {own} of {cpus}")
+            else:
+                check(own <= cpus if name.startswith("iou-") else own == cpus, f"{name} runs on CPUs {own} of {cpus}")
+
+
+def pinning(pg):
+    cpus = set(sorted(os.sched_getaffinity(0))[:2])
+    where = pg.mount_again("pinned", options=f"cpus={','.join(map(str, cpus))},uring=off")
+    for _ in range(2):
+        Path(where, "pinned").write_bytes(noise("pinned", 8 * MIB))
+        must(["sync", f"{where}/pinned"])
+        check_pinned(living(f"{pg.directory}/pinned.pid"), cpus)
+        busy = mount_metrics(f"{pg.directory}/pinned.log")
+        check(busy['claudefs_reactor_busy_seconds_total{reactor="0"}'] > 0, "the main reactor has no busy time")
+        must([claudefs(), "mount", "--replace", where], env=clean_environment(pg.work))
+    pg.umount(where)
+    refused = call([claudefs(), "mount", pg.address(1), where, "--cluster", pg.cluster_file, "--cpus", "8191"])
+    check(refused.code == 1 and "may use only CPUs" in refused.err, f"a CPU that is not there: {refused.err}")
+
+
 def run(context):
     os.environ["CLAUDEFS_REACTORS"] = "4"
     pg = Playground(context.work, mount=False, size="1GiB").up()
@@ -118,6 +144,7 @@ def run(context):
     read_after_append(mounts, os.O_RDWR)
     read_after_append(mounts, os.O_WRONLY)
     read_after_msync(mounts)
+    pinning(pg)
     stream(pg, *mounts[:2])
     pg.fsck()
     return f"{buffered:.0f} writes under range leases"

@@ -14,6 +14,7 @@ TABLES = {
     "src/admin/detail/io_latency.cpp": "metric of a server",
     "src/admin/detail/device_features.cpp": "metric of a server",
     "src/app/server/cluster_metrics.cpp": "metric of the cluster",
+    "src/app/process/reactor_metrics.cpp": "metric of a reactor",
     "src/app/commands/conduit.cpp": "metric of a conduit",
     "src/app/mount/client_metrics.cpp": "metric of a mount",
     "src/app/mount/mount_failover.cpp": "metric of a mount",

@@ -44,7 +44,7 @@ struct MountFlags {
   bool close_to_open = false;
   std::string failover;
   std::string failover_after;
-  NetworkFlags network;
+  NetworkFlags network{.shares_cores = true};
   std::string log_file;
   trace::ExportOptions tracing;
   std::string log_level = "info";
@@ -105,6 +105,11 @@ Result<void> take_over(const MountSettings& settings, MountFlags& options) {
                             options.network.reactors == 0 || options.network.reactors > kMaxReactors))
     return fail(Errc::invalid_argument,
                 fmt::format("-o reactors={}: give a number from 1 to {}", *settings.reactors, kMaxReactors));
+  if (settings.cpus == "" || settings.numa_nodes == "")
+    return fail(Errc::invalid_argument, "-o cpus and -o numa-nodes: give a list, as cpus=0-3,8");
+  runtime::Pinning& pinning = options.network.pinning;
+  pinning = {settings.cpus.value_or(pinning.cpus), settings.numa_nodes.value_or(pinning.numa_nodes)};
+  TRY(runtime::CpuPlan::make(runtime::probe_cpu_topology(), pinning));
   if (!settings.cache_directory.empty()) options.cache_directory = settings.cache_directory;
   if (!settings.cache_size.empty()) options.cache_size = settings.cache_size;
   if (settings.passthrough_directory == "")
@@ -317,6 +322,7 @@ Result<void> serve(MountFlags options, MountDaemonOptions daemon) {
   // Once the old process serves again, this one must not get the recalls of their session.
   if (outcome && daemon.taken) outcome = check_still_offered(daemon.taken->connection);
   daemon.reactors = options.network.reactors;
+  daemon.pinning = options.network.pinning;
   daemon.log_file = options.log_file;
   daemon.kernel_tls = options.network.kernel_tls;
   daemon.log_level = options.log_level;
@@ -382,6 +388,8 @@ Result<void> replace(MountFlags options) {
   daemon.session.allow_idmap = from.allows_idmap;
   TRY(keep_to_rights(daemon.spec, daemon));
   if (options.network.reactors == 0) options.network.reactors = from.reactors;
+  if (runtime::Pinning& given = options.network.pinning; given.cpus.empty() && given.numa_nodes.empty())
+    given = from.pinning;
   options.log_file = from.log_file;
   options.log_level = from.log_level;
   options.pid_file = from.pid_file;

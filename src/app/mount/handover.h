@@ -7,6 +7,7 @@
 #include "app/process/metrics_page.h"
 #include "client/handover.h"
 #include "net/birth.h"
+#include "runtime/cpus.h"
 #include "runtime/transport.h"
 #include "trace/exporter.h"
 
@@ -50,15 +51,16 @@ struct MountHandover {
   PassthroughSettings passthrough;
   runtime::TransportOptions transport;
   net::Birth birth = net::Birth::none;
+  runtime::Pinning pinning;
   static auto fields(auto& self) {
-    return field_list(self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point,
-                      self.metrics_address, self.cache_bytes, self.dirty_bytes, self.cache_directory,
-                      self.disk_cache_bytes, self.squash_root, self.keep_removed, self.access_times,
-                      self.names, self.valid_ns, self.kernel_writeback, self.log_file, self.log_level,
-                      self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
-                      self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing,
-                      self.reactors, self.kernel_tls, self.passthrough, self.kernel.passthrough,
-                      self.transport, self.birth, self.files.names);
+    return field_list(
+        self.refused, self.cluster_file, self.seeds, self.volume, self.mount_point, self.metrics_address,
+        self.cache_bytes, self.dirty_bytes, self.cache_directory, self.disk_cache_bytes, self.squash_root,
+        self.keep_removed, self.access_times, self.names, self.valid_ns, self.kernel_writeback, self.log_file,
+        self.log_level, self.pid_file, self.files, self.kernel, self.metrics, self.files.past_cache,
+        self.files.keep_access_time, self.allows_idmap, self.files.snapshot_ids, self.tracing, self.reactors,
+        self.kernel_tls, self.passthrough, self.kernel.passthrough, self.transport, self.birth,
+        self.files.names, self.pinning.cpus, self.pinning.numa_nodes);
   }
 };
 

@@ -317,6 +317,7 @@ MountHandover describe(const MountDaemonOptions& options, const std::string& met
   out.cache_bytes = options.cache_bytes;
   out.dirty_bytes = options.dirty_bytes;
   out.reactors = options.reactors;
+  out.pinning = options.pinning;
   out.transport = options.transport;
   out.cache_directory = options.disk_cache.path;
   out.disk_cache_bytes = options.disk_cache.bytes;

@@ -36,6 +36,7 @@ struct MountDaemonOptions {
   u64 cache_bytes = 64u << 20;  // for file content
   u64 dirty_bytes = 64u << 20;
   unsigned reactors = 0;  // as given, for a handover
+  runtime::Pinning pinning;
   runtime::TransportOptions transport;
   CacheDirectory disk_cache;  // for file content, too
   PassthroughSettings passthrough;

@@ -71,6 +71,18 @@ constexpr Warning kSurprising[] = {
     {"auto_unmount", "`claudefs umount` cleans a mount whose process died"},
 };
 
+std::string unquoted(const std::string& value) {
+  return value.size() >= 2 && value.front() == '"' && value.back() == '"' ? value.substr(1, value.size() - 2)
+                                                                          : value;
+}
+
+// No option's name begins with a digit.
+bool continues_list(std::string_view option, std::string_view rest) {
+  const std::string_view key = option.substr(0, option.find('='));
+  return (key == "cpus" || key == "numa-nodes" || key == "numa_nodes") &&
+         rest.find_first_of("0123456789") == 0;
+}
+
 using Apply = std::function<void(MountSettings&, const std::string& value)>;
 struct Setting {
   std::string_view name;
@@ -102,6 +114,8 @@ const Setting kSettings[] = {
     {"cache", [](MountSettings& s, const std::string& value) { s.cache = value; }},
     {"dirty", [](MountSettings& s, const std::string& value) { s.dirty = value; }},
     {"reactors", [](MountSettings& s, const std::string& value) { s.reactors = value; }},
+    {"cpus", [](MountSettings& s, const std::string& value) { s.cpus = unquoted(value); }},
+    {"numa_nodes", [](MountSettings& s, const std::string& value) { s.numa_nodes = unquoted(value); }},
     {"transport", [](MountSettings& s, const std::string& value) { s.transport["transport"] = value; }},
     {"rdma_provider",
      [](MountSettings& s, const std::string& value) { s.transport["rdma-provider"] = value; }},
@@ -145,9 +159,11 @@ Result<void> set_read_size(MountSettings& settings, const std::string& value) {
 std::vector<std::string> split_mount_options(std::string_view text) {
   std::vector<std::string> out(1);
   bool quoted = false;
-  for (const char c : text) {
+  while (!text.empty()) {
+    const char c = text.front();
+    text.remove_prefix(1);
     if (c == '"') quoted = !quoted;
-    if (c == ',' && !quoted)
+    if (c == ',' && !quoted && !continues_list(out.back(), text))
       out.emplace_back();
     else
       out.back().push_back(c);
@@ -187,7 +203,8 @@ Result<void> apply_mount_option(MountSettings& settings, const std::string& text
                           "no_idmap, kernel_writeback, uring=, cluster=, metrics=, cache=, dirty=, "
                           "transport=, rdma-provider=, rdma-encryption=, names=, max_read=, "
                           "attribute-cache=, attr_timeout=, entry_timeout=, "
-                          "reactors=, cache-dir=, cache-size=, log-file=, failover=, failover-after=",
+                          "reactors=, cpus=, numa-nodes=, "
+                          "cache-dir=, cache-size=, log-file=, failover=, failover-after=",
                           text));
 }
 

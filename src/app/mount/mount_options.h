@@ -29,7 +29,7 @@ struct MountSettings {
   // Same as the flags of `claudefs mount` with these names; empty: not given.
   MetricsOptions metrics;
   std::string cluster, cache, dirty, cache_directory, cache_size, log_file, otlp_endpoint, trace_sample;
-  std::optional<std::string> reactors;
+  std::optional<std::string> reactors, cpus, numa_nodes;
   TransportFlags transport;
   std::string attribute_seconds;
   std::optional<std::string> passthrough_directory, passthrough_size;
@@ -40,7 +40,8 @@ struct MountSettings {
   std::vector<std::string> warnings;  // about options that have no effect here, if that may surprise
 };
 
-// Splits "a,b=c" into its parts. A value in double quotes may contain commas.
+// Splits "a,b=c" into its parts. A value in double quotes may contain commas, and so may a list of
+// CPUs or NUMA nodes.
 std::vector<std::string> split_mount_options(std::string_view text);
 
 // Errors name the option: it is unknown, or it has an invalid value.

@@ -6,7 +6,10 @@
 #include <set>
 
 #include "app/manage.h"
+#include "app/process/default_reactors.h"
+#include "app/process/reactor_metrics.h"
 #include "manage/core/cluster_access.h"
+#include "manage/local/hardware.h"
 #include "runtime/kernel_tls.h"
 
 namespace claudefs::app {
@@ -46,7 +49,14 @@ Result<void> run_with_network(const NetworkFlags& flags, const std::string& clie
                               runtime::ReactorOptions options) {
   TRY_ASSIGN(const runtime::TransportOptions transport, parse_transport(flags));
   if (flags.kernel_tls) runtime::enable_kernel_tls();
+  TRY_ASSIGN(const runtime::CpuPlan plan,
+             runtime::CpuPlan::make(runtime::probe_cpu_topology(), flags.pinning));
+  TRY(runtime::confine_process(plan));
   options.reactors = flags.reactors;
+  if (options.reactors == 0)
+    options.reactors =
+        default_reactors(probe_hardware().cores, flags.shares_cores && flags.pinning.cpus.empty());
+  runtime::place_reactor(0, options.reactors);
   const auto start = [&](runtime::Reactor& reactor) {
     runtime::open_transport(reactor.env(), transport);
     runtime::UnusedPaths& unused = runtime::transport_of(reactor.env()).unused;
@@ -95,6 +105,7 @@ void describe_transport(runtime::Env& env, const std::string& address, admin::No
 }
 
 void collect_transport(runtime::Env& env, admin::MetricSet& set) {
+  collect_reactor_load(env, set);
   const runtime::Transport& transport = runtime::transport_of(env);
   const auto counter = [&set](const char* name, const char* help, u64 value) {
     set.add(admin::MetricKind::counter, name, help, static_cast<double>(value));

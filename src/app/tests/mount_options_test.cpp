@@ -22,6 +22,13 @@ TEST(MountOptions, AreSplitAtCommasOutsideQuotes) {
   EXPECT_EQ(split_mount_options("nodev,,user").size(), 3u);  // mount(8) passes this for `user`
 }
 
+TEST(MountOptions, AListOfCpusKeepsItsCommas) {
+  const MountSettings settings = settings_of("cpus=0-3,8,10,nonempty,numa-nodes=\"0,2\"");
+  EXPECT_EQ(settings.cpus, "0-3,8,10");
+  EXPECT_EQ(settings.numa_nodes, "0,2");
+  EXPECT_TRUE(settings.nonempty);
+}
+
 TEST(MountOptions, WhatFstabKnowsIsTaken) {
   const MountSettings none = settings_of(
       "defaults,rw,auto,noauto,nouser,_netdev,nofail,comment=backup,x-systemd.automount,x-gvfs-show,"

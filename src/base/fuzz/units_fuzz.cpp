@@ -1,5 +1,7 @@
-// No text crashes the parsers of sizes, counts and durations, and every result fits a signed integer.
+// No text crashes the parsers of sizes, counts, durations and CPU lists. Every number fits a signed integer,
+// and a list survives formatting.
 #include "base/check.h"
+#include "base/cpu_list.h"
 #include "base/units.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t size) {
@@ -7,5 +9,6 @@ extern "C" int LLVMFuzzerTestOneInput(const unsigned char* data, std::size_t siz
   const std::string_view text(reinterpret_cast<const char*>(data), size);
   for (const auto parse : {parse_size, parse_count, parse_seconds})
     CFS_CHECK(parse(text).value_or(0) <= u64{INT64_MAX});
+  if (const auto cpus = parse_cpu_list(text)) CFS_CHECK(parse_cpu_list(format_cpu_list(*cpus)) == cpus);
   return 0;
 }

@@ -1,13 +1,14 @@
 #include "manage/local/hardware.h"
 
-#include <sched.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <sstream>
 
 #include "manage/local/process.h"
+#include "runtime/cpus.h"
 
 namespace claudefs::manage {
 
@@ -26,14 +27,37 @@ u64 cgroup_limit(const std::string& file, const std::string& root) {
   }
 }
 
+u64 cgroup1_limit(const std::string& controller, const std::string& file, const std::string& period,
+                  const std::string& root) {
+  const std::string top = root + "/sys/fs/cgroup/" + controller;
+  u64 least = ~u64{0};
+  std::istringstream groups(read_file(root + "/proc/self/cgroup").value_or(""));
+  for (std::string id, controllers, path; std::getline(groups, id, ':') &&
+                                          std::getline(groups, controllers, ':') &&
+                                          std::getline(groups, path);) {
+    if (!("," + controllers + ",").contains("," + controller + ",")) continue;
+    for (std::filesystem::path group = path;; group = group.parent_path()) {
+      const auto number = [&](const std::string& name) {
+        return std::strtoll(read_file(top + (group / name).string()).value_or("").c_str(), nullptr, 10);
+      };
+      const long long limit = number(file), divisor = period.empty() ? 1 : number(period);
+      if (limit > 0 && divisor > 0) least = std::min(least, static_cast<u64>((limit - 1) / divisor + 1));
+      if (!group.has_relative_path()) break;
+    }
+  }
+  return least;
+}
+
 Hardware probe_hardware() {
   Hardware hardware;
   const auto physical =
       static_cast<u64>(::sysconf(_SC_PHYS_PAGES)) * static_cast<u64>(::sysconf(_SC_PAGESIZE));
-  hardware.memory = std::min(physical, cgroup_limit("memory.max"));
-  cpu_set_t allowed;
-  if (::sched_getaffinity(0, sizeof allowed, &allowed) == 0)
-    hardware.cores = static_cast<unsigned>(std::min<u64>(CPU_COUNT(&allowed), cgroup_limit("cpu.max")));
+  hardware.memory =
+      std::min({physical, cgroup_limit("memory.max"), cgroup1_limit("memory", "memory.limit_in_bytes", "")});
+  const u64 quota =
+      std::min(cgroup_limit("cpu.max"), cgroup1_limit("cpu", "cpu.cfs_quota_us", "cpu.cfs_period_us"));
+  hardware.cores =
+      static_cast<unsigned>(std::max<u64>(std::min<u64>(runtime::usable_cpus().size(), quota), 1));
   return hardware;
 }
 

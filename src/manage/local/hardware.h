@@ -17,6 +17,10 @@ struct Hardware {
 // `root` is the directory that holds /proc and /sys.
 u64 cgroup_limit(const std::string& file, const std::string& root = "");
 
+// The same for cgroup version 1: `file` of `controller`, divided by the file `period` if that is given.
+u64 cgroup1_limit(const std::string& controller, const std::string& file, const std::string& period,
+                  const std::string& root = "");
+
 // Memory and cores, within the limits of this process's cgroup and CPU set.
 Hardware probe_hardware();
 

@@ -44,12 +44,24 @@ TEST_F(CgroupLimit, the_lowest_ancestor_limit_applies) {
   EXPECT_EQ(cores_with("/pod/app", "400000 100000"), 3u);
 }
 
-TEST_F(CgroupLimit, memory_is_read_in_a_namespace_and_version_1_is_ignored) {
+TEST_F(CgroupLimit, memory_is_read_in_a_namespace) {
   put("/sys/fs/cgroup/memory.max", "8589934592");
   put("/proc/self/cgroup", "0::/");
   EXPECT_EQ(cgroup_limit("memory.max", root_), 8_GiB);
   put("/proc/self/cgroup", "10:memory:/");
   EXPECT_EQ(cgroup_limit("memory.max", root_), kUnlimited);
+}
+
+TEST_F(CgroupLimit, version_1_has_a_hierarchy_for_each_controller) {
+  put("/proc/self/cgroup", "5:cpuset:/other\n4:memory:/slurm/job\n3:cpu,cpuacct:/job\n0::/");
+  put("/sys/fs/cgroup/memory/slurm/job/memory.limit_in_bytes", "9223372036854771712");
+  put("/sys/fs/cgroup/memory/slurm/memory.limit_in_bytes", "8589934592");
+  EXPECT_EQ(cgroup1_limit("memory", "memory.limit_in_bytes", "", root_), 8_GiB);
+  put("/sys/fs/cgroup/cpu/job/period", "100000");
+  put("/sys/fs/cgroup/cpu/job/quota", "-1");
+  EXPECT_EQ(cgroup1_limit("cpu", "quota", "period", root_), kUnlimited);
+  put("/sys/fs/cgroup/cpu/job/quota", "250000");
+  EXPECT_EQ(cgroup1_limit("cpu", "quota", "period", root_), 3u);
 }
 
 }  // namespace claudefs::manage::cgroup_limit_test

@@ -2,6 +2,7 @@
 
 #include <system_error>
 
+#include "runtime/cpus.h"
 #include "runtime/detail/loop_env.h"
 #include "runtime/detail/worker_thread.h"
 
@@ -36,6 +37,7 @@ Executor& IoThread::main() { return set_.main(); }
 void IoThread::serve(unsigned index, const std::string& name) {
   constexpr unsigned kQueueEntries = 256;  // rings count against the memlock limit
   (void)::pthread_setname_np(::pthread_self(), name.c_str());
+  if (index < set_.count()) place_reactor(index, set_.count());  // not the watchdog
   const std::future<void> released = released_.get_future();
   UringLoop& main = set_.main();
   const auto loop = UringLoop::create({.queue_entries = kQueueEntries,
@@ -48,17 +50,13 @@ void IoThread::serve(unsigned index, const std::string& name) {
     LoopEnv env(set_, *loop_, *this, index);
     Scope scope(*loop_);
     env_ = &env;
-    scope_ = &scope;
+    loop_->spawn_into(&scope);
     started_.set_value(true);
     loop_->run_until(stopping_);
+    loop_->spawn_into(nullptr);
   }
   stopped_.set_value();
   released.wait();  // post_remote() may still use the loop
-}
-
-void IoThread::spawn(Task<void> task) {
-  loop_->post_remote(
-      [this, task = std::make_shared<Task<void>>(std::move(task))] { scope_->spawn(std::move(*task)); });
 }
 
 }  // namespace claudefs::runtime::detail

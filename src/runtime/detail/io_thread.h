@@ -18,7 +18,7 @@ class IoThread final : public IoReactor {
   // Returns when its tasks are destroyed. Others may still post to it, without effect.
   void stop();
   ~IoThread() override;
-  void spawn(Task<void> task) override;
+  void spawn(Task<void> task) override { loop_->spawn_remote(std::move(task)); }
   UringLoop& executor() override { return *loop_; }
   Executor& main() override;
   Env& env() override { return *env_; }
@@ -34,8 +34,7 @@ class IoThread final : public IoReactor {
   std::promise<void> released_;
   UringLoop* loop_ = nullptr;
   Env* env_ = nullptr;
-  Scope* scope_ = nullptr;  // this and `stopping_` belong to the thread
-  bool stopping_ = false;
+  bool stopping_ = false;  // belongs to the thread
   std::thread thread_;
 };
 

@@ -34,17 +34,18 @@ OffloadPool::OffloadPool(Executor& executor, unsigned threads, unsigned threads_
     : OffloadPool(executor, std::make_shared<WorkerThreads>(threads, threads_max)) {}
 
 OffloadPool::~OffloadPool() {
-  std::unique_lock lock(threads_->lock_);
-  threads_->work_ended_.wait(lock, [this] { return posting_ == 0; });
+  std::unique_lock lock(lock_);
+  work_ended_.wait(lock, [this] { return posting_ == 0; });
 }
 
 Task<void> OffloadPool::run(std::function<void()> work) { co_await FrameJob(*this, std::move(work)); }
 
 void OffloadPool::start(Job& job) {
   WorkerThreads& shared = *threads_;
-  std::unique_lock lock(shared.lock_);
-  job.state_ = Job::State::queued;
   job.pool_ = this;
+  job.queued_ = true;
+  job.finished_ = false;
+  std::unique_lock lock(shared.lock_);
   shared.queued_.push_back(&job);
   if (shared.queued_.size() > shared.idle_ && shared.threads_.size() < shared.threads_max_)
     shared.add_thread();
@@ -52,25 +53,49 @@ void OffloadPool::start(Job& job) {
   shared.work_arrived_.notify_one();
 }
 
-void OffloadPool::deliver() {
-  std::list<Job*> finished;
-  {
-    std::lock_guard lock(threads_->lock_);
-    finished.swap(finished_);
-    for (Job* job : finished) job->state_ = Job::State::delivered;
+void OffloadPool::finish(Job& job) {
+  std::unique_lock lock(lock_);
+  job.finished_ = true;
+  finished_.push_back(&job);
+  if (finished_.size() == 1) {
+    ++posting_;
+    lock.unlock();  // or the executor, which may wake on this core, would wait for it
+    executor_.post_remote([this, alive = std::weak_ptr(alive_)] {
+      if (!alive.expired()) deliver();
+    });
+    lock.lock();
+    --posting_;
   }
+  work_ended_.notify_all();
+}
+
+void OffloadPool::deliver() {
+  std::vector<Job*> finished;
+  {
+    const std::lock_guard lock(lock_);
+    finished.swap(finished_);
+  }
+  for (Job* job : finished) job->pool_ = nullptr;
   for (Job* job : finished) job->done();
 }
 
 void OffloadPool::take_back(Job& job) {
-  std::unique_lock lock(threads_->lock_);
-  if (job.state_ == Job::State::queued) threads_->queued_.remove(&job);
-  threads_->work_ended_.wait(lock, [&] { return job.state_ != Job::State::running; });
-  if (job.state_ == Job::State::finished) finished_.remove(&job);
+  if (job.pool_ == nullptr) return;
+  std::unique_lock shared(threads_->lock_);
+  const bool was_queued = job.queued_;
+  if (was_queued) threads_->queued_.erase(std::ranges::find(threads_->queued_, &job));
+  job.pool_ = nullptr;
+  shared.unlock();
+  if (was_queued) return;
+  std::unique_lock lock(lock_);
+  work_ended_.wait(lock, [&job] { return job.finished_; });
+  std::erase(finished_, &job);
 }
 
-WorkerThreads::WorkerThreads(unsigned threads, unsigned threads_max) : threads_max_(threads_max) {
-  for (unsigned i = 0; i < std::max(threads, 1u); ++i) add_thread();
+WorkerThreads::WorkerThreads(unsigned threads, unsigned threads_max)
+    : threads_min_(std::max(threads, 1u)), threads_max_(threads_max) {
+  const std::lock_guard lock(lock_);
+  for (unsigned i = 0; i < threads_min_; ++i) add_thread();
 }
 
 WorkerThreads::~WorkerThreads() {
@@ -81,44 +106,48 @@ WorkerThreads::~WorkerThreads() {
     work_arrived_.notify_all();
   }
   for (std::thread& thread : threads_) thread.join();
+  if (retired_.joinable()) retired_.join();
 }
 
 void WorkerThreads::add_thread() {
+  const auto self = threads_.emplace(threads_.end());
   try {
-    threads_.push_back(start_worker([this] { work_loop(); }));
+    *self = start_worker([this, self] { work_loop(self); });
   } catch (const std::system_error&) {
+    threads_.erase(self);
     CFS_CHECK(!threads_.empty());  // the system gives no more; those that run do the work later
   }
 }
 
-void WorkerThreads::work_loop() {
+// False: the thread is to end.
+bool WorkerThreads::wait_for_work(std::unique_lock<std::mutex>& lock) {
+  constexpr auto kMaxIdle = 10s;
+  const auto is_wanted = [this] { return stopping_ || !queued_.empty(); };
+  ++idle_;
+  if (threads_.size() > threads_min_) work_arrived_.wait_for(lock, kMaxIdle, is_wanted);
+  if (threads_.size() <= threads_min_) work_arrived_.wait(lock, is_wanted);
+  --idle_;
+  return !stopping_ && !queued_.empty();
+}
+
+void WorkerThreads::work_loop(std::list<std::thread>::iterator self) {
+  (void)::pthread_setname_np(::pthread_self(), "worker");
   std::unique_lock lock(lock_);
-  for (;;) {
-    ++idle_;
-    work_arrived_.wait(lock, [this] { return stopping_ || !queued_.empty(); });
-    --idle_;
-    if (stopping_) return;
+  while (wait_for_work(lock)) {
     Job& job = *queued_.front();
     OffloadPool& pool = *job.pool_;
     queued_.pop_front();
-    job.state_ = Job::State::running;
+    job.queued_ = false;
     lock.unlock();
     job.work();
+    pool.finish(job);
     lock.lock();
-    job.state_ = Job::State::finished;
-    const bool first = pool.finished_.empty();
-    pool.finished_.push_back(&job);
-    if (first) {
-      ++pool.posting_;
-      lock.unlock();  // or the executor, which may wake on this core, would wait for it
-      pool.executor_.post_remote([&pool, alive = std::weak_ptr(pool.alive_)] {
-        if (!alive.expired()) pool.deliver();
-      });
-      lock.lock();
-      --pool.posting_;
-    }
-    work_ended_.notify_all();
   }
+  if (stopping_) return;
+  std::thread previous = std::exchange(retired_, std::move(*self));
+  threads_.erase(self);
+  lock.unlock();
+  if (previous.joinable()) previous.join();
 }
 
 }  // namespace claudefs::runtime::detail

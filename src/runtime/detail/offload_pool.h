@@ -3,6 +3,7 @@
 #pragma once
 
 #include <condition_variable>
+#include <deque>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -30,9 +31,9 @@ class OffloadPool final : public Offload {
    private:
     friend class OffloadPool;
     friend class WorkerThreads;
-    enum class State { fresh, queued, running, finished, delivered };
-    State state_ = State::fresh;  // guarded by the threads' lock
-    OffloadPool* pool_ = nullptr;
+    OffloadPool* pool_ = nullptr;  // from start() until done() or take_back()
+    bool queued_ = false;          // guarded by the threads' lock
+    bool finished_ = false;        // guarded by the pool's lock
   };
 
   // Destroy the pool before `executor`; by then no work may be left.
@@ -48,18 +49,22 @@ class OffloadPool final : public Offload {
  private:
   friend class WorkerThreads;
   class FrameJob;
+  void finish(Job& job);  // on a thread
   void deliver();
 
   Executor& executor_;
   const std::shared_ptr<WorkerThreads> threads_;
-  std::list<Job*> finished_;  // this and `posting_` are guarded by the threads' lock
-  unsigned posting_ = 0;      // threads that are about to wake the executor
+  std::mutex lock_;  // for the next three
+  std::condition_variable work_ended_;
+  std::vector<Job*> finished_;
+  unsigned posting_ = 0;  // threads that are about to wake the executor
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // a posted delivery may outlast the pool
 };
 
 class WorkerThreads {
  public:
-  // Starts `threads`, at least one. More are added up to `threads_max` when work would have to wait.
+  // Starts `threads`, at least one. More are added up to `threads_max` when work would have to wait, and
+  // end when they are idle.
   WorkerThreads(unsigned threads, unsigned threads_max);
   ~WorkerThreads();
   WorkerThreads(const WorkerThreads&) = delete;
@@ -69,16 +74,18 @@ class WorkerThreads {
   friend class OffloadPool;
   using Job = OffloadPool::Job;
   void add_thread();
-  void work_loop();
+  bool wait_for_work(std::unique_lock<std::mutex>& lock);
+  void work_loop(std::list<std::thread>::iterator self);
 
+  const unsigned threads_min_;
   const unsigned threads_max_;
   std::mutex lock_;
   std::condition_variable work_arrived_;
-  std::condition_variable work_ended_;
-  std::list<Job*> queued_;
+  std::deque<Job*> queued_;
   std::size_t idle_ = 0;  // threads that wait for work
   bool stopping_ = false;
-  std::vector<std::thread> threads_;
+  std::list<std::thread> threads_;
+  std::thread retired_;  // the next one that ends joins it
 };
 
 }  // namespace claudefs::runtime::detail

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "runtime/detail/loop_env.h"
+#include "runtime/reactor_load.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -11,23 +12,22 @@ constexpr unsigned kMaxSystemCallThreads = 32;
 
 class MainReactor final : public IoReactor {
  public:
-  explicit MainReactor(ReactorSet& set) : loop_(set.main()), env_(set, loop_, *this, 0) {
-    scope_->emplace(loop_);
+  explicit MainReactor(ReactorSet& set)
+      : set_(set), loop_(set.main()), env_(set, loop_, *this, 0), scope_(loop_) {
+    loop_.spawn_into(&scope_);
   }
-  ~MainReactor() override { scope_->reset(); }
-  void spawn(Task<void> task) override {
-    loop_.post_remote([scope = scope_, task = std::make_shared<Task<void>>(std::move(task))] {
-      if (*scope) (*scope)->spawn(std::move(*task));
-    });
-  }
+  ~MainReactor() override { loop_.spawn_into(nullptr); }
+  void spawn(Task<void> task) override { loop_.spawn_remote(std::move(task)); }
+  const ReactorSet& set() const { return set_; }
   Executor& executor() override { return loop_; }
   Executor& main() override { return loop_; }
   Env& env() override { return env_; }
 
  private:
+  ReactorSet& set_;
   UringLoop& loop_;
   LoopEnv env_;
-  const std::shared_ptr<std::optional<Scope>> scope_ = std::make_shared<std::optional<Scope>>();
+  Scope scope_;
 };
 
 }  // namespace
@@ -37,6 +37,7 @@ ReactorSet::ReactorSet(UringLoop& main, const ReactorOptions& options)
       workers_(std::make_shared<WorkerThreads>(options.offload_threads, options.max_offload_threads)),
       system_calls_(std::make_shared<WorkerThreads>(1, kMaxSystemCallThreads)),
       threads_(std::max(options.reactors, 1u)),
+      started_(threads_.size()),
       main_reactor_(std::make_unique<MainReactor>(*this)) {}
 
 // Reactors post to each other, so no loop may end before all tasks have.
@@ -55,9 +56,12 @@ IoReactor* ReactorSet::at(unsigned index) { return index == 0 ? main_reactor_.ge
 
 IoThread* ReactorSet::thread(unsigned index) {
   CFS_CHECK(index > 0 && index < count());
+  if (IoThread* const running = started(index)) return running;
   const std::lock_guard lock(lock_);
-  if (!threads_[index] && !stopping_)
+  if (!threads_[index] && !stopping_) {
     threads_[index] = IoThread::start(*this, index, fmt::format("reactor-{}", index));
+    started_[index] = threads_[index].get();
+  }
   return threads_[index].get();
 }
 
@@ -68,3 +72,12 @@ IoThread* ReactorSet::watchdog() {
 }
 
 }  // namespace claudefs::runtime::detail
+
+std::vector<claudefs::runtime::Duration> claudefs::runtime::reactor_busy_times(Env& env) {
+  const detail::ReactorSet& set = dynamic_cast<detail::MainReactor&>(reactors_of(env).own()).set();
+  std::vector<Duration> times(set.count());
+  times[0] = set.main().busy_time();
+  for (unsigned index = 1; index < set.count(); ++index)
+    if (detail::IoThread* const thread = set.started(index)) times[index] = thread->executor().busy_time();
+  return times;
+}

@@ -1,6 +1,7 @@
 // The threads of a process: its reactors, and the worker pools that they share.
 #pragma once
 
+#include <atomic>
 #include <mutex>
 
 #include "runtime/detail/io_thread.h"
@@ -19,6 +20,7 @@ class ReactorSet {
   unsigned count() const { return static_cast<unsigned>(threads_.size()); }
   IoReactor* at(unsigned index);
   IoThread* thread(unsigned index);  // from 1; starts it if necessary; null if that fails
+  IoThread* started(unsigned index) const { return started_[index].load(std::memory_order_acquire); }
   IoThread* watchdog();
   UringLoop& main() const { return main_; }
   const std::shared_ptr<WorkerThreads>& workers() const { return workers_; }
@@ -31,6 +33,7 @@ class ReactorSet {
   std::mutex lock_;
   bool stopping_ = false;
   std::vector<std::unique_ptr<IoThread>> threads_;  // null: the main reactor, or not started
+  std::vector<std::atomic<IoThread*>> started_;     // the same, for use without the lock
   std::unique_ptr<IoThread> watchdog_;
   std::unique_ptr<IoReactor> main_reactor_;
 };

@@ -1,7 +1,7 @@
 #include "runtime/detail/uring_loop.h"
 
 #include <fmt/format.h>
-#include <sys/eventfd.h>
+#include <pthread.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,6 +12,8 @@
 #include <thread>
 
 #include "base/log.h"
+#include "runtime/cpus.h"
+#include "runtime/detail/cpu_mask.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -79,6 +81,10 @@ Result<std::unique_ptr<UringLoop>> UringLoop::create(const ReactorOptions& optio
   if (options.io_uring) {
     const int status = open_ring(options.queue_entries, options.device_queues, loop->ring_);
     loop->ring_open_ = status >= 0;
+    if (loop->ring_open_ && cpu_plan().pins()) {  // older kernels let the ring's threads run anywhere
+      CpuMask mask(cpu_plan().process());
+      (void)io_uring_register_iowq_aff(&loop->ring_, mask.size(), mask.get());
+    }
     loop->has_zero_copy_ = loop->ring_open_ && ZeroCopySends::probe(loop->ring_);
     loop->polls_briefly_ = options.polls_briefly && (loop->ring_.flags & kTellsOfWork) == kTellsOfWork &&
                            std::thread::hardware_concurrency() > 1;
@@ -93,8 +99,8 @@ Result<std::unique_ptr<UringLoop>> UringLoop::create(const ReactorOptions& optio
     const auto finished = [at = loop.get()](Operation& done, int result) { at->finish(done, result); };
     TRY_ASSIGN(loop->epoll_, EpollCalls::create(*loop, finished));
   }
-  loop->mailbox_signal_ = ::eventfd(0, EFD_CLOEXEC);
-  if (loop->mailbox_signal_ < 0) return fail_errno(errno, "create an eventfd for the event loop");
+  TRY(loop->mailbox_.open());
+  (void)::pthread_getcpuclockid(::pthread_self(), &loop->cpu_clock_);
   loop->background_->spawn(loop->watch_mailbox());
   return loop;
 }
@@ -113,7 +119,6 @@ UringLoop::~UringLoop() {
   if (std::exchange(ring_open_, false)) io_uring_queue_exit(&ring_);
   epoll_.reset();
   device_tasks_.reset();
-  if (mailbox_signal_ >= 0) ::close(mailbox_signal_);
 }
 
 // A peer that reads nothing must not block the shutdown. The timeout covers a delayed acknowledgement.
@@ -152,35 +157,34 @@ void UringLoop::disarm(TimerNode& node) {
 Instant UringLoop::now() const { return {read_clock(CLOCK_BOOTTIME)}; }
 WallTime UringLoop::wall_now() const { return {read_clock(CLOCK_REALTIME)}; }
 
-void UringLoop::post_remote(std::function<void()> work) {
-  bool was_empty = false;
-  {
-    std::lock_guard lock(mailbox_lock_);
-    was_empty = mailbox_.empty();
-    mailbox_.push_back(std::move(work));
-  }
-  if (!was_empty) return;  // the thread that found it empty has signalled, or is about to
-  const u64 one = 1;
-  CFS_CHECK(::write(mailbox_signal_, &one, sizeof one) == sizeof one);
+void UringLoop::post_remote(std::function<void()> work) { mailbox_.post({.work = std::move(work)}); }
+void UringLoop::spawn_remote(Task<void> task) { mailbox_.post({.task = std::move(task)}); }
+
+Duration UringLoop::busy_time() {
+  return reported_busy_ = std::max(reported_busy_, Duration(read_clock(cpu_clock_) - polled_));
 }
 
+// Its read ends a sleep.
 Task<void> UringLoop::watch_mailbox() {
   for (;;) {
     u64 count = 0;
     const int got = co_await submit(
-        [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, mailbox_signal_, &count, sizeof count, -1); });
-    if (got > 0) take_remote();
+        [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, mailbox_.signal(), &count, sizeof count, -1); });
     CFS_CHECK(got > 0 || got == -EINTR || got == -EAGAIN || got == -ECANCELED);
   }
 }
 
 void UringLoop::take_remote() {
-  std::vector<std::function<void()>> work;
-  {
-    std::lock_guard lock(mailbox_lock_);
-    work.swap(mailbox_);
+  if (!mailbox_.has_items()) return;
+  mailbox_.take(taken_);
+  for (Mailbox::Item& item : taken_) {
+    if (item.work)
+      item.work();
+    else if (remote_tasks_ != nullptr)
+      remote_tasks_->spawn(std::move(item.task));
+    current_span = 0;
   }
-  for (auto& item : work) item();
+  taken_.clear();
 }
 
 void UringLoop::reserve_sqes(unsigned count) {
@@ -281,6 +285,7 @@ bool UringLoop::comes_at_once() {
   constexpr std::int64_t kLookFor = 100'000, kLookBrieflyFor = 30'000;  // nanoseconds
   constexpr std::int64_t kYieldsLong = 500'000, kCrowdedMost = 200'000'000;
   constexpr std::int64_t kCrowdedTimes = 20;  // so at most a twentieth of the time is lost by yielding
+  constexpr std::int64_t kRoundMost = 3'000;  // in a longer round, another thread has run
   constexpr unsigned kMissedMost = 64;
   constexpr int kLooksAtOnce = 16;  // without a look at the clock
   if (!polls_briefly_) return false;
@@ -294,7 +299,7 @@ bool UringLoop::comes_at_once() {
   for (const std::int64_t end = at + (yields ? kLookFor : kLookBrieflyFor); at < end;) {
     for (int i = 0; i < kLooksAtOnce; ++i) {
       const unsigned flags = std::atomic_ref(*ring_.sq.kflags).load(std::memory_order_relaxed);
-      if (io_uring_cq_ready(&ring_) != 0 || (flags & IORING_SQ_TASKRUN) != 0) {
+      if (io_uring_cq_ready(&ring_) != 0 || (flags & IORING_SQ_TASKRUN) != 0 || mailbox_.has_items()) {
         missed_ = 1;
         return true;
       }
@@ -304,6 +309,7 @@ bool UringLoop::comes_at_once() {
     }
     if (yields) std::this_thread::yield();
     const std::int64_t before = std::exchange(at, read_clock(CLOCK_MONOTONIC));
+    polled_.fetch_add(std::min(at - before, kRoundMost), std::memory_order_relaxed);
     if (at - before > kYieldsLong)
       crowded_until_ = at + std::min(kCrowdedTimes * (at - before), kCrowdedMost);
   }
@@ -316,12 +322,16 @@ void UringLoop::enter() {
   // The kernel measures the wait on a clock that stops during suspend. So a long wait is split into shorter
   // ones.
   constexpr Duration kLongest = 60s;
-  Duration wait = ready_.empty() ? kLongest : 0s;
+  Duration wait = ready_.empty() && !mailbox_.has_items() ? kLongest : 0s;
   if (wait > 0s && !timers_.empty())
     wait = std::clamp<Duration>(timers_.begin()->first.first - now(), 0s, wait);
-  if (epoll_) return epoll_->wait(wait);
-  const int status =
-      wait == 0s || comes_at_once() ? io_uring_submit_and_get_events(&ring_) : submit_and_sleep(ring_, wait);
+  const bool sleeps = wait > 0s && !comes_at_once() && mailbox_.begin_sleep();
+  if (epoll_) {
+    epoll_->wait(sleeps ? wait : 0s);
+    return mailbox_.end_sleep();
+  }
+  const int status = sleeps ? submit_and_sleep(ring_, wait) : io_uring_submit_and_get_events(&ring_);
+  mailbox_.end_sleep();
   CFS_CHECK(status >= 0 || status == -ETIME || status == -EINTR || status == -EBUSY || status == -EAGAIN);
   reap();
 }
@@ -354,6 +364,7 @@ void UringLoop::run_until(const bool& done) {
   const RunningAs running(id_);
   while (!done) {
     fire_due_timers();
+    take_remote();
     run_ready();
     if (done) return;
     enter();

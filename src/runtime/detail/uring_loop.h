@@ -12,15 +12,16 @@
 
 #include <liburing.h>
 
+#include <atomic>
 #include <cstring>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <vector>
 
 #include "base/ids.h"
 #include "runtime/detail/epoll_calls.h"
+#include "runtime/detail/mailbox.h"
 #include "runtime/detail/zero_copy_sends.h"
 #include "runtime/reactor.h"
 #include "runtime/running_reactor.h"
@@ -78,6 +79,11 @@ class UringLoop final : public Executor {
   Instant now() const override;
   WallTime wall_now() const override;
   void post_remote(std::function<void()> work) override;
+  // Like post_remote(). The task runs in the scope of spawn_into(), or is destroyed if there is none.
+  void spawn_remote(Task<void> task);
+  void spawn_into(Scope* scope) { remote_tasks_ = scope; }
+  // The thread's CPU time without polling. Only one thread may ask, while the loop's thread lives.
+  Duration busy_time();
 
   void belongs_to(UringLoop& main) { id_.main = &main; }  // makes it a further reactor of that process
   void run_until(const bool& done);
@@ -143,9 +149,12 @@ class UringLoop final : public Executor {
   unsigned sleeps_first_ = 0;       // so many waits will not begin with a poll
   unsigned missed_ = 1;             // grows with each poll in vain
   std::int64_t crowded_until_ = 0;  // on CLOCK_MONOTONIC: polls do not yield before
-  int mailbox_signal_ = -1;         // eventfd: the mailbox is no longer empty
-  std::mutex mailbox_lock_;
-  std::vector<std::function<void()>> mailbox_;
+  clockid_t cpu_clock_ = CLOCK_THREAD_CPUTIME_ID;
+  std::atomic<std::int64_t> polled_ = 0;  // nanoseconds
+  Duration reported_busy_{};
+  Mailbox mailbox_;
+  std::vector<Mailbox::Item> taken_;  // a member only to keep its capacity
+  Scope* remote_tasks_ = nullptr;
 
   WaitList ready_;
   std::map<std::pair<Instant, u64>, TimerNode*> timers_;

@@ -11,6 +11,8 @@
 #include <sstream>
 #include <thread>
 
+#include "runtime/reactor_load.h"
+#include "runtime/reactors.h"
 #include "runtime/scope.h"
 #include "runtime/tests/make_reactor.h"
 
@@ -138,6 +140,33 @@ TEST_BOTH_LOOPS(Reactor, PostRemoteRunsEverythingOnTheLoopsThread) {
   reactor->run(wait_for_count(reactor->env(), count, 4000));
   for (auto& thread : threads) thread.join();
   EXPECT_EQ(count, 4000);
+}
+
+Task<Result<int>> echo_number(int number) { co_return number; }
+Task<Result<int>> call_sibling(IoReactor* own, IoReactor* other, int times) {
+  int sum = 0;
+  for (int i = 0; i < times; ++i) sum += co_await other->run(own->executor(), echo_number(1));
+  co_return sum;
+}
+Task<void> call_in_a_circle(Env& env) {
+  constexpr int kCalls = 2000;
+  Reactors& all = reactors_of(env);
+  std::vector<Task<Result<int>>> callers;
+  for (unsigned i = 0; i < 3; ++i)
+    callers.push_back(all.at(i)->run(call_sibling(all.at(i), all.at((i + 1) % 3), kCalls)));
+  for (const Result<int>& sum : co_await join_all(env.executor(), std::move(callers)))
+    EXPECT_EQ(*sum, kCalls);
+}
+// Each call races with its target falling asleep. A lost wake-up takes a minute.
+TEST_BOTH_LOOPS(Reactor, NoCallBetweenReactorsIsMissedAndEachCountsItsTime) {
+  auto reactor = make_reactor({.polls_briefly = true, .reactors = 4});
+  const Instant before = reactor->env().now();
+  reactor->run(call_in_a_circle(reactor->env()));
+  EXPECT_LT(reactor->env().now() - before, 59s);
+  const std::vector<Duration> busy = reactor_busy_times(reactor->env());
+  ASSERT_EQ(busy.size(), 4u);
+  EXPECT_GT(std::min({busy[0], busy[1], busy[2]}), 0ns);
+  EXPECT_EQ(busy[3], 0ns);
 }
 
 Task<void> offload_one(Env& env, int i, std::vector<int>& out, int& elsewhere) {

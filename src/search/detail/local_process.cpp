@@ -44,6 +44,20 @@ void limit_memory() {
   ::setrlimit(RLIMIT_DATA, &limit);
 }
 
+// Linux also sends the signal when only the thread ends that started this process.
+void end_with_node() {
+  static const pid_t node = ::getppid();
+  struct sigaction action{};
+  action.sa_handler = [](int) {
+    if (::getppid() != node) ::_exit(1);
+  };
+  action.sa_flags = SA_RESTART;
+  ::sigaction(SIGUSR1, &action, nullptr);
+  ::sigaddset(&action.sa_mask, SIGUSR1);
+  ::sigprocmask(SIG_UNBLOCK, &action.sa_mask, nullptr);
+  ::prctl(PR_SET_PDEATHSIG, SIGUSR1);
+}
+
 struct WorkerProcess {
   pid_t pid = 0;
   int status = 0;
@@ -85,7 +99,7 @@ Result<JobOutcome> perform_job(const std::string& directory) try {
 }  // namespace
 
 int run_worker(const std::string& job_directory) {
-  ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+  end_with_node();
   ::syscall(SYS_close_range, 3, ~0U, 0);
   std::signal(SIGXFSZ, SIG_IGN);
   (void)write_scratch("/proc/self/oom_score_adj", Buffer::copy_of(as_bytes(std::string_view("1000"))));
