@@ -122,6 +122,31 @@ def scaling(runs: list[dict[str, float]]) -> str:
              [("line", [run[key] for run in runs]) for key in ("idle_with_clients", "idle_alone")])])
 
 
+def serial_part(results: dict[str, Any]) -> str:
+    """`results` is the output of `bench/serial-part --json`."""
+    rows = []
+    for name, row in results["rows"].items():
+        is_stream = results["units"][name.partition(": ")[2]] == "GB"
+        cpu = f"{number(row['cpu'])} s/GB" if is_stream else f"{number(1e6 * row['cpu'])} µs/file"
+        rows.append([name, f"{row['thread']:.2f}", f"{row['shared']:.2f}", cpu, f"{row['cpu_ratio']:.2f}",
+                     f"{number(row['ceiling'])} {'GB/s' if is_stream else 'files/s'}"])
+    return (f"`{results['version']}` with {results['reactors']} reactors, and {results['processes']} processes on each "
+            f"of {results['mounts']} mounts.\n\n"
+            + table(["", "busiest thread", "shared", "CPU", "against 2 reactors", "ceiling (a projection)"], rows))
+
+
+def curves(points: dict[str, dict[str, float]], units: dict[str, str]) -> str:
+    """`points` is the output of `bench/reactors --json`."""
+    parts = []
+    for role in ("mount", "node"):
+        if own := {name.split()[1]: rates for name, rates in points.items() if name.startswith(role)}:
+            parts.append(table([f"reactors of a {role}", *(f"{name}, {unit}/s" for name, unit in units.items())],
+                               [[count, *(number(rates[name]) for name in units)] for count, rates in own.items()]))
+            parts += [plot(f"{name}, {unit}/s, by reactors of a {role}", list(own),
+                           [("line", [rates[name] for rates in own.values()])]) for name, unit in units.items()]
+    return "\n\n".join(parts)
+
+
 def replace(page: Path, part: str, text: str) -> None:
     begin, end = f"<!-- bench/run: {part} -->\n", "\n<!-- end -->"
     before, _, rest = page.read_text().partition(begin)
