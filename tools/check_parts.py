@@ -159,7 +159,8 @@ FULL = [
         f"tools/build ubsan $NINJA_FLAGS unit_tests && {UNIT} ubsan --allow-skip 'needs tail calls'",
     ], needs=["setup"]),
     Part("tsan", "real clusters with ThreadSanitizer", [
-        'tools/build tsan $NINJA_FLAGS claudefs && tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
+        "tools/build tsan $NINJA_FLAGS claudefs"
+        ' && tests/cluster/with-tsan --strict "$@" consistency parallel concurrency failover',
     ], needs=["setup"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["setup"]),
     Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),

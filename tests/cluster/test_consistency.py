@@ -2,6 +2,7 @@
 recorded history keeps the manual's promises.
 
 CONSISTENCY_SEED and CONSISTENCY_SECONDS choose the operations and the length of each step. Timing is not repeatable.
+Unless CLAUDEFS_REACTORS is set, the second mount has two reactors, and the other processes have four.
 """
 import collections
 import contextlib
@@ -81,9 +82,12 @@ class Run:
     def start_worker(self, process, worker, client, top):
         setup = {"process": process, "worker": worker, "client": client, "top": top, "seed": self.seed,
                  "start": self.start, "seconds": self.seconds}
+        variables = environment(self.pg) | {"PYTHONPATH": f"{ROOT}/python"}
+        if worker == "library" and "TEST_LIBRARY_PRELOAD" in os.environ:  # a sanitizer's runtime
+            variables["LD_PRELOAD"] = os.environ["TEST_LIBRARY_PRELOAD"]
         with open(f"{self.pg.work}/{self.name}-{process}.history", "w") as out:
             return subprocess.Popen([sys.executable, f"{HERE}/consistency_worker.py", json.dumps(setup)], stdout=out,
-                                    stderr=subprocess.PIPE, env=environment(self.pg) | {"PYTHONPATH": f"{ROOT}/python"})
+                                    stderr=subprocess.PIPE, env=variables)
 
     def add_read(self, client, file, begin, end, data):
         self.history.append(Op("read", file, begin, end, client, count=WHOLE, cells=cells_of(data)))
@@ -226,8 +230,11 @@ def run(context):
         enter_own_network()
         must(["ip", "rule", "add", "pref", "100", "lookup", "local"])  # so that a rule can precede it
         must(["ip", "rule", "del", "pref", "0"])
+    options = {} if "CLAUDEFS_REACTORS" in os.environ else {1: "reactors=2"}
+    os.environ.setdefault("CLAUDEFS_REACTORS", "4")
     pg = Playground(context.work, size="2GiB").up()
-    mounts = [pg.mount, *(pg.mount_again(f"mount{n}", node=n + 1) for n in range(1, context.pick(2, 3, 3)))]
+    mounts = [pg.mount, *(pg.mount_again(f"mount{n}", node=n + 1, options=options.get(n))
+                          for n in range(1, context.pick(2, 3, 3)))]
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),

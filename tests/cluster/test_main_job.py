@@ -2,7 +2,8 @@
 
 Three nodes are made by `setup` and back up to MinIO. They share this process's own network namespace. The client has
 another, so that its link can be cut. The restored cluster and its mount run on epoll, and `main_job_on_epoll` runs
-everything that way. `run --package FILE.deb main_job` tests the packaged executable.
+everything that way. One of the two clusters has four reactors in each process, and the other has the default.
+`run --package FILE.deb main_job` tests the packaged executable.
 """
 import ctypes
 import json
@@ -57,9 +58,11 @@ def make_network(work):
 
 
 class Cluster:
-    def __init__(self, directory, store, client):
+    def __init__(self, directory, store, client, partitioned):
         self.directory, self.client = directory, client
         self.env = store.environment(CLAUDEFS_PASSPHRASE="the passphrase of this test")
+        if directory.name == partitioned:
+            self.env.setdefault("CLAUDEFS_REACTORS", "4")
         self.file = directory / "node-3/etc/cluster.toml"
         self.mount_point = directory.with_name("mnt")
 
@@ -208,7 +211,7 @@ def compare_late_files(directory, promised):
         check(found == written if number < promised else written.startswith(found), f"late file {number} differs")
 
 
-def job(context, store, trap, client):
+def job(context, store, trap, client, partitioned):
     work = Path(context.work)
     source = work / "source"
     trees.sample(str(source / "tree"), context.pick(600, 5000, 20000))
@@ -216,7 +219,7 @@ def job(context, store, trap, client):
     for number in range(3):
         trees.noise(source / "large" / str(number), context.pick(24, 256, 1024))
 
-    cluster = Cluster(work / "original", store, client)
+    cluster = Cluster(work / "original", store, client, partitioned)
     cluster.setup()
     cluster.command("tier", "set", *store.options())
     cluster.mount()
@@ -229,7 +232,7 @@ def job(context, store, trap, client):
     note("all nodes are deleted")
 
     refuse_io_uring()
-    cluster = Cluster(work / "restored", store, client)
+    cluster = Cluster(work / "restored", store, client, partitioned)
     cluster.setup("--restore", "--take-over", *store.options())
     cluster.mount()
     entries = compare_inputs(cluster, source)
@@ -240,14 +243,14 @@ def job(context, store, trap, client):
     return f"{entries} entries and {promised} late files are equal after the restore"
 
 
-def run(context):
+def run(context, partitioned="original"):
     client = make_network(context.work)
     store = MinioStore(context.work)
     store.host = SERVERS
     trap = UploadTrap(store)
     store.start()
     try:
-        return job(context, store, trap, client)
+        return job(context, store, trap, client, partitioned)
     except Exception:
         for directory in (Path(context.work, "original"), Path(context.work, "restored")):
             for log in [*directory.glob("*.log"), *directory.glob("node-*/*.log")]:

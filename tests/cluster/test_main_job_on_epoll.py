@@ -10,4 +10,4 @@ def run(context):
     if not IS_ROOT:
         raise Skip("only root may refuse system calls to a program that still may mount")
     refuse_io_uring()
-    return test_main_job.run(context)
+    return test_main_job.run(context, partitioned="restored")
