@@ -289,6 +289,8 @@ constexpr UnitTest kUnitTests[] = {
     {"read_ends_at_old_size", "test_client", "LeasesTest.a_read_does_not_end_before_*", true},
     {"client_relies_on_size_reply", "test_client", "KernelFilesTest.*", true},
     {"client_relies_on_smaller_size_reply", "test_client", "KernelFilesTest.*", true},
+    {"client_trusts_zeroed_gap", "test_client", "KernelFilesTest.*", true},
+    {"reply_overtakes_append", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_append_offset", "test_client", "KernelFilesTest.*", true},
     {"client_trusts_unleased_pages", "test_client", "KernelFilesTest.*", true},
     {"client_voids_new_permissions", "test_client", "KernelFilesTest.*", true},

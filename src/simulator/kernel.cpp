@@ -123,13 +123,17 @@ runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode
   File& file = known(inode);
   const u64 end = offset + data.size();
   // Writes into the cached pages. A read that is under way may lack these bytes, so its data is not cached.
+  // Linux 7.3 first zeroes them from the size that it knows.
   ++file.drops;
-  for (auto page = file.pages.lower_bound(offset / kPage);
+  const u64 begin = std::min(offset, file.attributes.size);
+  for (auto page = file.pages.lower_bound(begin / kPage);
        page != file.pages.end() && page->first * kPage < end; ++page) {
-    const u64 from = std::max(offset, page->first * kPage);
+    const u64 first = std::max(begin, page->first * kPage);
     const u64 to = std::min(end, (page->first + 1) * kPage);
+    const u64 from = std::clamp(offset, first, to);
     Buffer changed = Buffer::copy_of(page->second.span());
-    std::memcpy(changed.data() + from % kPage, data.data() + (from - offset), to - from);
+    std::memset(changed.data() + first % kPage, 0, from - first);
+    if (from < to) std::memcpy(changed.data() + from % kPage, data.data() + (from - offset), to - from);
     page->second = std::move(changed);
   }
   Result<void> done = co_await files_.write(handle, offset, std::move(data)).result();

@@ -18,13 +18,14 @@ from pathlib import Path
 
 from consistency_model import ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
-from lib import HERE, IS_ROOT, ROOT, Playground, call, check, claudefs, enter_own_network, must, tail
+from lib import HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, must, tail
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
 from test_nfs import Gateway, export
 
-SCENARIO = {"area": "client", "limit": 900, "gate": ["model", "calm", "shrinking", "dirty_mapping", "faults"]}
+SCENARIO = {"area": "client", "limit": 900,
+            "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "faults"]}
 PROCESSES_PER_MOUNT = 3
 
 
@@ -182,6 +183,52 @@ def dirty_mapping(mounts):
     check(remote.read_bytes()[:6] == b"stored", "a store to a mapping is lost")
 
 
+def extended_twice(mounts):
+    """Linux 7.3 zeroes its pages between the size that it knows and a write or allocation beyond it."""
+    extensions = {"write": lambda fd: os.pwrite(fd, b"l", 1000),
+                  "fallocate": lambda fd: os.posix_fallocate(fd, 0, 3000)}
+    for name, extend in extensions.items():
+        local, remote = (Path(mount, f"extended-by-{name}") for mount in mounts[:2])
+        with open(local, "w+b", buffering=0) as file:
+            file.write(b"l" * 500)
+            with open(remote, "ab") as other:
+                other.write(b"r" * 2000)
+            remote.stat()
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_WILLNEED)  # reads without asking for the size
+            time.sleep(0.005)
+            extend(file.fileno())
+            check(os.pread(file.fileno(), 500, 500) == b"r" * 500, f"{name}: another mount's bytes read as zeros")
+
+
+FOLLOWER = """
+import os, sys, time
+os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+fd, at = os.open(sys.argv[1], os.O_RDONLY), 0
+while time.monotonic() < float(sys.argv[2]):
+    time.sleep(0.00005)
+    data = os.pread(fd, 1 << 20, at)
+    assert 0 not in data, f"zeros after byte {at}"
+    at += max(0, len(data) - 1)
+"""
+
+
+def followed_log(mount, seconds):
+    """Readers follow appends of their own mount. Real-time priority excludes the exception for preempted readers."""
+    if call(["chrt", "--fifo", "1", "true"]).code != 0:
+        raise Skip("no permission for real-time priority")
+    path, end = Path(mount, "followed"), time.monotonic() + min(seconds, 60)
+    path.touch()
+    command = [sys.executable, "-c", FOLLOWER, path, str(end)]
+    readers = [subprocess.Popen(command, stderr=subprocess.PIPE) for _ in range(3)]
+    with open(path, "ab", buffering=0) as log:
+        while time.monotonic() < end:
+            log.write(b"x" * 100)
+    for reader in readers:
+        errors = reader.communicate()[1]
+        check(reader.returncode == 0, tail(errors))
+    return f"{path.stat().st_size // 100} appends"
+
+
 def protocols(pg, mounts, seconds):
     """Snapshots, S3 and NFS show the same history."""
     def admin(*words):
@@ -231,6 +278,8 @@ def run(context):
     seconds = float(os.environ.get("CONSISTENCY_SECONDS") or context.pick(12, 60, 600))
     steps = {"model": model, "calm": lambda: Run(pg, mounts, "calm", seconds).run(),
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
+             "extended_twice": lambda: extended_twice(mounts),
+             "followed_log": lambda: followed_log(pg.mount, seconds),
              "protocols": lambda: protocols(pg, mounts, seconds), "faults": lambda: faults(pg, mounts, seconds)}
     for name, step in steps.items():
         if not context.only or name in context.only:

@@ -121,6 +121,42 @@ TEST_F(KernelFilesTest, an_append_from_an_old_end_leaves_the_kernel_behind) {
   EXPECT_TRUE(std::ranges::count(notices_of(AttributesFor::read), "size 11"));
 }
 
+// A read that does not ask for the size, such as readahead, caches bytes beyond it.
+TEST_F(KernelFilesTest, pages_are_stale_after_a_write_beyond_the_size_that_the_kernel_knew) {
+  write_remotely(3, "two");
+  ASSERT_TRUE(cluster.run(b, b.fs->fsync(remote)));
+  ASSERT_TRUE(write(a, local, 0, "O"));
+  notices_of(AttributesFor::read);
+  ASSERT_EQ(read(a, local), "Onetwo");
+  ASSERT_TRUE(write(a, local, 5, "O"));
+  EXPECT_EQ(notices_of(AttributesFor::read), (Notices{"pages", "reply"}));
+  ASSERT_EQ(read(a, local), "OnetwO");
+  ASSERT_TRUE(write(a, local, 100, "after a hole"));
+  EXPECT_EQ(notices_of(AttributesFor::read), Notices{"reply"});
+}
+
+TEST_F(KernelFilesTest, no_reply_raises_the_size_before_an_append_has_invalidated_the_last_page) {
+  OpenFlags flags = writing();
+  flags.past_cache = true;
+  const HandleId log = open(a, file, flags);
+  ASSERT_TRUE(write(a, local, 0, "O"));
+  is_page_locked = true;
+  notices.clear();
+  scope.spawn([](FileSystem* fs, HandleId handle) -> Task<void> {
+    const Result<void> done = co_await fs->write(handle, 3, Buffer::copy_of("two"), true);
+    EXPECT_TRUE(done);
+  }(a.fs.get(), log));
+  cluster.world.run_for(100ms);
+  scope.spawn([](KernelFilesTest* test) -> Task<void> {
+    const Result<void> done = co_await test->getattr(AttributesFor::read);
+    EXPECT_TRUE(done);
+  }(this));
+  cluster.world.run_for(100ms);
+  EXPECT_EQ(notices, Notices{});
+  unlock_page();
+  EXPECT_EQ(notices.back(), "reply");
+}
+
 TEST_F(KernelFilesTest, the_size_is_raised_for_each_read_while_a_chmod_may_still_lower_it) {
   a.fs->give_size(file, 3, SizeReply::unconditional);
   write_remotely(3, "two");
@@ -128,7 +164,7 @@ TEST_F(KernelFilesTest, the_size_is_raised_for_each_read_while_a_chmod_may_still
   EXPECT_EQ(notices_of(AttributesFor::read), raised);
   EXPECT_EQ(notices_of(AttributesFor::read), raised);
   ASSERT_TRUE(write(a, local, 0, "O"));
-  EXPECT_EQ(notices_of(AttributesFor::read), raised);
+  EXPECT_EQ(notices_of(AttributesFor::read), (Notices{"pages", "size 6", "reply"}));
   EXPECT_EQ(notices_of(AttributesFor::read), Notices{"reply"});
 }
 

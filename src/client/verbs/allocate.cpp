@@ -68,22 +68,22 @@ Task<Result<void>> FileSystem::allocate(HandleId handle, AllocateRequest request
   const u64 end = request.offset + request.length;
   std::optional<u64> size;
   if (!request.keep_size) size = end;
-  state.kernel.files().note_write(file->id(), size.value_or(0));
-  if (request.mode == AllocateMode::allocate) {
-    co_await state.reader.ensure_current(file);
-    const Inode now = state.files.visible(*file);
-    co_await check_room(*this, now, request.length);
-    // Space is not reserved, so a later write can still meet a full cluster. If the size stays, nothing
-    // changes.
-    if (request.keep_size || now.size >= end) co_return Result<void>();
-    co_return co_await change_range(state, handle, file, std::nullopt, size).result();
-  }
+  KernelFiles& kernel = state.kernel.files();
   if (request.mode == AllocateMode::punch_hole && !request.keep_size)
     co_return fail(Errc::unsupported, "fallocate: punching a hole keeps the size");
-  meta::CommitWrite::Range range;
-  range.offset = request.offset;
-  range.length = request.length;
-  co_return co_await change_range(state, handle, file, range, size).result();
+  if (request.mode == AllocateMode::allocate) co_await state.reader.ensure_current(file);
+  const Inode before = state.files.visible(*file);
+  // Space is not reserved, so a later write can still meet a full cluster. If the size stays, nothing
+  // changes.
+  if (request.mode == AllocateMode::allocate) co_await check_room(*this, before, request.length);
+  if (request.mode != AllocateMode::allocate)
+    co_await change_range(state, handle, file, meta::CommitWrite::Range{request.offset, request.length},
+                          size);
+  else if (!request.keep_size && before.size < end)
+    co_await change_range(state, handle, file, std::nullopt, size);
+  kernel.note_gap(file->id(), size.value_or(0), before.size);
+  kernel.note_write(file->id(), size.value_or(0));
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::client

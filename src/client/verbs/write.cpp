@@ -83,6 +83,9 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   if (append &&
       (state.leases.granted(file->id()) == LeaseMode::none || offset != state.files.visible(*file).size))
     mark_pages_stale();
+  std::optional<KernelFiles::DirectWrite> direct;
+  if (past_cache) direct.emplace(kernel, file->id());
+  if (!past_cache && !append && !mapped) kernel.note_gap(file->id(), offset, state.files.visible(*file).size);
   WriteNeeds needs{{offset, data.size()}, past_cache, {}};
   // A recall may be waiting for the pages of a mapping, so these must not wait for a lease.
   file->range_lease.useful = !append && !mapped && meta::is_within_a_file(needs.range);

@@ -45,6 +45,7 @@ void KernelFiles::give_size(InodeId inode, u64 size, SizeReply reply, bool is_le
   if (kernel_ == nullptr) return;
   File& file = files_[inode];
   file.min_size = reply == SizeReply::first ? size : std::min(file.min_size, size);
+  file.writers_size = reply == SizeReply::first ? size : std::min(file.writers_size, size);
   file.may_be_larger = reply == SizeReply::if_newest && (file.may_be_larger || size < file.last_size);
   file.last_size = size;
   file.may_revert |= reply == SizeReply::unconditional;
@@ -52,7 +53,10 @@ void KernelFiles::give_size(InodeId inode, u64 size, SizeReply reply, bool is_le
 }
 
 void KernelFiles::note_short_read(InodeId inode, u64 end) {
-  if (File* const file = find(inode)) file->min_size = std::min(file->min_size, end);
+  File* const file = find(inode);
+  if (file == nullptr) return;
+  file->min_size = std::min(file->min_size, end);
+  file->writers_size = std::min(file->writers_size, end);
 }
 
 // Linux raises its size only when the writer runs again, so `min_size` must stay.
@@ -60,7 +64,29 @@ void KernelFiles::note_write(InodeId inode, u64 end) {
   File* const file = find(inode);
   if (file == nullptr) return;
   file->last_size = std::max(file->last_size, end);
+  file->writers_size = std::max(file->writers_size, end);
   file->may_revert = false;
+}
+
+void KernelFiles::note_gap(InodeId inode, u64 offset, u64 size) {
+  const File* const file = find(inode);
+  if (file == nullptr || !file->has_pages || file->writers_size >= std::min(offset, size) ||
+      CFS_MUTANT(client_trusts_zeroed_gap))
+    return;
+  const bool is_cached = !file->is_stale || file->stale_version;
+  mark_stale(inode);
+  if (!is_cached || kernel_ == nullptr) return;
+  note_notification(*find(inode));
+  kernel_->forget_attributes(inode);  // so that the next read asks
+}
+
+KernelFiles::DirectWrite::DirectWrite(KernelFiles& files, InodeId inode) : files_(files), inode_(inode) {
+  if (files_.kernel_ != nullptr && !CFS_MUTANT(reply_overtakes_append)) ++files_.files_[inode_].direct_writes;
+}
+
+KernelFiles::DirectWrite::~DirectWrite() {
+  if (File* const file = files_.find(inode_); file != nullptr && file->direct_writes != 0)
+    --file->direct_writes;
 }
 
 // Without readers, nothing has voided the replies that preceded this open.
@@ -152,13 +178,15 @@ Task<bool> KernelFiles::refresh(Inode current) {
   co_return outcome == Refresh::applied;
 }
 
-// The pages go first, because the old last page has zeros where the larger size has content.
+// The pages go first, because those from the old size on may have zeros where the file has content.
 Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   CFS_CHECK(locked_.contains(inode));
   if (kernel_ == nullptr) co_return;
   File& file = files_[inode];
   const bool extends = lacks_size(file, size) && !CFS_MUTANT(client_relies_on_size_reply);
   const bool is_stale = file.is_stale;
+  const u64 old_size = file.min_size;
+  const bool is_repeated = extends && std::exchange(file.raised_to, size) == size && file.may_revert;
   // Set before the wait, so that a recall or a smaller size during the wait has the last word.
   file.has_size |= is_leased && !file.may_revert;
   if (extends && !file.may_revert) file.min_size = size;
@@ -167,6 +195,8 @@ Task<void> KernelFiles::update(InodeId inode, u64 size, bool is_leased) {
   if (is_stale || extends) note_notification(file);
   if (is_stale)
     co_await invalidate_locked(inode);
+  else if (extends && !is_repeated && may_have_pages(inode))
+    co_await kernel_->forget_range(inode, old_size, 0);
   else if (extends)
     kernel_->forget_attributes(inode);
   const File* const after = find(inode);

@@ -30,6 +30,23 @@ class KernelFiles {
   void give_size(InodeId inode, u64 size, SizeReply reply, bool is_leased);
   void note_short_read(InodeId inode, u64 end);
   void note_write(InodeId inode, u64 end);
+  // Linux 7.3 zeroes its pages from the size that it knows up to the `offset` of a cached write, or the end
+  // of an allocation. Marks them stale if the file, of `size` before that change, has content there.
+  void note_gap(InodeId inode, u64 offset, u64 size);
+
+  // A write that bypasses the pages. Until it has invalidated the last one, no reply may raise the size.
+  class [[nodiscard]] DirectWrite {
+   public:
+    DirectWrite(KernelFiles& files, InodeId inode);
+    DirectWrite(const DirectWrite&) = delete;
+    DirectWrite& operator=(const DirectWrite&) = delete;
+    ~DirectWrite();
+
+   private:
+    KernelFiles& files_;
+    InodeId inode_;
+  };
+
   // The lease has ended, or the file has grown without the kernel's knowledge.
   void doubt_size(InodeId inode);
   void first_opened(const Inode& inode);
@@ -89,6 +106,11 @@ class KernelFiles {
   struct File {
     u64 min_size = 0;   // the kernel's size is at least this, whichever replies it applies
     u64 last_size = 0;  // in the last reply or notification, or from a later write
+    // The next writer sees at least this size. It may have read it long before its request arrives, so only
+    // earlier writes raise it, which held the inode's lock.
+    u64 writers_size = 0;
+    u64 raised_to = 0;  // by the last notification
+    u32 direct_writes = 0;
     std::optional<u64> retained_version;
     std::optional<u64> stale_version;  // of all stale pages, if they have the same
     Permissions permissions;           // in the last reply
@@ -107,7 +129,9 @@ class KernelFiles {
   };
   File* find(InodeId inode);
   const File* find(InodeId inode) const;
-  static bool lacks_size(const File& file, u64 size) { return size > file.min_size && !file.has_size; }
+  static bool lacks_size(const File& file, u64 size) {
+    return size > file.min_size && (!file.has_size || file.direct_writes != 0);
+  }
   static bool exceeds_size(const File& file, u64 size) { return file.may_be_larger || size < file.last_size; }
   void note_notification(File& file);
   Task<void> invalidate_locked(InodeId inode);
