@@ -3,6 +3,7 @@ recorded history keeps the manual's promises.
 
 CONSISTENCY_SEED and CONSISTENCY_SECONDS choose the operations and the length of each step. Timing is not repeatable.
 """
+import base64
 import collections
 import contextlib
 import json
@@ -16,15 +17,16 @@ import threading
 import time
 from pathlib import Path
 
-from consistency_model import ZEROS, Op, cells_of, content_of, violations
+from consistency_model import CELL, ZEROS, Op, cells_of, content_of, violations
 from consistency_worker import KINDS, ROUND_SECONDS, WHOLE
-from lib import HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, must, tail
+from lib import (HERE, IS_ROOT, ROOT, Playground, Skip, call, check, claudefs, enter_own_network, guest_command, must,
+                 tail)
 from s3_gateways import S3Gateway
 from snapshot_tools import snapshot
 from test_libraries import environment
 from test_nfs import Gateway, export
 
-SCENARIO = {"area": "client", "limit": 900,
+SCENARIO = {"area": "client", "limit": 1200,
             "gate": ["model", "calm", "shrinking", "dirty_mapping", "extended_twice", "faults"]}
 PROCESSES_PER_MOUNT = 3
 
@@ -268,6 +270,70 @@ def protocols(pg, mounts, seconds):
     return figures
 
 
+GUEST = r"""
+mount -t nfs -o vers=4.2,proto=tcp,port=PORT,retry=0 10.0.2.2:/default/linux-nfs /mnt && cd /mnt || exit 1
+echo "end 0"
+while read -r command; do eval "$command" < /dev/null; echo "end $?"; done
+"""
+
+
+def linux_nfs(pg, mounts, seconds):
+    """A Linux NFS client reads, with close-to-open consistency, and writes. Times are taken on this machine."""
+    if not os.environ.get("CLAUDEFS_LAB"):
+        raise Skip("a stock kernel is needed: set CLAUDEFS_LAB")
+    Path(mounts[0], "linux-nfs").mkdir()
+    export(pg, "add", "default/linux-nfs", "--to", "127.0.0.1", "--squash", "none")
+    gateway = Gateway(pg).start()
+    script = GUEST.replace("PORT", str(gateway.port))
+    command = guest_command("-i", "--timeout", str(int(seconds) + 180), "--", "sh", "-c", script)
+
+    def output():
+        lines = []
+        while not (line := guest.stdout.readline()).startswith("end "):
+            check(line, "the guest has ended")
+            lines.append(line)
+        return "".join(lines) if line.split()[1] == "0" else None
+
+    def ask(text):
+        print(text, file=guest.stdin, flush=True)
+        return output()
+
+    def read_or_write(run):
+        file = run.current_file()
+        if not Path(mounts[0], run.name, file).exists():
+            return time.sleep(0.01)
+        begin = run.now()
+        if file.startswith("blocks") and run.random.random() < 0.5:
+            at, value = run.random.randrange(60), f"n.{len(run.history)}"
+            done = ask(f"printf %s '{content_of(value).decode()}' > /tmp/cell && "
+                       f"dd if=/tmp/cell of={file} bs={CELL} seek={at} conv=notrunc,fsync oflag=direct status=none")
+            check(done is not None, f"a write to {file} has failed")
+            run.history.append(Op("write", file, begin, run.now(), "linux-nfs", at=at, count=1, value=value))
+        else:
+            text = ask(f"base64 {file}")
+            check(text is not None, f"a read of {file} has failed")
+            run.add_read("linux-nfs", file, begin, run.now(), base64.b64decode(text))
+
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as guest:
+        output()
+        run = Run(pg, mounts, "linux-nfs", seconds)
+        figures = run.run(read_or_write)
+    kinds = collections.Counter(op.kind for op in run.history if op.client == "linux-nfs")
+    check(set(kinds) == {"read", "write"}, f"the guest has done too little: {kinds}")
+    gateway.stop()
+    return f"{figures}, {kinds.total()} over NFS"
+
+
+def over_io_uring(pg, seconds):
+    switch = Path("/sys/module/fuse/parameters/enable_uring")
+    if not switch.exists() or switch.read_text().strip() != "Y":
+        raise Skip(f"{switch} is not on")
+    mounts = [pg.mount_again(f"uring{n}") for n in range(2)]
+    log = Path(pg.directory, "uring0.log").read_text()
+    check("requests come over io_uring" in log, f"the mount does without io_uring: {tail(log)}")
+    return Run(pg, mounts, "uring", seconds).run()
+
+
 def run(context):
     if IS_ROOT:
         enter_own_network()
@@ -280,7 +346,8 @@ def run(context):
              "shrinking": lambda: shrinking(pg, mounts, seconds), "dirty_mapping": lambda: dirty_mapping(mounts),
              "extended_twice": lambda: extended_twice(mounts),
              "followed_log": lambda: followed_log(pg.mount, seconds),
-             "protocols": lambda: protocols(pg, mounts, seconds), "faults": lambda: faults(pg, mounts, seconds)}
+             "protocols": lambda: protocols(pg, mounts, seconds), "linux_nfs": lambda: linux_nfs(pg, mounts, seconds),
+             "io_uring": lambda: over_io_uring(pg, seconds), "faults": lambda: faults(pg, mounts, seconds)}
     for name, step in steps.items():
         if not context.only or name in context.only:
             context.steps.run(name, step, limit=2 * seconds + 200)
