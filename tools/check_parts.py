@@ -160,7 +160,8 @@ FULL = [
     ], needs=["setup"]),
     Part("tsan", "real clusters with ThreadSanitizer", [
         "tools/build tsan $NINJA_FLAGS claudefs"
-        ' && tests/cluster/with-tsan --strict "$@" consistency parallel concurrency failover',
+        ' && tests/cluster/with-tsan --strict "$@" consistency --steps calm,shrinking,followed_log,protocols,faults'
+        ' && tests/cluster/with-tsan --strict "$@" parallel concurrency failover',
     ], needs=["setup"]),
     Part("fuzz", "the fuzz target of every parser", ["tools/fuzz $((SEARCH_SECONDS / 6))"], needs=["setup"]),
     Part("tidy-all", "clang-tidy on all sources", ["tools/tidy --all"], needs=["build"]),
