@@ -53,9 +53,10 @@ struct MetricsAccess {
 // Changes nothing and shows no secrets.
 class MetricsServer {
  public:
+  using Refresh = std::function<runtime::Task<void>()>;  // awaited before each `collect`
   static Result<std::unique_ptr<MetricsServer>> start(runtime::Env& env, std::string address,
                                                       std::function<void(MetricSet&)> collect,
-                                                      MetricsAccess access = {});
+                                                      MetricsAccess access = {}, Refresh refresh = {});
   virtual ~MetricsServer() = default;
   virtual void set_access(MetricsAccess access) = 0;
   virtual std::string address() const = 0;

@@ -16,28 +16,30 @@ using runtime::Instant;
 using runtime::WallTime;
 
 namespace {
+// A smaller change is not published, so that the followers keep their cache line.
+constexpr i64 kOffsetResolution = 100'000;
+
+template <class Clock>
 class ClockedExecutor final : public runtime::Executor {
  public:
-  ClockedExecutor(runtime::Executor& executor, AgreedClock& clock) : executor_(executor), clock_(clock) {}
+  ClockedExecutor(runtime::Executor& executor, Clock clock) : executor_(executor), clock_(clock) {}
   void post(runtime::WaitNode& node) override { executor_.post(node); }
   void arm(runtime::TimerNode& node) override { executor_.arm(node); }
   void disarm(runtime::TimerNode& node) override { executor_.disarm(node); }
   Instant now() const override { return executor_.now(); }
-  WallTime wall_now() const override { return clock_.now(); }
+  WallTime wall_now() const override { return clock_(); }
   void post_remote(std::function<void()> work) override { executor_.post_remote(std::move(work)); }
 
  private:
   runtime::Executor& executor_;
-  AgreedClock& clock_;
+  Clock clock_;
 };
 
-double seconds(Duration time) { return std::chrono::duration<double>(time).count(); }
-}  // namespace
-
-// The node's Env, except for the time of day.
-class AgreedClock::Doors final : public runtime::Env {
+// A reactor's Env, except for the time of day.
+template <class Clock>
+class ClockedEnv final : public runtime::Env {
  public:
-  Doors(runtime::Env& env, AgreedClock& clock) : env_(env), executor_(env.executor(), clock) {}
+  ClockedEnv(runtime::Env& env, Clock clock) : env_(env), executor_(env.executor(), clock) {}
   runtime::Executor& executor() override { return executor_; }
   runtime::Random& random() override { return env_.random(); }
   runtime::Offload& offload() override { return env_.offload(); }
@@ -46,15 +48,33 @@ class AgreedClock::Doors final : public runtime::Env {
 
  private:
   runtime::Env& env_;
-  ClockedExecutor executor_;
+  ClockedExecutor<Clock> executor_;
 };
 
+template <class Clock>
+std::unique_ptr<runtime::Env> with_clock(runtime::Env& env, Clock clock) {
+  return std::make_unique<ClockedEnv<Clock>>(env, clock);
+}
+
+double seconds(Duration time) { return std::chrono::duration<double>(time).count(); }
+}  // namespace
+
 AgreedClock::AgreedClock(runtime::Env& env, std::size_t founders)
-    : env_(env), stands_alone_(founders <= 1), doors_(std::make_unique<Doors>(env, *this)) {}
+    : env_(env), stands_alone_(founders <= 1), agreed_env_(with_clock(env, [this] { return now(); })) {}
 AgreedClock::~AgreedClock() = default;
 
-runtime::Env& AgreedClock::env() { return *doors_; }
-WallTime AgreedClock::now() { return {env_.now().ns + agreed_offset()}; }
+runtime::Env& AgreedClock::env() { return *agreed_env_; }
+std::unique_ptr<runtime::Env> AgreedClock::follow(runtime::Env& env) const {
+  return with_clock(
+      env, [this, &env] { return WallTime{env.now().ns + published_offset_.load(std::memory_order_relaxed)}; });
+}
+
+WallTime AgreedClock::now() {
+  const i64 offset = agreed_offset();
+  if (std::abs(offset - published_offset_.load(std::memory_order_relaxed)) > kOffsetResolution)
+    published_offset_.store(offset, std::memory_order_relaxed);
+  return {env_.now().ns + offset};
+}
 
 void AgreedClock::resume_from(WallTime last_stamp) {
   const i64 last = last_stamp.ns - env_.now().ns;

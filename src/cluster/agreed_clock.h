@@ -13,6 +13,7 @@
 #include <optional>
 #include <set>
 #include <vector>
+#include <atomic>
 
 #include "base/ids.h"
 #include "runtime/env.h"
@@ -41,6 +42,9 @@ class AgreedClock {
   // The node's Env, but with this clock as its wall clock. Lives as long as this object.
   runtime::Env& env();
   runtime::WallTime now();
+  // The same as env() for another reactor, which may call this. It shows the time that now() last found, so
+  // call that regularly.
+  std::unique_ptr<runtime::Env> follow(runtime::Env& env) const;
 
   // Call this once, at the start, with the newest stamp in the node's own data.
   void resume_from(runtime::WallTime last_stamp);
@@ -51,7 +55,6 @@ class AgreedClock {
   runtime::Duration own_skew();
 
  private:
-  class Doors;
 
   // An offset is the difference of a wall clock to our monotonic clock, in nanoseconds.
   i64 own_offset() const;
@@ -70,7 +73,8 @@ class AgreedClock {
   std::optional<runtime::Instant> doubted_;  // since when our clock has been too far ahead of it
   bool disagrees_ = false;                   // what the log was last told
   std::set<NodeId> left_out_;                // likewise
-  std::unique_ptr<Doors> doors_;
+  std::atomic<i64> published_offset_ = 0;
+  std::unique_ptr<runtime::Env> agreed_env_;
 };
 
 }  // namespace claudefs::cluster

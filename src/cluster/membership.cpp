@@ -70,8 +70,8 @@ struct Shared {
         clock(std::move(agreed)),
         self(me),
         own(std::move(own_figures)),
-        options(o),
-        heard(e, me, first_members(s, *nodes), o) {
+        options(std::move(o)),
+        heard(e, me, first_members(s, *nodes), options) {
     follow_list();
   }
   static std::vector<std::vector<NodeId>> first_members(const ClusterSpec& spec, const NodeList& nodes) {
@@ -80,6 +80,8 @@ struct Shared {
       out.push_back(replicas_of(nodes.map().founders(), ShardId{shard}));
     return out;
   }
+
+  bool is_stuck() const { return own && options.is_stuck && options.is_stuck(); }
 
   void follow_list() {
     if (followed == nodes->map().epoch) return;
@@ -162,6 +164,7 @@ Task<Result<net::TypedReply<HeartbeatReply>>> take_heartbeat(std::shared_ptr<Sha
   shared->follow_list();
   detail::Heard& heard = shared->heard;
   heard.hear(beat, request.body);
+  if (shared->is_stuck()) co_return fail(Errc::unavailable, "a reactor of the node is blocked");
   HeartbeatReply reply;
   if (beat.beat != 0) {
     SignsOfLife signs;  // none from a node that takes this one for one of an older release
@@ -229,6 +232,7 @@ class MembershipImpl final : public Membership {
     }
   }
   Task<void> beat(NodeId to, Listeners group) {
+    if (shared_->is_stuck()) co_return;
     const Heartbeat beat = shared_->own_beat();
     Buffer signs;
     if (group != Listeners::of_older_release) signs = wire::encode(shared_->heard.signs_for(beat));
@@ -298,7 +302,7 @@ std::unique_ptr<Membership> Membership::start(runtime::Env& env, net::Client& cl
                                               std::shared_ptr<AgreedClock> clock, NodeId self,
                                               std::function<Heartbeat()> own, MembershipOptions options) {
   auto shared =
-      std::make_shared<Shared>(env, spec, std::move(nodes), std::move(clock), self, std::move(own), options);
+      std::make_shared<Shared>(env, spec, std::move(nodes), std::move(clock), self, std::move(own), std::move(options));
   methods.on<Heartbeat>(
       [shared](Heartbeat beat, net::Request request) {
         return take_heartbeat(shared, std::move(beat), std::move(request));

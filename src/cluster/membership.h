@@ -147,6 +147,8 @@ struct MembershipOptions {
   runtime::Duration down_after{2'500'000'000};
   // Each interval a node speaks to so many that are up, and to so many that are not.
   std::size_t spoken_to = 8;
+  // While it returns true the node gives no sign of life. May be empty.
+  std::function<bool()> is_stuck = {};
 };
 
 class Membership {

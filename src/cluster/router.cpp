@@ -9,6 +9,8 @@
 #include "cluster/detail/node_health.h"
 #include "cluster/shard_call.h"
 #include "runtime/backoff.h"
+#include "net/client_reactors.h"
+#include "runtime/owner.h"
 
 namespace claudefs::cluster {
 namespace {
@@ -54,7 +56,10 @@ class RouterImpl final : public Router {
 
   void set_give_up_after(Duration time) override { options_.give_up_after = time; }
 
+  void learn(ClusterMap map) override { (void)adopt(std::move(map)); }
+
   Task<Result<void>> refresh() override {
+    owner_.check();
     if (!refreshing_) {
       refreshing_ = true;
       scope_.spawn(fetch_map());
@@ -71,6 +76,8 @@ class RouterImpl final : public Router {
   }
 
   Task<Result<ShardReply>> call_for_leases(ShardId shard, u16 kind, RequestId id, Buffer body) override {
+    owner_.check();
+    net::Client& partition = net::to_partition(client_, net::partition_of(shard));
     const Instant called = env_.now();
     Buffer request = wire::encode(ShardRequest{shard, kind, id, body, seen_hlc()});
     Attempts attempts;
@@ -98,7 +105,7 @@ class RouterImpl final : public Router {
       const Instant began = env_.now();
       const Duration limit = std::min(timeout_of(request, node, attempts), deadline - began);
       Result<net::Reply> raw =
-          co_await client_.call(address_of(node), ShardRequest::kMethod, request, {}, limit).result();
+          co_await partition.call(address_of(node), ShardRequest::kMethod, request, {}, limit).result();
       if (!raw) {
         // A node that is too old, or whose address another cluster has now, is as good as away: others have
         // the shard, too.
@@ -296,6 +303,7 @@ class RouterImpl final : public Router {
   }
 
   runtime::Env& env_;
+  runtime::Owner owner_{env_};
   net::Client& client_;
   std::vector<std::string> seeds_;
   RouterOptions options_;

@@ -94,6 +94,9 @@ class Router {
     co_return reply;
   }
 
+  // Takes a map that a router on another reactor has fetched.
+  virtual void learn(ClusterMap /*map*/) {}
+
   // `Op` has kKind, Reply, fields(). auto attr = co_await router.call(shard, GetAttr{ino});
   template <class Op>
   runtime::Task<Result<typename Op::Reply>> call(ShardId shard, Op op, RequestId id = {}) {

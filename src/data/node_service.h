@@ -41,7 +41,7 @@ struct TierPace {
   runtime::Duration check_round = std::chrono::hours(1);  // some objects are asked for in each
 };
 
-// Totals of this node's background work since it started.
+// Totals of one reactor's background work since it started.
 struct DataFigures {
   u64 reclaimed_bytes = 0;  // of segments that were freed
   u64 moved_bytes = 0;      // by compaction
@@ -49,7 +49,20 @@ struct DataFigures {
   u64 balanced_bytes = 0;   // of shards that were moved to emptier nodes
 };
 
-class NodeService {
+// The background work for the shards of one reactor. Only that reactor may use it.
+class LeaderService {
+ public:
+  virtual ~LeaderService() = default;
+  virtual runtime::Task<void> stop() = 0;
+  virtual DataFigures figures() const = 0;
+  // What clients wrote until then goes to the object store as soon as it is sealed, if the shard is led here.
+  virtual void store_soon(ShardId shard, meta::Hlc until) = 0;
+  // For a further reactor: call it regularly, with the map of the main reactor's router.
+  virtual void observe(const cluster::ClusterMap& map) = 0;
+};
+
+// The main reactor's, and all that the node does only once.
+class NodeService : public LeaderService {
  public:
   struct Parts {  // all outlive it
     runtime::Env& env;
@@ -73,18 +86,14 @@ class NodeService {
     std::function<runtime::Task<void>(u64 bytes)> admit_background = {};  // waits for QoS; may be empty
   };
   static std::unique_ptr<NodeService> create(Parts parts);
-  virtual ~NodeService() = default;
-  virtual runtime::Task<void> stop() = 0;
+  // Call it on a further reactor, with that reactor's parts. Limits and rates hold for all together.
+  virtual std::unique_ptr<LeaderService> extend(Parts parts) = 0;
   // Why this node takes no data any more, by the device at fault; empty while the device is sound. A node
   // with one device calls it `data`.
   virtual std::string disk_fault(store::DeviceClass device) const = 0;
   // True while clients want to write and the cluster has no space for them.
   virtual bool writers_need_space() const = 0;
-  virtual DataFigures figures() const = 0;
   virtual ScrubReply scrub(Scrub message) = 0;
-  // What clients wrote until then goes to the object store as soon as it is sealed, if this node leads the
-  // shard.
-  virtual void store_soon(ShardId shard, meta::Hlc until) = 0;
   // Replaces Parts::scrub_every and Parts::reduce_after.
   virtual void set_pace(runtime::Duration scrub_every, runtime::Duration reduce_after) = 0;
   virtual void set_repair_rate(u64 rate) = 0;

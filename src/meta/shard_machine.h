@@ -17,7 +17,7 @@
 #include "store/kv.h"
 
 namespace claudefs::runtime {
-class ReactorQueue;
+class Offload;
 }
 
 namespace claudefs::meta {
@@ -46,8 +46,9 @@ class ShardMachine : public raft::StateMachine {
   // `kv` and `table` must outlive it. Errors: corrupt state.
   static Result<std::unique_ptr<ShardMachine>> open(store::Kv& kv, const OperationTable& table, ShardId shard,
                                                     u16 shard_count);
-  // From now on prepare() runs there. `kv` must be a partition, and the machine must outlive `reactor`.
-  virtual void execute_on(runtime::ReactorQueue& /*reactor*/) {}
+  // From now on cold reads can be left to these threads.
+  virtual void use_workers(runtime::Offload& /*workers*/) {}
+
   // Runs a query on the applied state; the caller has done a read barrier.
   virtual Result<Buffer> query(u16 kind, const Buffer& body) = 0;
   // The recorded outcome of a request that was applied before.
@@ -67,6 +68,21 @@ class ShardMachine : public raft::StateMachine {
   virtual bool cut_at(const CutOrder& /*order*/, Cut /*take*/) { return false; }
   // The owner calls this after Kv::flush(): all up to `index` is durable.
   virtual void note_durable(LogIndex index) = 0;
+
+  // Cold reads: docs/decisions/0002-kv-on-the-reactor.md.
+  // Runs `reads`, but abandons it and returns false at the first row that would have to come from the disk.
+  // So it must change nothing before its last read.
+  virtual bool try_cached(const std::function<void()>& reads) {
+    reads();
+    return true;
+  }
+  // Runs `reads` on a worker, over a snapshot, so that the same reads are fast afterwards. It must own all
+  // that it uses.
+  using Reads = std::function<void(const ReadContext&)>;
+  virtual runtime::Task<void> warm(Reads /*reads*/) { co_return; }
+  runtime::Task<void> warm_if_cold(Reads reads) {
+    if (!try_cached([&] { reads(reader()); })) co_await warm(std::move(reads));
+  }
 };
 
 }  // namespace claudefs::meta

@@ -1,4 +1,4 @@
-// The shards of a node: answers ShardRequests, proposes commands, runs queries behind a read barrier,
+// The shards of one reactor: answers ShardRequests, proposes commands, runs queries behind a read barrier,
 // coordinates transactions over shards, and runs a shard's background tasks while this node leads it.
 #pragma once
 
@@ -29,7 +29,7 @@ class ShardService {
   static std::unique_ptr<ShardService> create(Parts parts, u16 shard_count);
   virtual ~ShardService() = default;
 
-  // Opens the shard's state and joins its Raft group. Call this for every shard that this node replicates,
+  // Opens the shard's state and joins its Raft group. Call this for every shard that this reactor runs,
   // then start().
   virtual Result<void> add_shard(ShardId shard, std::vector<NodeId> members) = 0;
   virtual void start() = 0;
@@ -85,6 +85,11 @@ class ShardService {
   virtual runtime::Task<Result<void>> checkpoint() = 0;
   virtual runtime::Task<void> stop() = 0;
   virtual std::vector<SessionId> recalled_sessions() const { return {}; }  // whose leases this node waits for
+
+  // For a service whose keep-alives come through another reactor: call it twice a second while they can.
+  // Otherwise no session counts as silent.
+  virtual void note_keep_alives_pass() {}
+  virtual void set_leadership_listener(std::function<void()> /*listener*/) {}  // after led() has changed
 
   // What a source refers to must live as long as the node answers requests.
   void add_alert_source(cluster::AlertSource source) { alert_sources_.push_back(std::move(source)); }

@@ -24,10 +24,10 @@ Task<Result<net::Reply>> refuse_while_locked(net::Request) {
   co_return fail(Errc::unavailable, "the node is locked: run `claudefs unlock`");
 }
 
-Task<void> checkpoint_often(meta::ShardService* service) {
+Task<void> checkpoint_often(Node* node) {
   for (;;) {
-    co_await service->env().executor().sleep(2s);
-    (void)co_await service->checkpoint().result();
+    co_await node->env().executor().sleep(2s);
+    (void)co_await node->partitions().checkpoint().result();
   }
 }
 
@@ -199,7 +199,7 @@ Task<Result<void>> KeyService::rewrite(store::Kv& kv) {
   stale_bytes_ = kv.disk_bytes() + node_.raft().log_bytes();
   {
     runtime::Scope checkpoints(executor);
-    checkpoints.spawn(checkpoint_often(&node_.service()));
+    checkpoints.spawn(checkpoint_often(&node_));
     co_await raft::replace_log_files(node_.raft());
   }
   while (auto* files = dynamic_cast<store::Rewritable*>(&kv)) {

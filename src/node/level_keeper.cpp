@@ -31,25 +31,13 @@ Task<void> LevelKeeper::stop() {
   co_await scope_.join();
 }
 
-u32 LevelKeeper::lowest_level() const {
-  std::vector<ShardId> asked = parts_.service.led();
-  if (asked.empty())
-    for (u16 shard = 0; shard < parts_.service.shard_count(); ++shard)
-      if (parts_.is_member(ShardId{shard})) asked.push_back(ShardId{shard});
-  u32 lowest = parts_.reads;
-  for (const ShardId shard : asked)
-    if (const meta::ShardMachine* machine = parts_.service.machine(shard))
-      lowest = std::min(lowest, meta::level_of(machine->reader()));
-  return lowest;
-}
-
 // Once one node has the format there is no way back, so the others go the same way, also those that were
 // away.
 Task<void> LevelKeeper::follow() {
   do {
     const cluster::Formats formats = cluster::formats_of(parts_.map());
     // A new node has no shard to ask yet, but the level is never above the format of the directories.
-    if (level_ < parts_.reads) level_ = std::max(level_, std::min(lowest_level(), formats.begun));
+    if (level_ < parts_.reads) level_ = std::max(level_, std::min({parts_.lowest_level(), parts_.reads, formats.begun}));
     if (formats.common != common_) {
       common_ = formats.common;
       common_since_ = parts_.env.now();

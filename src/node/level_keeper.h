@@ -30,7 +30,7 @@ class LevelKeeper {
     std::function<runtime::Task<Result<void>>(u32 format)> raise;
     u32 reads = 1;  // the newest format that this node reads
     runtime::Duration time_to_go_back = kTimeToGoBack;
-    std::function<bool(ShardId)> is_member = {};  // whether this node has a replica of the shard
+    std::function<u32()> lowest_level = {};  // of the shards of this node
   };
   explicit LevelKeeper(Parts parts);
 
@@ -46,7 +46,6 @@ class LevelKeeper {
   runtime::Task<void> follow();
   runtime::Task<Result<void>> lead_once(ShardId shard);
   bool is_due(const cluster::Formats& formats) const;
-  u32 lowest_level() const;
 
   Parts parts_;
   u32 level_ = 1;

@@ -223,7 +223,7 @@ Task<void> checkpoint_new_log_files(Node& node, std::shared_ptr<const cluster::N
   for (u32 seen = 0, covered = 0; has_one_member(nodes->map());) {
     co_await runtime::sleep_until_round(node.env().executor(), 500ms);
     // One round later, the first entries of the file have been applied.
-    if (covered != seen && co_await node.service().checkpoint().result()) covered = seen;
+    if (covered != seen && co_await node.partitions().checkpoint().result()) covered = seen;
     const std::vector<store::LogFileInfo> files = node.raft().log_files();
     if (!files.empty()) seen = files.back().number;
   }

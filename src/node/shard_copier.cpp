@@ -9,6 +9,8 @@
 #include "meta/level.h"
 #include "node/part_writer.h"
 #include "runtime/compute.h"
+#include "net/partition.h"
+#include "runtime/reactors.h"
 
 namespace claudefs::node {
 
@@ -119,8 +121,8 @@ struct ShardCopier::Job {
   ShardCopyReply reply;
 };
 
-ShardCopier::ShardCopier(CopierParts parts)
-    : parts_(std::move(parts)), permits_(parts_.env.executor(), kShardsAtOnce) {
+ShardCopier::ShardCopier(CopierParts parts, const runtime::NamedSemaphores& of_node)
+    : parts_(std::move(parts)), permits_(of_node.get("backup", kShardsAtOnce)) {
   scope_.emplace(parts_.env.executor());
 }
 
@@ -196,7 +198,7 @@ Task<void> ShardCopier::copy(ShardId shard, JobPtr job) {
     job->outcome = fail(Errc::unavailable, fmt::format("shard {} has lost its leader", shard));
     co_return;
   }
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(parts_.env.executor());
   job->outcome = co_await write(shard, job).result();
   job->rows = nullptr;  // the store keeps old rows for it
   job->reply.done = job->outcome->has_value();
@@ -235,7 +237,9 @@ void ShardCopier::remember_keys(ShardId shard, const ShardCopy& before, u64 copy
   known[copy] = std::make_shared<const std::string>(std::move(text));
   std::size_t bytes = 0;
   for (const auto& [number, each] : known) bytes += each->size();
-  while (bytes > kIncrementKeyBytes / increments_.size()) {
+  const unsigned reactors = runtime::reactors_of(parts_.env).count();
+  const std::size_t sharers = net::spreads_partitions(reactors) ? std::min(reactors, net::kPartitions) : 1;
+  while (bytes > kIncrementKeyBytes / sharers / increments_.size()) {
     bytes -= known.begin()->second->size();
     known.erase(known.begin());
   }

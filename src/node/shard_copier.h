@@ -11,6 +11,7 @@
 #include "node/metadata_copy.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
+#include "runtime/shared_semaphore.h"
 
 namespace claudefs::node {
 
@@ -62,7 +63,7 @@ struct CopierParts {
 
 class ShardCopier {
  public:
-  explicit ShardCopier(CopierParts parts);
+  ShardCopier(CopierParts parts, const runtime::NamedSemaphores& of_node);
   // Registers its part with the service, which it must outlive.
   static void add_to(meta::ShardService& service, const std::shared_ptr<ShardCopier>& self);
   void stop() { scope_.reset(); }
@@ -84,7 +85,7 @@ class ShardCopier {
                      const std::vector<std::string_view>& keys);
 
   const CopierParts parts_;
-  runtime::Semaphore permits_;  // for shards that are being written
+  runtime::SharedSemaphore permits_;  // for shards that are being written
   std::map<ShardId, JobPtr> jobs_;
   std::map<ShardId, IncrementKeys> increments_;
   std::optional<runtime::Scope> scope_;

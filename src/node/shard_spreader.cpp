@@ -45,18 +45,19 @@ std::optional<std::vector<NodeId>> next_members(std::vector<NodeId> members, std
 
 std::vector<NodeId> ShardSpreader::wanted(ShardId shard) const {
   std::vector<NodeId> joined, there;
-  for (const cluster::NodeEntry& node : parts_.nodes->map().nodes) {
-    if (!node.joined || parts_.nodes->map().drains(node.id)) continue;
+  const std::shared_ptr<const NodeView> view = parts_.view.get();
+  const cluster::NodeMap& map = view->map;
+  for (const cluster::NodeEntry& node : map.nodes) {
+    if (!node.joined || map.drains(node.id)) continue;
     joined.push_back(node.id);
     if (!is_given_up(node.id)) there.push_back(node.id);
   }
   if (there.size() >= kMembersLeast) joined = std::move(there);
-  const cluster::NodeMap& map = parts_.nodes->map();
   return cluster::replicas_of(std::move(joined), shard, map.racks(), replica_count(map));
 }
 
 void ShardSpreader::note_who_is_away() {
-  for (const cluster::NodeEntry& node : parts_.nodes->map().nodes)
+  for (const cluster::NodeEntry& node : parts_.view->map.nodes)
     if (node.id == parts_.self || parts_.is_up(node.id))
       away_since_.erase(node.id);
     else
@@ -64,11 +65,11 @@ void ShardSpreader::note_who_is_away() {
 }
 
 bool ShardSpreader::is_given_up(NodeId node) const {
-  const std::vector<NodeId> maintained = parts_.nodes->map().maintained(parts_.env.wall_now());
+  const std::vector<NodeId> maintained = parts_.view->map.maintained(parts_.env.wall_now());
   if (has(maintained, node)) return false;
   const auto away = away_since_.find(node);
   return away != away_since_.end() &&
-         (parts_.nodes->map().drains(node) || parts_.env.now() - away->second >= kGivenUpAfter);
+         (parts_.view->map.drains(node) || parts_.env.now() - away->second >= kGivenUpAfter);
 }
 
 Task<void> ShardSpreader::run(ShardId shard) {
@@ -79,7 +80,7 @@ Task<void> ShardSpreader::run(ShardId shard) {
 // Changes members only while all nodes concerned are up: a shard that already lacks a member must not lose
 // its majority by a change.
 Task<Result<void>> ShardSpreader::step(ShardId shard) {
-  const auto turn = co_await turn_.acquire();
+  const auto turn = co_await turn_.acquire(parts_.env.executor());
   note_who_is_away();
   const raft::GroupStatus status = parts_.raft.status(shard);
   if (!status.leader || status.changing || CFS_MUTANT(node_shards_stay)) co_return Result<void>();

@@ -8,8 +8,9 @@
 #include <memory>
 #include <optional>
 
-#include "cluster/node_list.h"
 #include "meta/shard_service.h"
+#include "node/node_reactors.h"
+#include "runtime/shared_semaphore.h"
 
 namespace claudefs::node {
 
@@ -23,11 +24,12 @@ class ShardSpreader {
   struct Parts {  // all outlive it
     runtime::Env& env;
     raft::Host& raft;
-    std::shared_ptr<cluster::NodeList> nodes;
+    const runtime::Published<NodeView>& view;
     std::function<bool(NodeId)> is_up;  // whether this server hears a node
     NodeId self{};
+    runtime::NamedSemaphores semaphores;
   };
-  explicit ShardSpreader(Parts parts) : parts_(std::move(parts)), turn_(parts_.env.executor(), 1) {}
+  explicit ShardSpreader(Parts parts) : parts_(std::move(parts)), turn_(parts_.semaphores.get("shard_move", 1)) {}
   runtime::Task<void> run(ShardId shard);  // a leader task
 
  private:
@@ -38,7 +40,7 @@ class ShardSpreader {
   bool is_given_up(NodeId node) const;
 
   const Parts parts_;
-  runtime::Semaphore turn_;  // for all shards that are led here
+  runtime::SharedSemaphore turn_;  // for all shards that the node leads
   std::map<NodeId, runtime::Instant> away_since_;
 };
 

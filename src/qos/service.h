@@ -1,4 +1,4 @@
-// A node's part of QoS. Without rules it has no timer and sends nothing. docs/decisions/0050-qos.md
+// One reactor's part of QoS. Without rules it has no timer and sends nothing. docs/decisions/0050-qos.md
 #pragma once
 
 #include <memory>
@@ -16,7 +16,7 @@ class Service {
     cluster::Router& router;
     meta::ShardService& shards;  // its tasks use this service, so destroy it first
     meta::OperationTable& table;
-    std::function<cluster::ClusterMap()> map;
+    std::function<cluster::ClusterMap()> map;  // only the reactor of shard 0 calls it
   };
   static std::unique_ptr<Service> create(Parts parts);
   virtual ~Service() = default;

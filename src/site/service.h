@@ -21,4 +21,9 @@ class Service {
   virtual runtime::Task<void> run(net::Server* server) = 0;
 };
 
+// The one request that every reactor answers for its own shards, and how their replies become the node's.
+extern const u16 kQueueEndsMethod;
+void serve_queue_ends(meta::ShardService& shards, net::MethodTable& methods);
+Result<Buffer> join_queue_ends(const std::vector<Buffer>& replies);
+
 }  // namespace claudefs::site

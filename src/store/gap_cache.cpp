@@ -167,12 +167,8 @@ class GapCache final : public KvWrapper {
 
   Result<void> write(const KvBatch& batch) override {
     detach_iterators();
-    if (CFS_MUTANT(store_gap_cut_too_early)) return cut_gaps(batch), below().write(batch);
-    // In a partition, other threads read during this call, and may learn gaps that it fills.
-    Result<void> written = below().write(batch);
-    detach_iterators();
     cut_gaps(batch);
-    return written;
+    return below().write(batch);
   }
 
   std::unique_ptr<KvIterator> iterate() const override {

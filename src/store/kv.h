@@ -61,6 +61,8 @@ class KvIterator {
 // The first key behind all keys that begin with `prefix`: the end of a scan of these.
 std::string end_of_prefix(std::string_view prefix);
 
+inline constexpr Errc kColdRead = Errc::busy;  // see Kv::set_cached_only()
+
 struct KvFile {
   std::string name;
   u64 bytes = 0;
@@ -86,12 +88,16 @@ class Kv {
   // Fails with no_space if its disk could not take a flush after so many more bytes of rows.
   virtual runtime::Task<Result<void>> check_space(u64 /*bytes*/) { co_return Result<void>(); }
 
-  // A view with its own caches, which other threads may read too; null if the store has none. A key must
-  // always be used through the same view, and not be written while another thread reads it. Batches become
-  // durable in order only within a view. The store's flush() covers all views, and it must outlive them.
-  virtual std::unique_ptr<Kv> add_partition() { return nullptr; }
-  // A partition leaves the costly part of its writes to this call, which any thread may make.
-  virtual Result<void> write_back_if_due() { return {}; }
+  // A view with its own caches for the reactor of `env`, on which this is called. A key must always be used
+  // through the same view. Order of durability and flush() hold for each view by itself. The store must
+  // outlive its views. Null: this store serves only one reactor.
+  virtual std::unique_ptr<Kv> add_partition(runtime::Env& /*env*/) { return nullptr; }
+
+  // While it is set, gets and new iterators fail with kColdRead instead of reading the disk.
+  virtual void set_cached_only(bool /*only*/) {}
+  // The rows as they are now, read-only, for one worker thread. It may outlive the store, and its reads fill
+  // the store's block cache. Null: there is none now.
+  virtual std::unique_ptr<Kv> snapshot() { return nullptr; }
 };
 
 struct RocksOptions {

@@ -2,6 +2,8 @@
 // Each wraps any Kv, must see all of its writes, and must outlive the use of its iterators.
 #pragma once
 
+#include <atomic>
+
 #include "store/kv.h"
 
 namespace claudefs::store {
@@ -20,8 +22,9 @@ class KvWrapper : public Kv {
   std::vector<KvFile> files() const override { return below_->files(); }
   runtime::Task<Result<void>> verify(std::string file) override { return below_->verify(std::move(file)); }
   runtime::Task<Result<void>> check_space(u64 bytes) override { return below_->check_space(bytes); }
-  std::unique_ptr<Kv> add_partition() override { return below_->add_partition(); }
-  Result<void> write_back_if_due() override { return below_->write_back_if_due(); }
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override { return below_->add_partition(env); }
+  void set_cached_only(bool only) override { below_->set_cached_only(only); }
+  std::unique_ptr<Kv> snapshot() override { return below_->snapshot(); }
 
  protected:
   Kv& below() const { return *below_; }
@@ -33,17 +36,11 @@ class KvWrapper : public Kv {
 struct RowCacheOptions {
   std::size_t max_bytes = 16_MiB;
   std::size_t max_dirty_bytes = 256_KiB;  // a write-back of this size blocks the reactor for a millisecond
-  bool deferred = false;  // write() leaves that to write_back_if_due(), unless it is long overdue
-};
-class WriteBackKv : public KvWrapper {
- public:
-  using KvWrapper::KvWrapper;
-  virtual Result<void> write_back() = 0;
-  virtual u64 dirty_bytes() const = 0;
-  virtual void set_disk_full(bool full) = 0;
+  // The dirty bytes for which all caches of one store need room on its disk.
+  std::shared_ptr<std::atomic<u64>> reserved = std::make_shared<std::atomic<u64>>(0);
 };
 // A write-back cache of rows, and of keys that were not found.
-std::unique_ptr<WriteBackKv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options = {});
+std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options = {});
 
 struct GapCacheOptions {
   std::size_t max_gaps = 16384;  // about 3 MiB, and enough for the empty tables of 256 shards
@@ -52,7 +49,7 @@ struct GapCacheOptions {
 // A cache of gaps: key ranges without rows. Gets and scans inside a gap do not reach the store.
 std::unique_ptr<Kv> with_gap_cache(std::unique_ptr<Kv> below, GapCacheOptions options = {});
 
-// Both caches, and another pair for each add_partition(). If threads use those, `store` must be thread-safe.
+// Both caches, and another pair for each add_partition().
 std::unique_ptr<Kv> with_caches(std::unique_ptr<Kv> store, RowCacheOptions rows = {},
                                 GapCacheOptions gaps = {});
 

@@ -25,7 +25,29 @@ class MapIterator final : public KvIterator {
   MemoryKv::Map::const_iterator at_;
   MemoryKv::Map::const_iterator end_;
 };
+class MemoryView final : public Kv {
+ public:
+  explicit MemoryView(MemoryKv& whole) : whole_(whole) {}
+  Result<std::optional<std::string>> get(std::string_view key) const override { return whole_.get(key); }
+  Result<void> write(const KvBatch& batch) override { return whole_.write(batch); }
+  std::unique_ptr<KvIterator> iterate() const override { return whole_.iterate(); }
+  runtime::Task<Result<void>> flush() override { return whole_.flush(); }
+  u64 disk_bytes() const override { return 0; }
+  std::unique_ptr<Kv> snapshot() override { return whole_.snapshot(); }
+
+ private:
+  MemoryKv& whole_;
+};
+
 }  // namespace
+
+std::unique_ptr<Kv> MemoryKv::add_partition(runtime::Env&) { return std::make_unique<MemoryView>(*this); }
+
+std::unique_ptr<Kv> MemoryKv::snapshot() {
+  auto copy = std::make_unique<MemoryKv>();
+  copy->now_ = now_;
+  return copy;
+}
 
 Result<std::optional<std::string>> MemoryKv::get(std::string_view key) const {
   const auto at = now_->find(SearchedKey(key));

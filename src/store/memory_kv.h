@@ -17,6 +17,9 @@ class MemoryKv final : public Kv {
   std::unique_ptr<KvIterator> iterate() const override;
   runtime::Task<Result<void>> flush() override;
   u64 disk_bytes() const override { return 0; }
+  // Only for reactors that share a thread, as in the simulator.
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override;
+  std::unique_ptr<Kv> snapshot() override;
 
   // Keeps what is left after a power loss: the last flush, and a random number of the batches after it, as a
   // prefix. What is left counts as durable.

@@ -12,12 +12,14 @@
 #include <algorithm>
 #include <atomic>
 #include <bit>
+#include <array>
 
 #include "base/log.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
 #include "store/kv_caches.h"
 #include "store/memory_kv.h"
+#include "runtime/shared_semaphore.h"
 
 namespace claudefs::store {
 namespace {
@@ -29,7 +31,15 @@ constexpr int kWriteBuffers = 2;
 constexpr int kMaxLevel0Files = 20;
 constexpr u64 kMaxCompactionDebt = 64_GiB;
 
-std::atomic<u64> rows_read = 0;  // only for a metric
+// The partitions of a node make their checkpoints at the same time, and one flush is to cover them all.
+constexpr runtime::Duration kFlushGatherTime = std::chrono::milliseconds(5);
+
+// Only for a metric. Each partition counts on a cache line of its own.
+struct alignas(64) RowsRead {
+  std::atomic<u64> count = 0;
+  void add() { count.fetch_add(1, std::memory_order_relaxed); }
+};
+std::array<RowsRead, 64> rows_read;
 
 Error error_of(const rocksdb::Status& status, const std::string& directory) {
   const std::string text = directory + ": " + status.ToString();
@@ -40,6 +50,7 @@ Error error_of(const rocksdb::Status& status, const std::string& directory) {
     return {Errc::corrupt, text +
                                "; if the cluster has other nodes, stop this node, empty its data directory "
                                "and let it rejoin the cluster"};
+  if (status.IsIncomplete()) return {kColdRead, {}};
   if (status.IsNoSpace()) return {Errc::no_space, text};
   if (status.IsIOError() &&
       (message.starts_with("lock hold by current process") || message.starts_with("While lock file: ")))
@@ -149,8 +160,7 @@ rocksdb::Status rewrite_table(rocksdb::DB& db, const std::string& file) {
 
 class RocksIterator final : public KvIterator {
  public:
-  explicit RocksIterator(rocksdb::DB& db) {
-    rocksdb::ReadOptions how;
+  RocksIterator(rocksdb::DB& db, rocksdb::ReadOptions how, RowsRead& counter) : counter_(counter) {
     how.iterate_upper_bound = &end_;  // every Seek reads it again
     it_.reset(db.NewIterator(how));
   }
@@ -162,7 +172,7 @@ class RocksIterator final : public KvIterator {
   bool valid() const override {
     if (it_->Valid()) return true;
     // An iteration that ends early must not look complete, because nobody can act on half a scan.
-    if (!it_->status().ok())
+    if (!it_->status().ok() && !it_->status().IsIncomplete())
       log::error("store", "key-value scan failed", {log::kv("error", it_->status().ToString())});
     return false;
   }
@@ -182,36 +192,94 @@ class RocksIterator final : public KvIterator {
     const auto& skipped = rocksdb::get_perf_context()->internal_delete_skipped_count;
     const u64 before = skipped;
     move();
-    rows_read.fetch_add(1, std::memory_order_relaxed);
+    counter_.add();
     passed_ += skipped - before;
   }
 
   static constexpr std::string_view kBehindAll =
       "\xff\xff\xff\xff\xff\xff\xff\xff";  // no shard has this number
+  RowsRead& counter_;
   std::string end_text_{kBehindAll};
   rocksdb::Slice end_ = slice(end_text_);
   std::unique_ptr<rocksdb::Iterator> it_;
   u64 passed_ = 0;
 };
 
-class RocksKv final : public Kv, public Rewritable {
+// What the partitions of one database share.
+struct Progress {
+  std::atomic<u64> writes = 1;
+  std::atomic<u64> flushed = 0;      // a value of `writes`
+  std::atomic<u64> unstalled = 0;    // the same. Only writes cause a stall, and asking RocksDB takes its mutex
+  std::atomic<unsigned> views = 1;
+  runtime::SharedSemaphore flushing{1};
+};
+
+class RocksReader : public Kv {
+ public:
+  Result<std::optional<std::string>> get(std::string_view key) const override {
+    counter_.add();
+    std::string value;
+    const rocksdb::Status status = db_->Get(how_, slice(key), &value);
+    if (!status.ok() && !status.IsNotFound()) return fail(error_of(status, directory_));
+    if (!status.ok()) return std::nullopt;
+    if (!value.empty() || how_.read_tier == rocksdb::kReadAllTier) return value;
+    // RocksDB also answers so if the key may be in a table that it would have to read.
+    RocksIterator row(*db_, how_, counter_);
+    row.seek(key, std::string(key) + '\0');
+    TRY(row.status());
+    return row.valid() ? std::optional(std::string(row.value())) : std::nullopt;
+  }
+  std::unique_ptr<KvIterator> iterate() const override {
+    return std::make_unique<RocksIterator>(*db_, how_, counter_);
+  }
+
+ protected:
+  RocksReader(std::string directory, std::shared_ptr<rocksdb::DB> db, RowsRead& counter)
+      : directory_(std::move(directory)), db_(std::move(db)), counter_(counter) {}
+
+  const std::string directory_;
+  const std::shared_ptr<rocksdb::DB> db_;
+  RowsRead& counter_;
+  rocksdb::ReadOptions how_;
+};
+
+class RocksSnapshot final : public RocksReader {
+ public:
+  RocksSnapshot(std::string directory, std::shared_ptr<rocksdb::DB> db, RowsRead& counter)
+      : RocksReader(std::move(directory), std::move(db), counter) {
+    how_.snapshot = db_->GetSnapshot();
+  }
+  ~RocksSnapshot() override { db_->ReleaseSnapshot(how_.snapshot); }
+  RocksSnapshot(const RocksSnapshot&) = delete;
+  RocksSnapshot& operator=(const RocksSnapshot&) = delete;
+
+  Result<void> write(const KvBatch&) override { return fail(Errc::unsupported, "a snapshot is read-only"); }
+  runtime::Task<Result<void>> flush() override { co_return Result<void>(); }
+  u64 disk_bytes() const override { return 0; }
+};
+
+// One reactor's view of the database.
+class RocksKv final : public RocksReader, public Rewritable {
  public:
   RocksKv(runtime::Env& env, std::string directory, std::shared_ptr<rocksdb::DB> db, u64 write_buffer_bytes,
           CipherPtr cipher)
-      : env_(env),
+      : RocksReader(std::move(directory), std::move(db), rows_read.front()),
+        env_(env),
         cipher_(std::move(cipher)),
-        directory_(std::move(directory)),
-        db_(std::move(db)),
-        memory_most_(kWriteBuffers * write_buffer_bytes) {}
+        memory_most_(kWriteBuffers * write_buffer_bytes),
+        progress_(std::make_shared<Progress>()) {}
+  RocksKv(runtime::Env& env, const RocksKv& first)
+      : RocksReader(first.directory_, first.db_, rows_read.at(first.progress_->views++ % rows_read.size())),
+        env_(env),
+        cipher_(first.cipher_),
+        memory_most_(first.memory_most_),
+        progress_(first.progress_) {}
 
-  Result<std::optional<std::string>> get(std::string_view key) const override {
-    rows_read.fetch_add(1, std::memory_order_relaxed);
-    std::string value;
-    const rocksdb::Status status = db_->Get({}, slice(key), &value);
-    if (!status.ok() && !status.IsNotFound()) return fail(error_of(status, directory_));
-    if (!status.ok()) return std::nullopt;
-    return value;
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override { return std::make_unique<RocksKv>(env, *this); }
+  void set_cached_only(bool only) override {
+    how_.read_tier = only ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
   }
+  std::unique_ptr<Kv> snapshot() override { return std::make_unique<RocksSnapshot>(directory_, db_, counter_); }
 
   Result<void> write(const KvBatch& batch) override {
     rocksdb::WriteBatch rows;
@@ -231,12 +299,11 @@ class RocksKv final : public Kv, public Rewritable {
     rocksdb::WriteOptions how;
     how.disableWAL = true;
     const rocksdb::Status status = db_->Write(how, &rows);
-    may_be_stalled_ = true;
+    ++progress_->writes;
     if (status.ok()) return {};
     return fail(error_of(status, directory_));
   }
 
-  std::unique_ptr<KvIterator> iterate() const override { return std::make_unique<RocksIterator>(*db_); }
 
   runtime::Task<Result<void>> check_space(u64 bytes) override {
     const runtime::DiskSpace space = co_await env_.disk().space(directory_);
@@ -249,6 +316,11 @@ class RocksKv final : public Kv, public Rewritable {
 
   // Call check_space() first.
   runtime::Task<Result<void>> flush() override {
+    const u64 needed = progress_->writes;
+    const auto turn = co_await progress_->flushing.acquire(env_.executor());
+    if (progress_->flushed >= needed) co_return Result<void>();
+    if (progress_->views > 1) co_await env_.executor().sleep(kFlushGatherTime);
+    const u64 covered = progress_->writes;
     // The worker shares this, and may outlive a caller that is destroyed meanwhile.
     auto status = std::make_shared<rocksdb::Status>();
     co_await env_.offload().run([db = db_, status] {
@@ -257,6 +329,7 @@ class RocksKv final : public Kv, public Rewritable {
       *status = db->Flush(how);
     });
     if (!status->ok()) co_return fail(error_of(*status, directory_));
+    progress_->flushed = covered;
     co_return Result<void>();
   }
 
@@ -311,9 +384,11 @@ class RocksKv final : public Kv, public Rewritable {
   }
 
   bool is_stalled() const override {
-    if (!may_be_stalled_.exchange(false) || !is_behind()) return false;
-    may_be_stalled_ = true;
-    return true;
+    const u64 writes = progress_->writes;
+    if (progress_->unstalled == writes) return false;
+    if (is_behind()) return true;
+    progress_->unstalled = writes;
+    return false;
   }
   u64 disk_bytes() const override { return property(Properties::kTotalSstFilesSize); }
   u64 room_to_flush() const override { return room_for(std::max(unflushed_bytes(), memory_most_)); }
@@ -345,12 +420,9 @@ class RocksKv final : public Kv, public Rewritable {
   }
 
   runtime::Env& env_;
-  CipherPtr cipher_;
-  std::string directory_;
-  std::shared_ptr<rocksdb::DB> db_;
+  const CipherPtr cipher_;
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
-  // Only writes cause a stall, and asking RocksDB takes its mutex.
-  mutable std::atomic<bool> may_be_stalled_ = true;
+  const std::shared_ptr<Progress> progress_;
 };
 
 // Rewriting files changes no row, so it may bypass the caches.
@@ -390,7 +462,11 @@ Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& 
 }
 }  // namespace
 
-u64 rocks_rows_read() { return rows_read.load(std::memory_order_relaxed); }
+u64 rocks_rows_read() {
+  u64 sum = 0;
+  for (const RowsRead& each : rows_read) sum += each.count.load(std::memory_order_relaxed);
+  return sum;
+}
 
 Result<std::unique_ptr<Kv>> open_rocks(runtime::Env& env, const std::string& directory,
                                        RocksOptions options) {

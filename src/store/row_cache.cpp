@@ -61,10 +61,15 @@ class DirtyRowIterator final : public KvIterator {
   bool on_dirty_ = false;
 };
 
-class RowCache final : public WriteBackKv {
+class RowCache final : public KvWrapper {
  public:
   RowCache(std::unique_ptr<Kv> store, RowCacheOptions options)
-      : WriteBackKv(std::move(store)), options_(options) {}
+      : KvWrapper(std::move(store)), options_(std::move(options)) {
+    reserve_room();
+  }
+  ~RowCache() override { *options_.reserved -= reserved_; }
+  RowCache(const RowCache&) = delete;
+  RowCache& operator=(const RowCache&) = delete;
 
   Result<CachedRow> get(std::string_view key) const override {
     if (const auto hit = young_.find(key); hit != young_.end()) return hit->second;
@@ -81,16 +86,17 @@ class RowCache final : public WriteBackKv {
       young_bytes_ = 0;
       return below().write(batch);
     }
-    if (has_iterators() || is_due(options_.deferred ? kOverdue : 1)) TRY(write_back_unless_full());
+    if (has_iterators() || is_due()) TRY(write_back_unless_full());
     if (has_iterators()) dirty_ = std::make_shared<DirtyRows>(*dirty_);
     auto previous = dirty_->end();
     for (const KvBatch::Op& op : batch.ops()) previous = apply(op, previous);
+    reserve_room();
     return {};
   }
 
-  Result<void> write_back_if_due() override { return is_due(1) ? write_back_unless_full() : Result<void>(); }
-  u64 dirty_bytes() const override { return dirty_bytes_; }
-  void set_disk_full(bool full) override { disk_full_ = full; }
+  std::unique_ptr<Kv> snapshot() override {
+    return write_back_unless_full() && dirty_->empty() ? below().snapshot() : nullptr;
+  }
 
   std::unique_ptr<KvIterator> iterate() const override {
     if (dirty_->empty()) return below().iterate();
@@ -98,7 +104,7 @@ class RowCache final : public WriteBackKv {
   }
 
   runtime::Task<Result<void>> flush() override {
-    Result<void> space = co_await below().check_space(dirty_bytes_).result();
+    Result<void> space = co_await below().check_space(*options_.reserved - reserved_ + dirty_bytes_).result();
     if (space || space.error().code == Errc::no_space) disk_full_ = !space;
     if (!space) co_return space;
     if (!CFS_MUTANT(store_flush_skips_dirty)) co_await write_back();
@@ -106,7 +112,7 @@ class RowCache final : public WriteBackKv {
   }
 
   u64 room_to_flush() const override {
-    return below().room_to_flush() + 2 * std::max(dirty_bytes_, options_.max_dirty_bytes);
+    return below().room_to_flush() + 2 * *options_.reserved;
   }
 
  private:
@@ -117,7 +123,6 @@ class RowCache final : public WriteBackKv {
   using Generation = boost::unordered_flat_map<std::string, CachedRow, Hash, std::equal_to<>>;
   static constexpr std::size_t kMaxReadBytes = 16_KiB;
   static constexpr u64 kMaxSkipsPerRow = 16;  // about the cost of writing the row back
-  static constexpr u64 kOverdue = 16;
 
   Result<CachedRow> load(std::string_view key) const {
     if (const auto hit = old_.find(key); hit != old_.end()) return hit->second;
@@ -165,9 +170,14 @@ class RowCache final : public WriteBackKv {
   }
 
   bool has_iterators() const { return dirty_.use_count() > 1; }
-  bool is_due(u64 factor) const {
-    return dirty_bytes_ >= factor * options_.max_dirty_bytes ||
-           skipped_ > factor * kMaxSkipsPerRow * dirty_->size();
+  bool is_due() const {
+    return dirty_bytes_ >= options_.max_dirty_bytes || skipped_ > kMaxSkipsPerRow * dirty_->size();
+  }
+
+  // The shared sum changes only while the dirty rows exceed their limit.
+  void reserve_room() {
+    const u64 needed = std::max(dirty_bytes_, options_.max_dirty_bytes);
+    if (needed != reserved_) *options_.reserved += needed - std::exchange(reserved_, needed);
   }
 
   Result<void> write_back_unless_full() {
@@ -179,7 +189,7 @@ class RowCache final : public WriteBackKv {
   }
 
   // One batch, so that the store always has a prefix of the batches written here.
-  Result<void> write_back() override {
+  Result<void> write_back() {
     skipped_ = 0;
     if (dirty_->empty()) return {};
     KvBatch batch;
@@ -192,6 +202,7 @@ class RowCache final : public WriteBackKv {
     TRY(below().write(batch));
     dirty_ = std::make_shared<DirtyRows>();
     dirty_bytes_ = 0;
+    reserve_room();
     return {};
   }
 
@@ -200,6 +211,7 @@ class RowCache final : public WriteBackKv {
   mutable std::size_t young_bytes_ = 0;
   std::shared_ptr<DirtyRows> dirty_ = std::make_shared<DirtyRows>();  // immutable while iterators share it
   std::size_t dirty_bytes_ = 0;
+  u64 reserved_ = 0;  // its part of RowCacheOptions::reserved
   mutable u64 skipped_ = 0;  // dirty removals that scans have stepped over
   // RocksDB aborts if it continues after a full disk. So dirty rows stay here; the Raft log has them too.
   bool disk_full_ = false;
@@ -207,8 +219,8 @@ class RowCache final : public WriteBackKv {
 
 }  // namespace
 
-std::unique_ptr<WriteBackKv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
-  return std::make_unique<RowCache>(std::move(below), options);
+std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
+  return std::make_unique<RowCache>(std::move(below), std::move(options));
 }
 
 }  // namespace claudefs::store

@@ -20,7 +20,7 @@ void log_refused(const std::string& peer, const Error& error) {
 
 class Impl final : public MetricsServer {
  public:
-  explicit Impl(std::function<void(MetricSet&)> collect) : collect_(std::move(collect)) {}
+  Impl(std::function<void(MetricSet&)> collect, Refresh refresh) : collect_(std::move(collect)), refresh_(std::move(refresh)) {}
 
   Result<void> listen(runtime::Env& env, std::string address, MetricsAccess access) {
     token_ = std::move(access.token);
@@ -46,12 +46,14 @@ class Impl final : public MetricsServer {
       refusal.headers.emplace_back("WWW-Authenticate", "Bearer");
       co_return refusal;
     }
+    if (refresh_) co_await refresh_();
     MetricSet set;
     collect_(set);
     co_return http::make_response(200, set.to_text(), "text/plain; version=0.0.4; charset=utf-8");
   }
 
   std::function<void(MetricSet&)> collect_;
+  Refresh refresh_;
   std::string token_;
   std::unique_ptr<http::Server> server_;
 };
@@ -59,8 +61,8 @@ class Impl final : public MetricsServer {
 
 Result<std::unique_ptr<MetricsServer>> MetricsServer::start(runtime::Env& env, std::string address,
                                                             std::function<void(MetricSet&)> collect,
-                                                            MetricsAccess access) {
-  auto server = std::make_unique<Impl>(std::move(collect));
+                                                            MetricsAccess access, Refresh refresh) {
+  auto server = std::make_unique<Impl>(std::move(collect), std::move(refresh));
   TRY(server->listen(env, std::move(address), std::move(access)));
   return std::unique_ptr<MetricsServer>(std::move(server));
 }

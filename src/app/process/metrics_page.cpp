@@ -57,9 +57,9 @@ runtime::Task<Result<void>> MetricsPage::apply(MetricsOptions options) {
     co_return Result<void>();
   }
   Result<std::unique_ptr<admin::MetricsServer>> moved =
-      admin::MetricsServer::start(parts_.env, options.address, parts_.collect, access);
+      admin::MetricsServer::start(parts_.env, options.address, parts_.collect, access, parts_.refresh);
   if (!moved && parts_.takes_other_port)
-    moved = admin::MetricsServer::start(parts_.env, "127.0.0.1:0", parts_.collect, access);
+    moved = admin::MetricsServer::start(parts_.env, "127.0.0.1:0", parts_.collect, access, parts_.refresh);
   if (!moved) co_return fail(moved.error());
   co_await stop();
   server_ = std::move(*moved);

@@ -32,6 +32,7 @@ class MetricsPage {
     std::string default_address;
     std::function<Result<net::Credentials>()> issue;
     bool takes_other_port = false;  // of 127.0.0.1, when the address is taken
+    admin::MetricsServer::Refresh refresh = {};
   };
   explicit MetricsPage(Parts parts) : parts_(std::move(parts)) {}
 

@@ -59,10 +59,16 @@ admin::NodeDescription describe_state(node::Node& node) {
   out.features.push_back({"kernel_tls", tls.on, tls.why});
   out.incarnation = node.incarnation();
   out.refills = !node.raft().is_whole();
-  out.alerts = node.service().alerts();
+  out.alerts = node.partitions().report().alerts;
   describe_transport(node.env(), node.address_of(node.options().self), out);
   out.requires_tls = node.requires_tls();
   return out;
+}
+
+runtime::Task<Result<net::Reply>> describe_afresh(node::Node* node, const net::MethodTable::Handler* describe,
+                                                  net::Request request) {
+  co_await node->partitions().refresh_report();
+  co_return co_await (*describe)(std::move(request)).result();
 }
 
 node::Options node_options(const ServerOptions& options, bool io_uring) {
@@ -101,6 +107,10 @@ node::Options node_options(const ServerOptions& options, bool io_uring) {
   };
   out.register_methods = [io_uring](node::Node& node, net::MethodTable& methods) {
     admin::register_describe(node.env(), methods, io_uring, [&node] { return describe_state(node); });
+    methods.intercept(admin::DescribeNode::kMethod,
+                      [&node](const net::MethodTable::Handler& next, net::Request request) {
+                        return describe_afresh(&node, &next, std::move(request));
+                      });
   };
   return out;
 }
@@ -149,7 +159,7 @@ MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
           [spec = &options.spec, hosts = std::vector{host_of(name), host_of(node.address()), host_name(),
                                                      std::string("localhost")}] {
             return net::Authority::of(spec->id, spec->secret).issue_for_hosts(hosts);
-          }};
+          }, false, [at] { return at->partitions().refresh_report(); }};
 }
 
 // Warns if other machines cannot reach this node. Debian's installer writes "127.0.1.1 host1" into /etc/hosts

@@ -79,7 +79,8 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   set.add(MetricKind::counter, "claudefs_reactor_blocked_seconds_total",
           "Time that the main reactor was blocked.",
           std::chrono::duration<double>(node.raft().total_blocked()).count());
-  const data::DataFigures figures = node.data().figures();
+  const node::ShardsReport shards = node.partitions().report();
+  const data::DataFigures& figures = shards.data;
   counter("claudefs_reclaimed_bytes_total", "Bytes of segments that this node, as their leader, gave back.",
           figures.reclaimed_bytes);
   counter("claudefs_compaction_moved_bytes_total", "Bytes that this node's compaction moved.",
@@ -106,9 +107,9 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   if (const auto age = node.copier() != nullptr ? node.copier()->backup_age() : std::nullopt)
     gauge("claudefs_backup_age_seconds", "Age of the newest complete backup. Only one node reports it.",
           static_cast<u64>(*age / std::chrono::seconds(1)));
-  for (const auto& [volume, cache] : meta::cache_metrics(node.service()))
+  for (const auto& [volume, cache] : shards.caches)
     collect_cache_volume(volume, cache, set);
-  const meta::SplitFigures& directories = *node.options().split.figures;
+  const meta::SplitFigures& directories = shards.directories;
   counter("claudefs_directory_splits_total", "Directories that this node, as a leader, split.",
           directories.splits);
   counter("claudefs_directory_merges_total", "Directory fragments that this node merged as a leader.",
@@ -125,8 +126,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   gauge("claudefs_rpc_connections", "Connections that peers and clients hold.", node.connections());
   gauge("claudefs_raft_groups_led", "Shards this node leads.", stats.groups_led);
   u64 lagging = 0, stopped = 0;
-  for (ShardId shard : node.raft().groups()) {
-    const raft::GroupStatus status = node.raft().status(shard);
+  for (const auto& [shard, status] : shards.groups) {
     lagging += status.lagging.size();
     stopped += status.stopped ? 1 : 0;
     const admin::MetricSet::Labels labels{{"shard", std::to_string(shard.value)}};

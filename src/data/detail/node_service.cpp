@@ -45,13 +45,20 @@ constexpr runtime::Duration kSweepShardsFirst =
     30s;  // what left flash while the node was away still fills it
 constexpr runtime::Duration kReportEvery = 1s;
 
+// What the reactors of a node share.
+struct NodeLimits {
+  Throttle::SharedPtr throttle = std::make_shared<Throttle::Shared>();
+  runtime::NamedSemaphores semaphores;
+  std::shared_ptr<std::atomic<runtime::Duration>> reduce_after;
+};
+
 // What the leader tasks use. They belong to the shard service, which may outlive the node service, so each
 // holds a reference to this.
 struct Core {
-  explicit Core(const NodeService::Parts& parts)
+  Core(const NodeService::Parts& parts, const NodeLimits& limits)
       : nodes(parts.env, parts.client, parts.router),
         reader(parts.env, nodes, /*verify_stored=*/true),
-        throttle(parts.env, parts.admit_background),
+        throttle(parts.env, parts.admit_background, limits.throttle),
         cold{parts.object_store, parts.tier, parts.cluster},
         data_disk(parts.env, parts.two_devices ? "its data device" : "it"),
         fast_disk(parts.env, "its fast device"),
@@ -67,7 +74,11 @@ struct Core {
                      return machine == nullptr ? nullptr : &machine->reader();
                    },
                    [service = &parts.service](ShardId shard) { return service->lagging(shard); },
-                   cold},
+                   cold,
+                   limits.semaphores,
+                   [service = &parts.service](ShardId shard, meta::ShardMachine::Reads reads) {
+                     return service->machine(shard)->warm_if_cold(std::move(reads));
+                   }},
         indexer(background),
         sealer(background),
         rebuilder(background),
@@ -186,7 +197,18 @@ Task<Result<Buffer>> find_safe_point(CorePtr core, meta::ShardService*, ShardId,
 Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, cluster::RequestId id,
                                 Buffer body) {
   PinChunks op = co_await wire::decode<PinChunks>(body);
-  ChunkPlaces known = co_await read_find_chunks(service->machine(shard)->reader(), {std::move(op.hashes)});
+  meta::ShardMachine& machine = *service->machine(shard);
+  const FindChunks find{std::move(op.hashes)};
+  Result<ChunkPlaces> found;
+  const auto look = [&] { found = read_find_chunks(machine.reader(), find); };
+  if (!machine.try_cached(std::ref(look))) {
+    meta::ShardMachine::Reads reads = [find](const meta::ReadContext& state) {
+      (void)read_find_chunks(state, find);
+    };
+    co_await machine.warm(std::move(reads));
+    look();
+  }
+  ChunkPlaces known = co_await std::move(found);
   if (std::ranges::any_of(known.places, &ChunkPlace::found))
     co_return co_await service->propose(shard, PinChunks::kKind, id, std::move(body)).result();
   known.valid_until = Hlc{~u64{0}};  // no pin that could run out
@@ -194,6 +216,11 @@ Task<Result<Buffer>> pin_chunks(meta::ShardService* service, ShardId shard, clus
 }
 Task<Result<Buffer>> answer_find_home(CorePtr core, meta::ShardService* service, ShardId shard, Buffer body) {
   const FindHome op = co_await wire::decode<FindHome>(body);
+  meta::ShardMachine::Reads reads = [hash = op.hash](const meta::ReadContext& state) {
+    HomeClaims none{1};
+    (void)find_home(state, {hash, {}}, none);
+  };
+  co_await service->machine(shard)->warm_if_cold(std::move(reads));
   co_return wire::encode(find_home(service->machine(shard)->reader(), op, core->home_claims));
 }
 // Most of what a pinned file needs is kept already.
@@ -219,13 +246,83 @@ void add_procedure(meta::ShardService& service, CorePtr core, u16 kind, Procedur
       });
 }
 
+void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
+    add_task(parts.service, core, &Core::indexer);
+    add_task(parts.service, core, &Core::sealer);
+    add_task(parts.service, core, &Core::repairer);
+    add_task(parts.service, core, &Core::reclaimer);
+    add_task(parts.service, core, &Core::compactor);
+    add_task(parts.service, core, &Core::reencryptor);
+    add_task(parts.service, core, &Core::consolidator);
+    add_task(parts.service, core, &Core::reducer);
+    add_task(parts.service, core, &Core::balancer);
+    if (parts.object_store) {
+      add_task(parts.service, core, &Core::uploader);
+      add_task(parts.service, core, &Core::evictor);
+      add_task(parts.service, core, &Core::blob_keeper);
+      add_task(parts.service, core, &Core::blob_checker);
+      add_task(parts.service, core, &Core::blob_rewriter);
+      add_task(parts.service, core, &Core::warmer);
+      add_task(parts.service, core, &Core::flash_keeper);
+      serve_backup_requests(parts.service, {core, core->cold, core->uploader, core->blob_checker});
+    }
+    add_procedure(parts.service, core, StorageSummary::kKind, summarize);
+    add_procedure(parts.service, core, SpaceOutlook::kKind, report_outlook);
+    add_procedure(parts.service, core, ReportBadCopy::kKind, take_report);
+    add_procedure(parts.service, core, FindSafePoint::kKind, find_safe_point);
+    add_procedure(parts.service, core, FindHome::kKind, answer_find_home);
+    add_procedure(parts.service, core, WarmSegments::kKind, warm);
+    add_procedure(parts.service, core, ReportReads::kKind, count_reads);
+    add_procedure(parts.service, core, GetReadTrace::kKind, get_read_trace);
+    add_procedure(parts.service, core, GetReencryption::kKind, report_reencryption);
+    parts.service.add_procedure(
+        PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
+          return pin_chunks(service, shard, id, std::move(body));
+        });
+    parts.service.add_procedure(
+        KeepSegments::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
+          return keep_segments(service, shard, id, std::move(body));
+        });
+  parts.service.add_alert_source([core](std::vector<cluster::Alert>& out) { core->sealer.add_alerts(out); });
+}
+
+DataFigures figures_of(const Core& core) {
+  return {core.reclaimer.reclaimed_bytes(), core.compactor.moved_bytes(), core.reducer.saved_bytes(),
+          core.balancer.moved_bytes()};
+}
+
+class FurtherService final : public LeaderService {
+ public:
+  FurtherService(const NodeService::Parts& parts, NodeLimits limits)
+      : limits_(std::move(limits)), core_(std::make_shared<Core>(parts, limits_)) {
+    add_leader_work(parts, core_);
+  }
+  ~FurtherService() override { core_->background.stopping = true; }
+
+  Task<void> stop() override {
+    core_->background.stopping = true;
+    co_return;
+  }
+  DataFigures figures() const override { return figures_of(*core_); }
+  void store_soon(ShardId shard, meta::Hlc until) override { core_->uploader.store_soon(shard, until); }
+  void observe(const cluster::ClusterMap& map) override {
+    core_->watch.observe(map, core_->background.env.now());
+    core_->reducer.set_after(*limits_.reduce_after);
+  }
+
+ private:
+  const NodeLimits limits_;
+  CorePtr core_;
+};
+
 class NodeServiceImpl final : public NodeService {
  public:
   explicit NodeServiceImpl(Parts parts)
       : env_(parts.env),
         router_(parts.router),
         shards_(parts.shards),
-        core_(std::make_shared<Core>(parts)),
+        limits_{.reduce_after = std::make_shared<std::atomic<runtime::Duration>>(parts.reduce_after)},
+        core_(std::make_shared<Core>(parts, limits_)),
         handlers_({parts.env, core_->nodes, parts.methods, parts.journal, parts.shards,
                    parts.two_devices ? core_->fast_disk : core_->data_disk, core_->data_disk, core_->throttle,
                    parts.self}),
@@ -235,42 +332,7 @@ class NodeServiceImpl final : public NodeService {
         stopped_(parts.env.executor()),
         scope_(parts.env.executor()) {
     NodeServiceImpl::set_repair_rate(parts.repair_rate);
-    add_task(parts.service, core_, &Core::indexer);
-    add_task(parts.service, core_, &Core::sealer);
-    add_task(parts.service, core_, &Core::repairer);
-    add_task(parts.service, core_, &Core::reclaimer);
-    add_task(parts.service, core_, &Core::compactor);
-    add_task(parts.service, core_, &Core::reencryptor);
-    add_task(parts.service, core_, &Core::consolidator);
-    add_task(parts.service, core_, &Core::reducer);
-    add_task(parts.service, core_, &Core::balancer);
-    if (parts.object_store) {
-      add_task(parts.service, core_, &Core::uploader);
-      add_task(parts.service, core_, &Core::evictor);
-      add_task(parts.service, core_, &Core::blob_keeper);
-      add_task(parts.service, core_, &Core::blob_checker);
-      add_task(parts.service, core_, &Core::blob_rewriter);
-      add_task(parts.service, core_, &Core::warmer);
-      add_task(parts.service, core_, &Core::flash_keeper);
-      serve_backup_requests(parts.service, {core_, core_->cold, core_->uploader, core_->blob_checker});
-    }
-    add_procedure(parts.service, core_, StorageSummary::kKind, summarize);
-    add_procedure(parts.service, core_, SpaceOutlook::kKind, report_outlook);
-    add_procedure(parts.service, core_, ReportBadCopy::kKind, take_report);
-    add_procedure(parts.service, core_, FindSafePoint::kKind, find_safe_point);
-    add_procedure(parts.service, core_, FindHome::kKind, answer_find_home);
-    add_procedure(parts.service, core_, WarmSegments::kKind, warm);
-    add_procedure(parts.service, core_, ReportReads::kKind, count_reads);
-    add_procedure(parts.service, core_, GetReadTrace::kKind, get_read_trace);
-    add_procedure(parts.service, core_, GetReencryption::kKind, report_reencryption);
-    parts.service.add_procedure(
-        PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
-          return pin_chunks(service, shard, id, std::move(body));
-        });
-    parts.service.add_procedure(
-        KeepSegments::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
-          return keep_segments(service, shard, id, std::move(body));
-        });
+    add_leader_work(parts, core_);
     parts.methods.on<StoredRead>(
         [this](StoredRead message, net::Request request) {
           if (request.peer == NodeId{}) core_->throttle.note_foreground();
@@ -283,8 +345,6 @@ class NodeServiceImpl final : public NodeService {
                                   net::Subject::Kind::client);
     parts.methods.on<Scrub>([this](Scrub message, net::Request) { return answer(message); });
     parts.service.add_alert_source([this](std::vector<cluster::Alert>& out) { alert_if_full(out); });
-    parts.service.add_alert_source(
-        [this](std::vector<cluster::Alert>& out) { core_->sealer.add_alerts(out); });
     scope_.spawn(watch());
     scope_.spawn(sweep_journal());
     scope_.spawn(sweep_shards());
@@ -305,9 +365,10 @@ class NodeServiceImpl final : public NodeService {
     return device == store::DeviceClass::fast ? core_->fast_disk.fault() : core_->data_disk.fault();
   }
   bool writers_need_space() const override { return handlers_.space().has_writers() && refuses_writes(); }
-  DataFigures figures() const override {
-    return {core_->reclaimer.reclaimed_bytes(), core_->compactor.moved_bytes(), core_->reducer.saved_bytes(),
-            core_->balancer.moved_bytes()};
+  DataFigures figures() const override { return figures_of(*core_); }
+  void observe(const cluster::ClusterMap& map) override { core_->watch.observe(map, env_.now()); }
+  std::unique_ptr<LeaderService> extend(Parts parts) override {
+    return std::make_unique<FurtherService>(parts, limits_);
   }
   ScrubReply scrub(Scrub message) override {
     if (message.begin) scrubber_.begin_now();
@@ -316,6 +377,7 @@ class NodeServiceImpl final : public NodeService {
   void set_pace(runtime::Duration scrub_every, runtime::Duration reduce_after) override {
     scrubber_.set_every(scrub_every);
     core_->reducer.set_after(reduce_after);
+    *limits_.reduce_after = reduce_after;
   }
   void set_repair_rate(u64 rate) override { core_->throttle.set_busy_rate(rate, shards_.capacity_bytes()); }
 
@@ -338,7 +400,7 @@ class NodeServiceImpl final : public NodeService {
   Task<bool> pause(runtime::Duration time) { return pause_until(runtime::next_round(env_.now(), time)); }
   Task<void> watch() {
     do {
-      if (co_await router_.refresh().result()) core_->watch.observe(router_.map(), env_.now());
+      if (co_await router_.refresh().result()) observe(router_.map());
     } while (co_await pause(kWatchEvery));
   }
   Task<void> sweep_journal() {
@@ -370,6 +432,7 @@ class NodeServiceImpl final : public NodeService {
   runtime::Env& env_;
   cluster::Router& router_;
   const store::ShardStore& shards_;
+  const NodeLimits limits_;
   CorePtr core_;
   Handlers handlers_;
   Sweeper sweeper_;

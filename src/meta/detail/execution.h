@@ -55,7 +55,7 @@ class Execution {
   BatchEffect effect_;
 };
 
-std::optional<Outcome> recorded_outcome(const StoredState& stored, const cluster::RequestId& id);
+std::optional<Outcome> recorded_outcome(const ReadContext& stored, const cluster::RequestId& id);
 
 // Errors that say "not now": the same request may be executed later, so its outcome is not recorded.
 inline bool is_transient(Errc code) {

@@ -30,7 +30,7 @@ SessionRecord decode_session(const std::optional<std::string>& bytes, ShardId sh
 
 }  // namespace
 
-std::optional<Outcome> recorded_outcome(const StoredState& stored, const cluster::RequestId& id) {
+std::optional<Outcome> recorded_outcome(const ReadContext& stored, const cluster::RequestId& id) {
   if (id.session == SessionId{} || CFS_MUTANT(meta_retry_applied_twice)) return std::nullopt;
   return find([&](std::string_view key) { return stored.get(key); }, id, stored.shard());
 }

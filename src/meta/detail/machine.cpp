@@ -5,21 +5,47 @@
 #include "base/probe.h"
 #include "meta/detail/restoring.h"
 #include "meta/detail/shard_cut.h"
-#include "runtime/reactor_queue.h"
 
 namespace claudefs::meta {
 
+bool Machine::try_cached(const std::function<void()>& reads) {
+  kv_.set_cached_only(workers_ != nullptr);
+  bool is_cached = true;
+  try {
+    reads();
+  } catch (const ColdRead&) {
+    is_cached = false;
+  }
+  kv_.set_cached_only(false);
+  return is_cached;
+}
+
+// Without a snapshot, as on a full disk, it does nothing, and the reactor reads by itself.
+runtime::Task<void> Machine::on_worker(std::function<void(const StoredState&)> work) {
+  if (workers_ == nullptr) co_return;
+  std::shared_ptr<store::Kv> rows = kv_.snapshot();
+  if (rows == nullptr) co_return;
+  std::function<void()> job = [rows = std::move(rows), work = std::move(work), shard = stored_.shard(),
+                               count = stored_.shard_count()] { work(StoredState(*rows, shard, count)); };
+  co_await workers_->run(std::move(job));
+}
+
+runtime::Task<void> Machine::warm(Reads reads) {
+  CFS_PROBE(meta_cold_read, "a worker reads the cold rows of a request");
+  return on_worker(std::move(reads));
+}
+
 runtime::Task<void> Machine::prepare(const std::vector<raft::Committed>& entries) {
-  if (reactor_ == nullptr) co_return;
-  CFS_PROBE(meta_executed_on_reactor, "a shard executes its entries on an I/O reactor");
-  const auto effect = std::make_shared<BatchEffect>();
-  std::function<void()> work = [this, head = head_, entries, effect] {
-    if (const Result<void> written = kv_.write_back_if_due(); !written)
-      state_unusable(stored_.shard(), written.error());
-    *effect = Execution(table_, stored_, head).run(entries);
+  prepared_.reset();
+  if (try_cached([&] { prepared_ = Execution(table_, stored_, head_).run(entries); })) co_return;
+  CFS_PROBE(meta_cold_batch, "a worker executes entries that read cold rows");
+  if (!workers_table_) workers_table_ = std::make_shared<const OperationTable>(table_);
+  const auto effect = std::make_shared<std::optional<BatchEffect>>();
+  auto work = [table = workers_table_, head = head_, entries, effect](const StoredState& state) {
+    *effect = Execution(*table, state, head).run(entries);
   };
   preparing_ = true;
-  co_await reactor_->run(std::move(work));
+  co_await on_worker(std::move(work));
   preparing_ = false;
   prepared_ = std::move(*effect);
 }

@@ -16,7 +16,9 @@ class Machine final : public ShardMachine {
       : kv_(kv), table_(table), stored_(kv, shard, shard_count) {}
   Result<void> load();
 
-  void execute_on(runtime::ReactorQueue& reactor) override { reactor_ = &reactor; }
+  void use_workers(runtime::Offload& workers) override { workers_ = &workers; }
+  bool try_cached(const std::function<void()>& reads) override;
+  runtime::Task<void> warm(Reads reads) override;
   runtime::Task<void> prepare(const std::vector<raft::Committed>& entries) override;
   std::vector<Buffer> apply(const std::vector<raft::Committed>& entries) override;
   std::optional<raft::UnknownEntry> first_unknown(
@@ -53,6 +55,7 @@ class Machine final : public ShardMachine {
 
  private:
   using Entries = std::span<const raft::Committed>;
+  runtime::Task<void> on_worker(std::function<void(const StoredState&)> work);
   std::vector<Buffer> apply_all(Entries entries);
   std::vector<Buffer> apply_around_cut(Entries entries);
   bool is_after_cut(const Buffer& command) const;
@@ -63,7 +66,8 @@ class Machine final : public ShardMachine {
   StoredState stored_;
   ShardHead head_;
   LogIndex durable_{};
-  runtime::ReactorQueue* reactor_ = nullptr;
+  runtime::Offload* workers_ = nullptr;
+  std::shared_ptr<const OperationTable> workers_table_;  // a copy, because a worker may outlive the node
   bool preparing_ = false;
   std::optional<BatchEffect> prepared_;  // of the entries that follow `head_`
   std::optional<std::pair<CutOrder, Cut>> cut_;

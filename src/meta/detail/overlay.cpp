@@ -24,6 +24,7 @@ void Overlay::scan(std::string_view prefix, std::string_view first,
   auto own = writes_.lower_bound(SearchedKey(start));
   for (bool go_on = true; go_on;) {
     const bool in_store = it->valid();
+    if (!in_store && !it->status()) break;
     const bool in_own = own != writes_.end() && own->first.text.starts_with(prefix);
     if (!in_store && !in_own) break;
     const std::string_view stored_key = in_store ? it->key().substr(shard_prefix.size()) : std::string_view();
@@ -41,7 +42,7 @@ void Overlay::scan(std::string_view prefix, std::string_view first,
     it->next();
     own = writes_.upper_bound(SearchedKey(last));  // the visitor may have written
   }
-  if (const Result<void> read = it->status(); !read) state_unusable(stored_.shard(), read.error());
+  if (const Result<void> read = it->status(); !read) read_failed(stored_.shard(), read.error());
   spare_ = std::move(it);
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "base/mutant.h"
 
 namespace claudefs::meta {
 
@@ -17,6 +18,11 @@ void state_unusable(ShardId shard, const Error& error) {
                   shard, error.to_string()));
 }
 
+void read_failed(ShardId shard, const Error& error) {
+  if (error.code == store::kColdRead) throw ColdRead();
+  state_unusable(shard, error);
+}
+
 StoredState::StoredState(store::Kv& kv, ShardId shard, u16 shard_count)
     : kv_(kv), shard_(shard), shard_count_(shard_count), prefix_(shard_prefix(shard)) {
   (void)change_log_.record({});  // loads its head; after an error, the first write tries again
@@ -26,7 +32,8 @@ std::optional<std::string> StoredState::get(std::string_view key) const {
   std::string full = prefix_;
   full.append(key);
   auto value = kv_.get(full);
-  if (!value) state_unusable(shard_, value.error());
+  if (!value && CFS_MUTANT(meta_cold_row_is_missing)) return std::nullopt;
+  if (!value) read_failed(shard_, value.error());
   return std::move(*value);
 }
 
@@ -39,7 +46,7 @@ void StoredState::scan(std::string_view prefix, std::string_view first,
     if (!visit(it->key().substr(prefix_.size()), it->value())) return;
   }
   // Nobody may act on half a scan: a row that cannot be read would look as if it were not there.
-  if (const Result<void> read = it->status(); !read) state_unusable(shard_, read.error());
+  if (const Result<void> read = it->status(); !read) read_failed(shard_, read.error());
 }
 
 Result<void> StoredState::write(const store::KvBatch& batch) {

@@ -17,6 +17,10 @@ std::string shard_prefix(ShardId shard);
 // Ends the process, because a replica that cannot read or write its state must not answer.
 [[noreturn]] void state_unusable(ShardId shard, const Error& error);
 
+// Thrown to Machine::try_cached(), through code that neither suspends nor changes anything.
+struct ColdRead {};
+[[noreturn]] void read_failed(ShardId shard, const Error& error);
+
 // The rows in the store.
 class StoredState final : public ReadContext {
  public:

@@ -38,6 +38,14 @@ bool has_sessions(const ReadContext& state) {
   return any;
 }
 
+ShardMachine::Reads scan_of_orphans(std::string from) {
+  return [from = std::move(from)](const ReadContext& state) {
+    std::size_t rows = 0;
+    state.scan(key_of_table(Table::orphan), from,
+               [&](std::string_view, std::string_view) { return ++rows < kOrphansLookedAt; });
+  };
+}
+
 bool has_more_work(std::string_view task, const Result<bool>& more, ShardId shard) {
   return runtime::report_outcome(task, more, shard) && *more;
 }
@@ -160,6 +168,8 @@ std::vector<InodeId> NamespaceService::purgeable(ShardId shard, OrphanSearch& se
 }
 
 runtime::Task<Result<bool>> NamespaceService::purge(ShardId shard, OrphanSearch* search) {
+  if (service_.env().now() >= search->not_before)
+    co_await service_.machine(shard)->warm_if_cold(scan_of_orphans(search->from));
   PurgeInodes op{purgeable(shard, *search)};
   if (!op.inodes.empty()) {
     if (level_of(state(shard)) >= kGuardedPurgeLevel) op.last_suspension = last_suspension(state(shard));

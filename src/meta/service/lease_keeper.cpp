@@ -19,6 +19,12 @@ constexpr runtime::Duration kAdmitWithin = 1500ms;  // less than a router's limi
 constexpr runtime::Duration kRecallAgain = 1s;
 constexpr runtime::Duration kDirectoryContendedFor = 100ms;
 
+runtime::Task<void> warm_inodes(ShardMachine& machine, std::vector<InodeId> inodes) {
+  return machine.warm_if_cold([inodes = std::move(inodes)](const ReadContext& state) {
+    for (const InodeId inode : inodes) (void)state.get(inode_key(inode));
+  });
+}
+
 }  // namespace
 
 LeaseKeeper::Guard::Guard(LedPtr led, SessionId session, std::vector<InodeId> changes)
@@ -236,7 +242,7 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
   const runtime::Instant begun = env_.now();
   const LeaseMode to = keep_read ? LeaseMode::read : LeaseMode::none;
   const Buffer body = wire::encode(Recall{holder, inode, ++led->sequence, led->term, keep_read, by_servers});
-  bool is_overdue = false;
+  bool is_overdue = false, is_first = true;
   while (!led->over && led->table.holds_more(inode, holder, to)) {
     const runtime::Duration waited = awake_for(begun);
     if (is_silent(*led, holder)) {
@@ -253,15 +259,17 @@ runtime::Task<void> LeaseKeeper::recall(LedPtr led, InodeId inode, SessionId hol
       ++led->overdue[holder];
     }
     const auto heard = heard_.find(holder);
-    const std::shared_ptr<net::Channel> channel =
-        heard == heard_.end() ? nullptr : heard->second.channel.lock();
+    std::shared_ptr<net::Channel> channel;
+    if (heard != heard_.end() && std::exchange(is_first, false)) channel = heard->second.granted_over.lock();
+    const bool is_direct = channel != nullptr;
+    if (heard != heard_.end() && !is_direct) channel = heard->second.channel.lock();
     Result<net::Reply> answer = fail(Errc::unavailable);
     if (channel != nullptr) answer = co_await channel->call(Recall::kMethod, body, {}, kRecallAgain);
     if (answer) {
       led->table.reduce(inode, holder, to);
       break;
     }
-    if (answer.error().code != Errc::timed_out) co_await env_.executor().sleep(100ms);
+    if (answer.error().code != Errc::timed_out && !is_direct) co_await env_.executor().sleep(100ms);
   }
   if (is_overdue && --led->overdue[holder] == 0) led->overdue.erase(holder);
   led->table.end_recall(inode, holder);
@@ -313,6 +321,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
   const SessionId session = request.id.session;
   co_await raft_.read_barrier(request.shard);
   const std::vector<InodeId> named(1, op.inode);
+  co_await warm_inodes(*service_.machine(request.shard), named);
   co_await check_volume(service_.machine(request.shard)->reader(), session, named);
   Claims claims;
   if (op.write && !op.only_if_free)
@@ -336,6 +345,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_free(cluster::ShardRequest re
     co_return fail(Errc::too_big, fmt::format("at most {} files at once", kAcquireMost));
   const SessionId session = request.id.session;
   co_await raft_.read_barrier(request.shard);
+  co_await warm_inodes(*service_.machine(request.shard), op.files);
   const LedPtr led = this->led(request.shard);
   if (led == nullptr)
     co_return fail(Errc::not_leader, fmt::format("this node does not lead shard {}", request.shard));

@@ -1,4 +1,4 @@
-// Sessions, leases and waits for locks on one node: what the leaders of its shards know and do beyond the
+// Sessions, leases and waits for locks on one reactor: what the leaders of its shards know and do beyond the
 // replicated state. docs/architecture/leases.md.
 #pragma once
 
@@ -57,6 +57,8 @@ class LeaseKeeper {
   void start();
   void begin_leading(ShardId shard, Term term);
   void end_leading(ShardId shard);
+  void note_keep_alives_pass();  // see ShardService
+  void note_granted_over(SessionId session, const std::weak_ptr<net::Channel>& channel);
 
   // True for the kinds of requests that serve() answers.
   static bool serves(u16 kind);
@@ -152,6 +154,7 @@ class LeaseKeeper {
   struct Heard {
     runtime::Instant at{};
     std::weak_ptr<net::Channel> channel;
+    std::weak_ptr<net::Channel> granted_over;  // spares a recall the way through the main reactor
     std::shared_ptr<const net::Subject> from;
     KeepAlive::About about;
     runtime::Duration silent_after = kSessionSilent;
@@ -160,6 +163,7 @@ class LeaseKeeper {
   LockWaits waits_;
   std::map<VolumeId, std::shared_ptr<FlushRound>> flush_rounds_;
   runtime::Instant awake_since_{};  // when this process last went on after standing still
+  std::optional<runtime::Instant> keep_alives_passed_;  // nothing: they arrive on this reactor
   runtime::Scope scope_;
 };
 

@@ -29,7 +29,19 @@ constexpr runtime::Duration kConnectedKept = 10min;
 // How long this process has been awake since `since`. Messages that came while it stood still are not read
 // yet, so no client is late because of that time.
 runtime::Duration LeaseKeeper::awake_for(runtime::Instant since) const {
+  if (keep_alives_passed_ && env_.now() - *keep_alives_passed_ > kStoodStill) return {};
   return env_.now() - (CFS_MUTANT(standstill_counts) ? since : std::max(since, awake_since_));
+}
+
+void LeaseKeeper::note_keep_alives_pass() {
+  if (CFS_MUTANT(meta_partition_ignores_blocked_main)) return;
+  if (keep_alives_passed_ && env_.now() - *keep_alives_passed_ > kStoodStill) awake_since_ = env_.now();
+  keep_alives_passed_ = env_.now();
+}
+
+void LeaseKeeper::note_granted_over(SessionId session, const std::weak_ptr<net::Channel>& channel) {
+  if (!keep_alives_passed_) return;
+  if (const auto heard = heard_.find(session); heard != heard_.end()) heard->second.granted_over = channel;
 }
 
 bool LeaseKeeper::is_silent(const LedShard& led, SessionId session) const {
@@ -140,7 +152,7 @@ runtime::Task<Result<net::Reply>> LeaseKeeper::keep_alive(net::Request request) 
   const SessionId session = message.session;
   co_await check_owner(*request.from, session);
   Heard& heard = heard_[session];
-  heard.at = env_.now();
+  if (!keep_alives_passed_ || !CFS_MUTANT(meta_partition_forgets_keep_alive)) heard.at = env_.now();
   heard.channel = request.channel;
   heard.from = request.from;
   heard.about = std::move(message.about);

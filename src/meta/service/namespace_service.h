@@ -147,7 +147,15 @@ template <class Op, class MakePlan>
 runtime::Task<Result<Buffer>> NamespaceService::run_planned(ShardId shard, cluster::RequestId id, Op op,
                                                             MakePlan make_plan) {
   co_await service_.barrier(shard);
-  auto planned = make_plan(state(shard), op, now());
+  decltype(make_plan(state(shard), op, now())) planned = fail(Errc::busy);
+  const auto make = [&] { planned = make_plan(state(shard), op, now()); };
+  if (ShardMachine& machine = *service_.machine(shard); !machine.try_cached(std::ref(make))) {
+    ShardMachine::Reads reads = [op, make_plan, at = now()](const ReadContext& rows) {
+      (void)make_plan(rows, op, at);
+    };
+    co_await machine.warm(std::move(reads));
+    make();
+  }
   // The name has moved. Propose the command all the same, so that this answer is recorded: else a copy of the
   // request might be executed later, when the name is back. (MakeDirectory may be proposed only for an id of
   // this shard.)

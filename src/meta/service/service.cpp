@@ -21,6 +21,9 @@
 #include "meta/steps.h"
 #include "runtime/backoff.h"
 #include "runtime/trace.h"
+#include "meta/detail/execution.h"
+#include "meta/detail/keys.h"
+#include "meta/detail/restoring.h"
 
 namespace claudefs::meta {
 namespace {
@@ -31,7 +34,6 @@ constexpr runtime::Duration kCheckpointEvery = 10s;
 constexpr runtime::Duration kFirstPause = 2ms;
 constexpr u64 kMaxClientLeadMs = 2000;     // so that no client can set the shards' clocks
 constexpr int kQuotaAttempts = 4;          // others may take the quota that was asked for
-constexpr unsigned kMaxShardReactors = 8;  // each has caches, and the main reactor cannot feed more
 
 cluster::ShardReply reply_of(Result<Buffer> result) {
   if (result) return {Errc::ok, {}, {}, std::move(*result)};
@@ -85,7 +87,6 @@ Service::Service(Parts parts, u16 shard_count)
       shard_count_(shard_count),
       leases_(*this, parts.raft, parts.methods),
       scope_(parts.env.executor()) {
-  start_reactors();
   const auto answer = [](Service* self, net::Request asked) -> runtime::Task<Result<net::Reply>> {
     cluster::ShardRequest message = co_await wire::decode<cluster::ShardRequest>(asked.body);
     Result<void> allowed = self->leases_.check_owner(*asked.from, message.id.session);
@@ -98,8 +99,10 @@ Service::Service(Parts parts, u16 shard_count)
     self->parts_.router.observe_hlc(message.seen_hlc);
     const ShardId shard = message.shard;
     const u16 kind = message.kind;
+    const SessionId session = message.id.session;
     cluster::ShardReply reply =
         allowed ? co_await self->execute(std::move(message)) : reply_of(fail(allowed.error()));
+    if (!reply.grants.leases.empty()) self->leases_.note_granted_over(session, asked.channel);
     hide_other_volumes(*asked.from, kind, reply);
     reply.hlc = self->feed_clock(shard).value;
     co_return net::Reply{wire::encode(reply), {}};
@@ -110,29 +113,10 @@ Service::Service(Parts parts, u16 shard_count)
       net::Subject::Kind::client);
 }
 
-void Service::start_reactors() {
-  runtime::Network& network = parts_.env.network();
-  if (!runtime::offloads_copies(network)) return;
-  while (reactors_.size() < std::min(network.io_reactors(), kMaxShardReactors)) {
-    runtime::IoReactor* const reactor = network.next_io_reactor();
-    std::unique_ptr<store::Kv> partition = reactor != nullptr ? parts_.kv.add_partition() : nullptr;
-    if (partition == nullptr) return;
-    partitions_.push_back(std::move(partition));
-    reactors_.push_back(std::make_unique<runtime::ReactorQueue>(*reactor));
-  }
-}
-
-Result<std::unique_ptr<ShardMachine>> Service::open_machine(ShardId shard) {
-  if (reactors_.empty()) return ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_);
-  // In turn: the numbers of a node's shards may all have the same remainder.
-  const std::size_t index = shards_.size() % reactors_.size();
-  TRY_ASSIGN(auto machine, ShardMachine::open(*partitions_[index], parts_.table, shard, shard_count_));
-  machine->execute_on(*reactors_[index]);
-  return machine;
-}
-
 Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
-  TRY_ASSIGN(auto machine, open_machine(shard));
+  owner_.check();
+  TRY_ASSIGN(auto machine, ShardMachine::open(parts_.kv, parts_.table, shard, shard_count_));
+  machine->use_workers(parts_.env.offload());
   auto hosted = std::make_unique<HostedShard>(shard, std::move(machine), parts_.env.executor());
   HostedShard* at = hosted.get();
   at->machine->set_leadership_listener([this, at](bool leader, Term term) {
@@ -142,6 +126,7 @@ Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {
       leases_.end_leading(at->id);
     at->leading = leader ? term : Term{};
     at->leadership_changed.notify_all();
+    if (leadership_listener_) leadership_listener_();
   });
   at->machine->set_outbox_listener([at](bool soon) {
     at->outbox_dirty = true;
@@ -176,6 +161,7 @@ runtime::Task<void> Service::supervise(HostedShard* shard) {
 }
 
 ShardMachine* Service::machine(ShardId shard) {
+  owner_.check();
   const auto at = shards_.find(shard);
   return at == shards_.end() ? nullptr : at->second->machine.get();
 }
@@ -185,7 +171,10 @@ Hlc Service::feed_clock(ShardId shard) {
   return found != nullptr && found->may_have_feed() ? found->last_hlc() : Hlc{};
 }
 
-bool Service::leads(ShardId shard) const { return shards_.contains(shard) && parts_.raft.leads(shard); }
+bool Service::leads(ShardId shard) const {
+  owner_.check();
+  return shards_.contains(shard) && parts_.raft.leads(shard);
+}
 
 std::vector<NodeId> Service::lagging(ShardId shard) const {
   raft::GroupStatus status = parts_.raft.status(shard);
@@ -214,7 +203,15 @@ runtime::Task<cluster::ShardReply> Service::execute(cluster::ShardRequest reques
   if (stale_query) co_return reply_of(shards_.at(request.shard)->machine->query(request.kind, request.body));
   if (!leads(request.shard)) co_return not_leader(request.shard);
   if (request.id.sequence == 0) co_return co_await retry_while_busy(std::move(request));
-  if (std::optional<Outcome> before = shards_.at(request.shard)->machine->recorded(request.id)) {
+  ShardMachine& machine = *shards_.at(request.shard)->machine;
+  std::optional<Outcome> before;
+  const auto recall = [&] { before = machine.recorded(request.id); };
+  if (!machine.try_cached(std::ref(recall))) {
+    co_await warm(request, parts_.table.decode(request.kind, request.body).value_or(nullptr));
+    if (!leads(request.shard)) co_return not_leader(request.shard);
+    recall();
+  }
+  if (before) {
     CFS_PROBE(meta_retry_answered, "a request that was executed before is answered from memory");
     co_return cluster::ShardReply{before->code, std::move(before->text), {}, std::move(before->body)};
   }
@@ -278,18 +275,53 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
   }
 }
 
+// Reads on a worker what the leader will read for the request.
+runtime::Task<void> Service::warm(const cluster::ShardRequest& request, DecodedPtr decoded) {
+  const OperationTable::Query* const found = parts_.table.find_query(request.kind);
+  return shards_.at(request.shard)
+      ->machine->warm([request, decoded = std::move(decoded),
+                       query = found != nullptr ? *found : OperationTable::Query()](const ReadContext& state) {
+        if (request.id.sequence != 0) (void)recorded_outcome(state, request.id);
+        (void)history::StubFiller::needed_by(state, request, decoded.get());
+        if (decoded == nullptr) {
+          if (query && !state.get(restoring_key())) (void)query(state, request.body);
+          return;
+        }
+        const Claims claims = decoded->claims(state);
+        for (const InodeId inode : claims.named) (void)state.get(inode_key(inode));
+        (void)check_volume(state, request.id.session, claims.named);
+        (void)check_unlocked(state, claims.named);
+        if (query) (void)decoded->read(state, [](InodeId) { return true; });
+      });
+}
+
+runtime::Task<Result<Buffer>> Service::warm_and_attempt(cluster::ShardRequest request, DecodedPtr decoded,
+                                                        cluster::LeaseGrants* grants) {
+  co_await warm(request, decoded);
+  co_return co_await attempt(std::move(request), std::move(decoded), grants, true).result();
+}
+
 runtime::Task<Result<Buffer>> Service::attempt(cluster::ShardRequest request, DecodedPtr decoded,
-                                               cluster::LeaseGrants* grants) {
-  std::vector<InodeId> stubs =
-      history::StubFiller::needed_by(shards_.at(request.shard)->machine->reader(), request, decoded.get());
+                                               cluster::LeaseGrants* grants, bool is_warm) {
+  ShardMachine& machine = *shards_.at(request.shard)->machine;
+  const bool is_for_leases = LeaseKeeper::serves(request.kind);
+  const bool is_query = parts_.table.find_query(request.kind) != nullptr;
+  std::vector<InodeId> stubs;
+  Claims claims;
+  const auto look = [&] {
+    stubs = history::StubFiller::needed_by(machine.reader(), request, decoded.get());
+    if (stubs.empty() && !is_for_leases && !is_query && decoded != nullptr)
+      claims = decoded->claims(machine.reader());
+  };
+  if (is_warm)
+    look();
+  else if (!machine.try_cached(std::ref(look)))
+    return warm_and_attempt(std::move(request), std::move(decoded), grants);
   if (!stubs.empty())
     return fill_and_attempt(std::move(stubs), std::move(request), std::move(decoded), grants);
-  if (LeaseKeeper::serves(request.kind)) return leases_.serve(std::move(request), grants);
-  if (parts_.table.find_query(request.kind) != nullptr)
-    return query(std::move(request), std::move(decoded), grants);
-  if (decoded == nullptr) return run(request, decoded);  // about no inode, or only a later release knows it
-  Claims claims = decoded->claims(shards_.at(request.shard)->machine->reader());
-  if (!claims.covered) return run(request, decoded);
+  if (is_for_leases) return leases_.serve(std::move(request), grants);
+  if (is_query) return query(std::move(request), std::move(decoded), grants);
+  if (!claims.covered) return run(request, decoded);  // about no inode, or only a later release knows it
   return run_under_leases(std::move(request), std::move(decoded), std::move(claims), grants);
 }
 
@@ -307,19 +339,44 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
   // even if this node stops leading meanwhile.
   if (!CFS_MUTANT(meta_query_without_barrier)) co_await parts_.raft.read_barrier(request.shard);
   ShardMachine& machine = *shards_.at(request.shard)->machine;
-  if (decoded == nullptr) co_return machine.query(request.kind, request.body);
-  for (;;) {
-    const Claims claims = decoded->claims(machine.reader());
-    const SessionId session = claims.session != SessionId{} ? claims.session : request.id.session;
-    if (!claims.covered || session == SessionId{})
-      co_return decoded->read(machine.reader(), [](InodeId) { return true; }).reply;
-    co_await check_volume(machine.reader(), session, claims.named);
+  for (bool is_cold = false, is_warm = false;;) {
+    if (is_cold) {
+      co_await warm(request, decoded);
+      is_cold = false;
+      is_warm = true;
+    }
+    const auto try_reads = [&](const auto& reads) {
+      if (is_warm)
+        reads();
+      else
+        is_cold = !machine.try_cached(std::ref(reads));
+      return !is_cold;
+    };
+    Claims claims;
+    SessionId session{};
+    std::optional<Result<Buffer>> early;  // an answer that needs no leases
+    if (!try_reads([&] {
+          if (decoded == nullptr) return void(early = machine.query(request.kind, request.body));
+          claims = decoded->claims(machine.reader());
+          session = claims.session != SessionId{} ? claims.session : request.id.session;
+          if (!claims.covered || session == SessionId{})
+            early = decoded->read(machine.reader(), [](InodeId) { return true; }).reply;
+          else if (Result<void> allowed = check_volume(machine.reader(), session, claims.named); !allowed)
+            early = fail(std::move(allowed.error()));
+        }))
+      continue;
+    if (early) co_return std::move(*early);
     const LeaseKeeper::Guard guard = co_await leases_.admit(request.shard, session, claims);
     co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
-    if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) continue;
-    DecodedRequest::Answer answer = decoded->read(
-        machine.reader(), [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
+    std::optional<DecodedRequest::Answer> found;
+    try_reads([&] {
+      if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) return;
+      found = decoded->read(machine.reader(),
+                            [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
+    });
+    if (!found) continue;
+    DecodedRequest::Answer& answer = *found;
     if (answer.reply || answer.reply.error().code == Errc::not_found)
       leases_.grant(*guard.led(), session, answer.shown, 0, grants);
     if (request.kind == FindFiles::kKind && answer.reply)
@@ -340,13 +397,20 @@ runtime::Task<Result<Buffer>> Service::run(const cluster::ShardRequest& request,
 // Recalls the leases of all other sessions on the inodes that the request changes, then runs it.
 runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                         Claims claims, cluster::LeaseGrants* grants) {
-  co_await check_volume(shards_.at(request.shard)->machine->reader(), request.id.session, claims.named);
+  ShardMachine& machine = *shards_.at(request.shard)->machine;
+  Result<void> allowed;
+  const auto check = [&] { allowed = check_volume(machine.reader(), request.id.session, claims.named); };
+  if (!machine.try_cached(std::ref(check))) {
+    co_await warm(request, decoded);
+    check();
+  }
+  co_await std::move(allowed);
   const SessionId session = claims.session != SessionId{} ? claims.session : request.id.session;
   Buffer commit = request.kind == CommitWrite::kKind ? request.body : Buffer();
   LeaseKeeper::Guard guard = co_await leases_.admit(request.shard, session, claims, std::move(commit));
   // Who gave a directory back has told the shard what is in it, and may hold some of that still.
   for (;;) {
-    Claims now = decoded->claims(shards_.at(request.shard)->machine->reader());
+    Claims now = decoded->claims(machine.reader());
     if (now.changes == claims.changes || std::ranges::includes(sorted(claims.changes), sorted(now.changes)))
       break;
     claims = std::move(now);
@@ -354,7 +418,7 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
   }
   // Steps that are decided and have not come yet may put other inodes behind the names, or make the inodes.
   const bool is_of_transaction = request.kind == Prepare::kKind || request.kind == PrepareSteps::kKind;
-  if (!is_of_transaction) co_await check_unlocked(shards_.at(request.shard)->machine->reader(), claims.named);
+  if (!is_of_transaction) co_await check_unlocked(machine.reader(), claims.named);
   const auto in_flight = in_flight_.find({request.shard, request.id.session, request.id.sequence});
   if (in_flight != in_flight_.end()) in_flight->second->admitted = guard.led()->term;
   Result<Buffer> result = co_await run(request, decoded).result();
@@ -376,6 +440,7 @@ runtime::Task<Result<Buffer>> Service::run_under_leases(cluster::ShardRequest re
 }
 
 runtime::Task<Result<Buffer>> Service::propose(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) {
+  owner_.check();
   const auto at = shards_.find(shard);
   if (at == shards_.end()) co_return fail(Errc::not_leader, fmt::format("shard {} is not here", shard));
   const ShardMachine& machine = *at->second->machine;
@@ -426,7 +491,9 @@ runtime::Task<Result<void>> Service::checkpoint() {
 
 runtime::Task<void> Service::checkpoint_now_and_then() {
   for (;;) {
-    co_await parts_.env.executor().sleep(kCheckpointEvery);
+    // At the same time on all reactors, so that they share a flush.
+    const runtime::Duration passed = runtime::Duration(parts_.env.now().ns) % kCheckpointEvery;
+    co_await parts_.env.executor().sleep(kCheckpointEvery - passed);
     const Result<void> done = co_await checkpoint().result();
     if (done) continue;
     log::error("meta", "the metadata store did not flush", {log::kv("error", done.error().to_string())});

@@ -1,4 +1,4 @@
-// Serves the shards of a node: dispatches requests to queries, commands and procedures.
+// Serves the shards of one reactor: dispatches requests to queries, commands and procedures.
 #pragma once
 
 #include <map>
@@ -7,7 +7,7 @@
 #include "meta/service/cache_counters.h"
 #include "meta/service/lease_keeper.h"
 #include "meta/shard_service.h"
-#include "runtime/reactor_queue.h"
+#include "runtime/owner.h"
 #include "runtime/scope.h"
 
 namespace claudefs::meta {
@@ -49,6 +49,10 @@ class Service final : public ShardService, public CacheCounterTable {
   void add_leader_task(LeaderTask task) override { leader_tasks_.push_back(std::move(task)); }
   bool is_held(ShardId shard, InodeId inode) const override { return leases_.is_held(shard, inode); }
   std::vector<SessionId> recalled_sessions() const override { return leases_.recalled_sessions(); }
+  void note_keep_alives_pass() override { leases_.note_keep_alives_pass(); }
+  void set_leadership_listener(std::function<void()> listener) override {
+    leadership_listener_ = std::move(listener);
+  }
   void set_change_listener(ChangeListener listener) override { change_listener_ = std::move(listener); }
   runtime::Task<Result<Buffer>> propose(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) override;
   runtime::Task<Result<void>> barrier(ShardId shard) override { return parts_.raft.read_barrier(shard); }
@@ -71,8 +75,12 @@ class Service final : public ShardService, public CacheCounterTable {
   using DecodedPtr = std::shared_ptr<const DecodedRequest>;
 
   runtime::Task<cluster::ShardReply> retry_while_busy(cluster::ShardRequest request);
+  // `is_warm`: a worker has just read its rows, so it no longer gives up at a cold one.
   runtime::Task<Result<Buffer>> attempt(cluster::ShardRequest request, DecodedPtr decoded,
-                                        cluster::LeaseGrants* grants);
+                                        cluster::LeaseGrants* grants, bool is_warm = false);
+  runtime::Task<void> warm(const cluster::ShardRequest& request, DecodedPtr decoded);
+  runtime::Task<Result<Buffer>> warm_and_attempt(cluster::ShardRequest request, DecodedPtr decoded,
+                                                 cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> fill_and_attempt(std::vector<InodeId> stubs, cluster::ShardRequest request,
                                                  DecodedPtr decoded, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> query(cluster::ShardRequest request, DecodedPtr decoded,
@@ -80,8 +88,6 @@ class Service final : public ShardService, public CacheCounterTable {
   runtime::Task<Result<Buffer>> run_under_leases(cluster::ShardRequest request, DecodedPtr decoded,
                                                  Claims claims, cluster::LeaseGrants* grants);
   runtime::Task<Result<Buffer>> run(const cluster::ShardRequest& request, const DecodedPtr& decoded);
-  void start_reactors();
-  Result<std::unique_ptr<ShardMachine>> open_machine(ShardId shard);
   cluster::ShardReply not_leader(ShardId shard) const;
   Hlc feed_clock(ShardId shard);  // 0 without a change feed
   runtime::Task<void> supervise(HostedShard* shard);
@@ -89,13 +95,13 @@ class Service final : public ShardService, public CacheCounterTable {
 
   Parts parts_;
   u16 shard_count_;
-  std::vector<std::unique_ptr<store::Kv>> partitions_;  // one for each of `reactors_`
+  runtime::Owner owner_{parts_.env};
   std::map<ShardId, std::unique_ptr<HostedShard>> shards_;
-  std::vector<std::unique_ptr<runtime::ReactorQueue>> reactors_;  // after the shards, which their work uses
   std::map<u16, Procedure> procedures_;
   std::shared_ptr<NamespaceService> namespace_;
   std::vector<LeaderTask> leader_tasks_;
   ChangeListener change_listener_;
+  std::function<void()> leadership_listener_;
   std::map<InFlightKey, std::shared_ptr<InFlight>> in_flight_;
   LeaseKeeper leases_;
   bool started_ = false;

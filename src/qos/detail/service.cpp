@@ -43,7 +43,8 @@ class ServiceImpl final : public Service {
     shards.add_alert_source([this](std::vector<cluster::Alert>& alerts) {
       if (const auto coordinator = coordinator_.lock()) coordinator->add_alerts(alerts);
     });
-    parts_.table.open_to_clients(meta::ClientUse::read, {AcquireCredit::kKind});
+    if (parts_.table.use_by_clients(AcquireCredit::kKind) == meta::ClientUse::nothing)  // the first reactor
+      parts_.table.open_to_clients(meta::ClientUse::read, {AcquireCredit::kKind});
     methods.on<AnnounceRules>(std::bind_front(&ServiceImpl::on_announcement, this));
     methods.intercept(meta::KeepAlive::kMethod,
                       [this](const net::MethodTable::Handler& next, net::Request request) {
@@ -52,7 +53,7 @@ class ServiceImpl final : public Service {
                         return next(std::move(request));
                       });
     for (const u16 method : kMeteredMethods)
-      methods.intercept(method, [this](const net::MethodTable::Handler& next, net::Request request) {
+      if (methods.find(method) != nullptr) methods.intercept(method, [this](const net::MethodTable::Handler& next, net::Request request) {
         if (!enforcer_.is_active() || is_from_node(request)) return next(std::move(request));
         return serve_metered(&next, std::move(request));
       });

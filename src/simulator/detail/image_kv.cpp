@@ -45,6 +45,12 @@ Result<store::KvBatch> decode(const Buffer& bytes) {
   return batch;
 }
 
+runtime::Task<void> flush_by_itself(store::Kv* kv) { (void)co_await kv->flush().result(); }
+
+void flush_now_and_then(store::Kv& kv, runtime::Env& env, runtime::Scope& scope) {
+  if (env.random().next() % kOwnFlushOneIn == 0 && scope.running() == 0) scope.spawn(flush_by_itself(&kv));
+}
+
 }  // namespace
 
 ImageKv::ImageKv(runtime::Env& env, std::string directory)
@@ -54,17 +60,45 @@ ImageKv::ImageKv(runtime::Env& env, std::string directory)
   memory_ = make_checked_kv(std::move(rows), crc32c(as_bytes(std::to_string(env.wall_now().ns))));
 }
 
+// The main reactor writes the image.
 class ImageKv::Partition final : public store::KvWrapper {
  public:
-  explicit Partition(ImageKv& whole) : KvWrapper(whole.memory_->add_partition()), whole_(whole) {}
-  Result<void> write(const store::KvBatch& batch) override { return whole_.write_to(below(), batch); }
-  runtime::Task<Result<void>> flush() override { return whole_.flush(); }
+  Partition(ImageKv& whole, runtime::Env& env)
+      : KvWrapper(whole.memory_->add_partition(env)), whole_(whole), env_(env), scope_(env.executor()) {}
+
+  Result<void> write(const store::KvBatch& batch) override {
+    TRY(below().write(batch));
+    flush_now_and_then(*this, env_, scope_);
+    return {};
+  }
+  runtime::Task<Result<void>> flush() override {
+    co_await below().flush();
+    const auto done = std::make_shared<runtime::Promised<Result<void>>>(env_.executor());
+    whole_.env_.executor().post_remote([whole = &whole_, caller = &env_.executor(), weak = std::weak_ptr(done)] {
+      if (!weak.expired()) whole->scope_.spawn(whole->flush_for(caller, weak));
+    });
+    co_return co_await done->wait().result();
+  }
+  bool is_stalled() const override { return whole_.is_stalled(); }
 
  private:
   ImageKv& whole_;
+  runtime::Env& env_;
+  runtime::Scope scope_;
 };
 
-std::unique_ptr<store::Kv> ImageKv::add_partition() { return std::make_unique<Partition>(*this); }
+std::unique_ptr<store::Kv> ImageKv::add_partition(runtime::Env& env) {
+  return std::make_unique<Partition>(*this, env);
+}
+
+runtime::Task<void> ImageKv::flush_for(runtime::Executor* caller,
+                                       std::weak_ptr<runtime::Promised<Result<void>>> done) {
+  ++written_;
+  const Result<void> flushed = co_await flush().result();
+  caller->post_remote([done, flushed] {
+    if (const auto waiting = done.lock()) waiting->set(flushed);
+  });
+}
 
 runtime::Task<Result<std::unique_ptr<store::Kv>>> ImageKv::open_with_stalls(runtime::Env& env,
                                                                             std::string directory,
@@ -91,14 +125,12 @@ runtime::Task<Result<void>> ImageKv::load() {
   co_return co_await memory_->flush().result();  // so that partitions find their rows
 }
 
-Result<void> ImageKv::write_to(store::Kv& view, const store::KvBatch& batch) {
-  TRY(view.write(batch));
+Result<void> ImageKv::write(const store::KvBatch& batch) {
+  TRY(memory_->write(batch));
   ++written_;
-  if (env_.random().next() % kOwnFlushOneIn == 0 && scope_.running() == 0) scope_.spawn(flush_by_itself());
+  flush_now_and_then(*this, env_, scope_);
   return {};
 }
-
-runtime::Task<void> ImageKv::flush_by_itself() { (void)co_await flush().result(); }
 
 runtime::Task<Result<void>> ImageKv::flush() {
   auto turn = co_await writing_.lock();

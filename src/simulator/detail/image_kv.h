@@ -28,8 +28,10 @@ class ImageKv final : public store::Kv {
 
   ImageKv(runtime::Env& env, std::string directory);
   Result<std::optional<std::string>> get(std::string_view key) const override { return memory_->get(key); }
-  Result<void> write(const store::KvBatch& batch) override { return write_to(*memory_, batch); }
-  std::unique_ptr<store::Kv> add_partition() override;
+  Result<void> write(const store::KvBatch& batch) override;
+  std::unique_ptr<store::Kv> add_partition(runtime::Env& env) override;
+  void set_cached_only(bool only) override { memory_->set_cached_only(only); }
+  std::unique_ptr<store::Kv> snapshot() override { return memory_->snapshot(); }
   std::unique_ptr<store::KvIterator> iterate() const override { return memory_->iterate(); }
   runtime::Task<Result<void>> flush() override;
   bool is_stalled() const override { return stalled_ != nullptr && *stalled_; }
@@ -37,10 +39,9 @@ class ImageKv final : public store::Kv {
 
  private:
   class Partition;
-  Result<void> write_to(store::Kv& view, const store::KvBatch& batch);
   runtime::Task<Result<void>> load();
   runtime::Task<Result<void>> write_image();
-  runtime::Task<void> flush_by_itself();
+  runtime::Task<void> flush_for(runtime::Executor* caller, std::weak_ptr<runtime::Promised<Result<void>>> done);
   std::string path(const char* name) const { return directory_ + "/" + name; }
 
   runtime::Env& env_;

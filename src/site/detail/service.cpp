@@ -22,7 +22,6 @@ class ServiceImpl final : public Service {
       : parts_(std::move(parts)),
         env_(parts_.shards.env()),
         host_(parts_, methods, [this] { follow_catalog(); }) {
-    methods.on<QueueEnds>([this](QueueEnds request, const net::Request&) { return queue_ends(request); });
     methods.add(kAskHost, std::bind_front(&ServiceImpl::answer_leader, this));
     for (const u16 kind : {GetSiteStatus::kKind, AskSite::kKind, meta::FindUnfinishedFiles::kKind})
       parts_.shards.add_procedure(kind, [this, kind](ShardId, cluster::RequestId, Buffer body) {
@@ -143,15 +142,6 @@ class ServiceImpl final : public Service {
       co_await serve_token(std::move(stream), link, secret);
   }
 
-  Task<net::TypedReply<QueueEnds::Reply>> queue_ends(QueueEnds request) {
-    net::TypedReply<QueueEnds::Reply> reply;
-    for (const ShardId shard : parts_.shards.led())
-      if (const std::optional<u64> end =
-              meta::queue_end(parts_.shards.machine(shard)->reader(), request.volume))
-        reply.message.ends[shard] = *end;
-    co_return reply;
-  }
-
   std::vector<PairStatus> describe() {
     std::vector<PairStatus> all;
     if (running_ == nullptr || catalog_.volumes.empty()) return all;
@@ -268,7 +258,31 @@ class ServiceImpl final : public Service {
   std::map<VolumeId, std::string> failures_;
 };
 
+Task<net::TypedReply<QueueEnds::Reply>> queue_ends(meta::ShardService* shards, QueueEnds request) {
+  net::TypedReply<QueueEnds::Reply> reply;
+  for (const ShardId shard : shards->led())
+    if (const std::optional<u64> end = meta::queue_end(shards->machine(shard)->reader(), request.volume))
+      reply.message.ends[shard] = *end;
+  co_return reply;
+}
+
 }  // namespace
+
+const u16 kQueueEndsMethod = QueueEnds::kMethod;
+
+void serve_queue_ends(meta::ShardService& shards, net::MethodTable& methods) {
+  methods.on<QueueEnds>(
+      [&shards](QueueEnds request, const net::Request&) { return queue_ends(&shards, request); });
+}
+
+Result<Buffer> join_queue_ends(const std::vector<Buffer>& replies) {
+  QueueEnds::Reply all;
+  for (const Buffer& reply : replies) {
+    TRY_ASSIGN(QueueEnds::Reply part, wire::decode<QueueEnds::Reply>(reply));
+    all.ends.merge(part.ends);
+  }
+  return wire::encode(all);
+}
 
 std::unique_ptr<Service> Service::create(Parts parts, net::MethodTable& methods) {
   return std::make_unique<ServiceImpl>(std::move(parts), methods);

@@ -73,6 +73,10 @@ runtime::Task<bool> SegmentWalk::next() {
   const meta::ReadContext* state = background_.state(shard_);
   if (state == nullptr || background_.stopping) co_return false;
   const std::size_t count = last_ == SegmentId{} ? kSegmentsInFirstStep : kSegmentsAStep;
+  meta::ShardMachine::Reads step = [last = last_, count](const meta::ReadContext& rows) {
+    (void)load_segments(rows, last, count);
+  };
+  co_await background_.warm(shard_, std::move(step));
   segments = load_segments(*state, last_, count);
   saw_all_ = segments.size() < count;
   if (!segments.empty()) last_ = segments.back().id;

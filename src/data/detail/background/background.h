@@ -1,4 +1,4 @@
-// What the background tasks of one node share.
+// What the background tasks of one reactor share.
 #pragma once
 
 #include <algorithm>
@@ -16,6 +16,7 @@
 #include "data/detail/segments/shard_writer.h"
 #include "meta/shard_service.h"
 #include "runtime/sync.h"
+#include "runtime/shared_semaphore.h"
 
 namespace claudefs::data {
 
@@ -67,8 +68,11 @@ struct Background {
   std::function<std::vector<NodeId>(ShardId)> lagging;  // as meta::ShardService::lagging
   const ColdStore& cold;
 
+  runtime::NamedSemaphores semaphores = {};  // of the whole node
+  // ShardMachine::warm_if_cold() of a shard that is here.
+  std::function<runtime::Task<void>(ShardId, meta::ShardMachine::Reads)> warm = {};
   bool stopping = false;              // leader tasks end at their next round
-  runtime::Instant last_walk_step{};  // scheduled by any SegmentWalk of this node
+  runtime::Instant last_walk_step{};  // scheduled by any SegmentWalk of this reactor
 
   Hlc wall() const;
   u32 next_generation(u32 generation) const;     // different from that of every other attempt

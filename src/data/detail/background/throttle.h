@@ -2,40 +2,68 @@
 // limited rate while one does.
 #pragma once
 
+#include <atomic>
+
 #include "runtime/env.h"
 #include "runtime/pacer.h"
 #include "runtime/scope.h"
+#include "runtime/thread_lock.h"
 
 namespace claudefs::data {
 
 class Throttle {
  public:
   using Admit = std::function<runtime::Task<void>(u64 bytes)>;
-  explicit Throttle(runtime::Env& env, Admit admit = {}) : env_(env), admit_(std::move(admit)) {}
+  struct Shared;
+  using SharedPtr = std::shared_ptr<Shared>;
+  // Each reactor has its own. Those of one node have the same `shared`, and so one rate.
+  explicit Throttle(runtime::Env& env, Admit admit = {}, SharedPtr shared = {})
+      : env_(env), admit_(std::move(admit)), shared_(shared ? std::move(shared) : std::make_shared<Shared>()) {}
+  const SharedPtr& shared() const { return shared_; }
+
   static constexpr u64 kBusyRate = 48_MiB;  // bytes a second; the least default
   static constexpr u64 kIdleRate = 2_GiB;
   static constexpr runtime::Duration kBusyFor = std::chrono::milliseconds(300);
 
+  struct Shared {
+    std::atomic<u64> busy_rate = kBusyRate;
+    std::atomic<i64> foreground_at = INT64_MIN / 2;
+    runtime::ThreadLock lock;  // for `pacer`
+    runtime::Pacer pacer;
+  };
+
   // `rate` 0: enough to rewrite a node of this capacity in a day.
   void set_busy_rate(u64 rate, u64 capacity) {
-    busy_rate_ = rate != 0 ? rate : std::max(kBusyRate, capacity / 86'400);
+    shared_->busy_rate = rate != 0 ? rate : std::max(kBusyRate, capacity / 86'400);
   }
   // Call this when a client's call has moved bytes.
-  void note_foreground() { foreground_at_ = env_.now(); }
-  bool busy() const { return env_.now() - foreground_at_ < kBusyFor; }
+  void note_foreground() {
+    // Rarely, so that the reactors do not contend for the cache line.
+    if (idle_for() > kBusyFor / 64) shared_->foreground_at.store(env_.now().ns, std::memory_order_relaxed);
+  }
+  bool busy() const { return idle_for() < kBusyFor; }
+
   // Waits until background work on so many bytes may begin.
   runtime::Task<void> pay(u64 bytes) {
     if (admit_) co_await admit_(bytes);
-    const u64 rate = busy() ? busy_rate_ : std::max(busy_rate_, kIdleRate);
-    const runtime::Instant begin = pacer_.reserve(env_.now(), bytes, rate).begin;
+    const runtime::Instant begin = reserve(bytes);
     if (begin > env_.now()) co_await env_.executor().sleep(begin - env_.now());
   }
 
  private:
+  runtime::Duration idle_for() const {
+    return env_.now() - runtime::Instant{shared_->foreground_at.load(std::memory_order_relaxed)};
+  }
+  runtime::Instant reserve(u64 bytes) {
+    const u64 rate = std::max<u64>(shared_->busy_rate, busy() ? 0 : kIdleRate);
+    const std::lock_guard held(shared_->lock);
+    return shared_->pacer.reserve(env_.now(), bytes, rate).begin;
+  }
+
   runtime::Env& env_;
   Admit admit_;
-  u64 busy_rate_ = kBusyRate;
-  runtime::Instant foreground_at_{INT64_MIN / 2};
+  const SharedPtr shared_;
+};
   runtime::Pacer pacer_;
 };
 

@@ -42,7 +42,7 @@ Task<void> Consolidator::run(ShardId shard) {
       caught_up = env.now();
       continue;
     }
-    const auto permit = co_await permits_.acquire();
+    const auto permit = co_await permits_.acquire(background_.env.executor());
     // One round at a time, so that other shards have their turn in between.
     const runtime::Instant began = env.now();
     const Result<std::size_t> moved = co_await round(shard, skips).result();

@@ -19,7 +19,7 @@ inline constexpr u64 kConsolidateBytesAtOnce = 8_MiB;
 class Consolidator {
  public:
   Consolidator(Background& background, ServerChunks& chunks)
-      : background_(background), chunks_(chunks), permits_(background.env.executor(), 2) {}
+      : background_(background), chunks_(chunks), permits_(background.semaphores.get("consolidate", 2)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
 
  private:
@@ -58,7 +58,7 @@ class Consolidator {
 
   Background& background_;
   ServerChunks& chunks_;
-  runtime::Semaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_;  // over all shards of this node
 };
 
 }  // namespace claudefs::data

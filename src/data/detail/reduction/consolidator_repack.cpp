@@ -19,7 +19,7 @@ Task<bool> Consolidator::repack_round(ShardId shard, Repacking& repacking) {
                       std::back_inserter(repacking.due));
   }
   if (repacking.due.empty()) co_return !repacking.cursor.ready.empty();
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   const auto skip = [&](const meta::QueuedRegion& region, const Error& why) {
     repacking.skips[{region.inode, region.number}] = background_.env.now() + kConsolidateRetryAfter;
     log::debug("data", "a file's mostly dead chunks stay for now",

@@ -43,7 +43,7 @@ Task<void> Reducer::run(ShardId shard) {
         retry[record.id] = background_.env.now() + kReduceRetryAfter;
         segments.push_back(record.id);
       }
-      const auto permit = co_await permits_.acquire();
+      const auto permit = co_await permits_.acquire(background_.env.executor());
       co_await wait_for_turn(batch.live_bytes);
       look_for_pins(background_.state(shard), batch, background_.wall());
       const Result<void> done = co_await reduce(shard, std::move(segments), batch.kept).result();

@@ -23,7 +23,7 @@ class Reducer {
         chunks_(chunks),
         after_(after),
         packer_(background),
-        permits_(background.env.executor(), 1) {}
+        permits_(background.semaphores.get("reduce", 1)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   void set_after(runtime::Duration after) { after_ = after; }
   // Clients read parts of their chunks, which the shorter forms do not allow. They wait as if they had
@@ -58,7 +58,7 @@ class Reducer {
   ServerChunks& chunks_;
   runtime::Duration after_;
   ChunkPacker packer_;
-  runtime::Semaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_;  // over all shards of this node
   std::map<ShardId, u64> unreduced_;
   Lru<SegmentId, runtime::Instant> read_in_parts_{1 << 18};  // when that was last reported
   u64 saved_ = 0;

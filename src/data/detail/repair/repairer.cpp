@@ -312,7 +312,7 @@ Task<bool> Repairer::work_off(LedShard& led, std::vector<Job> jobs) {
 // Returns true if the segment was repaired, here or by somebody else.
 Task<bool> Repairer::repair(LedShard& led, Job job) {
   using Outcome = Rebuilder::Outcome;
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   const SegmentRecord& record = job.record;
   Nodes& nodes = background_.nodes;
   Outcome outcome = Outcome::failed;

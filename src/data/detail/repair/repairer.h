@@ -15,7 +15,7 @@ namespace claudefs::data {
 class Repairer {
  public:
   Repairer(Background& background, Rebuilder& rebuilder)
-      : background_(background), rebuilder_(rebuilder), permits_(background.env.executor(), kAtOnce) {}
+      : background_(background), rebuilder_(rebuilder), permits_(background.semaphores.get("repair", kAtOnce)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // A read found this copy lost or wrong: looks at its segment now. Returns false if nothing refers to the
   // copy.
@@ -47,7 +47,7 @@ class Repairer {
   Background& background_;
   Rebuilder& rebuilder_;
   std::map<ShardId, LedShard*> led_;
-  runtime::Semaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_;  // over all shards of this node
 };
 
 }  // namespace claudefs::data

@@ -74,7 +74,7 @@ std::vector<SegmentRecord> Sealer::due(ShardId shard, const Times& retry, Times&
 
 // Returns true if there is nothing left to do for the segment.
 Task<bool> Sealer::seal(SegmentRecord record) {
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   Nodes& nodes = background_.nodes;
   std::size_t empty = 0, damaged = 0;
   std::vector<NodeId> journals = record.journals;

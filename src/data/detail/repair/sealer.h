@@ -8,7 +8,7 @@ namespace claudefs::data {
 
 class Sealer {
  public:
-  explicit Sealer(Background& background) : background_(background), permits_(background.env.executor(), 8) {}
+  explicit Sealer(Background& background) : background_(background), permits_(background.semaphores.get("seal", 8)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   void add_alerts(std::vector<cluster::Alert>& alerts) const;
 
@@ -25,7 +25,7 @@ class Sealer {
   Background& background_;
   Times damaged_;  // no journal had all of these at their last attempt; until when that counts
   runtime::Instant alert_until_{};
-  runtime::Semaphore permits_;
+  runtime::SharedSemaphore permits_;
 };
 
 }  // namespace claudefs::data

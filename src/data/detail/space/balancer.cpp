@@ -156,7 +156,7 @@ void Balancer::choose_from(const std::vector<SegmentRecord>& records, const Move
 }
 
 Task<bool> Balancer::perform(ShardId shard, Move move) {
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   std::vector<NodeId> nodes(move.record.nodes.size());
   nodes[move.index] = move.to;
   const Rebuilder::Outcome outcome = co_await rebuilder_.replace(move.record, std::move(nodes), 0);

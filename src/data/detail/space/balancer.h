@@ -15,7 +15,7 @@ class Balancer {
       : background_(background),
         rebuilder_(rebuilder),
         tolerance_(tolerance),
-        permits_(background.env.executor(), 2) {}
+        permits_(background.semaphores.get("balance", 2)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Adds what it knows about a shard that this node leads.
   void summarize(ShardId shard, StorageSummaryReply& reply);
@@ -45,7 +45,7 @@ class Balancer {
   Background& background_;
   Rebuilder& rebuilder_;
   const double tolerance_;
-  runtime::Semaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_;  // over all shards of this node
   std::map<ShardId, LedShard> led_;
   Copysets ring_;
   runtime::Instant ring_valid_until_{};

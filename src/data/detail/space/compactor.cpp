@@ -68,7 +68,7 @@ Task<void> Compactor::run(ShardId shard) {
 }
 
 Task<Result<u64>> Compactor::rewrite(ShardId shard, SegmentBatch batch) {
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   co_await background_.throttle.pay(batch.live_bytes * 2);
   look_for_pins(background_.state(shard), batch, background_.wall());
   co_return co_await compact(std::move(batch)).result();

@@ -35,7 +35,7 @@ class Compactor {
         domains_(domains),
         epochs_(background.env, background.router, {}),
         packer_(background),
-        permits_(background.env.executor(), 1) {}
+        permits_(background.semaphores.get("compact", 1)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Waits for its turn, and moves the live chunks, under the present key epoch. Returns their bytes.
   runtime::Task<Result<u64>> rewrite(ShardId shard, SegmentBatch batch);
@@ -62,7 +62,7 @@ class Compactor {
   ServerChunks& domains_;
   KeyEpochs epochs_;  // of no domain: it tells the present epoch
   ChunkPacker packer_;
-  runtime::Semaphore permits_;  // over all shards of this node
+  runtime::SharedSemaphore permits_;  // over all shards of this node
   std::map<ShardId, u64> moved_of_;
   u64 moved_ = 0;
 };

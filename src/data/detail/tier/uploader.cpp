@@ -154,7 +154,7 @@ Task<void> Uploader::wait_for_turn(ShardId shard, Hlc granted, u64 length) {
 }
 
 Task<Result<void>> Uploader::store(ShardId shard, Batch batch) {
-  const auto permit = co_await permits_.acquire();
+  const auto permit = co_await permits_.acquire(background_.env.executor());
   const std::shared_ptr<objects::ObjectStore> objects = store_.of(background_, shard);
   if (objects == nullptr) co_return Result<void>();
   co_await confirm_store_owner(&background_.router);

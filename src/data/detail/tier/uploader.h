@@ -12,7 +12,7 @@ namespace claudefs::data {
 class Uploader {
  public:
   Uploader(Background& background, const ColdStore& store)
-      : background_(background), store_(store), permits_(background.env.executor(), kAtOnce) {}
+      : background_(background), store_(store), permits_(background.semaphores.get("upload", kAtOnce)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // Segments up to then go as soon as all of them are sealed, together.
   void store_soon(ShardId shard, Hlc until) { store_.backups[shard] = until; }
@@ -51,7 +51,7 @@ class Uploader {
 
   Background& background_;
   const ColdStore& store_;
-  runtime::Semaphore permits_;
+  runtime::SharedSemaphore permits_;
   std::map<ShardId, Figures> figures_;
   RetryTimes<SegmentId> unreadable_;  // they do not count towards a round's limit, or they could fill it
 };

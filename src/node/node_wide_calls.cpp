@@ -1,0 +1,67 @@
+#include "node/node_wide_calls.h"
+
+#include "base/mutant.h"
+#include "cluster/shard_call.h"
+#include "meta/lease_operations.h"
+#include "meta/session_replies.h"
+#include "qos/messages.h"
+#include "site/service.h"
+
+namespace claudefs::node {
+namespace {
+
+using runtime::Task;
+using JoinReplies = Result<Buffer> (*)(const std::vector<Buffer>&);
+
+Result<Buffer> first_reply(const std::vector<Buffer>& replies) { return replies.front(); }
+
+// Without the reply of one reactor there is none: a keep-alive renews no lease before all have recorded it.
+Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, JoinReplies join,
+                                        const net::MethodTable::Handler* own, net::Request request) {
+  std::vector<Task<Result<net::Reply>>> calls;
+  calls.push_back((*own)(request));
+  if (!CFS_MUTANT(node_answers_without_partitions))
+    for (unsigned index = 1; index < reactors; ++index)
+      calls.push_back(main->dispatcher->forward(index, request));
+  std::vector<Result<net::Reply>> replies = co_await runtime::join_all(main->env.executor(), std::move(calls));
+  std::vector<Buffer> bodies;
+  for (Result<net::Reply>& reply : replies) {
+    if (!reply) co_return fail(std::move(reply.error()));
+    bodies.push_back(std::move(reply->body));
+  }
+  Buffer joined = co_await join(bodies);
+  co_return net::Reply{std::move(joined), {}};
+}
+
+void gather_method(NodeReactor& main, unsigned reactors, u16 method, JoinReplies join) {
+  if (reactors == 1) return;
+  main.methods.intercept(method,
+                         [&main, reactors, join](const net::MethodTable::Handler& own, net::Request request) {
+                           return gather_replies(&main, reactors, join, &own, std::move(request));
+                         });
+}
+
+}  // namespace
+
+void route_shard_requests(NodeReactor& reactor) {
+  if (runtime::reactors_of(reactor.env).count() == 1) return;
+  reactor.dispatcher->route(cluster::ShardRequest::kMethod,
+                            [](const net::Request& request) -> std::optional<net::Partition> {
+                              wire::Reader in(request.body);
+                              ShardId shard{};
+                              in.get(shard);
+                              return in.ok() ? std::optional(net::partition_of(shard)) : std::nullopt;
+                            });
+}
+
+void gather_node_wide_calls(NodeReactor& main) {
+  const unsigned all = runtime::reactors_of(main.env).count();
+  unsigned with_partitions = 1;
+  while (with_partitions < all && net::runs_partitions(with_partitions, all)) ++with_partitions;
+  gather_method(main, with_partitions, meta::KeepAlive::kMethod, meta::join_keep_alive_replies);
+  gather_method(main, with_partitions, meta::AskSessions::kMethod, meta::join_session_lists);
+  gather_method(main, with_partitions, site::kQueueEndsMethod, site::join_queue_ends);
+  gather_method(main, all, qos::AnnounceRules::kMethod, first_reply);
+}
+
+}  // namespace claudefs::node
