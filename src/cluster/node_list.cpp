@@ -71,6 +71,7 @@ runtime::Task<Result<void>> NodeList::learn(ToldNodes told) {
               {log::kv("epoch", told.map.epoch), log::kv("nodes", told.map.nodes.size())});
     take(std::move(told.map));
   }
+  if (changed_) changed_();
   co_return co_await flush().result();
 }
 

@@ -39,6 +39,8 @@ class NodeList {
   runtime::Task<Result<void>> learn(ToldNodes told);
   // For others. They must not hear of a birth that this server could forget.
   runtime::Task<Result<ToldNodes>> tell();
+  // `changed` is called as soon as the map or the birth is another.
+  void on_change(std::function<void()> changed) { changed_ = std::move(changed); }
 
  private:
   NodeList(store::Kv& kv, const ClusterSpec& spec) : kv_(kv), spec_(spec) {}
@@ -50,6 +52,7 @@ class NodeList {
   NodeMap map_;
   net::Birth birth_ = net::Birth::none;
   bool birth_is_durable_ = true;
+  std::function<void()> changed_;
 };
 
 }  // namespace claudefs::cluster

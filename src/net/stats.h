@@ -20,7 +20,7 @@ struct Stats {
   u64 connections_made = 0;
   u64 connections_refused = 0;  // the hello failed
   u64 dials_failed = 0;
-  u64 bulk_bytes = 0;        // sent or received by I/O reactors
+  u64 bulk_bytes = 0;        // sent or received on bulk connections
   u64 bypassed_bytes = 0;    // of payloads that were sent or received outside TLS
   u64 connections_open = 0;  // gauge
 };

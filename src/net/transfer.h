@@ -12,8 +12,8 @@ class FabricSession;
 std::shared_ptr<FabricSession> fabric_session(Client& client, const std::string& address, u64 bytes);
 runtime::Task<Result<Reply>> call_by_fabric(std::shared_ptr<FabricSession> session, u16 method, Buffer body,
                                             Buffer payload, u64 reply_bytes, runtime::Duration timeout);
-runtime::Task<Result<Reply>> call_protected(Client& client, std::string address, u16 method, Buffer body,
-                                            Buffer payload, runtime::Duration timeout, Protection protection);
+runtime::Task<Result<Reply>> call_any_reactor(Client& client, std::string address, u16 method, Buffer body,
+ Buffer payload, runtime::Duration timeout, u64 bytes, Protection protection);
 template <class R>
 runtime::Task<Result<TypedReply<R>>> decode_reply(runtime::Task<Result<Reply>> call) {
   Reply reply = co_await std::move(call);
@@ -22,7 +22,8 @@ runtime::Task<Result<TypedReply<R>>> decode_reply(runtime::Task<Result<Reply>> c
 }
 }  // namespace detail
 
-// Like call(), but by RDMA if M has bulk_bytes() and both ends can. Without a payload, bulk_bytes() is the
+// Like call(), but if M has bulk_bytes(), any reactor of the peer may serve it, and it goes by RDMA if both ends
+// can. Without a payload, bulk_bytes() is the
 // size of the reply's, and the handler may run twice. `protection` is the least that this payload needs on
 // TCP.
 template <class M>
@@ -35,12 +36,12 @@ runtime::Task<Result<TypedReply<typename M::Reply>>> transfer(Client& client, st
       return detail::decode_reply<typename M::Reply>(
           detail::call_by_fabric(std::move(session), M::kMethod, wire::encode(message), payload,
                                  payload.empty() ? bytes : 0, timeout));
-    if (protection != Protection::tls && bytes >= kBulkBytes)
-      return detail::decode_reply<typename M::Reply>(
-          detail::call_protected(client, std::move(address), M::kMethod, wire::encode(message),
-                                 std::move(payload), timeout, protection));
+    return detail::decode_reply<typename M::Reply>(
+        detail::call_any_reactor(client, std::move(address), M::kMethod, wire::encode(message),
+                                 std::move(payload), timeout, bytes, protection));
+  } else {
+    return call(client, std::move(address), std::move(message), timeout, std::move(payload));
   }
-  return call(client, std::move(address), std::move(message), timeout, std::move(payload));
 }
 
 }  // namespace claudefs::net

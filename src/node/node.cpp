@@ -74,7 +74,11 @@ Node::Node(runtime::Env& env, Options options)
       incarnation_(env.random().between(1, ~u64{0})) {
   if (!options_.split.figures) options_.split.figures = std::make_shared<meta::SplitFigures>();
 }
-Node::~Node() = default;
+Node::~Node() {
+  background_.reset();
+  reactors_.destroy_servers();
+  if (nodes_) nodes_->on_change({});
+}
 
 std::string Node::address_of(NodeId node) const { return nodes_ ? nodes_->address_of(node) : std::string(); }
 std::string Node::address() const { return server_->address(); }
@@ -153,7 +157,7 @@ bool Node::is_space_short() const {
 }
 
 runtime::Task<Result<void>> Node::start() {
-  client_ = net::Client::create(env_, identity(), &methods_);
+  co_await reactors_.start();
   for (const cluster::NodeSpec& node : options_.spec.nodes) client_->expect(node.address, node.id);
   founding_ = std::make_unique<Founding>(env_, options_.spec, options_.self, *client_);
   // Check this before anything is written, so that a wrong node number leaves no trace.
@@ -176,15 +180,17 @@ runtime::Task<Result<void>> Node::start() {
 runtime::Task<Result<void>> Node::open_stores() {
   const store::DeviceDirectories& directories = options_.directories;
   devices_ = co_await store::open_devices(env_, directories, owner());
-  co_await keys_.unlock(identity());
+  co_await keys_.unlock(identity(reactors_.main()));
   co_await check_logs(env_, options_);
   *format_ = devices_.format();
+  publish_view();
   data_disks_ = std::make_unique<DataDisks>(env_, devices_.disks, !directories.has_fast());
   co_await size_devices();
   co_await keys_.prepare(*client_);
   kv_ = co_await options_.open_kv(env_, directories.metadata());
   nodes_ = co_await cluster::NodeList::open(*kv_, options_.spec);
-  *known_nodes_ = nodes_;
+  nodes_->on_change([this] { publish_view(); });
+  publish_view();
   // The first release knows no births, and says that of all its clusters.
   if (options_.reads == 1) co_await nodes_->learn(cluster::ToldNodes{{}, net::Birth::first_release});
   co_await founding_->complete(nodes_);
@@ -337,8 +343,7 @@ runtime::Task<Result<void>> Node::start_serving() {
     log::warn("server",
               "the old default of --listen is ignored: others could not reach this node there; remove it",
               {log::kv("listen", options_.listen), log::kv("address", at)});
-  server_ = co_await net::Server::start(env_, at, identity(), methods_);
-  client_->call_self_by(*server_);
+  co_await reactors_.serve(at);
   co_await restore_client_rights(*kv_, *server_);
   if (!raft_->is_whole()) {
     while (shards().is_checking_index()) co_await env_.executor().sleep(10ms);
@@ -410,18 +415,26 @@ runtime::Task<Result<void>> Node::add_shards() {
   co_return Result<void>();
 }
 
-net::Identity Node::identity() const {
+void Node::publish_view() {
+  NodeView view;
+  if (nodes_) view = {nodes_->map(), nodes_->birth()};
+  view.format = *format_;
+  reactors_.main().view.publish(std::move(view));
+}
+
+// Connections may outlive the node, so these functions own what they use.
+net::Identity Node::identity(const NodeReactor& reactor) const {
+  const runtime::Published<NodeView>& view = reactor.view;
   net::Identity out{options_.spec.id, options_.self, options_.spec.secret, options_.reads,
-                    [format = format_] { return *format; }};
+                    [view] { return view->format; }};
   out.tls = options_.spec.tls_only ? net::Identity::Tls::required : options_.tls;
-  // Connections come and go before the list is read and after it is destroyed.
-  out.tls_only = [nodes = known_nodes_] { return *nodes && (*nodes)->map().tls_only; };
-  out.min_client_level = [nodes = known_nodes_] { return *nodes ? (*nodes)->map().min_client_level : 1; };
-  out.is_revoked = [nodes = known_nodes_](const net::Subject& subject) {
-    return *nodes && (*nodes)->map().is_revoked(subject.client);
+  out.tls_only = [view] { return view->map.tls_only; };
+  out.min_client_level = [view] { return view->map.min_client_level; };
+  out.is_revoked = [view](const net::Subject& subject) { return view->map.is_revoked(subject.client); };
+  out.birth = [view] { return view->birth; };
+  out.met_stranger = [strangers = strangers_, &main = env_.executor()](NodeId node) {
+    main.post_remote([strangers, node, &main] { strangers->met(node, main.now()); });
   };
-  out.birth = [nodes = known_nodes_] { return *nodes ? (*nodes)->birth() : net::Birth::none; };
-  out.met_stranger = [strangers = strangers_, &env = env_](NodeId node) { strangers->met(node, env.now()); };
   return out;
 }
 
@@ -429,6 +442,7 @@ runtime::Task<Result<void>> Node::raise_format(u32 format) {
   if (format <= *format_) co_return Result<void>();
   devices_ = co_await store::raise_format(env_, options_.directories, devices_, format);
   *format_ = format;
+  publish_view();
   log::info("server", "this node's directories have a newer format; older releases refuse to start there",
             {log::kv("format", format)});
   co_return Result<void>();
@@ -460,7 +474,7 @@ runtime::Task<void> Node::stop() {
   if (fast_watch_) co_await fast_watch_->stop();
   // Requests to shards without a leader must not delay the shutdown.
   if (router_) router_->set_give_up_after(10ms);
-  if (server_) co_await server_->stop();
+  co_await reactors_.stop_serving();
   if (data_) co_await data_->stop();
   if (service_) {
     const Result<void> saved = co_await service_->checkpoint();
@@ -468,7 +482,7 @@ runtime::Task<void> Node::stop() {
     co_await service_->stop();
   }
   if (raft_) co_await raft_->stop();
-  if (client_) co_await client_->stop();
+  co_await reactors_.stop();
   if (journal_) co_await journal_->stop();
   if (data_disks_) co_await data_disks_->stop();
 }

@@ -16,6 +16,7 @@
 #include "node/key_service.h"
 #include "node/level_keeper.h"
 #include "node/metadata_copier.h"
+#include "node/node_reactors.h"
 #include "node/object_store_keeper.h"
 #include "qos/service.h"
 #include "raft/host.h"
@@ -120,7 +121,8 @@ class Node {
   u32 level() const { return levels_->level(); }
 
  private:
-  net::Identity identity() const;
+  net::Identity identity(const NodeReactor& reactor) const;
+  void publish_view();
   store::Owner owner() const { return {options_.spec.id, options_.self, options_.reads}; }
   runtime::Task<Result<void>> raise_format(u32 format);
   void keep_level();
@@ -142,7 +144,6 @@ class Node {
   runtime::Env& env_;
   Options options_;
   std::shared_ptr<cluster::AgreedClock> clock_;
-  net::MethodTable methods_;
   meta::OperationTable table_;
   store::Devices devices_;
   u64 fast_total_ = 0;  // 0: there is no fast device
@@ -150,17 +151,16 @@ class Node {
   u64 raft_file_bytes_ = 0;
   const u64 incarnation_;
   const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();  // shared with connections
-  // Shared with connections, which refuse nodes that do not read it.
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
   KeyService keys_{*this};
   std::unique_ptr<store::Kv> kv_;
   std::shared_ptr<cluster::NodeList> nodes_;
-  // The same, once it is open, for connections: they exist before and after it.
-  const std::shared_ptr<std::shared_ptr<cluster::NodeList>> known_nodes_ =
-      std::make_shared<std::shared_ptr<cluster::NodeList>>();
   std::unique_ptr<store::Journal> journal_;
   std::unique_ptr<DataDisks> data_disks_;
-  std::unique_ptr<net::Client> client_;
+  NodeReactors reactors_{env_, [this](const NodeReactor& reactor) { return identity(reactor); }};
+  net::MethodTable& methods_ = reactors_.main().methods;
+  const std::unique_ptr<net::Client>& client_ = reactors_.main().client;
+  const std::unique_ptr<net::Server>& server_ = reactors_.main().server;
   std::unique_ptr<Founding> founding_;
   std::unique_ptr<raft::Host> raft_;
   std::unique_ptr<cluster::Router> router_;
@@ -175,7 +175,6 @@ class Node {
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;
-  std::unique_ptr<net::Server> server_;
   std::optional<runtime::Scope> background_;
 };
 

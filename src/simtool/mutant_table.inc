@@ -285,6 +285,8 @@
 {"net_fabric_key_outlives_call", "net: a buffer stays exposed to RDMA after its call"},
 {"net_fabric_trusts_bytes", "net: an RDMA transfer is accepted without authentication"},
 {"net_payload_tag_ignored", "net: a payload outside TLS is accepted without authentication"},
+{"net_proxy_ends_with_request", "net: a reactor cannot call back the sender of a forwarded request"},
+{"net_renewal_stays_on_its_reactor", "net: the other reactors of a client keep its old certificate"},
 {"net_speaks_to_anybody", "net: another node than the expected one gets its messages"},
 {"new_leader_does_not_wait", "meta: a new leader serves before old leases are known or over"},
 {"nfs_acl_denies_nothing", "nfs: a list allows to all what one is denied"},

@@ -88,6 +88,8 @@ constexpr UnitTest kUnitTests[] = {
     {"node_copy_takes_shared_objects", "test_node", "KeptCopies.ACopyThatGoesLeavesWhatOthersName", true},
     {"net_speaks_to_anybody", "test_net", "Rpc.AnotherNodeThanTheExpectedOneIsNotSpokenTo", true},
     {"net_fabric_trusts_bytes", "test_net", "FabricCalls.EachFault*", true},
+    {"net_proxy_ends_with_request", "test_net", "SimulatedDispatch.AForwardedChannel*", true},
+    {"net_renewal_stays_on_its_reactor", "test_net", "SimulatedDispatch.Renewal*", true},
     {"net_anybody_calls", "test_net", "Tls.AnEnrolledClientMayCallWhatIsOpenedToIt", true},
     {"meta_token_", "test_meta", "Clients.*", true},
     {"meta_client_leaves_volume", "test_meta", "Guard.*", true},

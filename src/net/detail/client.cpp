@@ -1,93 +1,177 @@
 #include <algorithm>
 
+#include "base/mutant.h"
+#include "net/client_reactors.h"
 #include "net/detail/fabric_dialer.h"
 #include "net/detail/own_channel.h"
 #include "net/detail/peer.h"
 #include "net/transfer.h"
+#include "runtime/owner.h"
 #include "runtime/trace.h"
 
 namespace claudefs::net {
 namespace {
 
+using detail::Destination;
 using runtime::Task;
 
-// In a large cluster one bulk connection to each node keeps all reactors busy.
-constexpr std::size_t kBulkPerReactor = 4;
+// In a large cluster one bulk connection to each node is enough.
+constexpr std::size_t kBulkPerClient = 32;
 constexpr std::size_t kMaxBulkPerPeer = 8;
+
+class ClientImpl;
+
+// What the clients of one factory share.
+class ClientFamily final : public ClientFactory, public std::enable_shared_from_this<ClientFamily> {
+ public:
+  ClientFamily(Identity self, Limits limits)
+      : self_(std::move(self)), limits_(limits), tls_(detail::tls_of(self_)) {}
+  std::unique_ptr<Client> create(runtime::Env& env, const MethodTable* methods,
+                                 std::optional<Identity> self) override;
+  void leave(const std::shared_ptr<ClientImpl*>& member);
+  void expect(const ClientImpl* from, const std::string& address, NodeId node);
+  void renew(const ClientImpl* from, std::shared_ptr<const detail::TlsSettings> tls);
+  Result<std::shared_ptr<const detail::TlsSettings>> tls();
+
+ private:
+  struct Member {
+    runtime::Executor* executor;
+    std::shared_ptr<ClientImpl*> client;  // only its reactor changes it, to null, and only after leave()
+  };
+  void tell_others(const ClientImpl* from, const std::function<void(ClientImpl&)>& news);
+
+  const Identity self_;
+  const Limits limits_;
+  const std::shared_ptr<std::atomic<Birth>> birth_ = std::make_shared<std::atomic<Birth>>(Birth::none);
+  runtime::ThreadLock lock_;  // for the rest
+  Result<std::shared_ptr<const detail::TlsSettings>> tls_;
+  std::map<std::string, NodeId> expected_;
+  std::vector<Member> members_;
+  bool has_first_ = false;
+};
+
+class PartitionView final : public Client {
+ public:
+  PartitionView(ClientImpl& client, Partition partition) : client_(client), partition_(partition) {}
+  Task<Result<Reply>> call(std::string address, u16 method, Buffer body, Buffer payload,
+                           runtime::Duration timeout) override;
+  Task<Result<void>> send(std::string address, u16 method, Buffer body, runtime::Duration timeout) override;
+  Task<void> stop() override { co_return; }
+
+ private:
+  ClientImpl& client_;
+  Partition partition_;
+};
 
 class ClientImpl final : public Client {
  public:
-  explicit ClientImpl(std::shared_ptr<detail::Context> context)
-      : context_(std::move(context)), handlers_(context_->env.executor()) {
+  ClientImpl(std::shared_ptr<detail::Context> context, std::shared_ptr<ClientFamily> family, bool is_first)
+      : context_(std::move(context)),
+        family_(std::move(family)),
+        is_first_(is_first),
+        owner_(context_->env),
+        own_reactors_(runtime::reactors_of(context_->env).count()),
+        handlers_(context_->env.executor()) {
     dials_.emplace(context_->env.executor());
     const runtime::Transport& transport = runtime::transport_of(context_->env);
     if (transport.fabric || transport.unused.any()) fabric_.emplace(context_->env);
+    views_.reserve(kPartitions);
+    for (u8 partition = 0; partition < kPartitions; ++partition) views_.emplace_back(*this, Partition{partition});
   }
   ~ClientImpl() override {
+    family_->leave(membership_);
+    *membership_ = nullptr;
     for (const auto& [address, peer] : peers_) peer->stop(true);
   }
   Birth birth() const override { return context_->birth(); }
   Stats stats() const override { return context_->stats; }
+  const std::shared_ptr<ClientFamily>& family() const { return family_; }
+  const std::shared_ptr<ClientImpl*>& membership() const { return membership_; }
+  Client& view(Partition partition) { return views_.at(partition.value); }
 
   Task<Result<Reply>> call(std::string address, u16 method, Buffer body, Buffer payload,
                            runtime::Duration timeout) override {
+    return call_to({}, address, method, std::move(body), std::move(payload), timeout);
+  }
+  Task<Result<Reply>> call_to(Destination to, const std::string& address, u16 method, Buffer body,
+                              Buffer payload, runtime::Duration timeout) {
     const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
     const std::shared_ptr<detail::Peer>& peer = peer_of(address);
     if (is_self(*peer))
-      return detail::OwnChannel::call_until(own_, method, std::move(body), std::move(payload), deadline);
-    if (fabric_ && peer->is_open()) fabric_->report_unused_paths(peer->connection());
-    if (peer->is_open())
-      return detail::Connection::call_until(peer->connection(), method, std::move(body), std::move(payload),
-                                            deadline);
-    return detail::Peer::call_until(peer, method, std::move(body), std::move(payload), deadline);
+      return detail::OwnChannel::call_until(own_, own_reactor_for(to), method, std::move(body),
+                                            std::move(payload), deadline);
+    std::shared_ptr<detail::Connection> connection = peer->open_to(to);
+    if (!connection)
+      return detail::Peer::call_until(peer, to, method, std::move(body), std::move(payload), deadline);
+    if (fabric_ && !to) fabric_->report_unused_paths(connection);
+    return detail::Connection::call_until(std::move(connection), method, std::move(body), std::move(payload),
+                                          deadline);
+  }
+
+  Task<Result<void>> send(std::string address, u16 method, Buffer body, runtime::Duration timeout) override {
+    return send_to({}, address, method, std::move(body), timeout);
+  }
+  Task<Result<void>> send_to(Destination to, const std::string& address, u16 method, Buffer body,
+                             runtime::Duration timeout) {
+    const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
+    const std::shared_ptr<detail::Peer>& peer = peer_of(address);
+    if (is_self(*peer))
+      return detail::OwnChannel::send_until(own_, own_reactor_for(to), method, std::move(body), deadline);
+    if (std::shared_ptr<detail::Connection> connection = peer->open_to(to))
+      return detail::Connection::send_until(std::move(connection), method, std::move(body), deadline);
+    return detail::Peer::send_until(peer, to, method, std::move(body), deadline);
   }
 
   Task<Result<Reply>> call_bulk(std::string address, u16 method, Buffer body, Buffer payload,
                                 runtime::Duration timeout) override {
-    const std::shared_ptr<detail::Connection> connection = connection_for_bulk(address);
-    if (!connection) return call(std::move(address), method, std::move(body), std::move(payload), timeout);
-    return connection->call(method, std::move(body), std::move(payload), timeout);
+    return transfer(address, method, std::move(body), std::move(payload), timeout, true, Protection::tls);
   }
-
-  // Null while there is no connection.
-  std::shared_ptr<detail::Connection> connection_for_bulk(const std::string& address) {
+  // Any reactor of the peer may serve it.
+  Task<Result<Reply>> transfer(const std::string& address, u16 method, Buffer body, Buffer payload,
+                               runtime::Duration timeout, bool is_large, Protection protection) {
     detail::Peer& peer = *peer_of(address);
-    if (is_self(peer) || !peer.is_open()) return nullptr;
-    const std::size_t reactors = context_->env.network().io_reactors();
-    if (fabric_) fabric_->report_unused_paths(peer.connection());
-    if (reactors == 0) return peer.connection();
-    return peer.bulk_connection(std::clamp<std::size_t>(kBulkPerReactor * reactors / peers_.size(), 1,
-                                                        std::min(reactors, kMaxBulkPerPeer)));
+    if (is_self(peer)) return own_->call(method, std::move(body), std::move(payload), timeout);
+    std::shared_ptr<detail::Connection> connection =
+        is_large ? peer.for_large_transfer(bulk_connections(peer)) : peer.for_small_transfer();
+    if (!connection) return call_to({}, address, method, std::move(body), std::move(payload), timeout);
+    if (protection == Protection::tls || runtime::is_traced())
+      return connection->call(method, std::move(body), std::move(payload), timeout);
+    return detail::Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
+                                        detail::deadline_after(context_->env.executor(), timeout), protection);
   }
-  runtime::Executor& executor() { return context_->env.executor(); }
 
   std::shared_ptr<detail::FabricSession> fabric_session(const std::string& address, u64 bytes) {
     if (!fabric_) return nullptr;
     detail::Peer& peer = *peer_of(address);
-    return is_self(peer) || !peer.is_open() ? nullptr : fabric_->session(peer.connection(), bytes);
-  }
-
-  Task<Result<void>> send(std::string address, u16 method, Buffer body, runtime::Duration timeout) override {
-    const runtime::Instant deadline = detail::deadline_after(context_->env.executor(), timeout);
-    const std::shared_ptr<detail::Peer>& peer = peer_of(address);
-    if (is_self(*peer)) return detail::OwnChannel::send_until(own_, method, std::move(body), deadline);
-    if (peer->is_open())
-      return detail::Connection::send_until(peer->connection(), method, std::move(body), deadline);
-    return detail::Peer::send_until(peer, method, std::move(body), deadline);
+    const std::shared_ptr<detail::Connection> main = is_self(peer) ? nullptr : peer.open_to({});
+    if (main) fabric_->report_unused_paths(main);
+    return main ? fabric_->session(main, bytes) : nullptr;
   }
 
   Result<void> renew(const Credentials& enrolled) override {
+    TRY_ASSIGN(std::shared_ptr<const detail::TlsSettings> tls, detail::TlsSettings::create(enrolled));
+    family_->renew(this, std::move(tls));
+    take_renewal();
+    return {};
+  }
+  void take_renewal() {
     const std::shared_ptr<const detail::TlsSettings> before = context_->tls.value_or(nullptr);
-    TRY_ASSIGN(context_->tls, detail::TlsSettings::create(enrolled));
-    if (!before || before->newest_authority() == (*context_->tls)->newest_authority()) return {};
+    context_->tls = family_->tls();
+    if (!before || before->newest_authority() == (*context_->tls)->newest_authority()) return;
     // Nodes see only from new connections that this client is ready for the next authority.
     for (const auto& [address, peer] : peers_)
       peer->disconnect({Errc::connection_lost, "the cluster has a new authority"});
-    return {};
   }
 
-  void expect(const std::string& address, NodeId node) override { peer_of(address)->expect(node); }
+  void expect(const std::string& address, NodeId node) override {
+    peer_of(address)->expect(node);
+    if (is_first_) family_->expect(this, address, node);
+  }
   void call_self_by(Server& server) override { own_ = server.own_channel(); }
+  unsigned reactors_at(const std::string& address) {
+    const detail::Peer& peer = *peer_of(address);
+    return is_self(peer) ? own_->reactors() : peer.reactors();
+  }
 
   Task<void> stop() override {
     handlers_.stop_accepting();
@@ -99,6 +183,7 @@ class ClientImpl final : public Client {
   }
 
   const std::shared_ptr<detail::Peer>& peer_of(const std::string& address) {
+    owner_.check();
     std::shared_ptr<detail::Peer>& peer = peers_[address];
     if (!peer) {
       peer = std::make_shared<detail::Peer>(context_, address, dials_ ? &*dials_ : nullptr, handlers_);
@@ -110,14 +195,78 @@ class ClientImpl final : public Client {
   bool is_self(const detail::Peer& peer) const {
     return own_ != nullptr && peer.expected() != NodeId{} && peer.expected() == context_->self.node;
   }
+  unsigned own_reactor_for(Destination to) const { return to ? reactor_of(*to, own_->reactors()) : 0; }
+  // Together, the clients of this process's reactors can keep all reactors of the peer busy.
+  std::size_t bulk_connections(const detail::Peer& peer) const {
+    if (own_reactors_ == 1 && peer.reactors() == 1) return 0;
+    const std::size_t share = (peer.reactors() - 1 + own_reactors_ - 1) / own_reactors_;
+    return std::clamp<std::size_t>(std::min(share, kBulkPerClient / peers_.size()), 1, kMaxBulkPerPeer);
+  }
 
   std::shared_ptr<detail::Context> context_;
+  const std::shared_ptr<ClientFamily> family_;
+  const std::shared_ptr<ClientImpl*> membership_ = std::make_shared<ClientImpl*>(this);
+  const bool is_first_;
+  const runtime::Owner owner_;
+  const unsigned own_reactors_;
+  std::vector<PartitionView> views_;
   std::shared_ptr<detail::OwnChannel> own_;
   std::map<std::string, std::shared_ptr<detail::Peer>> peers_;
   std::optional<runtime::Scope> dials_;  // none after stop()
   std::optional<detail::FabricDialer> fabric_;
   runtime::Scope handlers_;
 };
+
+Task<Result<Reply>> PartitionView::call(std::string address, u16 method, Buffer body, Buffer payload,
+                                        runtime::Duration timeout) {
+  return client_.call_to(partition_, address, method, std::move(body), std::move(payload), timeout);
+}
+
+Task<Result<void>> PartitionView::send(std::string address, u16 method, Buffer body,
+                                       runtime::Duration timeout) {
+  return client_.send_to(partition_, address, method, std::move(body), timeout);
+}
+
+std::unique_ptr<Client> ClientFamily::create(runtime::Env& env, const MethodTable* methods,
+                                             std::optional<Identity> self) {
+  const std::lock_guard lock(lock_);
+  auto context = std::make_shared<detail::Context>(env, self ? std::move(*self) : self_, methods, limits_, tls_);
+  context->first_birth = birth_;
+  auto client = std::make_unique<ClientImpl>(std::move(context), shared_from_this(), !std::exchange(has_first_, true));
+  for (const auto& [address, node] : expected_) client->peer_of(address)->expect(node);
+  members_.push_back({&env.executor(), client->membership()});
+  return client;
+}
+
+void ClientFamily::leave(const std::shared_ptr<ClientImpl*>& member) {
+  const std::lock_guard lock(lock_);
+  std::erase_if(members_, [&](const Member& each) { return each.client == member; });
+}
+
+void ClientFamily::expect(const ClientImpl* from, const std::string& address, NodeId node) {
+  const std::lock_guard lock(lock_);
+  if (std::exchange(expected_[address], node) != node)
+    tell_others(from, [address, node](ClientImpl& client) { client.expect(address, node); });
+}
+
+void ClientFamily::renew(const ClientImpl* from, std::shared_ptr<const detail::TlsSettings> tls) {
+  const std::lock_guard lock(lock_);
+  tls_ = std::move(tls);
+  if (!CFS_MUTANT(net_renewal_stays_on_its_reactor)) tell_others(from, &ClientImpl::take_renewal);
+}
+
+Result<std::shared_ptr<const detail::TlsSettings>> ClientFamily::tls() {
+  const std::lock_guard lock(lock_);
+  return tls_;
+}
+
+void ClientFamily::tell_others(const ClientImpl* from, const std::function<void(ClientImpl&)>& news) {
+  for (const Member& member : members_)
+    if (*member.client != from)
+      member.executor->post_remote([client = member.client, news] {
+        if (*client != nullptr) news(**client);
+      });
+}
 
 }  // namespace
 
@@ -127,15 +276,15 @@ std::shared_ptr<detail::FabricSession> detail::fabric_session(Client& client, co
   return real == nullptr ? nullptr : real->fabric_session(address, bytes);
 }
 
-Task<Result<Reply>> detail::call_protected(Client& client, std::string address, u16 method, Buffer body,
-                                           Buffer payload, runtime::Duration timeout, Protection protection) {
-  auto* const real = dynamic_cast<ClientImpl*>(&client);
-  std::shared_ptr<Connection> connection =
-      real == nullptr || runtime::is_traced() ? nullptr : real->connection_for_bulk(address);
-  if (!connection)
-    return client.call_bulk(std::move(address), method, std::move(body), std::move(payload), timeout);
-  return Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
-                              deadline_after(real->executor(), timeout), protection);
+Task<Result<Reply>> detail::call_any_reactor(Client& client, std::string address, u16 method, Buffer body,
+                                             Buffer payload, runtime::Duration timeout, u64 bytes,
+                                             Protection protection) {
+  const bool is_large = bytes >= kBulkBytes;
+  if (auto* const real = dynamic_cast<ClientImpl*>(&client))
+    return real->transfer(address, method, std::move(body), std::move(payload), timeout, is_large,
+                          is_large ? protection : Protection::tls);
+  const auto how = is_large ? &Client::call_bulk : &Client::call;
+  return (client.*how)(std::move(address), method, std::move(body), std::move(payload), timeout);
 }
 
 std::shared_ptr<detail::Peer> detail::find_peer(Client& client, const std::string& address) {
@@ -143,10 +292,24 @@ std::shared_ptr<detail::Peer> detail::find_peer(Client& client, const std::strin
   return real == nullptr ? nullptr : real->peer_of(address);
 }
 
+Client& to_partition(Client& client, Partition partition) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  return real == nullptr ? client : real->view(partition);
+}
+
+unsigned reactors_at(Client& client, const std::string& address) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  return real == nullptr ? 1 : real->reactors_at(address);
+}
+
+std::shared_ptr<ClientFactory> factory_of(Client& client) {
+  auto* const real = dynamic_cast<ClientImpl*>(&client);
+  return real == nullptr ? nullptr : real->family();
+}
+
 std::unique_ptr<Client> Client::create(runtime::Env& env, Identity self, const MethodTable* methods,
                                        Limits limits) {
-  return std::make_unique<ClientImpl>(
-      std::make_shared<detail::Context>(env, std::move(self), methods, limits));
+  return std::make_shared<ClientFamily>(std::move(self), limits)->create(env, methods, {});
 }
 
 }  // namespace claudefs::net

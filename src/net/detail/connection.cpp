@@ -30,7 +30,6 @@ u32 deadline_ms(Instant deadline, Instant now) {
 }
 }  // namespace
 
-namespace {
 Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self) {
   if (self.tls == Identity::Tls::off) return nullptr;
   if (self.guest_of) return TlsSettings::create_guest(*self.guest_of);
@@ -45,10 +44,10 @@ Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self) {
   credentials.key = key;
   return TlsSettings::create(credentials);
 }
-}  // namespace
 
-Context::Context(runtime::Env& e, Identity s, const MethodTable* m, Limits l)
-    : env(e), self(std::move(s)), methods(m), limits(l), tls(tls_of(self)) {}
+Context::Context(runtime::Env& e, Identity s, const MethodTable* m, Limits l,
+ Result<std::shared_ptr<const TlsSettings>> t)
+    : env(e), self(std::move(s)), methods(m), limits(l), tls(std::move(t)) {}
 
 Connection::Connection(std::shared_ptr<Context> context, std::unique_ptr<runtime::Stream> stream, Side side,
                        runtime::Scope& handlers)
@@ -73,6 +72,17 @@ Connection::~Connection() {
 Task<void> Connection::ended() {
   while (state_ != State::closed) co_await closed_.wait();
   co_await io_.join();
+}
+
+Task<bool> Connection::close_when_idle(Duration period) {
+  while (is_open()) {
+    used_ = false;
+    if (co_await closed_.wait_until(executor_.now() + period) || !is_open() || used_ || !is_quiet()) continue;
+    CFS_PROBE(net_idle_connection_closes, "an idle connection is closed");
+    close({Errc::connection_lost, stream_->peer() + ": closed because it was idle"});
+    co_return true;
+  }
+  co_return false;
 }
 
 void Connection::close(Error why) {
@@ -111,7 +121,9 @@ Task<void> Connection::read_loop() {
       ++context_->stats.frames_received;
       dispatch(std::move(**frame));
     } else {
-      Result<std::size_t> got = co_await read_for(reader_, *stream_, bypass_);
+      Task<Result<std::size_t>> reading =
+          reader_.wants_bypass() ? terms_.bypass->read_bypassed(reader_.space()) : stream_->read(reader_.space());
+      Result<std::size_t> got = co_await std::move(reading);
       if (!got) {
         close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), got.error().text)});
       } else if (*got == 0) {
@@ -119,27 +131,11 @@ Task<void> Connection::read_loop() {
       } else {
         ++context_->stats.reads;
         context_->stats.bytes_received += *got;
-        heard_ = true;
+        if (terms_.bulk) context_->stats.bulk_bytes += *got;
+        heard_ = used_ = true;
         reader_.filled(*got);
       }
     }
-  }
-}
-
-Task<void> Connection::receive_loop() {
-  const runtime::Span untraced("", nullptr);
-  while (state_ == State::open) {
-    Result<RemoteStream::Received> got = co_await remote_->receive();
-    if (!got)
-      co_return close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), got.error().text)});
-    Stats& stats = context_->stats;
-    stats.reads += got->reads;
-    stats.bytes_received += got->bytes;
-    stats.bulk_bytes += got->bytes;
-    stats.frames_received += got->frames.size();
-    heard_ = true;
-    for (Frame& frame : got->frames)
-      if (state_ == State::open) dispatch(std::move(frame));
   }
 }
 
@@ -191,26 +187,25 @@ void Connection::start_handler(Frame frame) {
     frame.header.method = inner->method;
     frame.body = std::move(inner->body);
   }
-  const MethodTable::Row* row = context_->methods ? context_->methods->find(header.method) : nullptr;
-  if (row == nullptr) row = context_->transport_methods.find(header.method);
-  if (row == nullptr)
-    return refuse_call(Errc::unsupported,
-                       fmt::format("method {:#06x} is not known here; upgrade", header.method));
-  if (subject_->kind < row->least && !CFS_MUTANT(net_anybody_calls))
-    return refuse_call(Errc::access_denied,
-                       fmt::format("{} may not call method {:#06x}", name_of(*subject_), header.method));
-  if (handlers_ == nullptr || !handlers_->accepting()) return refuse_call(Errc::unavailable, "shutting down");
-  if (serving_ >= context_->limits.calls_in_flight)
-    return refuse_call(Errc::overloaded, fmt::format("{} calls of this connection are under way", serving_));
   Request request{.method = header.method,
                   .body = std::move(frame.body),
                   .payload = std::move(frame.payload),
                   .deadline = header.deadline_ms == 0
                                   ? Instant::never()
                                   : executor_.now() + std::chrono::milliseconds(header.deadline_ms),
-                  .peer = peer_,
-                  .from = subject_,
+                  .peer = terms_.peer,
+                  .from = terms_.subject,
                   .channel = weak_from_this()};
+  const MethodTable::Row* row = context_->transport_methods.find(header.method);
+  if (row == nullptr && context_->dispatcher)
+    row = context_->dispatcher->row_for(request);
+  else if (row == nullptr && context_->methods != nullptr)
+    row = context_->methods->find(header.method);
+  if (Result<void> callable = check_callable(row, request); !callable)
+    return refuse_call(callable.error().code, callable.error().text);
+  if (handlers_ == nullptr || !handlers_->accepting()) return refuse_call(Errc::unavailable, "shutting down");
+  if (serving_ >= context_->limits.calls_in_flight)
+    return refuse_call(Errc::overloaded, fmt::format("{} calls of this connection are under way", serving_));
   ++serving_;
   ++context_->stats.calls_served;
   handlers_->spawn(serve(shared_from_this(), row, header.call, std::move(request), traced,
@@ -239,11 +234,12 @@ Task<void> Connection::serve(std::shared_ptr<Connection> self, const MethodTable
 
 void Connection::send(FrameType type, u64 call, u16 method, u32 deadline, const Buffer& body,
                       const Buffer& payload, Protection protection) {
-  if (bypass_ == nullptr) protection = Protection::tls;
+  if (terms_.bypass == nullptr) protection = Protection::tls;
   queue_.push(
       {.type = type, .call = call, .method = method, .deadline_ms = deadline, .protection = protection}, body,
       payload);
   ++context_->stats.frames_sent;
+  used_ = true;
   wake_writer_.notify_one();
 }
 
@@ -257,12 +253,11 @@ Task<Result<void>> Connection::write_queued() {
   Stats& stats = context_->stats;
   ++stats.writes;
   stats.bytes_sent += queue_.taken_bytes();
-  if (remote_ != nullptr) stats.bulk_bytes += queue_.taken_bytes();
+  if (terms_.bulk) stats.bulk_bytes += queue_.taken_bytes();
   if (bypassed.empty()) return stream_->write(std::move(pieces));
   CFS_PROBE(net_payload_bypasses_tls, "a payload is sent outside TLS");
   for (const BypassedPiece& piece : bypassed) stats.bypassed_bytes += pieces[piece.index].size();
-  return remote_ != nullptr ? remote_->write_mixed(std::move(pieces), std::move(bypassed))
-                            : bypass_->write_mixed(std::move(pieces), std::move(bypassed));
+  return terms_.bypass->write_mixed(std::move(pieces), std::move(bypassed));
 }
 
 Task<void> Connection::write_loop() {

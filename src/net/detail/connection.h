@@ -5,10 +5,12 @@
 // is never a frame that the connection's destructor would destroy.
 #pragma once
 
+#include <atomic>
+
 #include "net/detail/call_table.h"
 #include "net/detail/frame_reader.h"
 #include "net/detail/handshake.h"
-#include "net/detail/remote_stream.h"
+#include "net/detail/reactor_dispatcher.h"
 #include "net/detail/send_queue.h"
 #include "net/link.h"
 #include "net/rpc.h"
@@ -17,26 +19,63 @@
 
 namespace claudefs::net::detail {
 
+// Null without TLS.
+Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self);
+
 // What all connections of a Server or Client share.
 struct Context {
-  Context(runtime::Env& env, Identity self, const MethodTable* methods, Limits limits);
+  Context(runtime::Env& env, Identity self, const MethodTable* methods, Limits limits,
+ Result<std::shared_ptr<const TlsSettings>> tls);
   bool speaks_tls() const { return self.tls != Identity::Tls::off; }
   // May speak without TLS to a peer that proves that it knows the secret.
   bool speaks_plain() const {
     return self.tls != Identity::Tls::required && !self.secret.empty() && !(self.tls_only && self.tls_only());
   }
-  Birth birth() const { return self.birth ? self.birth() : first_birth; }
+  Birth birth() const { return self.birth ? self.birth() : first_birth->load(); }
 
   runtime::Env& env;
   Identity self;
-  Birth first_birth = Birth::none;  // that a node has said
+  // That a node has said to any client of one factory.
+  std::shared_ptr<std::atomic<Birth>> first_birth = std::make_shared<std::atomic<Birth>>(Birth::none);
   const MethodTable* methods;       // null: no request is answered
   Limits limits;
   Stats stats;
   Result<std::shared_ptr<const TlsSettings>> tls;
-  ClientRights rights;  // see override_rights()
+  runtime::Published<ClientRights> rights;  // see override_rights()
   LinkAcceptor accept_link;
   MethodTable transport_methods;  // that a server answers besides `methods`
+  std::shared_ptr<ReactorDispatcher> dispatcher;  // of a server
+};
+
+// What a hello has settled.
+struct Terms {
+  NodeId peer{};
+  std::shared_ptr<const Subject> subject;  // what a certificate has proved; without TLS, the secret
+  WallTime certificate_ends{};
+  bool uses_tls = false;
+  bool uses_next_authority = false;
+  TlsStream* bypass = nullptr;  // the stream, while both sides offer payloads outside TLS
+  Birth said_birth = Birth::none;
+  Birth peer_birth = Birth::none;
+  std::string peer_release;
+  u32 peer_reads = 1;
+  u32 peer_client_level = 0;
+  bool peer_traces = false;
+  bool peer_knows_bulk = false;
+  unsigned peer_reactors = 1;
+  bool peer_is_crowded = false;
+  bool bulk = false;
+  bool small = false;
+  std::optional<Partition> partition;
+  std::string local_address;  // on the server's side
+};
+
+// A stream after its hello, which may move to another reactor.
+struct Greeted {
+  std::unique_ptr<runtime::Stream> stream;
+  Terms terms;
+  FrameReader reader;
+  std::unique_ptr<ServerGroup::Listing> listing;
 };
 
 // Returns never() for a time-out that is so long that it means none.
@@ -45,7 +84,7 @@ inline runtime::Instant deadline_after(runtime::Executor& executor, runtime::Dur
   return timeout >= kEndless ? runtime::Instant::never() : executor.now() + timeout;
 }
 
-class Connection final : public Channel, public std::enable_shared_from_this<Connection> {
+class Connection final : public ProxiedChannel, public std::enable_shared_from_this<Connection> {
  public:
   // Requests of the peer run on `handlers`.
   Connection(std::shared_ptr<Context> context, std::unique_ptr<runtime::Stream> stream, Side side,
@@ -57,13 +96,16 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
     NodeId expected{};  // the only node that it will talk to; 0: any node
     bool tls = false;
     bool bulk = false;
+    bool small = false;
+    std::optional<Partition> partition = {};
   };
   // Exchanges hellos, then starts to read and write. On an error the connection is closed. Errors: those of
   // TlsStream::shake_hands, and wrong_version, wrong_cluster, wrong_node, access_denied.
   runtime::Task<Result<void>> open(Dialled dialled);
-  runtime::Task<Result<void>> open() { return open({}); }
   // Exchanges hellos, and gives up the stream. The connection never opens.
-  runtime::Task<Result<std::unique_ptr<runtime::Stream>>> open_stream(Dialled dialled);
+  runtime::Task<Result<Greeted>> greet(Dialled dialled);
+  // Opens a new connection over a stream that another one has greeted.
+  void resume(Terms terms, FrameReader reader);
   bool is_open() const { return state_ == State::open; }
   // Returns when the connection is closed and none of its tasks runs any more.
   runtime::Task<void> ended();
@@ -72,13 +114,14 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   // Closes the connection and answers no more requests, because its owner is about to go.
   void abandon();
   const Error& closed_why() const { return why_; }
-  NodeId peer() const { return peer_; }
-  bool is_bulk() const { return bulk_; }
-  bool peer_knows_bulk() const { return peer_knows_bulk_; }
+  NodeId peer() const { return terms_.peer; }
+  bool is_bulk() const { return terms_.bulk; }
+  const Terms& terms() const { return terms_; }
   std::size_t calls_in_flight() const { return calls_.size(); }
-  ConnectionInfo info() const { return {stream_->peer(), uses_tls_, peer_release_}; }
-  bool uses_next_authority() const { return uses_next_authority_; }
-  std::string peer_name() const { return name_of(*subject_) + " at " + stream_->peer(); }  // once open
+  bool is_quiet() const { return calls_.size() == 0 && serving_ == 0 && queue_.waiting_bytes() == 0; }
+  // Returns true when it has closed the connection, after one or two `period`s without a frame; false when
+  // anything else has.
+  runtime::Task<bool> close_when_idle(runtime::Duration period);
   // Fails if the hello holds no longer: the cluster requires TLS now, or has a format that the other node
   // does not read, or this process has a birth now that the other one may not have.
   Result<void> check_welcome() const;
@@ -93,7 +136,6 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
                                                Buffer payload, runtime::Instant deadline,
                                                Protection protection = Protection::tls);
   std::string peer_address() const override { return stream_->peer(); }
-  const std::string& local_address() const { return local_address_; }  // on the server's side
   // Sends one way: returns when the message is queued.
   static runtime::Task<Result<void>> send_until(std::shared_ptr<Connection> self, u16 method, Buffer body,
                                                 runtime::Instant deadline);
@@ -122,10 +164,9 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   runtime::Task<Result<void>> write_hello(u16 step, Buffer body);
   runtime::Task<void> refuse(Error why);
 
-  void begin_bulk();
+  void begin();
   runtime::Task<Result<void>> write_queued();
   runtime::Task<void> read_loop();
-  runtime::Task<void> receive_loop();
   runtime::Task<void> write_loop();
   void dispatch(Frame frame);
   void answer_call(const Frame& frame, Result<Reply> answer);
@@ -145,30 +186,16 @@ class Connection final : public Channel, public std::enable_shared_from_this<Con
   std::shared_ptr<Context> context_;
   runtime::Executor& executor_;
   std::unique_ptr<runtime::Stream> stream_;
-  RemoteStream* remote_ = nullptr;  // `stream_`, if an I/O reactor serves it
-  TlsStream* bypass_ = nullptr;     // while both sides offer payloads outside TLS
   Side side_;
-  std::string local_address_ = side_ == Side::server ? stream_->local() : "";
   State state_ = State::hello;
   Error why_;
-  bool uses_tls_ = false;
-  bool uses_next_authority_ = false;
-  std::string peer_release_;
-  u32 peer_reads_ = 1;
-  u32 peer_client_level_ = 0;
-  bool peer_traces_ = false;
-  bool peer_knows_bulk_ = false;
-  bool bulk_ = false;
-  Birth said_birth_ = Birth::none;
-  Birth peer_birth_ = Birth::none;
-  NodeId peer_{};
-  std::shared_ptr<const Subject> subject_;  // what a certificate has proved; without TLS, the secret
-  WallTime certificate_ends_{};
+  Terms terms_;
   runtime::Scope* handlers_;
   FrameReader reader_;
   SendQueue queue_;
   CallTable calls_;
   std::size_t serving_ = 0;
+  bool used_ = false;  // since close_when_idle() last looked
   bool heard_ = false;  // since the watch last fired
   unsigned silent_ticks_ = 0;
   Watch watch_;

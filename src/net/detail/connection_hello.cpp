@@ -1,5 +1,7 @@
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "net/detail/connection.h"
@@ -12,6 +14,7 @@ using namespace std::chrono_literals;
 namespace {
 constexpr runtime::Duration kHelloLimit = 5s;
 constexpr std::size_t kHelloBytesMax = 4096;
+constexpr unsigned kMaxPeerReactors = 1024;  // bounds our memory; more would run no partition anyway
 
 // Takes the place of a stream that was handed over.
 struct DivertedStream final : runtime::Stream {
@@ -23,7 +26,10 @@ struct DivertedStream final : runtime::Stream {
 }  // namespace
 
 Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
-  bulk_ = dialled.bulk || side_ == Side::server;  // until the peer's hello
+  if (side_ == Side::server) terms_.local_address = stream_->local();
+  terms_.bulk = dialled.bulk || side_ == Side::server;  // until the peer's hello
+  terms_.small = dialled.small;
+  terms_.partition = dialled.partition;
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
   Result<void> done =
@@ -34,42 +40,40 @@ Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
     ++context_->stats.connections_refused;
     close(done.error());
   }
+  terms_.bulk = terms_.bulk && terms_.peer_knows_bulk;
   co_return done;
 }
 
-Task<Result<std::unique_ptr<runtime::Stream>>> Connection::open_stream(Dialled dialled) {
+Task<Result<Greeted>> Connection::greet(Dialled dialled) {
   co_await exchange_hellos(dialled);
-  co_return std::exchange(stream_, std::make_unique<DivertedStream>());
+  co_return Greeted{std::exchange(stream_, std::make_unique<DivertedStream>()), terms_, std::move(reader_), nullptr};
+}
+
+void Connection::resume(Terms terms, FrameReader reader) {
+  terms_ = std::move(terms);
+  reader_ = std::move(reader);
+  begin();
 }
 
 Task<Result<void>> Connection::open(Dialled dialled) {
   co_await exchange_hellos(dialled);
+  begin();
+  co_return Result<void>();
+}
+
+void Connection::begin() {
   reader_.set_limit(context_->limits.frame_bytes_max);
   state_ = State::open;
   ++context_->stats.connections_made;
   ++context_->stats.connections_open;
-  bulk_ = bulk_ && peer_knows_bulk_;
-  if (bypass_ != nullptr) reader_.accept_bypass(bypass_->enable_bypass());
+  if (terms_.bypass != nullptr) reader_.accept_bypass(terms_.bypass->enable_bypass());
   // TLS authenticates every byte. Older peers, which offer no bypass, know that only for bulk connections.
-  if (uses_tls_ && (bulk_ || bypass_ != nullptr)) {
+  if (terms_.uses_tls && (terms_.bulk || terms_.bypass != nullptr)) {
     reader_.skip_content_crc();
     queue_.skip_content_crc();
   }
-  if (bulk_) begin_bulk();
   io_.spawn(write_loop());
-  io_.spawn(remote_ != nullptr ? receive_loop() : read_loop());
-  co_return Result<void>();
-}
-
-void Connection::begin_bulk() {
-  std::string peer = stream_->peer();
-  runtime::IoReactor* const reactor = context_->env.network().next_io_reactor();
-  if (reactor == nullptr || !stream_->move_to(*reactor)) return;
-  CFS_PROBE(net_bulk_connection, "a connection moves to an I/O reactor");
-  auto remote = std::make_unique<RemoteStream>(*reactor, std::move(stream_), bypass_, std::move(peer),
-                                               std::move(reader_));
-  remote_ = remote.get();
-  stream_ = std::move(remote);
+  io_.spawn(read_loop());
 }
 
 // With TLS, the certificates have proved who both sides are. Then the hello only agrees on versions.
@@ -97,7 +101,7 @@ Task<Result<void>> Connection::hello_as_client(Dialled dialled) {
   if (!dialled.tls)
     co_await write_hello(kClientProof,
                          wire::encode(ClientProof{make_proof(Side::client, self.secret, mine, theirs)}));
-  peer_ = theirs.node;
+  terms_.peer = theirs.node;
   co_return check_birth(theirs);
 }
 
@@ -128,23 +132,31 @@ Task<Result<void>> Connection::hello_as_server() {
       co_return wrong_secret(stream_->peer());
     }
   }
-  peer_ = theirs.node;
+  terms_.peer = theirs.node;
   co_return check_birth(theirs);
 }
 
 Hello Connection::make_hello() {
   const Identity& self = context_->self;
-  said_birth_ = context_->birth();
+  terms_.said_birth = context_->birth();
   Hello out{.cluster = self.cluster,
             .node = self.node,
             .reads = self.reads,
             .tls = context_->speaks_tls(),
-            .birth = said_birth_,
+            .birth = terms_.said_birth,
             .release = CLAUDEFS_VERSION,
             .traces = true,
-            .bulk = bulk_,
-            .bypass = bypass_ != nullptr,
+            .bulk = terms_.bulk,
+            .bypass = terms_.bypass != nullptr,
             .client_level = self.client_level};
+  if (side_ == Side::client) {
+    out.small = terms_.small;
+    if (terms_.partition) out.partition = terms_.partition->value;
+  } else if (context_->dispatcher) {
+    const ServerGroup& group = *context_->dispatcher->group();
+    out.reactors = static_cast<u16>(group.count());
+    out.crowded = group.connection_count() >= group.crowded_from;
+  }
   context_->env.random().fill_secret(out.challenge);
   return out;
 }
@@ -154,8 +166,9 @@ Hello Connection::make_hello() {
 Result<void> Connection::check_birth(const Hello& theirs) {
   if (theirs.node == NodeId{} || CFS_MUTANT(net_birth_ignored)) return {};
   const Identity& self = context_->self;
-  if (context_->first_birth == Birth::none) context_->first_birth = theirs.birth;
-  peer_birth_ = theirs.birth;
+  Birth none = Birth::none;
+  context_->first_birth->compare_exchange_strong(none, theirs.birth);
+  terms_.peer_birth = theirs.birth;
   if (!conflict(context_->birth(), theirs.birth)) return {};
   if (self.met_stranger) self.met_stranger(theirs.node);
   return fail(Errc::wrong_node, other_birth_text(fmt::format("node {}", theirs.node), theirs.birth,
@@ -163,12 +176,12 @@ Result<void> Connection::check_birth(const Hello& theirs) {
 }
 
 Result<void> Connection::check_welcome() const {
-  if (!uses_tls_ && context_->speaks_tls() && !context_->speaks_plain())
+  if (!terms_.uses_tls && context_->speaks_tls() && !context_->speaks_plain())
     return fail(Errc::wrong_version, "the cluster requires TLS now");
-  TRY(check_format(peer_, peer_reads_, context_->self));
-  TRY(check_client_level(peer_, peer_client_level_, context_->self));
+  TRY(check_format(terms_.peer, terms_.peer_reads, context_->self));
+  TRY(check_client_level(terms_.peer, terms_.peer_client_level, context_->self));
   const Birth own = context_->birth();
-  if (own == said_birth_ || own == peer_birth_ || CFS_MUTANT(net_birth_after_hello_ignored)) return {};
+  if (own == terms_.said_birth || own == terms_.peer_birth || CFS_MUTANT(net_birth_after_hello_ignored)) return {};
   return fail(Errc::connection_lost,
               "this process has joined the cluster since the hello, and says it again");
 }
@@ -194,51 +207,59 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   auto tls = std::make_unique<TlsStream>(std::move(stream_), settings, side_, std::move(received));
   TlsStream& begun = *tls;
   stream_ = std::move(tls);
-  uses_tls_ = true;
+  terms_.uses_tls = true;
   CertificateFacts peer = co_await begun.shake_hands(context_->env.wall_now());
-  subject_ = std::make_shared<const Subject>(std::move(peer.subject));
-  certificate_ends_ = peer.validity.until;
-  if (begun.supports_bypass()) bypass_ = &begun;
-  uses_next_authority_ = begun.uses_next_authority();
+  terms_.subject = std::make_shared<const Subject>(std::move(peer.subject));
+  terms_.certificate_ends = peer.validity.until;
+  if (begun.supports_bypass()) terms_.bypass = &begun;
+  terms_.uses_next_authority = begun.uses_next_authority();
   Result<void> believed = check_certificate();
   if (!believed) co_await refuse(believed.error());
   co_return believed;
 }
 
 Result<void> Connection::check_certificate() const {
-  if (subject_->kind != Subject::Kind::client) return {};
-  const bool is_revoked = context_->self.is_revoked && context_->self.is_revoked(*subject_);
-  if (!is_revoked && context_->env.wall_now() <= certificate_ends_) return {};
-  return fail(Errc::access_denied, fmt::format("the certificate of {} {}", name_of(*subject_),
+  if (terms_.subject->kind != Subject::Kind::client) return {};
+  const bool is_revoked = context_->self.is_revoked && context_->self.is_revoked(*terms_.subject);
+  if (!is_revoked && context_->env.wall_now() <= terms_.certificate_ends) return {};
+  return fail(Errc::access_denied, fmt::format("the certificate of {} {}", name_of(*terms_.subject),
                                                is_revoked ? "was revoked" : "has ended"));
 }
 
 void Connection::update_rights() {
-  if (subject_->kind != Subject::Kind::client) return;
-  const auto current = context_->rights.find(subject_->client);
-  if (current == context_->rights.end() || current->second == subject_->rights) return;
-  Subject changed = *subject_;
+  if (terms_.subject->kind != Subject::Kind::client) return;
+  const ClientRights& rights = *context_->rights.get();
+  const auto current = rights.find(terms_.subject->client);
+  if (current == rights.end() || current->second == terms_.subject->rights) return;
+  Subject changed = *terms_.subject;
   changed.rights = current->second;
-  subject_ = std::make_shared<const Subject>(std::move(changed));
+  terms_.subject = std::make_shared<const Subject>(std::move(changed));
 }
 
 Task<Result<void>> Connection::check_peer(Hello theirs) {
   // Terminals show this text.
-  peer_release_ = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
-  peer_reads_ = theirs.reads;
-  peer_client_level_ = theirs.client_level;
-  if (!theirs.bypass) bypass_ = nullptr;
-  peer_traces_ = theirs.traces;
-  peer_knows_bulk_ = theirs.bulk;
-  if (!subject_)
-    subject_ = std::make_shared<const Subject>(
+  terms_.peer_release = theirs.release.substr(0, theirs.release.find_first_not_of("0123456789."));
+  terms_.peer_reads = theirs.reads;
+  terms_.peer_client_level = theirs.client_level;
+  if (!theirs.bypass) terms_.bypass = nullptr;
+  terms_.peer_traces = theirs.traces;
+  terms_.peer_knows_bulk = theirs.bulk;
+  if (side_ == Side::client) {
+    terms_.peer_reactors = std::clamp<unsigned>(theirs.reactors, 1, kMaxPeerReactors);
+    terms_.peer_is_crowded = theirs.crowded;
+  } else {
+    terms_.small = theirs.small;
+    if (theirs.partition) terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
+  }
+  if (!terms_.subject)
+    terms_.subject = std::make_shared<const Subject>(
         Subject{theirs.node == NodeId{} ? Subject::Kind::admin : Subject::Kind::node, theirs.node, 0, {}});
   Result<void> fits = check_format(theirs.node, theirs.reads, context_->self);
   if (fits) fits = check_client_level(theirs.node, theirs.client_level, context_->self);
-  if (theirs.node != subject_->node)
+  if (theirs.node != terms_.subject->node)
     fits =
         fail(Errc::access_denied, fmt::format("{} says that it is node {}, and its certificate is that of {}",
-                                              stream_->peer(), theirs.node, name_of(*subject_)));
+                                              stream_->peer(), theirs.node, name_of(*terms_.subject)));
   if (!fits) co_await refuse(fits.error());
   co_return fits;
 }

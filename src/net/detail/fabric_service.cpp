@@ -27,7 +27,7 @@ static std::string printable_cause(const std::string& text) {
 }
 
 FabricService::FabricService(Context& context, const std::string& address)
-    : env_(context.env), methods_(*context.methods) {
+    : env_(context.env), dispatcher_(*context.dispatcher) {
   MethodTable& table = context.transport_methods;
   table.on<OpenFabric>(std::bind_front(&FabricService::open, this), Subject::Kind::client);
   table.on<FabricCall>(std::bind_front(&FabricService::serve, this), Subject::Kind::client);
@@ -35,7 +35,7 @@ FabricService::FabricService(Context& context, const std::string& address)
   table.on<ReportUnusedPaths>(std::bind_front(&FabricService::report, this), Subject::Kind::client);
   // With a wildcard, only a connection tells which device to use.
   const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
-  if (transport_.fabric && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
+  if (transport_.fabric && !address.empty() && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
 }
 
 Result<runtime::FabricListener*> FabricService::listener_for(std::string address) {
@@ -88,7 +88,7 @@ FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Reques
     co_return fail(Errc::unsupported, "its --rdma-provider is " + transport_.options.provider);
   const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
   if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
-  runtime::FabricListener* const listener = co_await listener_for(connection->local_address());
+  runtime::FabricListener* const listener = co_await listener_for(connection->terms().local_address);
   close_link(*connection);
   u64 token = 0;
   env_.random().fill_secret(std::as_writable_bytes(std::span(&token, 1)));
@@ -162,13 +162,10 @@ Task<Result<TransferSeal>> FabricService::push(Caller* caller, Buffer bytes, run
 }
 
 FabricService::Answer<FabricCall> FabricService::serve(FabricCall message, Request request) {
-  const MethodTable::Row* const row = methods_.find(message.method);
-  if (row == nullptr && message.method != FabricCall::kProbe)
-    co_return fail(Errc::unsupported,
-                   fmt::format("method {:#06x} is not known here; upgrade", message.method));
-  if (row != nullptr && request.from->kind < row->least)
-    co_return fail(Errc::access_denied,
-                   fmt::format("{} may not call method {:#06x}", name_of(*request.from), message.method));
+  const bool is_probe = message.method == FabricCall::kProbe;
+  request.method = message.method;
+  request.body = message.body;
+  if (!is_probe) co_await check_callable(dispatcher_.row_for(request), request);
   if (message.source.length > kMaxFabricBytes)
     co_return fail(Errc::too_big, "the payload is too big for RDMA");
 
@@ -186,11 +183,9 @@ FabricService::Answer<FabricCall> FabricService::serve(FabricCall message, Reque
     co_return out;
   }
 
-  request.method = message.method;
-  request.body = message.body;
   request.payload = *payload;
   Result<Reply> answer = Reply{{}, *payload};
-  if (row != nullptr) answer = co_await row->handler(std::move(request)).result();
+  if (!is_probe) answer = co_await dispatcher_.deliver(dispatcher_.index(), std::move(request)).result();
   reply.handled = true;
   if (!answer) {
     reply.code = answer.error().code;

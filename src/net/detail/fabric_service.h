@@ -10,7 +10,7 @@ namespace claudefs::net::detail {
 
 class FabricService {
  public:
-  // Adds its methods to `context`. `address` is the one on which the server listens.
+  // Adds its methods to `context`. `address` is the one on which the server listens, if it does.
   FabricService(Context& context, const std::string& address);
   void forget(const Channel& connection);
 
@@ -42,7 +42,7 @@ class FabricService {
 
   runtime::Env& env_;
   runtime::Transport& transport_ = runtime::transport_of(env_);
-  const MethodTable& methods_;
+  ReactorDispatcher& dispatcher_;
   std::map<std::string, std::unique_ptr<runtime::FabricListener>> listeners_;  // by local address
   std::map<const Channel*, std::shared_ptr<Caller>> callers_;                  // only looked up
 };

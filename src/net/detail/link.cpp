@@ -33,7 +33,7 @@ runtime::Task<Result<std::unique_ptr<Link>>> Link::open(runtime::Env* env,
   const Limits limits{.queued_bytes = 128U << 20, .frame_bytes_max = 64U << 20};
   auto link = std::make_unique<LinkImpl>(env->executor());
   link->connection = std::make_shared<detail::Connection>(
-      std::make_shared<detail::Context>(*env, self, methods, limits), std::move(stream),
+      std::make_shared<detail::Context>(*env, self, methods, limits, detail::tls_of(self)), std::move(stream),
       initiates ? detail::Side::client : detail::Side::server, link->handlers);
   const detail::Connection::Dialled other{initiates ? kAcceptor : kInitiator, true};
   co_await link->connection->open(other);

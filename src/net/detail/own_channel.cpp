@@ -19,11 +19,13 @@ OwnChannel::OwnChannel(std::shared_ptr<Context> context, runtime::Scope& handler
           Subject{.kind = Subject::Kind::node, .node = context_->self.node, .client = 0, .rights = {}})),
       handlers_(&handlers) {}
 
-Result<void> OwnChannel::start(Request request, std::shared_ptr<Answer> answer) {
+Result<void> OwnChannel::start(unsigned reactor, Request request, std::shared_ptr<Answer> answer) {
   ++context_->stats.calls_made;
   TRY(check_size("a request", request.body.size() + request.payload.size(), context_->limits));
-  const MethodTable::Row* row = context_->methods ? context_->methods->find(request.method) : nullptr;
-  if (row == nullptr)
+  request.peer = self_->node;
+  request.from = self_;
+  request.channel = weak_from_this();
+  if (reactor == own_reactor() && context_->dispatcher->row_for(request) == nullptr)
     return fail(Errc::unsupported, fmt::format("method {:#06x} is not known here", request.method));
   if (handlers_ == nullptr || !handlers_->accepting()) return fail(Errc::unavailable, "shutting down");
   if (serving_ >= context_->limits.calls_in_flight) {
@@ -32,18 +34,15 @@ Result<void> OwnChannel::start(Request request, std::shared_ptr<Answer> answer) 
   }
   ++serving_;
   ++context_->stats.calls_served;
-  request.peer = self_->node;
-  request.from = self_;
-  request.channel = weak_from_this();
-  handlers_->spawn(serve(shared_from_this(), &row->handler, std::move(request), std::move(answer)));
+  handlers_->spawn(serve(shared_from_this(), reactor, std::move(request), std::move(answer)));
   return {};
 }
 
-Task<void> OwnChannel::serve(std::shared_ptr<OwnChannel> self, const MethodTable::Handler* handler,
+Task<void> OwnChannel::serve(std::shared_ptr<OwnChannel> self, unsigned reactor,
                              Request request, std::shared_ptr<Answer> answer) {
   // A caller in a loop must let others run, as it does when it calls another node.
   co_await self->context_->env.executor().yield();
-  Result<Reply> reply = co_await (*handler)(std::move(request));
+  Result<Reply> reply = co_await self->context_->dispatcher->deliver(reactor, std::move(request));
   --self->serving_;
   if (reply) {
     Result<void> fits =
@@ -55,11 +54,11 @@ Task<void> OwnChannel::serve(std::shared_ptr<OwnChannel> self, const MethodTable
 }
 
 Task<Result<Reply>> OwnChannel::call(u16 method, Buffer body, Buffer payload, runtime::Duration timeout) {
-  return call_until(shared_from_this(), method, std::move(body), std::move(payload),
+  return call_until(shared_from_this(), own_reactor(), method, std::move(body), std::move(payload),
                     deadline_after(context_->env.executor(), timeout));
 }
 
-Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, u16 method, Buffer body,
+Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
                                            Buffer payload, Instant deadline) {
   const auto answer = std::make_shared<Answer>(self->context_->env.executor());
   Request request;
@@ -67,20 +66,20 @@ Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, u16
   request.body = std::move(body);
   request.payload = std::move(payload);
   request.deadline = deadline;
-  co_await self->start(std::move(request), answer);
+  co_await self->start(reactor, std::move(request), answer);
   if (co_await answer->done.wait_until(deadline)) co_return std::move(answer->reply);
   ++self->context_->stats.calls_timed_out;
   co_return fail(Errc::timed_out,
                  fmt::format("this node did not answer itself to method {:#06x} in time", method));
 }
 
-Task<Result<void>> OwnChannel::send_until(std::shared_ptr<OwnChannel> self, u16 method, Buffer body,
+Task<Result<void>> OwnChannel::send_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
                                           Instant deadline) {
   Request request;
   request.method = method;
   request.body = std::move(body);
   request.deadline = deadline;
-  co_return self->start(std::move(request), std::make_shared<Answer>(self->context_->env.executor()));
+  co_return self->start(reactor, std::move(request), std::make_shared<Answer>(self->context_->env.executor()));
 }
 
 }  // namespace claudefs::net::detail

@@ -6,7 +6,7 @@
 
 namespace claudefs::net::detail {
 
-class OwnChannel final : public Channel, public std::enable_shared_from_this<OwnChannel> {
+class OwnChannel final : public ProxiedChannel, public std::enable_shared_from_this<OwnChannel> {
  public:
   // Calls run on `handlers`.
   OwnChannel(std::shared_ptr<Context> context, runtime::Scope& handlers);
@@ -15,10 +15,13 @@ class OwnChannel final : public Channel, public std::enable_shared_from_this<Own
 
   runtime::Task<Result<Reply>> call(u16 method, Buffer body, Buffer payload,
                                     runtime::Duration timeout) override;
-  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<OwnChannel> self, u16 method, Buffer body,
+  // These act as if the request had arrived on `reactor`.
+  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
                                                  Buffer payload, runtime::Instant deadline);
-  static runtime::Task<Result<void>> send_until(std::shared_ptr<OwnChannel> self, u16 method, Buffer body,
+  static runtime::Task<Result<void>> send_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
                                                 runtime::Instant deadline);
+  unsigned own_reactor() const { return context_->dispatcher->index(); }
+  unsigned reactors() const { return context_->dispatcher->group()->count(); }
   std::string peer_address() const override { return "this node"; }
 
  private:
@@ -27,8 +30,8 @@ class OwnChannel final : public Channel, public std::enable_shared_from_this<Own
     runtime::Event done;
     Result<Reply> reply;
   };
-  Result<void> start(Request request, std::shared_ptr<Answer> answer);
-  static runtime::Task<void> serve(std::shared_ptr<OwnChannel> self, const MethodTable::Handler* handler,
+  Result<void> start(unsigned reactor, Request request, std::shared_ptr<Answer> answer);
+  static runtime::Task<void> serve(std::shared_ptr<OwnChannel> self, unsigned reactor,
                                    Request request, std::shared_ptr<Answer> answer);
 
   std::shared_ptr<Context> context_;

@@ -6,6 +6,8 @@
 
 #include "base/log.h"
 #include "base/probe.h"
+#include "runtime/reactors.h"
+#include "runtime/trace.h"
 
 namespace claudefs::net::detail {
 
@@ -19,6 +21,12 @@ namespace {
 constexpr Duration kPatience = 1s;
 // Long enough for one lost packet. To wait longer would delay calls to a host that has come back meanwhile.
 constexpr Duration kDialLimit = 2s;
+constexpr Duration kIdleLimit = 60s;
+constexpr Duration kCrowdedFor = 60s;
+
+bool is_usable(const std::shared_ptr<Connection>& connection) {
+  return connection && connection->is_open() && connection->check_welcome();
+}
 
 using Dialled = Result<std::unique_ptr<runtime::Stream>>;
 Task<void> connect_into(runtime::Network& network, std::string address, runtime::Promised<Dialled>& made) {
@@ -44,146 +52,215 @@ Peer::Peer(std::shared_ptr<Context> context, std::string address, runtime::Scope
       handlers_(&handlers),
       dialled_(executor_) {}
 
-Task<Result<Reply>> Peer::call_until(std::shared_ptr<Peer> self, u16 method, Buffer body, Buffer payload,
-                                     Instant deadline) {
-  std::shared_ptr<Connection> connection = co_await self->connected(deadline);
+unsigned Peer::reactor_for(Destination to) const {
+  const unsigned own = to ? reactor_of(*to, reactors()) : 0;
+  return own == 0 || is_usable(by_reactor_[own]) || !is_crowded() ? own : 0;
+}
+
+std::shared_ptr<Connection> Peer::open_to(Destination to) const {
+  if (const auto& own = by_reactor_[to ? reactor_of(*to, reactors()) : 0]; is_usable(own)) return own;
+  return is_crowded() && is_usable(by_reactor_[0]) ? by_reactor_[0] : nullptr;
+}
+
+Peer::Connections Peer::all() const {
+  Connections out;
+  for (const Connections* each : {&by_reactor_, &large_, &small_})
+    for (const std::shared_ptr<Connection>& connection : *each)
+      if (connection) out.push_back(connection);
+  return out;
+}
+
+std::shared_ptr<Connection> Peer::any_open() const {
+  for (const Connections* each : {&by_reactor_, &large_, &small_})
+    if (const auto open = std::ranges::find_if(*each, is_usable); open != each->end()) return *open;
+  return nullptr;
+}
+
+Task<Result<Reply>> Peer::call_until(std::shared_ptr<Peer> self, Destination to, u16 method, Buffer body,
+                                     Buffer payload, Instant deadline) {
+  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline);
   co_return co_await Connection::call_until(std::move(connection), method, std::move(body),
                                             std::move(payload), deadline);
 }
 
-Task<Result<void>> Peer::send_until(std::shared_ptr<Peer> self, u16 method, Buffer body, Instant deadline) {
-  std::shared_ptr<Connection> connection = co_await self->connected(deadline);
+Task<Result<void>> Peer::send_until(std::shared_ptr<Peer> self, Destination to, u16 method, Buffer body,
+                                    Instant deadline) {
+  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline);
   co_return co_await Connection::send_until(std::move(connection), method, std::move(body), deadline)
       .result();
 }
 
-Task<Result<std::shared_ptr<Connection>>> Peer::connected(Instant deadline) {
-  if (is_open()) co_return connection_;
-  if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
-  if (!dialling_) {
-    if (executor_.now() < retry_at_) co_return fail(last_error_);
-    start_dial();
+Task<Result<std::shared_ptr<Connection>>> Peer::connected(Destination to, Instant deadline) {
+  for (;;) {
+    if (std::shared_ptr<Connection> open = open_to(to)) co_return open;
+    if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
+    if (!for_calls_.attempt && executor_.now() < for_calls_.retry_at) co_return fail(for_calls_.last_error);
+    const std::shared_ptr<Attempt> attempt =
+        for_calls_.attempt ? for_calls_.attempt
+                           : start_dial(for_calls_, {.partition = is_crowded() ? std::nullopt : to});
+    const Instant patience = std::min(deadline, attempt->began + kPatience);
+    while (!attempt->has_ended) {
+      if (!co_await dialled_.wait_until(patience) && !attempt->has_ended)
+        co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
+    }
+    // An attempt for another reactor says nothing about ours, unless it has failed.
+    const bool was_ours = attempt->has_failed || attempt->reactor == reactor_for(to);
+    if (was_ours && !open_to(to)) co_return fail(for_calls_.last_error);
   }
-  const Instant patience = std::min(deadline, dial_began_ + kPatience);
-  while (dialling_) {
-    if (!co_await dialled_.wait_until(patience) && dialling_)
-      co_return fail(Errc::unavailable, fmt::format("{}: no connection yet", address_));
-  }
-  if (is_open()) co_return connection_;
-  co_return fail(last_error_);
 }
 
-void Peer::start_dial() {
-  if (connection_ && connection_->is_open()) connection_->close(connection_->check_welcome().error());
-  dialling_ = true;
-  dial_began_ = executor_.now();
-  dials_->spawn(dial(shared_from_this()));
+std::shared_ptr<Peer::Attempt> Peer::start_dial(Dialler& dialler, Connection::Dialled how) {
+  for (const std::shared_ptr<Connection>& each : all())
+    if (each->is_open() && !is_usable(each)) each->close(each->check_welcome().error());
+  const auto attempt = dialler.attempt = std::make_shared<Attempt>(Attempt{how, executor_.now()});
+  dials_->spawn(dial(shared_from_this(), &dialler));
+  return attempt;
 }
 
-std::shared_ptr<Connection> Peer::bulk_connection(std::size_t max) {
-  if (!connection_->peer_knows_bulk()) return connection_;
+std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
+  return for_transfer(large_, is_crowded() ? std::min<std::size_t>(max, 1) : max, false);
+}
+
+std::shared_ptr<Connection> Peer::for_small_transfer() {
+  return for_transfer(small_, spreads_partitions(reactors()) && !is_crowded() ? 1 : 0, true);
+}
+
+std::shared_ptr<Connection> Peer::for_transfer(Connections& pool, std::size_t max, bool small) {
   std::shared_ptr<Connection> best;
-  std::shared_ptr<Peer> closed;
-  ++next_bulk_;  // equally busy ones take turns, which spreads the load over the reactors
-  for (std::size_t i = 0; i < bulk_.size(); ++i) {
-    const std::shared_ptr<Peer>& each = bulk_[(next_bulk_ + i) % bulk_.size()];
-    if (!each->is_open())
-      closed = each;
-    else if (!best || each->connection_->calls_in_flight() < best->calls_in_flight())
-      best = each->connection_;
+  std::size_t open = 0;
+  ++turn_;  // equally busy ones take turns, which spreads the load over the peer's reactors
+  for (std::size_t i = 0; i < pool.size(); ++i) {
+    const std::shared_ptr<Connection>& each = pool[(turn_ + i) % pool.size()];
+    if (!is_usable(each)) continue;
+    ++open;
+    if (!best || each->calls_in_flight() < best->calls_in_flight()) best = each;
   }
-  if (best && best->calls_in_flight() == 0) return best;
-  if (!closed && bulk_.size() < max) {
-    closed = bulk_.emplace_back(std::make_shared<Peer>(context_, address_, dials_, *handlers_));
-    closed->is_bulk_ = true;
-    closed->expected_ = expected_;
-  }
-  if (closed && !closed->dialling_ && executor_.now() >= closed->retry_at_) closed->start_dial();
-  return best ? best : connection_;
+  if (best && (best->calls_in_flight() == 0 || open >= max)) return best;
+  if (!best) best = max == 0 ? open_to({}) : any_open();
+  if (best && open < max && best->terms().peer_knows_bulk && !for_transfers_.attempt &&
+      executor_.now() >= for_transfers_.retry_at)
+    start_dial(for_transfers_, {.bulk = true, .small = small});
+  return best;
 }
 
 void Peer::disconnect(const Error& why) {
-  if (is_open()) connection_->close(why);
-  for (const std::shared_ptr<Peer>& each : bulk_) each->disconnect(why);
+  for (const std::shared_ptr<Connection>& each : all()) each->close(why);
 }
 
-Task<void> Peer::dial(std::shared_ptr<Peer> self) {
-  Result<std::shared_ptr<Connection>> done = co_await dial_once(self);
-  self->dialling_ = false;
-  if (done) {
-    // Hold this connection and not the peer's current one: the peer may have connected again before this one
-    // has ended.
-    const std::shared_ptr<Connection> connection = std::move(*done);
-    self->backoff_.reset();
-    // For callers that wake only after it has closed again.
-    self->last_error_ = {Errc::unavailable, self->address_ + ": the new connection has ended"};
-    self->dialled_.notify_all();
-    co_await connection->ended();
-    if (self->is_bulk_) co_return;
-    // Idle ones would notice only by a timeout that the peer has restarted.
-    for (const std::shared_ptr<Peer>& each : self->bulk_) each->disconnect(connection->closed_why());
-    log::info("net", "connection ended",
-              {log::kv("address", self->address_), log::kv("error", connection->closed_why().to_string())});
-    co_return;
+Task<void> Peer::dial(std::shared_ptr<Peer> self, Dialler* dialler) {
+  const runtime::Span untraced("", nullptr);
+  const std::shared_ptr<Attempt> attempt = dialler->attempt;
+  const Result<void> done = co_await self->dial_once(attempt.get());
+  attempt->has_ended = true;
+  attempt->has_failed = !done;
+  dialler->attempt = nullptr;
+  self->dialled_.notify_all();
+  if (!done) co_return self->note_failure(*dialler, done.error());
+  dialler->backoff.reset();
+  // For callers that wake only after it has closed again.
+  dialler->last_error = {Errc::unavailable, self->address_ + ": the new connection has ended"};
+  self->keep(*attempt);
+  co_await self->follow(attempt->connection, self->by_reactor_[0] == attempt->connection);
+}
+
+void Peer::keep(Attempt& attempt) {
+  const std::shared_ptr<Connection>& connection = attempt.connection;
+  const Connection::Dialled& how = attempt.how;
+  const Terms& terms = connection->terms();
+  if (terms.peer_is_crowded) crowded_until_ = executor_.now() + kCrowdedFor;
+  if (terms.peer_reactors != reactors()) {
+    disconnect({Errc::connection_lost, address_ + ": it has restarted with another number of reactors"});
+    by_reactor_.assign(terms.peer_reactors, nullptr);
   }
-  ++self->context_->stats.dials_failed;
+  if (how.bulk) return (how.small ? small_ : large_).push_back(connection);
+  attempt.reactor = how.partition ? reactor_of(*how.partition, reactors()) : 0;
+  std::shared_ptr<Connection>& place = by_reactor_[attempt.reactor];
+  if (place) place->close({Errc::connection_lost, address_ + ": a newer connection replaces this one"});
+  place = connection;
+}
+
+// Only the connection between the main reactors stays while it is idle.
+Task<void> Peer::follow(std::shared_ptr<Connection> connection, bool is_main) {
+  const bool stays = is_main && runtime::reactors_of(context_->env).own_index() == 0;
+  bool was_idle = false;
+  if (!stays) was_idle = co_await connection->close_when_idle(kIdleLimit);
+  co_await connection->ended();
+  for (Connections* each : {&by_reactor_, &large_, &small_}) std::ranges::replace(*each, connection, nullptr);
+  for (Connections* each : {&large_, &small_}) std::erase(*each, nullptr);
+  if (was_idle || !is_main) co_return;
+  // Idle ones would notice only by a timeout that the peer has restarted.
+  for (const std::shared_ptr<Connection>& each : all())
+    if (each != by_reactor_[0] && (each->is_bulk() || each->is_quiet())) each->close(connection->closed_why());
+  if (stays)
+    log::info("net", "connection ended",
+              {log::kv("address", address_), log::kv("error", connection->closed_why().to_string())});
+}
+
+void Peer::note_failure(Dialler& dialler, const Error& error) {
+  ++context_->stats.dials_failed;
   // Callers need not know how an attempt failed, unless it was refused: that will not pass by itself.
-  Error& error = done.error();
   const bool refused = error.code == Errc::wrong_cluster || error.code == Errc::wrong_version ||
                        error.code == Errc::access_denied || error.code == Errc::invalid_argument;
-  const std::string text = fmt::format("{}: {}", self->address_, error.text);
+  const std::string text = fmt::format("{}: {}", address_, error.text);
   // Callers try other nodes then, so only the log tells of it.
-  if (error.code == Errc::wrong_node && text != self->last_error_.text)
+  if (error.code == Errc::wrong_node && text != dialler.last_error.text)
     log::warn("net", "the wrong node answers", {log::kv("error", text)});
-  self->last_error_ = {refused ? error.code : Errc::unavailable, text};
-  self->retry_at_ = self->executor_.now() + self->backoff_.next();
-  log::debug("net", "dial failed", {log::kv("address", self->address_), log::kv("error", error.to_string())});
-  self->dialled_.notify_all();
+  dialler.last_error = {refused ? error.code : Errc::unavailable, text};
+  dialler.retry_at = executor_.now() + dialler.backoff.next();
+  log::debug("net", "dial failed", {log::kv("address", address_), log::kv("error", error.to_string())});
 }
 
-Task<Result<std::shared_ptr<Connection>>> Peer::dial_once(std::shared_ptr<Peer> self) {
-  const Context& context = *self->context_;
-  Result<std::shared_ptr<Connection>> made = co_await dial_with(self, context.speaks_tls()).result();
+Task<Result<void>> Peer::dial_once(Attempt* attempt) {
+  const Result<void> made = co_await dial_with(attempt, context_->speaks_tls()).result();
   // A release that does not know TLS hangs up.
-  if (made || made.error().code != Errc::unsupported || !context.speaks_plain()) co_return made;
+  if (made || made.error().code != Errc::unsupported || !context_->speaks_plain()) co_return made;
   CFS_PROBE(net_without_tls, "a peer does not know TLS, and is spoken to without");
-  co_return co_await dial_with(self, false).result();
+  co_return co_await dial_with(attempt, false).result();
 }
 
-Task<Result<std::shared_ptr<Connection>>> Peer::dial_with(std::shared_ptr<Peer> self, bool tls) {
-  std::unique_ptr<runtime::Stream> stream =
-      co_await connect_within(self->context_->env, self->address_, kDialLimit);
-  if (self->dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
-  auto connection =
-      std::make_shared<Connection>(self->context_, std::move(stream), Side::client, *self->handlers_);
-  self->connection_ = connection;  // so that stop() finds it; it is not open until the hello is done
-  co_await connection->open({.expected = self->expected_, .tls = tls, .bulk = self->is_bulk_});
-  co_return connection;
+Task<Result<void>> Peer::dial_with(Attempt* attempt, bool tls) {
+  std::unique_ptr<runtime::Stream> stream = co_await connect_within(context_->env, address_, kDialLimit);
+  if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
+  attempt->connection = std::make_shared<Connection>(context_, std::move(stream), Side::client, *handlers_);
+  attempt->how.expected = expected_;
+  attempt->how.tls = tls;
+  co_await attempt->connection->open(attempt->how);
+  // expect() may have been called meanwhile.
+  if (const NodeId found = attempt->connection->peer(); expected_ != attempt->how.expected && found != expected_)
+    co_return fail(not_the_one(address_, found, expected_));
+  co_return Result<void>();
 }
 
-Task<Result<std::unique_ptr<runtime::Stream>>> Peer::dial_stream(std::shared_ptr<Peer> self) {
-  const Connection::Dialled how{.expected = self->connection_->peer(), .tls = self->connection_->info().tls};
+Task<Result<std::unique_ptr<runtime::Stream>>> Peer::dial_stream(std::shared_ptr<Peer> self,
+                                                                 std::shared_ptr<Connection> main) {
+  const Connection::Dialled how{.expected = main->peer(), .tls = main->terms().uses_tls};
   std::unique_ptr<runtime::Stream> stream =
       co_await connect_within(self->context_->env, self->address_, kDialLimit);
   if (self->dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
   Connection connection(self->context_, std::move(stream), Side::client, *self->handlers_);
-  co_return co_await connection.open_stream(how).result();
+  Greeted greeted = co_await connection.greet(how);
+  co_return std::move(greeted.stream);
 }
 
 void Peer::expect(NodeId node) {
-  expected_ = node;
-  for (const std::shared_ptr<Peer>& each : bulk_) each->expect(node);
-  if (is_open() && connection_->peer() != node)
-    connection_->close(not_the_one(address_, connection_->peer(), node));
+  if (std::exchange(expected_, node) == node) return;
+  for (const std::shared_ptr<Connection>& each : all())
+    if (each->peer() != node) each->close(not_the_one(address_, each->peer(), node));
 }
 
 void Peer::stop(bool forget) {
-  for (const std::shared_ptr<Peer>& each : bulk_) each->stop(forget);
   dials_ = nullptr;
-  dialling_ = false;
-  last_error_ = {Errc::cancelled, "this process is shutting down"};
-  if (connection_ && forget) connection_->abandon();
-  if (connection_) connection_->close({Errc::connection_lost, "this process is shutting down"});
+  Connections connections = all();
+  for (Dialler* dialler : {&for_calls_, &for_transfers_}) {
+    dialler->last_error = {Errc::cancelled, "this process is shutting down"};
+    if (!dialler->attempt) continue;
+    dialler->attempt->has_ended = dialler->attempt->has_failed = true;
+    if (dialler->attempt->connection) connections.push_back(dialler->attempt->connection);
+  }
+  for (const std::shared_ptr<Connection>& each : connections) {
+    if (forget) each->abandon();
+    each->close({Errc::connection_lost, "this process is shutting down"});
+  }
   dialled_.notify_all();
 }
 

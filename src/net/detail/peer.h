@@ -1,5 +1,5 @@
-// The connection to an address. It is opened when the first caller needs it, for all callers together,
-// and again after a loss, with back-off while the address refuses.
+// The connections to an address: at most one for calls to each of its reactors, and some for transfers. Each
+// is opened when the first caller needs it, and again after a loss, with back-off while the address refuses.
 //
 // The Client and the frames of its callers share it, so they may be destroyed in any order.
 #pragma once
@@ -9,36 +9,66 @@
 
 namespace claudefs::net::detail {
 
+using Destination = std::optional<Partition>;  // nothing: the main reactor
+
 class Peer final : public std::enable_shared_from_this<Peer> {
  public:
   Peer(std::shared_ptr<Context> context, std::string address, runtime::Scope* dials,
        runtime::Scope& handlers);
 
-  const std::shared_ptr<Connection>& connection() const { return connection_; }
-  bool is_open() const { return connection_ && connection_->is_open() && connection_->check_welcome(); }
+  unsigned reactors() const { return static_cast<unsigned>(by_reactor_.size()); }  // as of the last hello
+  std::shared_ptr<Connection> open_to(Destination to) const;                       // may be null
   // Connects if necessary, then calls. During the back-off it fails at once with unavailable.
-  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<Peer> self, u16 method, Buffer body,
-                                                 Buffer payload, runtime::Instant deadline);
-  static runtime::Task<Result<void>> send_until(std::shared_ptr<Peer> self, u16 method, Buffer body,
-                                                runtime::Instant deadline);
+  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<Peer> self, Destination to, u16 method,
+                                                 Buffer body, Buffer payload, runtime::Instant deadline);
+  static runtime::Task<Result<void>> send_until(std::shared_ptr<Peer> self, Destination to, u16 method,
+                                                Buffer body, runtime::Instant deadline);
   // The least busy of up to `max` bulk connections. Opens another in the background if all are busy, and
-  // returns the main connection until one is open. Requires is_open().
-  std::shared_ptr<Connection> bulk_connection(std::size_t max);
-  // Another connection like the main one, as a bare stream after its hello. Requires is_open().
-  static runtime::Task<Result<std::unique_ptr<runtime::Stream>>> dial_stream(std::shared_ptr<Peer> self);
+  // returns any other connection until one is open. Null: there is none at all.
+  std::shared_ptr<Connection> for_large_transfer(std::size_t max);
+  // The same with one connection, on which nothing large delays them.
+  std::shared_ptr<Connection> for_small_transfer();
+  // Another connection like `main`, as a bare stream after its hello.
+  static runtime::Task<Result<std::unique_ptr<runtime::Stream>>> dial_stream(std::shared_ptr<Peer> self,
+                                                                             std::shared_ptr<Connection> main);
   void disconnect(const Error& why);
   // From now on a connection to any other node is closed.
   void expect(NodeId node);
   NodeId expected() const { return expected_; }
-  // Closes the connection and opens no other. `forget`: the owner is about to go, with its scopes.
+  // Closes the connections and opens no other. `forget`: the owner is about to go, with its scopes.
   void stop(bool forget);
 
  private:
-  runtime::Task<Result<std::shared_ptr<Connection>>> connected(runtime::Instant deadline);
-  void start_dial();
-  static runtime::Task<void> dial(std::shared_ptr<Peer> self);
-  static runtime::Task<Result<std::shared_ptr<Connection>>> dial_once(std::shared_ptr<Peer> self);
-  static runtime::Task<Result<std::shared_ptr<Connection>>> dial_with(std::shared_ptr<Peer> self, bool tls);
+  using Connections = std::vector<std::shared_ptr<Connection>>;
+  struct Attempt {
+    Connection::Dialled how;
+    runtime::Instant began;
+    std::shared_ptr<Connection> connection = nullptr;  // so that stop() finds it
+    bool has_ended = false;
+    bool has_failed = false;
+    unsigned reactor = 0;  // that it has reached
+  };
+  // Makes one attempt at a time, so a node that is down gets no more from a client with many connections.
+  struct Dialler {
+    std::shared_ptr<Attempt> attempt;  // null: none is under way
+    runtime::Instant retry_at{};
+    runtime::Backoff backoff{std::chrono::milliseconds(50), std::chrono::seconds(1)};
+    Error last_error;
+  };
+
+  bool is_crowded() const { return executor_.now() < crowded_until_; }
+  unsigned reactor_for(Destination to) const;
+  Connections all() const;
+  std::shared_ptr<Connection> any_open() const;
+  std::shared_ptr<Connection> for_transfer(Connections& pool, std::size_t max, bool small);
+  runtime::Task<Result<std::shared_ptr<Connection>>> connected(Destination to, runtime::Instant deadline);
+  std::shared_ptr<Attempt> start_dial(Dialler& dialler, Connection::Dialled how);
+  static runtime::Task<void> dial(std::shared_ptr<Peer> self, Dialler* dialler);
+  runtime::Task<Result<void>> dial_once(Attempt* attempt);
+  runtime::Task<Result<void>> dial_with(Attempt* attempt, bool tls);
+  void note_failure(Dialler& dialler, const Error& error);
+  void keep(Attempt& attempt);
+  runtime::Task<void> follow(std::shared_ptr<Connection> connection, bool is_main);
 
   std::shared_ptr<Context> context_;
   runtime::Executor& executor_;
@@ -46,15 +76,11 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   NodeId expected_{};      // 0: any node
   runtime::Scope* dials_;  // null after stop()
   runtime::Scope* handlers_;
-  std::shared_ptr<Connection> connection_;
-  bool is_bulk_ = false;
-  std::vector<std::shared_ptr<Peer>> bulk_;
-  std::size_t next_bulk_ = 0;
-  bool dialling_ = false;
-  runtime::Instant dial_began_{};
-  runtime::Instant retry_at_{};
-  runtime::Backoff backoff_{std::chrono::milliseconds(50), std::chrono::seconds(1)};
-  Error last_error_;
+  Connections by_reactor_ = Connections(1);  // null or closed where none is open
+  Connections large_, small_;
+  std::size_t turn_ = 0;
+  runtime::Instant crowded_until_{INT64_MIN};
+  Dialler for_calls_, for_transfers_;
   runtime::Condition dialled_;  // notified when an attempt to connect has ended, whether it succeeded or not
 };
 

@@ -9,14 +9,14 @@ runtime::Task<Result<Reply>> Connection::call_traced(std::shared_ptr<Connection>
   const runtime::Span span("rpc");
   if (span) span->detail = self->peer_address();
   const bool wraps =
-      span && self->peer_traces_ && body.size() + payload.size() < self->context_->limits.frame_bytes_max / 2;
+      span && self->terms_.peer_traces && body.size() + payload.size() < self->context_->limits.frame_bytes_max / 2;
   if (wraps) body = wire::encode(TracedRequest{std::exchange(method, TracedRequest::kMethod), body});
   Result<Reply> reply =
       co_await exchange(self, method, std::move(body), std::move(payload), deadline).result();
   if (span && !reply) span->error = reply.error().to_string();
   if (!wraps || !reply) co_return reply;
   TracedReply traced = co_await wire::decode<TracedReply>(reply->body);
-  span.adopt(std::move(traced.trace), self->peer_);
+  span.adopt(std::move(traced.trace), self->terms_.peer);
   if (traced.code != Errc::ok) co_return fail(traced.code, std::move(traced.error));
   co_return Reply{std::move(traced.body), std::move(reply->payload)};
 }

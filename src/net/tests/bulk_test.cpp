@@ -1,6 +1,6 @@
 // Bulk calls over real TCP, TLS and threads.
 #include "net/server_control.h"
-#include "net/tests/rpc_fixture.h"
+#include "net/tests/reactor_servers.h"
 #include "runtime/reactor.h"
 
 namespace claudefs::net::test {
@@ -30,40 +30,42 @@ struct BulkCalls : ::testing::TestWithParam<std::tuple<Identity::Tls, bool>> {
     co_await calls.join();
   }
   Task<void> until_all_connections_are_open() {
-    for (int round = 0; round < 1000 && client->stats().connections_open < 4; ++round) {
+    for (int round = 0; round < 1000 && client->stats().connections_open < 2; ++round) {
       co_await burst();
       co_await env.executor().sleep(5ms);
     }
-    EXPECT_EQ(client->stats().connections_open, 4u);
+    EXPECT_EQ(client->stats().connections_open, 2u);
   }
   Task<void> restart_server_during_a_burst() {
     runtime::Scope calls(env.executor());
     calls.spawn(burst());
-    co_await server->stop();
+    co_await stop();
     co_await calls.join();
-    server.reset();
-    server = Server::start(env, address, self(7), service.methods).value();
+    co_await start(address);
   }
+  Task<void> start(std::string at) { EXPECT_TRUE(co_await servers.start(std::move(at))); }
+  Task<void> stop() { EXPECT_TRUE(co_await servers.stop()); }
+  void SetUp() override { reactor->run(start("127.0.0.1:0")); }
+  void TearDown() override { reactor->run(stop()); }
 
   const Buffer content = pattern(1 << 20);
   const std::unique_ptr<runtime::Reactor> reactor =
       runtime::Reactor::create({.io_uring = std::get<1>(GetParam()), .reactors = 4}).value();
   runtime::Env& env = reactor->env();
-  Service service{env};
-  std::unique_ptr<Server> server = Server::start(env, "127.0.0.1:0", self(7), service.methods).value();
-  const std::string address = server->address();
+  ReactorServers servers{env, self(7)};
+  const std::string& address = servers.address;
   std::unique_ptr<Client> client = Client::create(env, self(3));
   int failures = 0;
 };
 
-TEST_P(BulkCalls, LargeOnesUseEveryReactorAndSmallOnesNone) {
+TEST_P(BulkCalls, OnlyLargeOnesTakeBulkConnections) {
   reactor->run(echo(kBulkBytes - 1, 5));
   EXPECT_EQ(client->stats().connections_made, 1u);
   reactor->run(until_all_connections_are_open());
-  const u64 before = server->stats().bulk_bytes;
+  const u64 before = client->stats().bulk_bytes;
   reactor->run(echo(500'000, 1));
-  EXPECT_GE(server->stats().bulk_bytes - before, 1'000'000u);
-  EXPECT_EQ(connections_of(*server).size(), 1u);
+  EXPECT_GE(client->stats().bulk_bytes - before, 1'000'000u);
+  EXPECT_EQ(connections_of(*servers.parts[0]->server).size(), 1u);
   EXPECT_EQ(failures, 0);
 }
 

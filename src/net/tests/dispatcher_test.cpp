@@ -1,0 +1,214 @@
+// Goal: every request reaches the reactor that serves it, whichever connection it takes.
+// Method: a server on four reactors, in the simulated world, and on real threads with TLS.
+#include "net/detail/server_group.h"
+#include "net/tests/reactor_servers.h"
+#include "net/transfer.h"
+#include "runtime/reactor.h"
+#include "runtime/trace.h"
+#include "sim/run.h"
+
+namespace claudefs::net::test {
+namespace {
+
+Task<std::string> ask_where(Client& client, const std::string& address, u16 method, int partition = 0) {
+  return reactor_in(client.call(address, method, where_body(partition), {}, 30s));
+}
+
+// Which reactors serve partitions 0 to 4.
+Task<std::string> visit_partitions(Client* client, std::string address, u16 method) {
+  std::string out;
+  for (u8 partition = 0; partition < 5; ++partition)
+    out += co_await ask_where(to_partition(*client, {partition}), address, method, partition);
+  co_return out;
+}
+
+Task<Result<std::string>> call_back(ReactorServers::Part* part) {
+  const std::shared_ptr<Channel> channel = part->caller.lock();
+  if (!channel) co_return "no channel";
+  const Reply reply = co_await channel->call(Echo::kMethod, wire::encode(Echo{"back"}), {}, 30s);
+  co_return wire::decode<Echo::Reply>(reply.body).value().text;
+}
+
+Task<void> check_delivery(ReactorServers* servers, Client* client) {
+  const std::string& address = servers->address;
+  EXPECT_EQ(co_await visit_partitions(client, address, kEverywhere), "01231");
+  EXPECT_EQ(reactors_at(*client, address), 4U);
+  EXPECT_EQ(co_await visit_partitions(client, address, kOnlyMain), "00000");
+  EXPECT_EQ(co_await ask_where(*client, address, kEverywhere), "0");
+  EXPECT_EQ(co_await ask_where(to_partition(*client, {1}), address, kRouted, 3), "3");
+  EXPECT_TRUE((co_await ask_where(to_partition(*client, {1}), address, 99)).contains("not known"));
+
+  for (int sequence = 1; sequence <= 100; ++sequence)
+    EXPECT_TRUE(co_await client->send(address, kRouted, where_body(2, sequence), 30s));
+  EXPECT_EQ(co_await reactor_in(client->call(address, kRouted, where_body(2, 101), {}, 30s)), "2");
+  EXPECT_EQ(servers->parts[2]->served.size(), 102U);
+  EXPECT_TRUE(std::ranges::is_sorted(servers->parts[2]->served));
+  EXPECT_EQ(co_await servers->on(2, call_back(servers->parts[2].get())), "back");
+}
+
+TEST(Dispatch, WorksOnRealReactors) {
+  const auto reactor = runtime::Reactor::create({.reactors = 4}).value();
+  const auto scenario = [](runtime::Env* env) -> Task<void> {
+    Identity server = identity(7), caller = identity(0);
+    server.tls = caller.tls = Identity::Tls::required;
+    ReactorServers servers(*env, server);
+    EXPECT_TRUE(co_await servers.start("127.0.0.1:0"));
+    const Service own(*env);
+    const auto client = Client::create(*env, caller, &own.methods);
+    co_await check_delivery(&servers, client.get());
+    EXPECT_EQ(connections_of(*servers.parts[0]->server).size(), 4U);
+    EXPECT_TRUE(co_await servers.stop());
+  };
+  reactor->run(scenario(&reactor->env()));
+}
+
+struct EchoTransfer {
+  static constexpr u16 kMethod = Echo::kMethod;
+  using Reply = Echo::Reply;
+  std::string text;
+  static u64 bulk_bytes(const Buffer& payload) { return payload.size(); }
+  static auto fields(auto& self) { return field_list(self.text); }
+};
+
+struct SimulatedDispatch : ::testing::Test {
+  SimulatedDispatch() { start(4); }
+  void start(unsigned reactors) {
+    far.set_reactors(reactors);
+    servers.emplace(far, self);
+    EXPECT_TRUE(sim::run(world, far, servers->start("far:1")).value());
+  }
+  template <class T>
+  T run(Task<T> task) {
+    return sim::run(world, near, std::move(task)).value();
+  }
+  std::size_t connections() const { return servers->parts[0]->server->connections(); }
+
+  sim::World world{1};
+  sim::Node& near = world.add_node("near");
+  sim::Node& far = world.add_node("far");
+  Identity self = identity(7);
+  std::optional<ReactorServers> servers;
+  Service own{near};
+  std::unique_ptr<Client> client = Client::create(near, identity(0), &own.methods);
+};
+
+TEST_F(SimulatedDispatch, ANodeReachesItsOwnReactorsWithoutASocket) {
+  const auto itself = Client::create(far, self);
+  itself->expect("far:1", self.node);
+  itself->call_self_by(*servers->parts[0]->server);
+  EXPECT_TRUE(sim::run(world, far, check_delivery(&*servers, itself.get())));
+  EXPECT_EQ(connections(), 0U);
+}
+
+TEST_F(SimulatedDispatch, AForwardedChannelLastsAsLongAsItsConnection) {
+  EXPECT_EQ(run(ask_where(*client, "far:1", kRouted, 2)), "2");
+  const std::weak_ptr<Channel> first = servers->parts[2]->caller;
+  EXPECT_EQ(run(ask_where(*client, "far:1", kRouted, 2)), "2");
+  ASSERT_FALSE(first.expired());
+  EXPECT_EQ(first.lock(), servers->parts[2]->caller.lock());
+  client.reset();
+  world.run_for(1s);
+  EXPECT_TRUE(first.expired());
+}
+
+TEST_F(SimulatedDispatch, ConnectionsOpenLazilyAndCloseWhenIdle) {
+  EXPECT_EQ(run(ask_where(to_partition(*client, {2}), "far:1", kEverywhere)), "2");
+  EXPECT_EQ(connections(), 1U);
+  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), "01231");
+  EXPECT_EQ(connections(), 4U);
+  world.run_for(130s);
+  EXPECT_EQ(connections(), 1U);
+  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), "01231");
+}
+
+TEST_F(SimulatedDispatch, ACrowdedServerGetsFewConnections) {
+  servers->group->crowded_from = 1;
+  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
+  EXPECT_EQ(connections(), 2U);
+}
+
+TEST_F(SimulatedDispatch, ARestartWithAnotherCountIsFollowed) {
+  for (const auto& [count, expected] : {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
+    far.crash();
+    servers.reset();
+    far.restart();
+    start(count);
+    world.run_for(30s);
+    (void)run(visit_partitions(client.get(), "far:1", kRouted));  // finds the old connections dead
+    EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), expected);
+  }
+}
+
+TEST_F(SimulatedDispatch, ABlockedReactorDelaysNoOther) {
+  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
+  far.block_reactor(0, 60s);
+  far.block_reactor(2, 60s);
+  const runtime::Instant began = world.now();
+  EXPECT_EQ(run(ask_where(to_partition(*client, {3}), "far:1", kRouted, 3)), "3");
+  EXPECT_LT(world.now() - began, 1s);
+}
+
+TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
+  for (const std::size_t bytes : {std::size_t{4_KiB}, std::size_t{kBulkBytes}}) {
+    std::vector<std::unique_ptr<Client>> clients;
+    while (clients.size() < 3) clients.push_back(Client::create(near, identity(0)));
+    for (int round = 0; round < 12; ++round) {
+      if (round == 2)
+        for (const auto& part : servers->parts) part->service.begun = 0;
+      for (const auto& each : clients) EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
+      world.run_for(100ms);
+    }
+    for (unsigned index = 0; index < 4; ++index) EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+  }
+}
+
+TEST_F(SimulatedDispatch, ATraceFollowsAForwardedRequest) {
+  const auto trace = std::make_shared<runtime::Trace>(near.executor(), 1, nullptr);
+  const auto traced = [](Client* caller, std::shared_ptr<runtime::Trace> into) -> Task<std::string> {
+    const runtime::Span span("test", std::move(into));
+    co_return co_await ask_where(*caller, "far:1", kRouted, 2);
+  };
+  EXPECT_EQ(run(traced(client.get(), trace)), "2");
+  std::string names;
+  for (const runtime::SpanRecord& span : trace->record.spans) names += span.name + " ";
+  EXPECT_EQ(names, "test rpc serve forward serve ");
+}
+
+TEST_F(SimulatedDispatch, RenewalRevocationAndRightsHoldOnEveryReactor) {
+  const Authority authority = Authority::of(self.cluster, self.secret);
+  const auto issue = [&](u64 number) {
+    Credentials out{.certificate = {}, .key = make_key(), .authority = authority.certificate()};
+    const Subject subject{.kind = Subject::Kind::client, .node = {}, .client = number, .rights = {}};
+    out.certificate = authority.issue(public_key_of(out.key).value(), subject, {{0}, {INT64_MAX / 2}}).value();
+    return out;
+  };
+  u64 revoked = 0;
+  self.tls = Identity::Tls::required;
+  self.is_revoked = [&](const Subject& subject) { return subject.client == revoked; };
+  EXPECT_TRUE(sim::run(world, far, servers->stop()).value());
+  start(4);
+  Identity enrolled = identity(0, "");
+  enrolled.tls = Identity::Tls::required;
+  enrolled.enrolled = std::make_shared<const Credentials>(issue(1));
+  near.set_reactors(2);
+  client = Client::create(near, enrolled);
+  runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
+  const auto sibling = factory_of(*client)->create(second.env());
+  const auto ask = [&](u16 method, int partition) {
+    return run(reactor_in(second.run(
+        [](Client* caller, u16 m, int p) -> Task<Result<Reply>> {
+          co_return co_await to_partition(*caller, {2}).call("far:1", m, where_body(p), {}, 5s).result();
+        }(sibling.get(), method, partition))));
+  };
+  EXPECT_EQ(ask(kEverywhere, 0), "2");
+  EXPECT_TRUE(ask(kRouted, 3).contains("may not call"));
+  EXPECT_TRUE(ask(kOnlyMain, 0).contains("may not call"));
+  revoked = 1;
+  EXPECT_NE(ask(kEverywhere, 0), "2");
+  EXPECT_TRUE(client->renew(issue(2)));
+  world.run_for(5s);
+  EXPECT_EQ(ask(kEverywhere, 0), "2");
+}
+
+}  // namespace
+}  // namespace claudefs::net::test
