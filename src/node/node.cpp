@@ -15,11 +15,11 @@
 #include "node/node_keeper.h"
 #include "node/outdated_clients.h"
 #include "node/secret_state.h"
-#include "node/shard_spreader.h"
 #include "raft/encrypted_log.h"
 #include "store/inspect.h"
 #include "store/journal.h"
 #include "store/shard_store.h"
+#include "base/mutant.h"
 
 namespace claudefs::node {
 namespace {
@@ -32,6 +32,7 @@ constexpr u64 kRaftFileMax = 32_MiB;
 constexpr u64 kCatchUpLogMax = 8_GiB;
 constexpr runtime::Duration kStallAlertAfter = 5s;
 constexpr runtime::Duration kBlockedAlertAfter = 2s;
+constexpr runtime::Duration kStuckAfter = 500ms;
 constexpr u64 kRaftFilesKept = 2;
 constexpr u64 kRaftFilesMost = kRaftFilesKept + 3;  // also the one being written, and two spares
 
@@ -71,9 +72,7 @@ Node::Node(runtime::Env& env, Options options)
     : env_(env),
       options_(std::move(options)),
       clock_(std::make_shared<cluster::AgreedClock>(env, options_.spec.nodes.size())),
-      incarnation_(env.random().between(1, ~u64{0})) {
-  if (!options_.split.figures) options_.split.figures = std::make_shared<meta::SplitFigures>();
-}
+      incarnation_(env.random().between(1, ~u64{0})) {}
 Node::~Node() {
   background_.reset();
   reactors_.destroy_servers();
@@ -101,10 +100,7 @@ runtime::Task<Result<void>> Node::watch_disks() {
 }
 
 runtime::WallTime Node::last_stamp() const {
-  meta::Hlc last{};
-  for (const ShardId shard : raft_->groups())
-    if (const meta::ShardMachine* machine = service_->machine(shard))
-      last = std::max(last, machine->last_hlc());
+  const meta::Hlc last = partitions_->status().last_stamp;
   return {static_cast<i64>(last.value >> meta::kHlcCounterBits) * 1'000'000};
 }
 runtime::Duration Node::stamps_ahead() const {
@@ -121,7 +117,7 @@ cluster::NodeStats Node::stats() const {
   out.metadata_bytes = kv_->disk_bytes();
   out.raw_used = out.shard_bytes + log_bytes();
   out.resident_bytes = options_.resident_bytes ? options_.resident_bytes() : 0;
-  out.groups_led = static_cast<u32>(service_->led().size());
+  out.groups_led = static_cast<u32>(partitions_->shards_led());
   out.version = CLAUDEFS_VERSION;
   out.incarnation = incarnation();
   for (const store::DeviceClass device : {store::DeviceClass::data, store::DeviceClass::fast})
@@ -132,7 +128,7 @@ cluster::NodeStats Node::stats() const {
 
 // The Raft log and the metadata store are on the same device as the journal.
 std::string Node::fault_of(store::DeviceClass device) const {
-  std::string out = data_ ? data_->disk_fault(device) : std::string();
+  std::string out = partitions_ ? data().disk_fault(device) : std::string();
   const bool has_logs = options_.directories.has_fast() == (device == store::DeviceClass::fast);
   if (const std::optional<Error> failed = raft_->failure(); failed && has_logs && out.empty())
     out = options_.directories.has_fast() ? "its fast device failed: " + failed->text : failed->text;
@@ -153,7 +149,7 @@ std::vector<Device> Node::devices() const {
 // Freeing space takes a while, so it begins early. If other data fills the disks, it begins when writers need
 // it.
 bool Node::is_space_short() const {
-  return router_->map().is_filled_by_shards() || data_->writers_need_space();
+  return partitions_->main().router().map().is_filled_by_shards() || data().writers_need_space();
 }
 
 runtime::Task<Result<void>> Node::start() {
@@ -226,8 +222,7 @@ runtime::Task<Result<void>> Node::size_devices() {
   co_return Result<void>();
 }
 
-runtime::Task<Result<void>> Node::start_services() {
-  const cluster::ClusterSpec& spec = options_.spec;
+runtime::Task<Result<void>> Node::open_raft() {
   raft::HostOptions raft_options;
   raft_options.self = options_.self;
   raft_options.log_directory = options_.directories.raft();
@@ -241,96 +236,83 @@ runtime::Task<Result<void>> Node::start_services() {
   raft_options.nodes = [nodes = nodes_] { return nodes->map().ids(); };
   raft_options.waits_for = [this] { return founding_->waits_for(); };
   raft_options.is_store_stalled = [this] { return kv_->is_stalled(); };
-  raft_options.groups = spec.shards;
-  raft_options.adopt = [this](ShardId shard) { return service_->add_shard(shard, {}); };
+  raft_options.groups = options_.spec.shards;
+  raft_options.reactors = reactors_.count();
+  raft_options.adopt = [this](ShardId shard) { return service().add_shard(shard, {}); };
   std::function<std::string(NodeId)> addresses = [this](NodeId id) { return address_of(id); };
   raft_ = co_await raft::open_host(env_, *client_, methods_, raft_options, addresses, options_.keys.cipher);
+  co_return Result<void>();
+}
 
-  std::vector<std::string> seeds;
-  for (const cluster::NodeEntry& peer : nodes_->map().nodes) seeds.push_back(peer.address);
-  router_ = cluster::Router::create(env_, *client_, seeds);
-  register_operations(table_);
-  // Everything that stamps or expires uses the time on which the nodes agree.
-  meta::ShardService::Parts parts{clock_->env(), *raft_, *router_, methods_, *kv_, table_};
-  service_ = meta::ShardService::create(parts, spec.shards);
-  const std::chrono::hours keep_trash(spec.trash_hours);
-  meta::register_namespace(*service_, meta::TrashPolicy{keep_trash, [this] { return is_space_short(); }},
-                           options_.split);
-  object_store_ = std::make_unique<ObjectStoreKeeper>(ObjectStoreKeeper::Parts{
-      env_, *service_, spec.secret, options_.open_http, options_.store_credentials, spec.id});
-  object_store_->answer(methods_);
+void Node::create_partitions() {
   if (!options_.object_store && options_.open_http)
     options_.object_store = [this] { return object_store_->store(); };
-  qos_ = qos::Service::create(
-      {env_, *client_, *router_, *service_, table_, [this] { return membership_->map(); }});
-  data::NodeService::Parts data_parts{clock_->env(),
-                                      *client_,
-                                      *router_,
-                                      methods_,
-                                      *journal_,
-                                      *data_disks_->shards(),
-                                      *service_,
-                                      options_.self,
-                                      options_.scrub_every,
-                                      [this] { return files_to_scrub(); },
-                                      options_.reduce_after,
-                                      options_.directories.has_fast(),
-                                      options_.balance_tolerance,
-                                      options_.object_store,
-                                      options_.tier,
-                                      options_.spec.id,
-                                      options_.repair_rate,
-                                      [this](u64 bytes) { return qos_->admit_background(bytes); }};
-  data_ = data::NodeService::create(data_parts);
-  service_->add_alert_source([this](std::vector<cluster::Alert>& out) {
-    if (shards().is_checking_index())
-      out.push_back({"strip_index_check",
-                     fmt::format("node {}: {}", options_.self, shards().index_status().error().text), false});
-    if (raft_->store_stalled_for() >= kStallAlertAfter)
-      out.push_back(
-          {"metadata_store_stalled",
-           fmt::format("node {}'s metadata store is stalled: its disk cannot keep up; check that disk, or "
-                       "add a fast device",
-                       options_.self)});
-    for (const auto& [peer, time] : raft_->blocked_peers())
-      if (time >= kBlockedAlertAfter)
-        out.push_back(
-            {"node_blocked",
-             fmt::format("node {} is running but blocked, and answers no requests; check the disk of "
-                         "its metadata store",
-                         peer)});
-  });
-  qos_->serve(methods_);
+  store_lender_ = std::make_unique<StoreLender>(env_, options_.object_store);
+  const NodeSight sight{[this](NodeId id) { return membership_ && membership_->is_up(id); },
+                        [this] { return is_space_short(); }, options_.object_store};
+  ReactorServices::Parts parts{options_, *clock_, *raft_, *kv_, table_, *journal_, shards(), *store_lender_, {}, sight,
+                               [this] { return membership_->map(); }, [this] { return files_to_scrub(); }};
+  partitions_ = std::make_unique<Partitions>(reactors_, std::move(parts), [this] { return is_stuck(); });
+}
+
+bool Node::is_stuck() const {
+  const std::map<NodeId, runtime::Duration> blocked = raft_->blocked_peers();
+  const auto own = blocked.find(options_.self);
+  return own != blocked.end() && own->second >= kStuckAfter && !CFS_MUTANT(node_hides_blocked_reactor);
+}
+
+void Node::add_alerts(std::vector<cluster::Alert>& out) {
+  if (shards().is_checking_index())
+    out.push_back({"strip_index_check",
+                   fmt::format("node {}: {}", options_.self, shards().index_status().error().text), false});
+  if (raft_->store_stalled_for() >= kStallAlertAfter)
+    out.push_back(
+        {"metadata_store_stalled",
+         fmt::format("node {}'s metadata store is stalled: its disk cannot keep up; check that disk, or "
+                     "add a fast device",
+                     options_.self)});
+  for (const auto& [peer, time] : raft_->blocked_peers())
+    if (time >= kBlockedAlertAfter)
+      out.push_back({"node_blocked",
+                     fmt::format("node {} is running but blocked, and answers no requests; check the disk of "
+                                 "its metadata store",
+                                 peer)});
+}
+
+// What is registered here belongs to shard 0 or to the node, and so to the main reactor.
+runtime::Task<Result<void>> Node::start_services() {
+  const cluster::ClusterSpec& spec = options_.spec;
+  co_await open_raft();
+  register_operations(table_);
+  create_partitions();
+  object_store_ = std::make_unique<ObjectStoreKeeper>(ObjectStoreKeeper::Parts{
+      env_, service(), spec.secret, options_.open_http, options_.store_credentials, spec.id});
+  object_store_->answer(methods_);
+  service().add_alert_source([this](std::vector<cluster::Alert>& out) { add_alerts(out); });
   if (options_.object_store && options_.copies.every > 0ns) {
-    const CopierParts parts{
-        clock_->env(),         *service_,
-        options_.object_store, spec.id,
-        spec.secret,           [this](ShardId shard, meta::Hlc until) { data_->store_soon(shard, until); }};
-    shard_copier_ = std::make_shared<ShardCopier>(parts);
-    ShardCopier::add_to(*service_, shard_copier_);
-    copier_ = std::make_shared<MetadataCopier>(parts, options_.copies);
-    MetadataCopier::add_to(*service_, copier_);
+    copier_ = std::make_shared<MetadataCopier>(partitions_->main().copier_parts(), options_.copies);
+    MetadataCopier::add_to(service(), copier_);
   }
-  const auto is_up = [this](NodeId id) { return membership_ && membership_->is_up(id); };
-  register_node_keeper(*service_, nodes_,
-                       {is_up, [this] { return membership_ ? membership_->map() : cluster::ClusterMap(); }});
-  register_shard_spreader(*service_, {env_, *raft_, nodes_, is_up, options_.self});
+  register_node_keeper(service(), nodes_,
+                       {[this](NodeId id) { return membership_ && membership_->is_up(id); },
+                        [this] { return membership_ ? membership_->map() : cluster::ClusterMap(); }});
   keep_level();
-  co_await add_shards();
+  co_await partitions_->open();
   if (const runtime::WallTime last = last_stamp(); last.ns != 0) clock_->resume_from(last);
+  (void)clock_->now();  // for the other reactors
   co_await watch_disks();
   std::function<cluster::Heartbeat()> own = [this] { return heartbeat(); };
   membership_ = cluster::Membership::start(env_, *client_, methods_, spec, nodes_, clock_, options_.self,
-                                           std::move(own));
+                                           std::move(own), {.is_stuck = [this] { return is_stuck(); }});
   enroller_ = std::make_unique<Enroller>(
-      Enroller::Parts{env_, *service_, options_.spec, [this] { return nodes_->map(); }});
+      Enroller::Parts{env_, service(), options_.spec, [this] { return nodes_->map(); }});
   enroller_->answer(methods_);
-  sites_ = site::Service::create({*service_, *client_, *router_, [this] { return membership_->map(); },
+  sites_ = site::Service::create({service(), *client_, router(), [this] { return membership_->map(); },
                                   [this] { return static_cast<u64>(nodes_->birth()); }},
                                  methods_);
   keys_.serve(methods_);
   serve_secret_state(*this, methods_, server_);
-  watch_outdated_clients(*service_, server_);
+  watch_outdated_clients(service(), server_);
   if (options_.register_methods) options_.register_methods(*this, methods_);
   co_return Result<void>();
 }
@@ -351,7 +333,7 @@ runtime::Task<Result<void>> Node::start_serving() {
     co_await founding_->start(options_.listen_for_others, holds_data);
   }
   raft_->start();
-  service_->start();
+  partitions_->start();
   levels_->start(nodes_->map().epoch == 0);
   object_store_->start();
   background_.emplace(env_.executor());
@@ -368,11 +350,11 @@ cluster::Heartbeat Node::heartbeat() const {
   out.from = options_.self;
   out.stats = stats();
   out.shard_bytes_allowed = data_disks_->allowed();
-  out.leads = service_->led();
-  for (const ShardId shard : out.leads) {
-    const raft::GroupStatus status = raft_->status(shard);
-    out.replicas.push_back(status.voters);
-    out.terms.push_back(status.term);
+  ShardsStatus status = partitions_->status();
+  for (auto& [shard, led] : status.led) {
+    out.leads.push_back(shard);
+    out.replicas.push_back(std::move(led.voters));
+    out.terms.push_back(led.term);
   }
   out.formats = {options_.reads, format(), level()};
   out.strangers = strangers_->lately(env_.now());
@@ -401,18 +383,6 @@ std::vector<data::ScrubFile> Node::files_to_scrub() {
   for (const auto& [name, bytes] : kv_->files())
     out.push_back({"meta" + name, bytes, [this, name] { return kv_->verify(name); }});
   return out;
-}
-
-runtime::Task<Result<void>> Node::add_shards() {
-  for (u16 shard = 0; shard < options_.spec.shards; ++shard) {
-    std::vector<NodeId> replicas = cluster::replicas_of(nodes_->map().founders(), ShardId{shard});
-    if (std::find(replicas.begin(), replicas.end(), options_.self) == replicas.end()) continue;
-    co_await service_->add_shard(ShardId{shard}, std::move(replicas));
-  }
-  // Shards of which this node has become a member since.
-  for (ShardId shard : raft_->groups_in_log())
-    if (service_->machine(shard) == nullptr) co_await service_->add_shard(shard, {});
-  co_return Result<void>();
 }
 
 void Node::publish_view() {
@@ -453,35 +423,28 @@ void Node::keep_level() {
     for (const u16 kind : {meta::SetLevel::kKind, meta::TellLevel::kKind}) table_.forget_command(kind);
   LevelKeeper::Parts parts{
       env_,
-      *service_,
+      service(),
       [this] { return membership_ ? membership_->map() : cluster::ClusterMap(); },
       [this](u32 format) { return raise_format(format); },
       options_.reads,
       options_.time_to_go_back,
-      [this](ShardId shard) { return std::ranges::count(raft_->status(shard).members, options_.self) != 0; }};
+      [this] { return partitions_->status(true).level; }};
   levels_ = std::make_shared<LevelKeeper>(std::move(parts));
-  register_level_keeper(*service_, levels_);
+  register_level_keeper(service(), levels_);
 }
 
 runtime::Task<void> Node::stop() {
   background_.reset();
-  if (qos_) qos_->stop();
-  if (shard_copier_) shard_copier_->stop();
+  if (partitions_) co_await partitions_->begin_to_stop();
   if (object_store_) object_store_->stop();
   if (founding_) co_await founding_->stop();
   if (levels_) co_await levels_->stop();
   if (membership_) co_await membership_->stop();
   if (fast_watch_) co_await fast_watch_->stop();
-  // Requests to shards without a leader must not delay the shutdown.
-  if (router_) router_->set_give_up_after(10ms);
   co_await reactors_.stop_serving();
-  if (data_) co_await data_->stop();
-  if (service_) {
-    const Result<void> saved = co_await service_->checkpoint();
-    if (!saved) log::warn("server", "last checkpoint failed", {log::kv("error", saved.error().to_string())});
-    co_await service_->stop();
-  }
+  if (partitions_) co_await partitions_->stop();
   if (raft_) co_await raft_->stop();
+  if (partitions_) co_await partitions_->destroy();
   co_await reactors_.stop();
   if (journal_) co_await journal_->stop();
   if (data_disks_) co_await data_disks_->stop();

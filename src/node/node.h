@@ -23,6 +23,7 @@
 #include "site/service.h"
 #include "store/devices.h"
 #include "store/kv.h"
+#include "node/partitions.h"
 
 namespace claudefs::node {
 
@@ -101,15 +102,16 @@ class Node {
   raft::Host& raft() { return *raft_; }
   const raft::Host& raft() const { return *raft_; }
   meta::OperationTable& operations() { return table_; }
-  meta::ShardService& service() { return *service_; }
+  Partitions& partitions() { return *partitions_; }
+  meta::ShardService& service() { return partitions_->main().shards(); }  // the main reactor's: it has shard 0
   const cluster::Membership& membership() const { return *membership_; }
   KeyService& keys() { return keys_; }
-  cluster::Router& router() { return *router_; }  // after start()
+  cluster::Router& router() { return partitions_->main().router(); }  // after start()
   net::Client& rpc() { return *client_; }         // after start()
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
-  data::NodeService& data() { return *data_; }
-  const qos::Service& qos() const { return *qos_; }
+  data::NodeService& data() const { return partitions_->main().node_data(); }
+  const qos::Service& qos() const { return partitions_->main().qos(); }
   const ObjectStoreKeeper& object_store() const { return *object_store_; }
   const MetadataCopier* copier() const { return copier_.get(); }  // nullptr: it copies nothing
   // The time on which the cluster agrees.
@@ -135,7 +137,10 @@ class Node {
   runtime::WallTime last_stamp() const;
   runtime::Task<Result<void>> start_services();
   runtime::Task<Result<void>> start_serving();
-  runtime::Task<Result<void>> add_shards();
+  runtime::Task<Result<void>> open_raft();
+  void create_partitions();
+  void add_alerts(std::vector<cluster::Alert>& out);
+  bool is_stuck() const;  // one of its reactors is blocked
   bool is_space_short() const;  // true if shards fill any node that is up
   cluster::Heartbeat heartbeat() const;
   std::vector<data::ScrubFile> files_to_scrub();
@@ -163,13 +168,10 @@ class Node {
   const std::unique_ptr<net::Server>& server_ = reactors_.main().server;
   std::unique_ptr<Founding> founding_;
   std::unique_ptr<raft::Host> raft_;
-  std::unique_ptr<cluster::Router> router_;
-  std::unique_ptr<qos::Service> qos_;
-  std::unique_ptr<meta::ShardService> service_;
+  std::unique_ptr<StoreLender> store_lender_;
+  std::unique_ptr<Partitions> partitions_;
   std::unique_ptr<ObjectStoreKeeper> object_store_;
-  std::unique_ptr<data::NodeService> data_;
-  std::shared_ptr<ShardCopier> shard_copier_;  // nullptr: this node uses no object store
-  std::shared_ptr<MetadataCopier> copier_;     // the same
+  std::shared_ptr<MetadataCopier> copier_;  // nullptr: this node uses no object store
   std::unique_ptr<Enroller> enroller_;
   std::unique_ptr<site::Service> sites_;
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device

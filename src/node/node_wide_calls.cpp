@@ -13,6 +13,11 @@ namespace {
 using runtime::Task;
 using JoinReplies = Result<Buffer> (*)(const std::vector<Buffer>&);
 
+struct ShardRequestHead {
+  ShardId shard{};
+  static auto fields(auto& self) { return field_list(self.shard); }
+};
+
 Result<Buffer> first_reply(const std::vector<Buffer>& replies) { return replies.front(); }
 
 // Without the reply of one reactor there is none: a keep-alive renews no lease before all have recorded it.
@@ -47,10 +52,8 @@ void route_shard_requests(NodeReactor& reactor) {
   if (runtime::reactors_of(reactor.env).count() == 1) return;
   reactor.dispatcher->route(cluster::ShardRequest::kMethod,
                             [](const net::Request& request) -> std::optional<net::Partition> {
-                              wire::Reader in(request.body);
-                              ShardId shard{};
-                              in.get(shard);
-                              return in.ok() ? std::optional(net::partition_of(shard)) : std::nullopt;
+                              const auto head = wire::decode<ShardRequestHead>(request.body);
+                              return head ? std::optional(net::partition_of(head->shard)) : std::nullopt;
                             });
 }
 

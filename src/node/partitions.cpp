@@ -105,8 +105,14 @@ Task<void> Partitions::send_news() {
   }
 }
 
-ShardsStatus Partitions::status() const {
-  ShardsStatus all = main().status();
+std::size_t Partitions::shards_led() const {
+  std::size_t count = main().shards().led().size();
+  for (const runtime::Published<ShardsStatus>& status : statuses_) count += status->led.size();
+  return count;
+}
+
+ShardsStatus Partitions::status(bool with_level) const {
+  ShardsStatus all = main().status(with_level);
   for (const runtime::Published<ShardsStatus>& status : statuses_) all.add(*status.get());
   return all;
 }

@@ -25,7 +25,8 @@ class Partitions {
   ReactorServices& main() const { return *all_.front(); }
   // Only that shard's reactor may use the result, or a simulation from outside.
   ReactorServices& of(ShardId shard) const;
-  ShardsStatus status() const;
+  ShardsStatus status(bool with_level = false) const;
+  std::size_t shards_led() const;
   // The other reactors' parts are those of the last refresh_report(), which waits only briefly for them.
   ShardsReport report() const;
   runtime::Task<void> refresh_report();

@@ -149,7 +149,7 @@ runtime::Task<void> ReactorServices::publish_status() {
   }
 }
 
-ShardsStatus ReactorServices::status() const {
+ShardsStatus ReactorServices::status(bool with_level) const {
   ShardsStatus out;
   for (const ShardId shard : shards_->led()) {
     raft::GroupStatus group = parts_.raft.status(shard);
@@ -160,6 +160,7 @@ ShardsStatus ReactorServices::status() const {
     const meta::ShardMachine* const machine = runs(shard) ? shards_->machine(shard) : nullptr;
     if (machine == nullptr) continue;
     out.last_stamp = std::max(out.last_stamp, machine->last_hlc());
+    if (!with_level) continue;
     const bool counts = out.led.empty()
                             ? std::ranges::count(parts_.raft.status(shard).members, parts_.options.self) != 0
                             : out.led.contains(shard);
@@ -178,7 +179,7 @@ ShardsReport ReactorServices::report() const {
 void ReactorServices::begin_to_stop() {
   qos_->stop();
   if (copier_) copier_->stop();
-  router_->set_give_up_after(10ms);
+  router_->set_give_up_after(10ms);  // for requests to shards without a leader
 }
 
 runtime::Task<Result<void>> ReactorServices::checkpoint() {

@@ -59,7 +59,7 @@ class ReactorServices {
   runtime::Task<Result<void>> checkpoint();
   runtime::Task<void> stop();
 
-  ShardsStatus status() const;
+  ShardsStatus status(bool with_level = true) const;
   ShardsReport report() const;
   // For the main reactor, to call once: the copies of status().
   runtime::Published<ShardsStatus> status_reader() const { return status_.reader(); }

@@ -31,6 +31,11 @@ constexpr u32 kFirstDataPath = 15'000'000;
 runtime::Task<void> change_members(raft::Host* host, ShardId shard, std::vector<NodeId> members) {
   (void)co_await host->change_members(shard, std::move(members), {}, 20s).result();
 }
+void block_reactors(Server& server, runtime::Duration time, sim::RandomStream& random) {
+  const unsigned reactors = server.serves() ? server.machine->reactors() : 1;
+  if (reactors == 1 || random.between(0, 3) == 0) return server.machine->block(time);
+  server.machine->block_reactor(static_cast<unsigned>(random.between(0, reactors - 1)), time);
+}
 runtime::Task<void> drain_node(meta::ShardService* service, meta::DrainNode op) {
   (void)co_await service->call_op(ShardId{0}, op).result();
 }
@@ -218,11 +223,14 @@ void Chaos::move_shard(sim::RandomStream random) {
   while (members.size() > 3)
     members.erase(members.begin() + static_cast<std::ptrdiff_t>(random.between(0, members.size() - 1)));
   for (const auto& server : cluster_.servers()) {
-    if (!server->serves() || !server->node->service().leads(shard)) continue;
+    if (!server->serves() || !server->leads(shard)) continue;
     cluster_.world().count_fault("shard moves");
     workload_.note(
         fmt::format("MOVE    shard {} to servers {}, {}, {}", shard, members[0], members[1], members[2]));
-    return server->scope->spawn(change_members(&server->node->raft(), shard, std::move(members)));
+    const unsigned reactor = net::reactor_of(net::partition_of(shard), server->machine->reactors());
+    runtime::Task<void> move = change_members(&server->node->raft(), shard, std::move(members));
+    if (reactor == 0) return server->scope->spawn(std::move(move));
+    return runtime::reactors_of(*server->machine).at(reactor)->spawn(std::move(move));
   }
 }
 
@@ -262,7 +270,7 @@ void Chaos::strike_handover(InodeId inode, Client& writer, sim::RandomStream ran
     return cut_for({writer.machine->name()}, all_but(writer.machine->name()), true, time);
   }
   for (const auto& server : cluster_.servers()) {
-    if (!server->serves() || !server->node->service().leads(inode.shard())) continue;
+    if (!server->serves() || !server->leads(inode.shard())) continue;
     const runtime::Duration time = 100ms * (i64{1} << random.between(0, 7));
     workload_.note(fmt::format("FAULT   {} server {}, which leads shard {}, for {} ms",
                                what < 8    ? "crash"
@@ -414,7 +422,7 @@ void Chaos::strike(FaultKind kind, sim::RandomStream random) {
         after(random.between_times(0ms, 300ms) + 400ms * i, [this, &server] { bring_down(server, 20ms); });
       return;
     case FaultKind::pause:
-      if (random.coin()) return server.machine->block(std::min(time, round_ends_ - cluster_.world().now()));
+      if (random.coin()) return block_reactors(server, std::min(time, round_ends_ - world.now()), random);
       return pause(*server.machine, time);
     case FaultKind::isolate:
       return cut_for({server.machine->name()}, all_but(server.machine->name()), true, time);

@@ -130,6 +130,7 @@ void Cluster::start_server(Server& server) {
   }
   if (!server.machine->is_up()) server.machine->restart();
   choose_reactors(*server.machine, options_.max_reactors);
+  if (options_.server_reactors != 0) server.machine->set_reactors(options_.server_reactors);
   choose_transport(*server.machine);
   node::Options options;
   options.spec = spec_;
@@ -384,8 +385,10 @@ bool Cluster::all_serve() const {
   return std::all_of(servers_.begin(), servers_.end(), [](const auto& server) { return server->serves(); });
 }
 
+bool Server::leads(ShardId shard) const { return node->partitions().of(shard).shards().leads(shard); }
+
 meta::ShardMachine* Cluster::machine(Server& server, ShardId shard) {
-  return server.serves() ? server.node->service().machine(shard) : nullptr;
+  return server.serves() ? server.node->partitions().of(shard).shards().machine(shard) : nullptr;
 }
 
 }  // namespace claudefs::simulator

@@ -53,6 +53,7 @@ struct ClusterOptions {
   std::optional<data::TierPace> tier;  // there is an object store, which gets cold segments at this pace
   bool encrypted = false;              // empty servers encrypt their Raft logs from the start
   u8 site = 0;                         // tells clusters of one world apart
+  u32 server_reactors = 0;  // replaces the random number, unless it is 0
 };
 
 inline constexpr const char* kSecondVolume = "second";
@@ -76,6 +77,7 @@ struct Server {
   bool wants_place = false;             // its operator must add it to the cluster before it starts
   bool store_stalled = false;           // see store::Kv::is_stalled
   bool serves() const { return started && *started; }
+  bool leads(ShardId shard) const;  // it must serve
 };
 
 // A machine that runs one client process.
@@ -111,6 +113,7 @@ class Cluster {
   // at a time, because each takes the next number.
   Server& add_server();
   void start_server(Server& server);
+  void set_server_reactors(u32 count) { options_.server_reactors = count; }  // for later starts
   void crash_server(Server& server);          // does not restart it
   void crash_or_kill_server(Server& server);  // see ClusterOptions::kills
   // Erases the whole disk of a server that is down, or only one of its devices.

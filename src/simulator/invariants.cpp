@@ -26,7 +26,7 @@ namespace {
 const meta::ReadContext* leader_of(Cluster& cluster, ShardId shard) {
   for (const auto& server : cluster.servers()) {
     meta::ShardMachine* machine = cluster.machine(*server, shard);
-    if (machine != nullptr && server->node->service().leads(shard)) return &machine->reader();
+    if (machine != nullptr && server->leads(shard)) return &machine->reader();
   }
   return nullptr;
 }
@@ -58,7 +58,7 @@ std::optional<std::string> unquiet(Cluster& cluster) {
 // Asks the leader, because a server that is no longer a member keeps its old replica.
 std::vector<NodeId> members_of(Cluster& cluster, ShardId shard) {
   for (const auto& server : cluster.servers())
-    if (server->serves() && server->node->service().leads(shard))
+    if (server->serves() && server->leads(shard))
       return server->node->raft().status(shard).members;
   return {};
 }

@@ -4,6 +4,7 @@
 
 #include "data/census.h"
 #include "data/data_keys.h"
+#include "runtime/running_reactor.h"
 
 namespace claudefs::simulator {
 
@@ -63,13 +64,20 @@ bool has_plaintext_record(std::string_view file) {
   return false;
 }
 
+std::vector<data::SegmentRecord> led_segments(Cluster& cluster) {
+  const runtime::detail::RunningAs outside({});  // an oracle looks into all reactors
+  std::vector<data::SegmentRecord> segments;
+  for (const auto& server : cluster.servers())
+    for (ShardId shard{}; shard.value < cluster.options().shards; ++shard.value)
+      if (server->leads(shard))
+        std::ranges::move(data::take_index_census(cluster.machine(*server, shard)->reader()).segments,
+                          std::back_inserter(segments));
+  return segments;
+}
+
 // The first strip of a segment begins with a chunk.
 Task<void> find_old_chunks(Cluster* cluster, Server* server, codec::KeyEpoch epoch, Complain complain) {
-  std::vector<data::SegmentRecord> segments;
-  for (const auto& leader : cluster->servers())
-    for (const ShardId shard : leader->node->service().led())
-      std::ranges::move(data::take_index_census(leader->node->service().machine(shard)->reader()).segments,
-                        std::back_inserter(segments));
+  const std::vector<data::SegmentRecord> segments = led_segments(*cluster);
   for (const data::SegmentRecord& segment : segments) {
     if (segment.state != data::SegmentState::sealed || segment.live_bytes <= 0 || segment.dead_bytes() != 0 ||
         segment.nodes.front() != server->node->options().self)

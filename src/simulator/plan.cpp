@@ -113,7 +113,7 @@ Plan draw(u64 seed, bool dense) {
   if (releases.chance(200'000)) plan.cluster.older_servers = static_cast<u32>(releases.between(1, 7));
   sim::RandomStream streams(seed, "streams");
   if (streams.coin()) plan.cluster.flush_run_bytes = 64_KiB << streams.between(0, 4);
-  if (sim::RandomStream(seed, "reactors").coin()) plan.cluster.max_reactors = 4;
+  if (sim::RandomStream(seed, "reactors").coin()) plan.cluster.max_reactors = 6;
   if (sim::RandomStream fabric(seed, "fabric"); fabric.chance(250'000)) {
     sim::FabricFaults& faults = plan.cluster.fabric.emplace();
     for (u32* rate : {&faults.late, &faults.lost, &faults.corrupted, &faults.registration_error})

@@ -31,13 +31,12 @@ meta::QuotaSubject draw_subject(sim::RandomStream& random, VolumeId volume, bool
   return {meta::QuotaKind::group, volume, random.between(0, 2)};
 }
 
-// Returns a directory on a shard that this server leads; 0 if there is none.
+// Returns a directory on some shard; 0 if there is none.
 runtime::Task<Result<InodeId>> some_directory(meta::ShardService& service, VolumeId volume, u64 draw) {
-  const std::vector<ShardId> led = service.led();
-  if (led.empty()) co_return InodeId();
+  const ShardId shard{static_cast<u16>(draw % service.shard_count())};
   meta::AuditInodes every;
   every.rows_max = 10'000;
-  const meta::AuditInodes::Reply all = co_await service.call_op(led[draw % led.size()], every);
+  const meta::AuditInodes::Reply all = co_await service.call_op(shard, every);
   std::vector<InodeId> out;
   for (const auto& row : all.rows)
     if (row.inode.type == meta::FileType::directory && row.inode.volume == volume && !is_fragment(row.inode))

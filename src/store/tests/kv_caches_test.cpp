@@ -47,13 +47,7 @@ class TombstoneKv final : public KvWrapper {
       else
         marked.put(op.key, op.kind == KvBatch::Op::Kind::put ? op.value : kTombstone);
     }
-    const bool is_write_back =
-        batch.ops().end() ==
-        std::ranges::find(batch.ops(), KvBatch::Op::Kind::remove_range, &KvBatch::Op::kind);
-    if (is_write_back) during_write();
-    TRY(below().write(marked));
-    if (is_write_back) during_write();
-    return {};
+    return below().write(marked);
   }
   std::unique_ptr<KvIterator> iterate() const override {
     ++iterators;
@@ -61,7 +55,6 @@ class TombstoneKv final : public KvWrapper {
   }
 
   mutable u64 gets = 0, writes = 0, iterators = 0, tombstones = 0;
-  std::function<void()> during_write = [] {};
   bool full = false;
   std::optional<std::string> unreadable;
 
@@ -216,31 +209,6 @@ TEST_F(KvCachesAtRandom, AnswerLikeAPlainMap) {
     const RowCacheOptions rows{random() % 8000, random() % 600};
     open(seed % 3 == 0 ? std::nullopt : std::optional(rows), {1 + random() % 30, random() % 4});
     for (int i = 0; i < 1000; ++i) ASSERT_NO_FATAL_FAILURE(step()) << "seed " << seed << ", step " << i;
-  }
-}
-
-// The reads stand for those of another thread. They would deadlock if a write-back kept the lock.
-TEST_F(KvCachesAtRandom, APartitionIsReadDuringItsWriteBacks) {
-  for (u64 seed = 1; seed <= 90; ++seed) {
-    start(seed, seed > 60);
-    model = {};
-    history = {Rows()};
-    put_percent = 5 + random() % 70;
-    auto bottom = std::make_unique<TombstoneKv>();
-    store = bottom.get();
-    store->during_write = [this] {
-      move_a_view();
-      const std::string key = some_key();
-      ASSERT_EQ(kv->get(key).value(), model.get(key).value());
-    };
-    const RowCacheOptions rows{random() % 8000, random() % 100};
-    const auto whole = with_caches(std::move(bottom), rows, {1 + random() % 30, random() % 4});
-    kv = whole->add_partition();
-    for (int i = 0; i < 1000; ++i) {
-      ASSERT_NO_FATAL_FAILURE(step()) << "seed " << seed << ", step " << i;
-      if (i % 20 == 0) ASSERT_TRUE(kv->write_back_if_due());
-    }
-    views.clear();
   }
 }
 

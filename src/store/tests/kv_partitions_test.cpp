@@ -1,14 +1,13 @@
-// Goal: a partition of RocksDB gives right answers to two real threads, and a flush covers it.
-// Method: as a shard does, an I/O reactor computes each batch and the main reactor writes it and keeps
-// reading.
-#include "runtime/reactor_queue.h"
+// Goal: reactors use one RocksDB through views of their own, and a view can tell that a read needs the disk.
+// Method: real threads and real files. A store that has just been opened has nothing cached.
+#include "runtime/reactors.h"
 #include "store/kv.h"
 #include "store/tests/support.h"
 
 namespace claudefs::store {
 namespace {
 
-constexpr int kWindowRows = 50, kWindowMoves = 600;
+constexpr int kWindowRows = 50, kWindowMoves = 300;
 
 std::vector<std::string> window_of(const Kv& kv, const std::string& prefix) {
   std::vector<std::string> keys;
@@ -17,41 +16,69 @@ std::vector<std::string> window_of(const Kv& kv, const std::string& prefix) {
   return keys;
 }
 
-runtime::Task<void> move_window(runtime::ReactorQueue* queue, Kv* kv, std::string prefix) {
+runtime::Task<Result<void>> move_window(runtime::Env* env, Kv* whole, std::string prefix) {
+  const std::unique_ptr<Kv> kv = whole->add_partition(*env);
   for (int move = 0; move < kWindowMoves; ++move) {
     KvBatch batch;
-    co_await queue->run([&] {
-      EXPECT_TRUE(kv->write_back_if_due());
-      for (const std::string& key : window_of(*kv, prefix)) batch.remove(key);
-      for (int row = 0; row < kWindowRows; ++row)
-        batch.put(fmt::format("{}{:06}{:02}", prefix, move, row), std::string(2000, 'x'));
-    });
-    EXPECT_TRUE(kv->write(batch));
+    for (const std::string& key : window_of(*kv, prefix)) batch.remove(key);
+    for (int row = 0; row < kWindowRows; ++row)
+      batch.put(fmt::format("{}{:06}{:02}", prefix, move, row), std::string(200, 'x'));
+    co_await kv->write(batch);
+    if (move % 100 == 99) co_await kv->flush();
   }
+  co_return Result<void>();
 }
 
-runtime::Task<void> watch_windows(runtime::Env* env, Kv* whole) {
-  const auto kv = whole->add_partition();
-  runtime::ReactorQueue queue(*env->network().next_io_reactor());
-  runtime::Scope movers(env->executor());
-  for (const char* prefix : {"a", "b"}) movers.spawn(move_window(&queue, kv.get(), prefix));
-  for (bool started = false; movers.running() != 0;) {
-    const std::vector<std::string> keys = window_of(*kv, "a");
-    started |= !keys.empty();
-    EXPECT_EQ(std::ssize(keys), started ? kWindowRows : 0);
-    for (const std::string& key : keys) EXPECT_TRUE(kv->get(key).value());
-    co_await env->executor().sleep(std::chrono::microseconds(1));
+runtime::Task<void> move_windows(runtime::Env* env, Kv* whole) {
+  std::vector<runtime::Task<Result<void>>> movers;
+  for (const unsigned index : {1U, 2U}) {
+    runtime::IoReactor& reactor = *runtime::reactors_of(*env).at(index);
+    movers.push_back(reactor.run(move_window(&reactor.env(), whole, std::to_string(index))));
   }
-  EXPECT_TRUE(co_await whole->flush());
+  for (const Result<void>& moved : co_await runtime::join_all(env->executor(), std::move(movers)))
+    EXPECT_TRUE(moved);
 }
 
-TEST(RocksKv, TwoReactorsShareAPartition) {
-  const auto reactor = runtime::Reactor::create({.reactors = 2}).value();
+TEST(RocksKv, EachReactorFlushesItsOwnPartition) {
+  const auto reactor = runtime::Reactor::create({.reactors = 3}).value();
   const TemporaryDirectory directory;
-  reactor->run(watch_windows(&reactor->env(), open_rocks(reactor->env(), directory / "kv").value().get()));
-  const std::vector<std::string> keys = window_of(*open_rocks(reactor->env(), directory / "kv").value(), "b");
-  ASSERT_EQ(std::ssize(keys), kWindowRows);
-  EXPECT_EQ(keys.front(), fmt::format("b{:06}00", kWindowMoves - 1));
+  reactor->run(move_windows(&reactor->env(), open_rocks(reactor->env(), directory / "kv").value().get()));
+  const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
+  for (const std::string prefix : {"1", "2"}) {
+    const std::vector<std::string> keys = window_of(*kv, prefix);
+    ASSERT_EQ(std::ssize(keys), kWindowRows);
+    EXPECT_EQ(keys.front(), fmt::format("{}{:06}00", prefix, kWindowMoves - 1));
+  }
+}
+
+TEST(RocksKv, AColdReadFailsUntilASnapshotHasMadeIt) {
+  const auto reactor = runtime::Reactor::create({}).value();
+  const TemporaryDirectory directory;
+  const auto key_of = [](int row) { return fmt::format("row{:06}", row); };
+  const auto value_of = [](int row) { return std::string(row % 3 == 0 ? 0 : 300, 'x'); };
+  {
+    const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
+    KvBatch batch;
+    for (int row = 0; row < 20'000; ++row) batch.put(key_of(row), value_of(row));
+    ASSERT_TRUE(kv->write(batch));
+    ASSERT_TRUE(reactor->run(kv->flush()));
+  }
+  const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
+  kv->set_cached_only(true);
+  for (int row = 1000; row < 20'000; row += 1000) {
+    EXPECT_EQ(kv->get(key_of(row)).error().code, kColdRead) << row;
+    const auto cold = kv->iterate();
+    cold->seek(key_of(row), key_of(row + 1));
+    ASSERT_FALSE(cold->valid());
+    EXPECT_EQ(cold->status().error().code, kColdRead);
+
+    EXPECT_EQ(kv->snapshot()->get(key_of(row)).value(), value_of(row));
+    EXPECT_EQ(kv->get(key_of(row)).value(), value_of(row)) << row;
+  }
+  KvBatch dirty;
+  dirty.put("new", "row");
+  ASSERT_TRUE(kv->write(dirty));
+  EXPECT_EQ(kv->snapshot()->get("new").value(), "row");
 }
 
 }  // namespace
