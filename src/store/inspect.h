@@ -21,5 +21,6 @@ Result<std::unique_ptr<Kv>> open_rocks_read_only(runtime::Env& env, const std::s
 
 // Rows that this process has looked up in RocksDB stores, or stepped over there.
 u64 rocks_rows_read();
+runtime::Duration rocks_write_cpu_time();  // of all threads of this process in RocksDB's write path
 
 }  // namespace claudefs::store

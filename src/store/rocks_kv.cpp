@@ -13,6 +13,7 @@
 #include <atomic>
 #include <bit>
 #include <array>
+#include <rocksdb/system_clock.h>
 
 #include "base/log.h"
 #include "store/detail/rocks_files.h"
@@ -40,6 +41,7 @@ struct alignas(64) RowsRead {
   void add() { count.fetch_add(1, std::memory_order_relaxed); }
 };
 std::array<RowsRead, 64> rows_read;
+std::atomic<u64> write_cpu_nanoseconds = 0;  // also for a metric
 
 Error error_of(const rocksdb::Status& status, const std::string& directory) {
   const std::string text = directory + ": " + status.ToString();
@@ -298,7 +300,10 @@ class RocksKv final : public RocksReader, public Rewritable {
     }
     rocksdb::WriteOptions how;
     how.disableWAL = true;
+    rocksdb::SystemClock& clock = *rocksdb::SystemClock::Default();
+    const u64 began = clock.CPUNanos();
     const rocksdb::Status status = db_->Write(how, &rows);
+    write_cpu_nanoseconds.fetch_add(clock.CPUNanos() - began, std::memory_order_relaxed);
     ++progress_->writes;
     if (status.ok()) return {};
     return fail(error_of(status, directory_));
@@ -461,6 +466,8 @@ Result<std::unique_ptr<Kv>> open_database(runtime::Env& env, const std::string& 
   return std::unique_ptr<Kv>(std::make_unique<CachedRocksKv>(std::move(rocks), rewritable));
 }
 }  // namespace
+
+runtime::Duration rocks_write_cpu_time() { return runtime::Duration(write_cpu_nanoseconds.load()); }
 
 u64 rocks_rows_read() {
   u64 sum = 0;

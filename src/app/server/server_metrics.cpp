@@ -73,6 +73,9 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   };
   counter("claudefs_metadata_rows_read_total", "Rows read from the metadata store, past the row cache.",
           store::rocks_rows_read());
+  set.add(MetricKind::counter, "claudefs_metadata_write_cpu_seconds_total",
+          "CPU time of all reactors in the metadata store's write path.",
+          std::chrono::duration<double>(store::rocks_write_cpu_time()).count());
   set.add(MetricKind::gauge, "claudefs_metadata_stall_seconds",
           "Duration of the metadata store's current stall.",
           std::chrono::duration<double>(node.raft().store_stalled_for()).count());

@@ -64,8 +64,6 @@ class Throttle {
   Admit admit_;
   const SharedPtr shared_;
 };
-  runtime::Pacer pacer_;
-};
 
 // Bytes a second over the last while.
 class RateMeter {
