@@ -1,5 +1,8 @@
 // All Raft groups of a node. They share one write-ahead log with group commit, and heartbeats are one message
 // per pair of nodes. Leaders are spread evenly. The deterministic core without I/O is raft/core.h.
+//
+// Each group belongs to the reactor of its partition, with its state machine. Call a method that names a
+// group on that reactor, and the others on the main reactor unless they say otherwise.
 #pragma once
 
 #include <functional>
@@ -33,7 +36,7 @@ struct HostOptions {
   std::size_t cache_bytes = 1u << 20;              // per group: applied entries kept in memory
   std::size_t proposals_max = 4096;           // per group and in flight; one more fails with Errc::overloaded
   std::size_t proposal_bytes_max = 4u << 20;  // a longer command fails with Errc::too_big
-  std::size_t peer_queue_bytes = 16u << 20;   // per peer: above it the oldest messages are dropped
+  std::size_t peer_queue_bytes = 16u << 20;   // per link: above it the oldest messages are dropped
   std::function<std::vector<NodeId>()> nodes;  // the nodes that may be members of a group: all of the cluster
   u16 groups = 0;                              // in the cluster; their ids are below this
   // Called when a group wants this node as a member but is not hosted here. It must call add_group without
@@ -42,6 +45,19 @@ struct HostOptions {
   // What else a node with a new log waits for, as the end of "it takes part once ..."; empty: nothing.
   std::function<std::string()> waits_for;
   // True while the state machines' store needs a pause in writes. Empty: never.
+  std::function<bool()> is_store_stalled;
+  unsigned reactors = 1;  // over which the partitions are spread, including the main one
+};
+
+// What the groups of one reactor use, and only there. The functions are as in HostOptions, which has those of
+// the main reactor. All must outlive the host.
+struct ReactorParts {
+  runtime::Env& env;
+  net::Client& client;
+  net::MethodTable& methods;
+  std::function<std::string(NodeId)> address_of;
+  std::function<std::vector<NodeId>()> nodes;
+  std::function<Result<void>(ShardId)> adopt;
   std::function<bool()> is_store_stalled;
 };
 
@@ -74,7 +90,7 @@ class Host {
   // start(). Groups that the node joins may come later.
   virtual Result<void> add_group(ShardId group, std::vector<NodeId> initial_members,
                                  StateMachine& machine) = 0;
-  virtual void start() = 0;
+  virtual void start() = 0;  // on all reactors, before whatever the caller posts to them next
 
   // Replicates and applies a command, and returns the state machine's reply. Errors: not_leader (surely not
   // applied), unavailable / timed_out / connection_lost (leadership was lost: the command may have been
@@ -88,12 +104,13 @@ class Host {
   virtual GroupStatus status(ShardId group) const = 0;
   // status().leader, without the rest.
   virtual bool leads(ShardId group) const { return status(group).leader; }
-  virtual std::vector<ShardId> groups() const = 0;
-  virtual std::vector<ShardId> groups_in_log() const { return {}; }
+  virtual std::vector<ShardId> groups() const = 0;                   // of the whole node; any reactor may ask
+  virtual std::vector<ShardId> groups_in_log() const { return {}; }  // at open(); any reactor may ask
   // True if this node has all that it promised in its groups, so that others may count on it (docs/raft.md).
   virtual bool is_whole() const { return true; }
   virtual u64 log_bytes() const = 0;  // on disk
   // The disk of the log or of a state machine failed: this node leaves its groups until it is restarted.
+  // Any reactor may call this and the next two.
   virtual void disk_failed(const Error&) {}
   // The error after which this node left its groups.
   virtual std::optional<Error> failure() const { return std::nullopt; }
@@ -114,10 +131,15 @@ class Host {
     (void)voters, (void)learners, (void)patience;
     co_return fail(Errc::unsupported, "the members of this group are fixed");
   }
+  // Stops the groups on all reactors, which must still run. Then the host may be destroyed on any thread.
   virtual runtime::Task<void> stop() = 0;
-  // The nodes whose main reactor is blocked now, and for how long; and this node's total.
+  // The nodes, perhaps this one, of which a reactor is blocked now, and for how long; and the total of this
+  // node's reactors. Any reactor may ask.
   virtual std::map<NodeId, runtime::Duration> blocked_peers() const { return {}; }
   virtual runtime::Duration total_blocked() const { return {}; }
+  // Call it on each reactor besides the main one that runs partitions, before add_group() there. All must be
+  // attached and have their groups before the node answers calls, and before start().
+  virtual void attach(ReactorParts /*parts*/) {}
 };
 
 }  // namespace claudefs::raft

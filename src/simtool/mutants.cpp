@@ -358,6 +358,9 @@ constexpr UnitTest kUnitTests[] = {
     {"raft_host_installs_while_preparing", "test_raft", "Host.ASnapshotWaitsForABatch*", true},
     {"raft_host_watchdog_is_silent", "test_raft", "Watchdog.ABlockedNode*", true},
     {"raft_host_waits_for_hung_leader", "test_raft", "Watchdog.AHungLeader*", true},
+    {"raft_host_hides_blocked_partition", "test_raft", "Partitions.AStuckOneLoses*", true},
+    {"raft_host_leads_without_log", "test_raft", "Partitions.AStuckLog*", true},
+    {"raft_host_quiesces_unwatched", "test_raft", "Partitions.ACrashIsNoticed*", true},
     {"raft_host_", "", ""},  // found by seeds
     {"client_forgets_trashed_bytes", "test_client", "TrashTest.WhatWasWrittenAndNotYetSentComesBackToo",
      true},

@@ -54,12 +54,14 @@ class GroupLog final : public Log {
   }
 
   Task<Result<LogPosition>> append(std::vector<Buffer> content) override {
-    u64 length = 0;
     u32 crc = 0;
-    for (const Buffer& piece : content) {
-      length += piece.size();
-      crc = crc32c(piece, crc);
-    }
+    for (const Buffer& piece : content) crc = crc32c(piece, crc);
+    return append_with_crc(std::move(content), crc);
+  }
+
+  Task<Result<LogPosition>> append_with_crc(std::vector<Buffer> content, u32 crc) override {
+    u64 length = 0;
+    for (const Buffer& piece : content) length += piece.size();
     if (length > options_.record_bytes_max)
       co_return fail(Errc::too_big, fmt::format("log record of {} bytes, the limit is {}", length,
                                                 options_.record_bytes_max));

@@ -4,6 +4,9 @@
 
 #include <fmt/format.h>
 
+#include "net/client_reactors.h"
+#include "runtime/reactors.h"
+
 namespace claudefs::raft::testing {
 
 using namespace runtime;
@@ -82,6 +85,8 @@ HostCluster::HostCluster(u64 seed, sim::FaultOptions faults, int nodes)
   options.groups = kGroups;
   for (int i = 0; i < nodes_; ++i) {
     member(i).node = &world_.add_node(fmt::format("n{}", i + 1));
+    constexpr std::array<unsigned, 5> kReactors{4, 1, 3, 6, 1};
+    member(i).node->set_reactors(kReactors[(seed + static_cast<u64>(i)) % kReactors.size()]);
   }
   options.nodes = [nodes] {
     std::vector<NodeId> out;
@@ -100,30 +105,47 @@ void HostCluster::boot(int i) {
   net::Identity identity;
   identity.node = NodeId{static_cast<u16>(i + 1)};
   identity.secret = "secret";
-  m.client = net::Client::create(*m.node, identity);
+  Reactor& main = m.reactors.emplace_back(*m.node);
+  main.client = net::Client::create(*m.node, identity);
   HostOptions mine = options;
   mine.self = identity.node;
+  mine.reactors = m.node->reactors();
   mine.adopt = [this, i](ShardId group) { return host_group(i, group, false); };
-  auto opened = sim::run(world_, *m.node, Host::open(*m.node, *m.client, m.methods, mine, [](NodeId node) {
-                           return fmt::format("n{}:7000", node.value);
-                         }));
+  const auto address_of = [](NodeId node) { return fmt::format("n{}:7000", node.value); };
+  auto opened = sim::run(world_, *m.node, Host::open(*m.node, *main.client, main.methods, mine, address_of));
   if (!opened || !*opened) {
     violation_ = "a host did not open: " + (opened ? opened->error().to_string() : "too slow");
     return;
   }
   m.host = std::move(**opened);
+  for (unsigned index = 1; index < mine.reactors; ++index) {
+    Reactor& own = m.reactors.emplace_back(reactors_of(*m.node).at(index)->env());
+    own.client = net::factory_of(*main.client)->create(own.env);
+    m.host->attach(
+        {own.env, *own.client, own.methods, address_of, mine.nodes, mine.adopt, mine.is_store_stalled});
+  }
   for (u16 g = 0; i < founders && g < kGroups; ++g)
     if (!host_group(i, ShardId{g}, true)) violation_ = "a group was refused";
   for (ShardId group : m.host->groups_in_log())
     if (!m.machines.contains(group) && !host_group(i, group, false)) violation_ = "a group was refused";
   m.host->start();
-  auto server = net::Server::start(*m.node, fmt::format("n{}:7000", i + 1), identity, m.methods);
-  if (!server) {
-    violation_ = server.error().to_string();
+  serve(i, identity);
+}
+
+void HostCluster::serve(int i, const net::Identity& identity) {
+  Member& m = member(i);
+  Reactor& main = m.reactors.front();
+  const std::string address = fmt::format("n{}:7000", i + 1);
+  if (m.main_receives_all) {
+    main.server = net::Server::start(*m.node, address, identity, main.methods).value();
     return;
   }
-  m.server = std::move(*server);
-  m.scope = std::make_unique<Scope>(m.node->executor());
+  const auto group = net::make_server_group(*m.node).value();
+  for (Reactor& own : m.reactors) {
+    own.dispatcher = net::Dispatcher::create(own.env, group, own.methods);
+    if (&own != &main) own.server = own.dispatcher->attach(identity);
+  }
+  main.server = main.dispatcher->listen(address, identity).value();
 }
 
 Result<void> HostCluster::host_group(int i, ShardId group, bool founded) {
@@ -135,23 +157,28 @@ Result<void> HostCluster::host_group(int i, ShardId group, bool founded) {
   return m.host->add_group(group, all, *m.machines[group]);
 }
 
-void HostCluster::crash(int i) {
+void HostCluster::end_process(int i) {
   Member& m = member(i);
   m.node->crash();
-  m.scope.reset();
-  m.server.reset();
+  for (Reactor& own : m.reactors) {
+    own.scope.reset();
+    own.server.reset();
+  }
   m.host.reset();
-  m.client.reset();
+  m.reactors.clear();
   m.machines.clear();
-  m.methods = net::MethodTable{};
-  m.node->restart();
+}
+
+void HostCluster::crash(int i) {
+  end_process(i);
+  member(i).node->restart();
 }
 
 Task<void> HostCluster::change(Host* host, ShardId group, std::vector<NodeId> voters) {
   (void)co_await host->change_members(group, std::move(voters), {}, 5s).result();
 }
 void HostCluster::change_in_background(int i, ShardId group, std::vector<NodeId> voters) {
-  member(i).scope->spawn(change(member(i).host.get(), group, std::move(voters)));
+  reactor_of(i, group).scope->spawn(change(member(i).host.get(), group, std::move(voters)));
 }
 
 void HostCluster::damage_log(int i, sim::RandomStream& random) {
@@ -167,13 +194,7 @@ void HostCluster::damage_log(int i, sim::RandomStream& random) {
 
 void HostCluster::lose_disk(int i) {
   Member& m = member(i);
-  m.node->crash();
-  m.scope.reset();
-  m.server.reset();
-  m.host.reset();
-  m.client.reset();
-  m.machines.clear();
-  m.methods = net::MethodTable{};
+  end_process(i);
   m.node->wipe_disk();
   m.disks.clear();
   m.node->restart();
@@ -241,16 +262,18 @@ bool HostCluster::all_led() {
 }
 
 void HostCluster::start_workload(int i, std::size_t value_bytes) {
-  member(i).scope->spawn(write_for_ever(i, value_bytes));
-  member(i).scope->spawn(read_for_ever(i));
+  for (Reactor& own : member(i).reactors) {
+    own.scope->spawn(write_for_ever(i, &own, value_bytes));
+    own.scope->spawn(read_for_ever(i, &own));
+  }
 }
 
-Task<void> HostCluster::write_for_ever(int i, std::size_t value_bytes) {
+Task<void> HostCluster::write_for_ever(int i, Reactor* own, std::size_t value_bytes) {
   Member& m = member(i);
   while (working_) {
     for (u16 g = 0; g < kGroups && working_; ++g) {
       const ShardId group{g};
-      if (!m.host->status(group).leader) continue;
+      if (&reactor_of(i, group) != own || !m.host->status(group).leader) continue;
       std::string value = fmt::format("n{}-{}", i + 1, m.next_value++);
       value.resize(std::max(value.size(), value_bytes), '.');
       Result<Buffer> reply = co_await m.host->propose(group, Buffer::copy_of(value));
@@ -259,7 +282,7 @@ Task<void> HostCluster::write_for_ever(int i, std::size_t value_bytes) {
       acknowledged_[group].push_back(value);
       floor_[group] = std::max(floor_[group], m.host->status(group).applied);
     }
-    co_await m.node->executor().sleep(10ms);
+    co_await own->env.executor().sleep(10ms);
   }
 }
 
@@ -275,7 +298,7 @@ HostCluster::Told HostCluster::propose_at_once(int i, ShardId group, int count, 
   for (int n = 0; n < count; ++n) {
     std::string value = fmt::format("flood{}", member(i).next_value++);
     value.resize(bytes, '.');
-    member(i).scope->spawn(tell(member(i).host.get(), group, Buffer::copy_of(value), told));
+    reactor_of(i, group).scope->spawn(tell(member(i).host.get(), group, Buffer::copy_of(value), told));
   }
   return *told;
 }
@@ -289,7 +312,7 @@ Task<void> HostCluster::write_patiently(int i, ShardId group, int count) {
       ++patient_;
       acknowledged_[group].push_back(value);
     } else if (reply.error().code == Errc::overloaded) {
-      co_await member(i).node->executor().sleep(5ms);
+      co_await reactor_of(i, group).env.executor().sleep(5ms);
     } else {
       violation_ = "a patient client failed: " + reply.error().to_string();
       co_return;
@@ -298,11 +321,12 @@ Task<void> HostCluster::write_patiently(int i, ShardId group, int count) {
 }
 
 // Checks that a read after a barrier finds everything that was acknowledged before.
-Task<void> HostCluster::read_for_ever(int i) {
+Task<void> HostCluster::read_for_ever(int i, Reactor* own) {
   Member& m = member(i);
   while (working_) {
     for (u16 g = 0; g < kGroups && working_; ++g) {
       const ShardId group{g};
+      if (&reactor_of(i, group) != own) continue;
       const std::size_t known = acknowledged_[group].size();
       const std::string last = known == 0 ? "" : acknowledged_[group].back();
       Result<void> barrier = co_await m.host->read_barrier(group);
@@ -311,7 +335,7 @@ Task<void> HostCluster::read_for_ever(int i) {
       if (std::find(values.rbegin(), values.rend(), last) == values.rend())
         violation_ = "a read misses an acknowledged write";
     }
-    co_await m.node->executor().sleep(20ms);
+    co_await own->env.executor().sleep(20ms);
   }
 }
 

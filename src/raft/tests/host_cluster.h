@@ -1,14 +1,15 @@
 // Three simulated nodes with real hosts, logs and RPC over the simulated network and disks. A toy state
-// machine remembers every command.
+// machine remembers every command. The nodes have different numbers of reactors, which depend on the seed.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "net/rpc.h"
+#include "net/dispatcher.h"
 #include "raft/host.h"
 #include "runtime/scope.h"
 #include "sim/run.h"
@@ -64,15 +65,22 @@ class HostCluster {
   explicit HostCluster(u64 seed, sim::FaultOptions faults = {}, int nodes = 3);
   ~HostCluster();
 
+  struct Reactor {
+    explicit Reactor(runtime::Env& own) : env(own), scope(std::in_place, own.executor()) {}
+    runtime::Env& env;
+    net::MethodTable methods;
+    std::shared_ptr<net::Dispatcher> dispatcher;
+    std::unique_ptr<net::Server> server;
+    std::unique_ptr<net::Client> client;
+    std::optional<runtime::Scope> scope;  // for the workload
+  };
   struct Member {
     sim::Node* node = nullptr;
     std::map<ShardId, Picture> disks;
-    net::MethodTable methods;
-    std::unique_ptr<net::Server> server;
-    std::unique_ptr<net::Client> client;
+    std::deque<Reactor> reactors;
+    bool main_receives_all = false;  // as from peers of a release without partitions
     std::map<ShardId, std::unique_ptr<ToyMachine>> machines;
     std::unique_ptr<Host> host;
-    std::unique_ptr<runtime::Scope> scope;  // for the workload
     u64 next_value = 1;
     std::string unknown;  // of its machines
   };
@@ -81,6 +89,10 @@ class HostCluster {
   // The number of nodes that are members of all groups from the start. The others host the groups to which
   // they are added.
   int founders = 3;
+  unsigned index_of(int i, ShardId group) {
+    return net::reactor_of(net::partition_of(group), member(i).node->reactors());
+  }
+  Reactor& reactor_of(int i, ShardId group) { return member(i).reactors[index_of(i, group)]; }
   void boot(int i);
   void crash(int i);
   void change_in_background(int i, ShardId group, std::vector<NodeId> voters);
@@ -125,14 +137,16 @@ class HostCluster {
  private:
   static runtime::Task<void> change(Host* host, ShardId group, std::vector<NodeId> voters);
   static runtime::Task<void> tell(Host* host, ShardId group, Buffer command, std::shared_ptr<Told> told);
-  runtime::Task<void> write_for_ever(int i, std::size_t value_bytes);
-  runtime::Task<void> read_for_ever(int i);
+  runtime::Task<void> write_for_ever(int i, Reactor* own, std::size_t value_bytes);
+  runtime::Task<void> read_for_ever(int i, Reactor* own);
 
   const int nodes_;
   sim::World world_;
+  void end_process(int i);
+  void serve(int i, const net::Identity& identity);
   Result<void> host_group(int i, ShardId group, bool founded);
 
-  std::vector<Member> members_;
+  std::deque<Member> members_;
   std::map<ShardId, std::vector<std::string>> acknowledged_;
   std::map<ShardId, LogIndex> floor_;  // applied index of the leader at its last acknowledgement
   std::string violation_;

@@ -450,7 +450,8 @@ TEST(Host, TooManyProposalsAreToldToWait) {
   cluster.world().run_for(15s);
   // Clients that retry get each command applied exactly once.
   ASSERT_EQ(cluster.leader_of(ShardId{0}), 0);
-  for (int i = 0; i < 60; ++i) cluster.member(0).scope->spawn(cluster.write_patiently(0, ShardId{0}, 3));
+  for (int i = 0; i < 60; ++i)
+    cluster.reactor_of(0, ShardId{0}).scope->spawn(cluster.write_patiently(0, ShardId{0}, 3));
   cluster.world().run_for(5s);
   EXPECT_EQ(cluster.patient(), 180u);
   EXPECT_TRUE(cluster.reach(&HostCluster::converged, 5s));

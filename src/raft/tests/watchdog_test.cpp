@@ -9,9 +9,10 @@ namespace {
 using namespace std::chrono_literals;
 
 struct WatchedCluster : HostCluster {
-  explicit WatchedCluster(u64 seed, bool busy = true) : HostCluster(seed) {
+  explicit WatchedCluster(u64 seed, bool busy = true, std::array<unsigned, 3> reactors = {2, 2, 2})
+      : HostCluster(seed) {
     for (int i = 0; i < 3; ++i) {
-      member(i).node->set_reactors(2);
+      member(i).node->set_reactors(reactors.at(static_cast<std::size_t>(i)));
       boot(i);
     }
     world().run_for(20s);
@@ -29,7 +30,8 @@ struct WatchedCluster : HostCluster {
     world().run_for(3500ms);
     return terms() == before && all_led() && violation().empty();
   }
-  bool is_replaced() { return member(1).host->leads(ShardId{0}) || member(2).host->leads(ShardId{0}); }
+  bool is_replaced() { return leads_elsewhere(ShardId{0}); }
+  bool leads_elsewhere(ShardId group) { return member(1).host->leads(group) || member(2).host->leads(group); }
   bool replaces_hung_leader() {
     member(0).node->block(6s);
     world().run_for(4s);
@@ -88,12 +90,145 @@ TEST(Watchdog, AFailedDiskIsNoBlockedReactor) {
   EXPECT_TRUE(cluster.member(1).host->blocked_peers().empty());
 }
 
-TEST(Watchdog, ALeaderWhoseIoReactorHangsHandsOver) {
+TEST(Watchdog, ALeaderWhoseReadHangsHandsOver) {
   WatchedCluster cluster(78);
   cluster.member(0).machines[ShardId{0}]->blocked_on = &cluster.member(0).node->executor();
   cluster.world().run_for(5s);
   EXPECT_TRUE(cluster.is_replaced());
   EXPECT_GE(cluster.member(0).host->store_stalled_for(), 3s);
+}
+
+// The first node prefers both. With 5 reactors they are on two different ones, besides the main reactor.
+constexpr ShardId kStuckGroup{3}, kHealthyGroup{6};
+
+TEST(Partitions, AShortBlockCostsNoElection) {
+  for (const bool busy : {true, false}) {
+    for (const unsigned reactor : {0U, 1U, 3U, 4U}) {
+      WatchedCluster cluster(81, busy, {5, 1, 3});
+      const std::vector<Term> before = cluster.terms();
+      cluster.member(0).node->block_reactor(reactor, 2s);
+      cluster.world().run_for(3500ms);
+      EXPECT_EQ(cluster.terms(), before) << reactor;
+      EXPECT_TRUE(cluster.all_led());
+      EXPECT_GE(cluster.member(0).host->total_blocked(), 1900ms);
+      EXPECT_LE(cluster.member(0).host->total_blocked(), 2200ms);
+      EXPECT_EQ(cluster.violation(), "");
+    }
+  }
+}
+
+TEST(Partitions, AStuckOneLosesItsLeadershipsAndIsReported) {
+  for (const bool busy : {true, false}) {
+    WatchedCluster cluster(82, busy, {5, 1, 3});
+    Host& host = *cluster.member(0).host;
+    ASSERT_TRUE(host.leads(kStuckGroup));
+    ASSERT_EQ(host.status(kStuckGroup).quiescent, !busy);
+    const Term healthy_term = host.status(kHealthyGroup).term;
+    cluster.member(0).node->block_reactor(cluster.index_of(0, kStuckGroup), 10s);
+    cluster.world().run_for(500ms);
+    EXPECT_FALSE(host.holds_lease(kStuckGroup));
+    cluster.world().run_for(3500ms);
+    EXPECT_TRUE(cluster.leads_elsewhere(kStuckGroup));
+    for (int i = 0; i < 3; ++i) EXPECT_GE(cluster.member(i).host->blocked_peers()[NodeId{1}], 3500ms) << i;
+    EXPECT_TRUE(host.leads(kHealthyGroup));
+    EXPECT_EQ(host.status(kHealthyGroup).term, healthy_term);
+
+    cluster.stop_workload();
+    cluster.world().run_for(25s);
+    EXPECT_TRUE(host.leads(kStuckGroup));
+    EXPECT_TRUE(host.status(kHealthyGroup).quiescent);
+    EXPECT_TRUE(host.blocked_peers().empty());
+    EXPECT_TRUE(cluster.converged());
+    EXPECT_EQ(cluster.violation(), "");
+  }
+}
+
+TEST(Partitions, AStuckLogCostsAllLeaderships) {
+  WatchedCluster cluster(83, true, {5, 1, 3});
+  cluster.member(0).node->block_reactor(0, 10s);
+  cluster.world().run_for(4s);
+  for (u16 group = 0; group < HostCluster::kGroups; ++group)
+    EXPECT_TRUE(cluster.leads_elsewhere(ShardId{group})) << group;
+}
+
+TEST(Partitions, ANodeWithdrawsWhenOneIsStuckForAMinute) {
+  WatchedCluster cluster(84, false, {5, 1, 3});
+  cluster.member(0).node->block_reactor(cluster.index_of(0, kStuckGroup), 100s);
+  cluster.world().run_for(63s);
+  EXPECT_TRUE(cluster.leads_elsewhere(kHealthyGroup));
+}
+
+TEST(Partitions, ACrashIsNoticedAfterTheNodesHeartbeatHasStopped) {
+  WatchedCluster cluster(85, false, {5, 1, 3});
+  cluster.member(0).node->block_reactor(cluster.index_of(0, kStuckGroup), 100s);
+  cluster.world().run_for(20s);
+  ASSERT_TRUE(cluster.member(0).host->leads(kHealthyGroup));
+  cluster.crash(0);
+  cluster.world().run_for(2s);
+  EXPECT_TRUE(cluster.all_led());
+}
+
+TEST(Partitions, AnIdleClusterSendsNoMoreThanWithOneReactor) {
+  const auto idle_frames = [](unsigned reactors) {
+    WatchedCluster cluster(86, false, {reactors, reactors, reactors});
+    const auto sent = [&] {
+      u64 sum = 0;
+      for (const HostCluster::Reactor& own : cluster.member(0).reactors)
+        sum += own.client->stats().frames_sent;
+      return sum;
+    };
+    const u64 before = sent();
+    cluster.world().run_for(10s);
+    return sent() - before;
+  };
+  const u64 with_one = idle_frames(1);
+  EXPECT_GE(with_one, 200U);
+  EXPECT_LE(idle_frames(17), with_one);
+}
+
+TEST(Partitions, NothingIsLostInCrashesWithOtherReactorCounts) {
+  for (u64 seed = 90; seed < 94; ++seed) {
+    HostCluster cluster(seed);
+    cluster.options.log_file_bytes = cluster.options.log_keep_bytes = 64_KiB;
+    cluster.options.cache_bytes = 1_KiB;
+    sim::RandomStream random(seed, "partitions");
+    const auto boot = [&](int i) {
+      cluster.member(i).node->set_reactors(static_cast<unsigned>(random.between(1, 6)));
+      cluster.member(i).main_receives_all = random.between(0, 2) == 0;
+      cluster.boot(i);
+      cluster.start_workload(i, 100);
+    };
+    for (int i = 0; i < 3; ++i) boot(i);
+    ASSERT_TRUE(cluster.reach(&HostCluster::all_led, 10s));
+    for (int round = 0; round < 10; ++round) {
+      const int i = static_cast<int>(random.between(0, 2));
+      sim::Node& node = *cluster.member(i).node;
+      node.block_reactor(static_cast<unsigned>(random.between(0, node.reactors() - 1)),
+                         random.between_times(1ms, 4s));
+      cluster.world().run_for(random.between_times(1ms, 1s));
+      if (round % 2 == 0) continue;
+      const int crashed = static_cast<int>(random.between(0, 2));
+      cluster.crash(crashed);
+      cluster.world().run_for(random.between_times(1ms, 1s));
+      boot(crashed);
+    }
+    cluster.stop_workload();
+    cluster.world().run_for(5s);
+    EXPECT_TRUE(cluster.reach(&HostCluster::converged, 30s)) << seed;
+    EXPECT_GT(cluster.acknowledged(), 200U) << seed;
+    EXPECT_EQ(cluster.violation(), "") << seed;
+  }
+}
+
+TEST(Partitions, StopEndsTheWorkOfAllReactors) {
+  WatchedCluster cluster(87, true, {5, 1, 3});
+  HostCluster::Member& first = cluster.member(0);
+  ASSERT_TRUE(sim::run(cluster.world(), *first.node, first.host->stop()));
+  for (HostCluster::Reactor& own : first.reactors) own.scope.reset();
+  first.host.reset();
+  cluster.world().run_for(2s);  // its servers still get messages
+  EXPECT_TRUE(cluster.all_led());
+  EXPECT_EQ(cluster.violation(), "");
 }
 
 }  // namespace

@@ -21,6 +21,7 @@ struct Progress {
   LogIndex next{};               // the next entry to send
   u64 stamp = 0;                 // the newest stamp it echoed
   u64 quiet = 0;                 // the newest stamp at which it became quiescent
+  u64 forgot_at = 0;             // its answers up to this stamp are from before it lost its memory
   LogIndex commit_sent{};
   bool paused = false;          // in `probe`: waits for an answer
   bool fetching = false;        // the host is reading entries from disk for it

@@ -92,6 +92,8 @@ void Core::on_append_reply(const Message& message, Instant now) {
   auto it = peers_.find(message.from);
   if (role_ != Role::leader || it == peers_.end()) return;
   Progress& progress = it->second;
+  // Answers and the news of the loss take different connections.
+  if (progress.forgot_at != 0 && message.stamp <= progress.forgot_at) return;
   progress.stamp = std::max(progress.stamp, message.stamp);
   if (message.wants_snapshot) {
     needs_snapshot_at(message.from, progress, now);
@@ -135,6 +137,7 @@ void Core::peer_forgot(NodeId node, Instant now) {
   auto it = peers_.find(node);
   if (role_ != Role::leader || it == peers_.end()) return;
   wake(now);
+  it->second.forgot_at = stamp_;
   it->second.match = it->second.acknowledged_most = LogIndex{};
   if (it->second.state != Progress::State::snapshot) it->second.begin_probe();
 }

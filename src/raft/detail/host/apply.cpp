@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/reactor_host.h"
 
 namespace claudefs::raft {
 
@@ -17,13 +17,13 @@ constexpr runtime::Duration kStallPoll = std::chrono::milliseconds(10);
 constexpr runtime::Duration kMaxStallPause = std::chrono::seconds(30);
 }  // namespace
 
-bool HostImpl::must_pause_writes() {
-  const bool stalled = options_.is_store_stalled && options_.is_store_stalled();
+bool ReactorHost::must_pause_writes() {
+  const bool stalled = parts_.is_store_stalled && parts_.is_store_stalled();
   pace_.store_checked(stalled || prepare_hangs_, env_.now());
   return stalled && !CFS_MUTANT(raft_host_ignores_stall) && pace_.stalled_for(env_.now()) < kMaxStallPause;
 }
 
-void HostImpl::apply_if_needed(Group& group) {
+void ReactorHost::apply_if_needed(Group& group) {
   if (group.stopped) return;
   if (!group.applying && group.core.applied_index() < group.core.apply_limit()) {
     group.applying = true;
@@ -32,7 +32,7 @@ void HostImpl::apply_if_needed(Group& group) {
   announce_if_ready(group);
 }
 
-runtime::Task<void> HostImpl::apply(Group* group) {
+runtime::Task<void> ReactorHost::apply(Group* group) {
   Core& core = group->core;
   // A follower learns of a commit together with the next entry. The leader waits until that entry is written,
   // and nobody waits for the follower's state. Also, many entries cost less together than one by one. The
@@ -52,7 +52,7 @@ runtime::Task<void> HostImpl::apply(Group* group) {
     std::vector<Entry> entries = core.log().slice(from, core.apply_limit(), kApplyBytes);
     if (entries.empty()) {
       Result<std::vector<Entry>> read =
-          co_await log_->read(group->id, from, core.apply_limit(), kApplyBytes).result();
+          co_await read_entries(group->id, from, core.apply_limit(), kApplyBytes).result();
       if (!read) {
         log::error("raft", "a committed entry cannot be read back; the leader sends what it did",
                    {log::kv("group", group->id), log::kv("error", read.error().to_string())});
@@ -77,7 +77,7 @@ runtime::Task<void> HostImpl::apply(Group* group) {
 }
 
 // Stops the replica if it must leave some out.
-std::vector<Committed> HostImpl::known_entries(Group& group, std::vector<Entry> entries) {
+std::vector<Committed> ReactorHost::known_entries(Group& group, std::vector<Entry> entries) {
   std::vector<Committed> batch;
   batch.reserve(entries.size());
   for (Entry& entry : entries) {
@@ -91,7 +91,7 @@ std::vector<Committed> HostImpl::known_entries(Group& group, std::vector<Entry> 
   return batch;
 }
 
-void HostImpl::apply_batch(Group& group, const std::vector<Committed>& batch) {
+void ReactorHost::apply_batch(Group& group, const std::vector<Committed>& batch) {
   if (CFS_MUTANT(raft_host_applies_twice) && batch.front().index.value % 16 == 0)
     (void)group.machine.apply(batch);
   std::vector<Buffer> replies = group.machine.apply(batch);
@@ -111,7 +111,7 @@ void HostImpl::apply_batch(Group& group, const std::vector<Committed>& batch) {
   announce_if_ready(group);
 }
 
-void HostImpl::stop_replica(Group& group, const UnknownEntry& at) {
+void ReactorHost::stop_replica(Group& group, const UnknownEntry& at) {
   CFS_PROBE(raft_host_replica_stopped, "a replica stops at a command that its release does not know");
   log::error("raft",
              fmt::format("node {} stops its replica of shard {}: it does not know {}; install the release of "
@@ -123,15 +123,16 @@ void HostImpl::stop_replica(Group& group, const UnknownEntry& at) {
                                                            options_.self, at.name, group.id)});
 }
 
-void HostImpl::answer(Group& group, std::map<LogIndex, Group::Proposal>::iterator proposal,
-                      Result<Buffer> reply) {
+void ReactorHost::answer(Group& group, std::map<LogIndex, Group::Proposal>::iterator proposal,
+                         Result<Buffer> reply) {
   group.proposed_bytes -= proposal->second.bytes;
   proposed_bytes_ -= proposal->second.bytes;
+  slot_.proposed_bytes.store(proposed_bytes_, std::memory_order_relaxed);
   proposal->second.reply->set(std::move(reply));
   group.proposals.erase(proposal);
 }
 
-void HostImpl::wake_applied(Group& group) {
+void ReactorHost::wake_applied(Group& group) {
   while (!group.to_apply.empty() && group.to_apply.begin()->first <= group.core.applied_index()) {
     auto first = group.to_apply.begin();
     first->second->set(first->first);
@@ -139,7 +140,7 @@ void HostImpl::wake_applied(Group& group) {
   }
 }
 
-void HostImpl::leadership_changed(Group& group, const Leadership& now) {
+void ReactorHost::leadership_changed(Group& group, const Leadership& now) {
   const bool same_reign = now.leader && group.announced && group.announced_term == now.term;
   if (!same_reign) {
     if (group.announced) group.machine.on_leadership(false, group.announced_term);
@@ -151,7 +152,7 @@ void HostImpl::leadership_changed(Group& group, const Leadership& now) {
 }
 
 // A leader serves only when everything before its term is applied.
-void HostImpl::announce_if_ready(Group& group) {
+void ReactorHost::announce_if_ready(Group& group) {
   if (group.announced || group.stopped || !group.core.is_leader()) return;
   if (group.core.applied_index() < group.core.term_start()) return;
   group.announced = true;
@@ -159,7 +160,7 @@ void HostImpl::announce_if_ready(Group& group) {
   group.machine.on_leadership(true, group.announced_term);
 }
 
-void HostImpl::reads_ready(Group& group, const std::vector<Ready::Read>& reads) {
+void ReactorHost::reads_ready(Group& group, const std::vector<Ready::Read>& reads) {
   for (const Ready::Read& read : reads) {
     auto it = group.reads.find(read.id);
     if (it == group.reads.end()) continue;
@@ -175,7 +176,7 @@ void HostImpl::reads_ready(Group& group, const std::vector<Ready::Read>& reads) 
   }
 }
 
-void HostImpl::fail_waiters(Group& group, const Error& error) {
+void ReactorHost::fail_waiters(Group& group, const Error& error) {
   while (!group.proposals.empty()) answer(group, group.proposals.begin(), fail(error));
   for (auto& [id, waiter] : group.reads) waiter->set(fail(error));
   for (auto& [index, waiter] : group.to_apply) waiter->set(fail(error));
@@ -184,9 +185,9 @@ void HostImpl::fail_waiters(Group& group, const Error& error) {
 }
 
 // Reads entries from disk for a follower that lags behind those in memory.
-runtime::Task<void> HostImpl::fetch(Group* group, Ready::Fetch what) {
+runtime::Task<void> ReactorHost::fetch(Group* group, Ready::Fetch what) {
   Result<std::vector<Entry>> entries =
-      co_await log_->read(group->id, what.from, group->core.log().persisted(), 1_MiB).result();
+      co_await read_entries(group->id, what.from, group->core.log().persisted(), 1_MiB).result();
   if (!entries) {
     CFS_PROBE(raft_host_cannot_fetch, "an entry for a follower cannot be read back: it gets a snapshot");
     // An entry that cannot be read cannot be sent. But the state machine has its effect, so followers get a

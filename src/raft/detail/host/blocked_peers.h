@@ -1,4 +1,4 @@
-// The peers whose watchdogs report a blocked main reactor. Has no clock and no I/O.
+// The peers whose watchdogs report a blocked reactor. Has no clock and no I/O.
 #pragma once
 
 #include <algorithm>
@@ -12,6 +12,7 @@ namespace claudefs::raft {
 
 class BlockedPeers {
  public:
+  static constexpr int kMaxBurst = 20;
   explicit BlockedPeers(runtime::Duration interval) : interval_(interval) {}
 
   // Records a heartbeat. Returns whether it may defer elections. A blocked leader answers no request, so a
@@ -33,7 +34,6 @@ class BlockedPeers {
   }
 
  private:
-  static constexpr int kMaxBurst = 20;
   static constexpr int kCost = 4;  // of a heartbeat, in intervals
   static constexpr runtime::Duration kForgetAfter = std::chrono::seconds(1);
   struct Peer {

@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/rejoin.h"
 #include "runtime/replace_file.h"
 
 namespace claudefs::raft {

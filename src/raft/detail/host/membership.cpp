@@ -3,7 +3,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/reactor_host.h"
 
 namespace claudefs::raft {
 
@@ -18,7 +18,7 @@ Error lost(ShardId id) {
 }  // namespace
 
 // Spreads leaders over the voters: group g prefers the voter at index g mod their number.
-void HostImpl::follow_members(Group& group) {
+void ReactorHost::follow_members(Group& group) {
   const std::vector<NodeId>& voters = group.core.configuration().voters;
   if (group.voters == voters) return;
   group.voters = voters;
@@ -28,12 +28,12 @@ void HostImpl::follow_members(Group& group) {
 
 // Removes the state of groups that this node does not belong to any more. It is only removed when the log
 // says durably that it is not needed: else the log would wait for a state that never comes.
-void HostImpl::leave_groups() {
+void ReactorHost::leave_groups() {
   for (auto& [id, group] : groups_) {
     Core& core = group->core;
     // One node at a time, because a group without a quorum is cut off too.
-    if (options_.nodes && !group->stopped && core.is_cut_off(env_.now())) {
-      const std::vector<NodeId> nodes = options_.nodes();
+    if (parts_.nodes && !group->stopped && core.is_cut_off(env_.now())) {
+      const std::vector<NodeId> nodes = parts_.nodes();
       if (!nodes.empty()) core.ask_for_dismissal(nodes[env_.random().between(0, nodes.size() - 1)]);
       mark(*group);
     }
@@ -51,17 +51,17 @@ void HostImpl::leave_groups() {
   }
 }
 
-HostedGroup* HostImpl::find_or_adopt(ShardId id) {
+HostedGroup* ReactorHost::find_or_adopt(ShardId id) {
   Group* group = find(id);
-  if (group != nullptr || !options_.adopt) return group;
-  const Result<void> adopted = options_.adopt(id);
+  if (group != nullptr || !parts_.adopt) return group;
+  const Result<void> adopted = parts_.adopt(id);
   if (!adopted && not_adopted_.insert(id).second)
     log::error("raft", "a shard that this node is to be a member of cannot be opened",
                {log::kv("group", id), log::kv("error", adopted.error().to_string())});
   return find(id);
 }
 
-runtime::Task<Result<void>> HostImpl::until_changed(Group* group, Term term, runtime::Instant deadline) {
+runtime::Task<Result<void>> ReactorHost::until_changed(Group* group, Term term, runtime::Instant deadline) {
   while (group->core.is_changing()) {
     if (!group->core.is_leader() || group->core.term() != term || stopping_) co_return fail(lost(group->id));
     if (env_.now() >= deadline)
@@ -72,8 +72,8 @@ runtime::Task<Result<void>> HostImpl::until_changed(Group* group, Term term, run
   co_return Result<void>{};
 }
 
-runtime::Task<Result<void>> HostImpl::until_caught_up(Group* group, Term term, std::vector<NodeId> nodes,
-                                                      runtime::Instant deadline) {
+runtime::Task<Result<void>> ReactorHost::until_caught_up(Group* group, Term term, std::vector<NodeId> nodes,
+                                                         runtime::Instant deadline) {
   for (NodeId node : nodes) {
     runtime::Instant heard = env_.now();
     while (group->core.match_of(node) < group->core.commit()) {
@@ -91,9 +91,9 @@ runtime::Task<Result<void>> HostImpl::until_caught_up(Group* group, Term term, s
   co_return Result<void>{};
 }
 
-runtime::Task<Result<void>> HostImpl::change_members(ShardId id, std::vector<NodeId> voters,
-                                                     std::vector<NodeId> learners,
-                                                     runtime::Duration patience) {
+runtime::Task<Result<void>> ReactorHost::change_members(ShardId id, std::vector<NodeId> voters,
+                                                        std::vector<NodeId> learners,
+                                                        runtime::Duration patience) {
   Group* group = find(id);
   if (group == nullptr) co_return fail(Errc::not_leader, fmt::format("group {} is not hosted here", id));
   if (voters.empty()) co_return fail(Errc::invalid_argument, fmt::format("group {} needs a voter", id));

@@ -37,7 +37,7 @@ void PeerLink::queue(Message message) {
   Lane& lane = message.kind == MessageKind::append ? bulk_ : urgent_;
   lane.bytes += message.bytes();
   lane.waiting.push_back(std::move(message));
-  while (lane.bytes > limits_.queue_bytes && lane.waiting.size() > 1) {
+  while (lane.bytes > options_.queue_bytes && lane.waiting.size() > 1) {
     lane.bytes -= lane.waiting.front().bytes();
     lane.waiting.pop_front();
     ++lane.dropped;
@@ -77,10 +77,10 @@ void PeerLink::flush_lane(Lane& lane) {
 runtime::Task<void> PeerLink::call(Lane& lane, RaftMessages batch, bool answered) {
   // Ignore failures: Raft repeats the messages.
   if (answered) {
-    auto reply = co_await net::call(client_, address_, std::move(batch), limits_.timeout).result();
+    auto reply = co_await net::call(client_, address_, std::move(batch), options_.timeout).result();
     (void)reply;
   } else {
-    auto sent = co_await net::send(client_, address_, std::move(batch), limits_.timeout).result();
+    auto sent = co_await net::send(client_, address_, std::move(batch), options_.timeout).result();
     (void)sent;
   }
   --lane.calls;

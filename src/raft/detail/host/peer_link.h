@@ -1,7 +1,7 @@
-// Sends messages to one node, in two lanes, so that small ones (heartbeats, votes, answers) do not wait
-// behind entries. Messages that gather in one turn leave as one call, so the heartbeats of all groups are one
-// call per interval. A queue above its limit drops its oldest messages, because Raft repeats what is still
-// needed.
+// Sends messages to one reactor of a node, in two lanes, so that small ones (heartbeats, votes, answers) do
+// not wait behind entries. Messages that gather in one turn leave as one call, so the heartbeats of all
+// groups are one call per interval. A queue above its limit drops its oldest messages, because Raft repeats
+// what is still needed.
 #pragma once
 
 #include <deque>
@@ -15,21 +15,22 @@ namespace claudefs::raft {
 
 class PeerLink {
  public:
-  struct Limits {
+  struct Options {
     std::size_t queue_bytes = 16_MiB;
     runtime::Duration timeout{1'000'000'000};
-    u64 boot = 0;
+    bool is_heartbeat = false;  // its batches show that this node is alive
   };
-  // `scope` and `client` must outlive the link and its calls.
-  PeerLink(runtime::Scope& scope, net::Client& client, std::string address, Limits limits)
-      : scope_(scope), client_(client), address_(std::move(address)), limits_(limits) {}
+  // What each batch says of this node: see RaftMessages.
+  struct Sender {
+    u64 boot = 0;
+    u32 pace = 0;
+  };
+  // The references must outlive the link and its calls.
+  PeerLink(runtime::Scope& scope, net::Client& client, const Sender& sender, Options options)
+      : scope_(scope), client_(client), sender_(sender), options_(options) {}
   void queue(Message message);
-  // The next flush sends a message even if nothing is queued. `pace` is this node's, and is sent along from
-  // now on.
-  void beat(u32 pace) {
-    beat_due_ = true;
-    pace_ = pace;
-  }
+  // The next flush sends a message even if nothing is queued.
+  void beat() { beat_due_ = true; }
   // Sends what is queued, as far as the limit on calls in flight allows; the rest follows when these end.
   void flush();
   u64 dropped() const { return urgent_.dropped + bulk_.dropped; }
@@ -46,17 +47,17 @@ class PeerLink {
   };
   void flush_lane(Lane& lane);
   void send_beat();
-  RaftMessages batch() const { return {.messages = {}, .boot = limits_.boot, .pace = pace_}; }
+  RaftMessages batch() const { return {{}, options_.is_heartbeat ? sender_.boot : 0, sender_.pace}; }
   bool wants_answer(const RaftMessages& batch, std::size_t bytes);
   runtime::Task<void> call(Lane& lane, RaftMessages batch, bool answered);
 
   runtime::Scope& scope_;
   net::Client& client_;
   std::string address_;
-  const Limits limits_;
+  const Sender& sender_;
+  const Options options_;
   Lane urgent_, bulk_;
   bool beat_due_ = false;
-  u32 pace_ = 0;
   u32 unanswered_ = 0;
 };
 

@@ -1,17 +1,16 @@
-// Group commit: all that the groups must make durable goes into one append, and what comes meanwhile waits
+// All that the groups of a reactor must make durable goes into one write, and what comes meanwhile waits
 // for the next. Messages that promise it are sent only afterwards.
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/node_host.h"
 
 namespace claudefs::raft {
 
-void HostImpl::want_write(Group& group) {
+void ReactorHost::want_write(Group& group) {
   if (!group.core.wants_persist() || group.wants_write) return;
   if (!group.core.must_write()) {
     Persist batch = group.core.take_persist();
@@ -23,21 +22,29 @@ void HostImpl::want_write(Group& group) {
   write_work_.notify_one();
 }
 
-runtime::Task<void> HostImpl::run_persist() {
+runtime::Task<void> ReactorHost::run_persist() {
   while (!stopping_ && !failed_) {
-    if (to_write_.empty() && !collect_wanted_) {
+    if (to_write_.empty()) {
       co_await write_work_.wait();
       continue;
     }
     std::vector<ToWrite> writes = take_writes();
-    const runtime::Instant began = env_.now();
-    if (!writes.empty()) pace_.write_began(began);
-    const Result<void> written = co_await write(&writes).result();
-    if (!written) {
-      disk_failed(written.error());
-      co_return;
+    std::vector<GroupRecord> records;
+    for (ToWrite& one : writes) {
+      if (one.batch.nothing_to_write()) continue;
+      records.push_back(
+          GroupRecord{one.group->id, one.batch.hard_state, one.batch.start, std::move(one.batch.entries)});
+      if (CFS_MUTANT(raft_host_hard_state_not_written)) records.back().hard_state.reset();
     }
-    if (!writes.empty()) pace_.write_ended(env_.now());
+    const runtime::Instant began = env_.now();
+    pace_.write_began(began);
+    Result<void> written;
+    if (!records.empty()) written = co_await node_.writer().write(&env_.executor(), std::move(records));
+    if (!written) {
+      node_.disk_failed(written.error());
+      co_return leave_all(written.error());
+    }
+    pace_.write_ended(env_.now());
     for (ToWrite& one : writes) {
       for (const runtime::SpanLink& span : one.traced) span.add_child("disk write", began);
       one.group->core.persisted();
@@ -45,14 +52,10 @@ runtime::Task<void> HostImpl::run_persist() {
       mark(*one.group);
     }
     flush_peers();
-    if (!collect_wanted_) continue;
-    collect_wanted_ = false;
-    const Result<void> collected = co_await log_->collect().result();
-    if (!collected) log::warn("raft", "log files stay", {log::kv("error", collected.error().to_string())});
   }
 }
 
-std::vector<HostImpl::ToWrite> HostImpl::take_writes() {
+std::vector<ReactorHost::ToWrite> ReactorHost::take_writes() {
   std::vector<Group*> groups;
   groups.swap(to_write_);
   std::vector<ToWrite> writes;
@@ -63,32 +66,39 @@ std::vector<HostImpl::ToWrite> HostImpl::take_writes() {
   return writes;
 }
 
-// If there is no space, tries again. Until then this node promises nothing.
-runtime::Task<Result<void>> HostImpl::write(const std::vector<ToWrite>* writes) {
-  while (true) {
-    std::vector<GroupRecord> records;
-    for (const ToWrite& one : *writes) {
-      if (one.batch.nothing_to_write()) continue;
-      records.push_back(GroupRecord{one.group->id, one.batch.hard_state, one.batch.start, one.batch.entries});
-      if (CFS_MUTANT(raft_host_hard_state_not_written)) records.back().hard_state.reset();
+// The main reactor reads each record, and this one decrypts and decodes it.
+runtime::Task<Result<std::vector<Entry>>> ReactorHost::read_entries(ShardId id, LogIndex from, LogIndex to,
+                                                                    std::size_t bytes_max) {
+  std::vector<Entry> out;
+  std::size_t bytes = 0;
+  while (from <= to && bytes < bytes_max) {
+    Question<RaftLog::Stored> read = [id, from](ReactorHost& main) {
+      return main.node_.writer().log().read(id, from);
+    };
+    const RaftLog::Stored stored = co_await ask(0, std::move(read));
+    if (stored.last < from) break;
+    const LogIndex before = from, last = std::min(to, stored.last);
+    LogBatch batch = co_await node_.writer().decode(stored.record);
+    for (GroupRecord& record : batch.groups) {
+      if (record.group != id) continue;
+      for (Entry& entry : record.entries) {
+        if (entry.index != from || entry.index > last || (bytes > 0 && bytes >= bytes_max)) continue;
+        bytes += entry.bytes();
+        out.push_back(std::move(entry));
+        ++from;
+      }
     }
-    if (records.empty()) co_return Result<void>{};
-    Result<void> written = co_await log_->append(std::move(records)).result();
-    const bool again =
-        !written && (written.error().code == Errc::no_space || written.error().code == Errc::overloaded);
-    if (!again || stopping_) co_return std::move(written);
-    CFS_PROBE(raft_host_log_full, "the log cannot grow and is tried again");
-    log::warn("raft", "the log cannot grow, trying again", {log::kv("error", written.error().to_string())});
-    co_await env_.executor().sleep(options_.election_timeout);
+    if (before == from) break;
   }
+  if (out.empty())
+    co_return fail(Errc::not_found, fmt::format("raft log: group {} has no entry {}", id, from));
+  co_return std::move(out);
 }
 
-void HostImpl::disk_failed(const Error& error) {
+void ReactorHost::leave_all(const Error& error) {
   if (stopping_ || failed_) return;
-  log::error("raft", "the disk failed: this node leaves its groups until it is restarted",
-             {log::kv("error", error.to_string())});
   CFS_PROBE(raft_host_log_failed, "the disk failed: the node leaves its groups");
-  failed_ = error;
+  failed_ = true;
   for (auto& [id, group] : groups_) {
     if (std::exchange(group->announced, false)) group->machine.on_leadership(false, group->announced_term);
     fail_waiters(*group, Error{Errc::unavailable, "the disk of this node failed: " + error.text});
@@ -97,7 +107,7 @@ void HostImpl::disk_failed(const Error& error) {
 
 // The end of what may be removed without making a follower's snapshot useless. Otherwise a large, busy group
 // would need another snapshot after each one.
-LogIndex HostImpl::spare_for_catch_up(Group& group, LogIndex upto) {
+LogIndex ReactorHost::spare_for_catch_up(Group& group, LogIndex upto, bool may_grow) {
   const Core& core = group.core;
   std::erase_if(group.catching_up, [&](const auto& follower) {
     const auto& [peer, snapshot] = follower;
@@ -107,30 +117,24 @@ LogIndex HostImpl::spare_for_catch_up(Group& group, LogIndex upto) {
     return !core.is_leader() || core.log().start() > std::max(snapshot, core.match_of(peer)) ||
            (is_installed && (core.match_of(peer) >= core.commit() || !core.is_active(peer, env_.now())));
   });
-  if (group.catching_up.empty() || !options_.catch_up_log_bytes ||
-      log_bytes() >= options_.catch_up_log_bytes())
-    return upto;
+  if (!may_grow) return upto;
   for (const auto& [peer, snapshot] : group.catching_up)
     upto = std::min(upto, std::max(snapshot, core.match_of(peer)));
   return upto;
 }
 
-// Removes entries together with their file, when that is older than what is kept for followers that lag.
-void HostImpl::compact_groups() {
-  // If this node lost its memory, also keep what lies behind the damage until that is repaired.
-  if (!remembers_ || log_->oldest_file() >= log_->current_file()) return;
-  for (auto& [id, group] : groups_) {
+void ReactorHost::compact_groups(const std::map<ShardId, LogIndex>& limits, bool may_grow) {
+  for (const auto& [id, limit] : limits) {
+    Group* const group = find(id);
+    if (group == nullptr || group->stopped || group->core.needs_snapshot() || !is_running()) continue;
     Core& core = group->core;
-    if (core.needs_snapshot() || group->stopped) continue;
     const LogIndex durable = std::min(group->machine.durable(), core.applied_index());
     const LogIndex upto =
-        spare_for_catch_up(*group, std::min({log_->last_beyond_keep(id), durable, core.log().persisted()}));
+        spare_for_catch_up(*group, std::min({limit, durable, core.log().persisted()}), may_grow);
     if (upto <= core.log().start()) continue;
     core.compact(upto);
     mark(*group);
   }
-  collect_wanted_ = true;
-  write_work_.notify_one();
 }
 
 }  // namespace claudefs::raft

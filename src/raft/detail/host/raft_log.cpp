@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/check.h"
+#include "base/crc32c.h"
 #include "base/mutant.h"
 #include "runtime/scope.h"
 #include "store/inspect.h"
@@ -15,7 +16,7 @@ namespace {
 constexpr u32 kMagic = 0x54464152;  // "RAFT"
 constexpr std::size_t kRecordBytesMost = 4_MiB;
 constexpr std::size_t kHeadBytes = 16_KiB;  // of groups' starts and hard states in one record
-constexpr std::size_t kRecordsAtOnce = 8;
+constexpr std::size_t kBytesAtOnce = 32_MiB;
 
 // Splits what is written into records of bounded size. A group may be split over several; its entries stay in
 // order.
@@ -214,57 +215,65 @@ std::vector<ShardId> RaftLog::groups() const {
   return ids;
 }
 
+void RaftLog::seal(EncodedBatch& batch, Buffer plain) const {
+  batch.key_version = key_version();
+  batch.record = store::encrypt_record(options_.cipher, std::move(plain));
+  batch.crc = crc32c(batch.record);
+}
+
+std::vector<EncodedBatch> RaftLog::encode(std::vector<GroupRecord> records) const {
+  std::vector<EncodedBatch> encoded;
+  for (LogBatch& batch : split(std::move(records), record_bytes())) {
+    seal(encoded.emplace_back(), wire::encode(batch));
+    for (GroupRecord& record : batch.groups)
+      for (Entry& entry : record.entries)
+        if (entry.kind != EntryKind::configuration) entry.data = {};
+    encoded.back().outline = std::move(batch);
+  }
+  return encoded;
+}
+
+Result<LogBatch> RaftLog::decode(const Buffer& record) const {
+  TRY_ASSIGN(const Buffer plain, store::decrypt_record(options_.cipher, record));
+  return wire::decode<LogBatch>(plain);
+}
+
 runtime::Task<Result<void>> RaftLog::append(std::vector<GroupRecord> records) {
-  const std::vector<LogBatch> batches = split(std::move(records), record_bytes());
-  // The records of a window are flushed together. The window is limited, so that a giant batch does not reach
-  // the queue limit of the log.
-  for (std::size_t done = 0; done < batches.size();) {
-    const std::size_t end = std::min(batches.size(), done + kRecordsAtOnce);
+  std::vector<EncodedBatch> batches = encode(std::move(records));
+  co_return co_await append_encoded(&batches).result();
+}
+
+// The records of a window are flushed together. The window is limited, so that a giant batch does not reach
+// the queue limit of the log.
+runtime::Task<Result<void>> RaftLog::append_encoded(std::vector<EncodedBatch>* batches) {
+  while (!batches->empty()) {
     std::vector<runtime::Task<Result<store::LogPosition>>> writes;
-    for (std::size_t i = done; i < end; ++i) {
-      std::vector<Buffer> content;
-      content.push_back(store::encrypt_record(options_.cipher, wire::encode(batches[i])));
-      writes.push_back(log_->append(std::move(content)));
+    for (std::size_t i = 0, bytes = 0; i < batches->size() && bytes < kBytesAtOnce; ++i) {
+      EncodedBatch& batch = (*batches)[i];
+      // It has waited during a key rotation, after which no new file may have a record under the old key.
+      if (batch.key_version != key_version())
+        seal(batch, co_await store::decrypt_record(options_.cipher, batch.record));
+      bytes += batch.record.size();
+      writes.push_back(log_->append_with_crc({batch.record}, batch.crc));
     }
-    auto positions = co_await runtime::join_all(env_.executor(), std::move(writes));
-    for (auto& position : positions) {
-      if (!position) co_return fail(position.error());
-      for (const GroupRecord& record : batches[done].groups) note(record, *position);
-      ++done;
-    }
+    const auto positions = co_await runtime::join_all(env_.executor(), std::move(writes));
+    auto batch = batches->begin();
+    auto position = positions.begin();
+    for (; position != positions.end() && *position; ++position, ++batch)
+      for (const GroupRecord& record : batch->outline.groups) note(record, **position);
+    batches->erase(batches->begin(), batch);
+    if (position != positions.end()) co_return fail(position->error());
   }
   co_return Result<void>{};
 }
 
-runtime::Task<Result<std::vector<Entry>>> RaftLog::read(ShardId id, LogIndex from, LogIndex to,
-                                                        std::size_t bytes_max) {
-  std::vector<Entry> out;
-  std::size_t bytes = 0;
-  while (from <= to && bytes < bytes_max) {
-    const Group& group = groups_[id];
-    auto span = std::upper_bound(group.spans.begin(), group.spans.end(), from,
-                                 [](LogIndex at, const Span& s) { return at < s.first; });
-    if (span == group.spans.begin() || from > std::prev(span)->last) break;
-    const LogIndex last = std::min(to, std::prev(span)->last);
-    Result<Buffer> content = co_await log_->read(std::prev(span)->position).result();
-    if (content) content = store::decrypt_record(options_.cipher, *content);
-    if (!content) co_return fail(std::move(content.error()));
-    LogBatch batch = co_await wire::decode<LogBatch>(*content);
-    const LogIndex before = from;
-    for (GroupRecord& record : batch.groups) {
-      if (record.group != id) continue;
-      for (Entry& entry : record.entries) {
-        if (entry.index != from || entry.index > last || (bytes > 0 && bytes >= bytes_max)) continue;
-        bytes += entry.bytes();
-        out.push_back(std::move(entry));
-        ++from;
-      }
-    }
-    if (before == from) break;
-  }
-  if (out.empty())
-    co_return fail(Errc::not_found, fmt::format("raft log: group {} has no entry {}", id, from));
-  co_return std::move(out);
+runtime::Task<Result<RaftLog::Stored>> RaftLog::read(ShardId id, LogIndex index) {
+  const std::deque<Span>& spans = groups_[id].spans;
+  const auto next = std::ranges::upper_bound(spans, index, {}, &Span::first);
+  if (next == spans.begin() || index > std::prev(next)->last) co_return Stored{};
+  const Span span = *std::prev(next);
+  Buffer record = co_await log_->read(span.position);
+  co_return Stored{std::move(record), span.last};
 }
 
 u32 RaftLog::keep_from_file() const {

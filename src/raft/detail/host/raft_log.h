@@ -1,6 +1,5 @@
 // All groups' entries, hard states and starts in one store::Log (docs/formats/raft-log.md).
-// Only the host's persist loop appends and collects, one append at a time, so that the records have one
-// order.
+// Only the LogWriter appends and collects, one at a time, so that the records have one order.
 #pragma once
 
 #include <deque>
@@ -33,6 +32,14 @@ struct LogBatch {
   static auto fields(auto& self) { return field_list(self.groups, self.resumes); }
 };
 
+// A record that is ready to be written.
+struct EncodedBatch {
+  Buffer record;
+  u32 crc = 0;
+  u32 key_version = 0;  // the record's key is not older
+  LogBatch outline;     // without the commands
+};
+
 class RaftLog {
  public:
   struct Options {
@@ -62,10 +69,18 @@ class RaftLog {
   // you append.
   const std::string& damage() const { return damage_; }
   runtime::Task<Result<void>> resume();
+  // Any thread may call these two.
+  std::vector<EncodedBatch> encode(std::vector<GroupRecord> records) const;
+  Result<LogBatch> decode(const Buffer& record) const;
+  // Removes from `batches` what it has written.
+  runtime::Task<Result<void>> append_encoded(std::vector<EncodedBatch>* batches);
   runtime::Task<Result<void>> append(std::vector<GroupRecord> records);
-  // Entries from `from` up to `to`: at least one, and about `bytes_max` bytes.
-  runtime::Task<Result<std::vector<Entry>>> read(ShardId group, LogIndex from, LogIndex to,
-                                                 std::size_t bytes_max);
+  // The record that has the group's entry `index`.
+  struct Stored {
+    Buffer record;
+    LogIndex last;  // later entries in it were overwritten; 0: there is no such record
+  };
+  runtime::Task<Result<Stored>> read(ShardId group, LogIndex index);
   // The group's last entry in files that are older than what must be kept; 0 if there is none.
   LogIndex last_beyond_keep(ShardId group) const;
   // Removes files without live entries. First writes again what else is live in them.
@@ -112,6 +127,8 @@ class RaftLog {
   std::vector<GroupRecord> others_in(u32 file) const;
 
   std::size_t record_bytes() const;
+  u32 key_version() const { return options_.cipher ? options_.cipher->version() : 0; }
+  void seal(EncodedBatch& batch, Buffer plain) const;
 
   runtime::Env& env_;
   const Options options_;

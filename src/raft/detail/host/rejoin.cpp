@@ -1,7 +1,5 @@
-// A node whose log directory is new or was lost may have voted and acknowledged entries before. In a group of
-// three, a member that forgets this breaks Raft. So the node takes no part until all other members have told
-// where they stand. It votes and stands for election without limits again when it has what they had
-// (Core::rejoin; docs/raft.md gives the reasons). Then the file `member` is written into the log directory.
+#include "raft/detail/host/rejoin.h"
+
 #include <algorithm>
 #include <set>
 
@@ -9,7 +7,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/node_host.h"
 
 namespace claudefs::raft {
 
@@ -36,61 +34,92 @@ runtime::Task<Result<void>> forget_membership(runtime::Env& env, std::string log
   co_return Result<void>{};
 }
 
-// A leader has proved that this replica acknowledged entries that it does not have: its disk is an older
-// image.
-void HostImpl::doubt_if_it_does(Group& group) {
-  if (!group.core.doubts() || !remembers_) return;
-  remembers_ = false;
+Rejoin::Rejoin(NodeHost& node, ReactorHost& main, ReactorParts parts)
+    : node_(node),
+      main_(main),
+      parts_(std::move(parts)),
+      env_(parts_.env),
+      options_(node.options()),
+      state_(*node.state()),
+      takes_part_(state_.remembers),
+      scope_(env_.executor()) {}
+
+void Rejoin::start() {
+  if (!takes_part_) scope_.spawn(run());
+}
+
+runtime::Task<void> Rejoin::stop() { return scope_.join(); }
+
+void Rejoin::doubt(ShardId group, LogIndex last) {
+  if (!main_.is_running() || !state_.remembers.exchange(false)) return;
   log::error("raft", "this node lost what it had acknowledged; was its disk rolled back? Asking the others",
-             {log::kv("group", group.id), log::kv("last", group.core.log().last())});
-  scope_.spawn([](HostImpl* self) -> runtime::Task<void> {
-    const Result<void> done = co_await forget_membership(self->env_, self->options_.log_directory).result();
-    if (!done) co_return self->disk_failed(done.error());
-    co_await self->run_rejoin();
-  }(this));
+             {log::kv("group", group), log::kv("last", last)});
+  scope_.spawn(forget_and_run());
 }
 
-bool HostImpl::must_ask() const {
-  return !takes_part_ || std::ranges::any_of(groups_, [](const auto& g) { return g.second->core.doubts(); });
+runtime::Task<void> Rejoin::forget_and_run() {
+  const Result<void> done = co_await forget_membership(env_, options_.log_directory);
+  if (!done) co_return node_.disk_failed(done.error());
+  co_await run();
 }
 
-runtime::Task<void> HostImpl::run_rejoin() {
+runtime::Task<Result<Rejoin::Survey>> Rejoin::survey(std::optional<NodeId> forgetful) {
+  const ReactorHost::Question<Survey> question = [forgetful](ReactorHost& host) {
+    return host.survey(forgetful);
+  };
+  Survey all;
+  for (unsigned index = 0; index < state_.slots.size(); ++index)
+    all.merge(co_await main_.ask(index, question));
+  co_return std::move(all);
+}
+
+bool Rejoin::must_ask(const Survey& groups) const {
+  return !takes_part_ || std::ranges::any_of(groups, [](const auto& g) { return g.second.doubts; });
+}
+
+runtime::Task<void> Rejoin::run() {
   runtime::Instant say_at = env_.now() + 2s;
   runtime::Instant ask_again_at = env_.now() + kAskAgainAfter;
-  while (!stopping_ && !failed_) {
-    bool waits = must_ask();
-    if (waits) waits = !co_await try_rejoin();
-    if (waits) {
-      if (env_.now() >= say_at) {
+  while (main_.is_running()) {
+    Result<Survey> groups = co_await survey(std::nullopt);
+    if (groups && must_ask(*groups)) {
+      const bool joined = (co_await try_rejoin(*groups)).value_or(false);
+      if (joined) groups = co_await survey(std::nullopt);
+      if (!joined && env_.now() >= say_at) {
         log::warn("raft", "this node's log is new, or lost something: it takes part once " + waits_for_);
         say_at = env_.now() + kSayAgainAfter;
       }
-    } else if (std::ranges::all_of(groups_, [](const auto& g) { return g.second->core.remembers(); })) {
-      const Result<void> written = co_await remember().result();
-      if (!written) disk_failed(written.error());
-      co_return;
-    } else if (env_.now() >= ask_again_at) {
-      (void)co_await try_rejoin();
-      ask_again_at = env_.now() + kAskAgainAfter;
+    }
+    if (!groups) co_return;  // the node stops, or its disk has failed
+    if (!must_ask(*groups)) {
+      if (std::ranges::all_of(*groups, [](const auto& g) { return g.second.remembers; })) {
+        const Result<void> written = co_await remember();
+        if (!written) node_.disk_failed(written.error());
+        co_return;
+      }
+      if (env_.now() >= ask_again_at) {
+        (void)co_await try_rejoin(*groups);
+        ask_again_at = env_.now() + kAskAgainAfter;
+      }
     }
     co_await env_.executor().sleep(kBetweenRejoins);
   }
 }
 
 // What the other nodes said.
-struct HostImpl::Told {
+struct Rejoin::Told {
   std::map<ShardId, std::map<NodeId, Stand>> groups;
   std::vector<NodeId> forgetful;
   std::set<NodeId> silent;
 };
 
 // Asks every node at once, because a node without memory cannot know who the members are now.
-runtime::Task<HostImpl::Told> HostImpl::ask_all() {
+runtime::Task<Rejoin::Told> Rejoin::ask_all(const Survey* groups) {
   std::set<NodeId> peers;
   if (options_.nodes)
     for (NodeId node : options_.nodes()) peers.insert(node);
-  for (auto& [id, group] : groups_)
-    for (NodeId node : group->core.configuration().everyone()) peers.insert(node);
+  for (const auto& [id, group] : *groups)
+    for (NodeId node : group.configuration.everyone()) peers.insert(node);
   peers.erase(options_.self);
   Told told;
   std::vector<runtime::Task<void>> questions;
@@ -99,8 +128,8 @@ runtime::Task<HostImpl::Told> HostImpl::ask_all() {
   co_return told;
 }
 
-runtime::Task<void> HostImpl::ask_one(Told* told, NodeId node) {
-  auto reply = co_await net::call(client_, address_of_(node), AskStand(), kAskTimeout).result();
+runtime::Task<void> Rejoin::ask_one(Told* told, NodeId node) {
+  auto reply = co_await net::call(parts_.client, parts_.address_of(node), AskStand(), kAskTimeout).result();
   if (!reply) {
     told->silent.insert(node);
     co_return;
@@ -117,24 +146,26 @@ runtime::Task<void> HostImpl::ask_one(Told* told, NodeId node) {
 }
 
 // Hosts the groups that this node was made a member of and forgot. Returns false if that is not possible.
-bool HostImpl::host_told(const Told& told) {
-  for (const auto& [id, stands] : told.groups) {
-    if (!newest_of(stands).configuration.is_member(options_.self) || find_or_adopt(id) != nullptr) continue;
+runtime::Task<Result<bool>> Rejoin::host_told(const Told* told, const Survey* groups) {
+  for (const auto& [id, stands] : told->groups) {
+    if (groups->contains(id) || !newest_of(stands).configuration.is_member(options_.self)) continue;
+    const ReactorHost::Question<bool> adopt = [group = id](ReactorHost& host) { return host.adopt(group); };
+    if (co_await main_.ask(state_.reactor_of(id), adopt)) continue;
     waits_for_ = fmt::format("shard {}, of which it is a member, can be opened", id);
-    return false;
+    co_return false;
   }
-  return true;
+  co_return true;
 }
 
 // True if enough nodes have answered. Of each group that is hosted here, that is every member, by the newest
 // word on who the members are. If that word names no other voter, or all who answer have forgotten the group,
 // any node may be one by now, so all must answer. Of each other group, it is so many that they would know if
 // this node had been made a member.
-bool HostImpl::is_complete(Told& told) {
+bool Rejoin::is_complete(Told& told, const Survey& groups) {
   const auto to_start = [&](NodeId node) {
-    return fmt::format("node {} at {} answers too: start it", node, address_of_(node));
+    return fmt::format("node {} at {} answers too: start it", node, parts_.address_of(node));
   };
-  for (auto& [id, group] : groups_) {
+  for (const auto& [id, group] : groups) {
     const std::map<NodeId, Stand>& stands = told.groups[id];
     const Stand newest = newest_of(stands);
     Configuration members = newest.configuration;
@@ -143,7 +174,7 @@ bool HostImpl::is_complete(Told& told) {
       waits_for_ = to_start(*told.silent.begin());
       return false;
     }
-    if (members.voters.empty()) members = group->core.configuration();
+    if (members.voters.empty()) members = group.configuration;
     for (NodeId node : members.everyone()) {
       if (node == options_.self || stands.contains(node)) continue;
       waits_for_ = told.silent.contains(node)
@@ -155,7 +186,7 @@ bool HostImpl::is_complete(Told& told) {
   for (u16 id = 0; id < options_.groups; ++id) {
     const std::map<NodeId, Stand>& stands = told.groups[ShardId{id}];
     const auto spoke = [&](NodeId node) { return stands.contains(node); };
-    if (groups_.contains(ShardId{id})) continue;
+    if (groups.contains(ShardId{id})) continue;
     const Stand newest = newest_of(stands);
     if (newest.configuration.voters.empty() && newest.end != LogEnd{}) {
       waits_for_ =
@@ -164,7 +195,7 @@ bool HostImpl::is_complete(Told& told) {
     }
     if (told.silent.empty() || newest.configuration.quorum(spoke)) continue;
     waits_for_ = fmt::format("most members of shard {} answer; node {} at {} does not: start it", id,
-                             *told.silent.begin(), address_of_(*told.silent.begin()));
+                             *told.silent.begin(), parts_.address_of(*told.silent.begin()));
     return false;
   }
   return true;
@@ -172,17 +203,21 @@ bool HostImpl::is_complete(Told& told) {
 
 // Makes what the others say the floor of every group. If that is not possible now, sets waits_for_ and
 // returns false.
-runtime::Task<bool> HostImpl::try_rejoin() {
+runtime::Task<Result<bool>> Rejoin::try_rejoin(Survey groups) {
   if (std::string other = options_.waits_for ? options_.waits_for() : ""; !other.empty()) {
     waits_for_ = std::move(other);
     co_return false;
   }
-  Told told = co_await ask_all();
-  if (!host_told(told) || !is_complete(told)) co_return false;
+  Told told = co_await ask_all(&groups);
+  if (!co_await host_told(&told, &groups)) co_return false;
+  groups = co_await survey(std::nullopt);
+  if (!is_complete(told, groups)) co_return false;
   bool untouched = true;
-  for (auto& [id, group] : groups_) {
+  std::map<unsigned, std::map<ShardId, Stand>> floors;  // by reactor
+  for (const auto& [id, group] : groups) {
     const Stand newest = newest_of(told.groups[id]);
-    const bool is_new = newest.end == LogEnd{} && newest.term == Term{} && group->core.log_end() == LogEnd{};
+    const bool is_new = newest.end == LogEnd{} && newest.term == Term{} && group.end == LogEnd{};
+    floors[state_.reactor_of(id)][id] = newest;
     untouched = untouched && is_new;
     for (NodeId node : told.forgetful) {
       // A node that has lost its log, but not its state, may have the longest log and name no members.
@@ -195,53 +230,88 @@ runtime::Task<bool> HostImpl::try_rejoin() {
       co_return false;
     }
   }
-  const bool is_news = must_ask();
-  for (auto& [id, group] : groups_) {
-    const Stand newest = newest_of(told.groups[id]);
-    // The group's members changed before this replica had everything again, and nobody will send it the rest.
-    const bool left_out = !group->core.remembers() && !newest.configuration.is_member(options_.self);
-    if (takes_part_ && !group->core.doubts() && !left_out) continue;
-    group->core.rejoin(newest, env_.now());
-    mark(*group);
+  for (auto& [index, of_reactor] : floors) {
+    const ReactorHost::Question<void> rejoin = [others = std::move(of_reactor)](ReactorHost& host) {
+      return host.rejoin(others);
+    };
+    co_await main_.ask(index, rejoin);
   }
   // A group in which nothing was ever written has nothing to forget, so others may count on this node at
   // once.
   if (untouched) {
     const Result<void> written = co_await remember().result();
     if (!written) {
-      disk_failed(written.error());
+      node_.disk_failed(written.error());
       co_return false;
     }
-  } else if (is_news) {
+  } else if (must_ask(groups)) {
     log::info("raft", "the log is new, or lost something: receiving from the other members what it held");
   }
   takes_part_ = true;
+  main_.tell_all([](ReactorHost& host) { host.take_part(); });
   co_return true;
 }
 
-runtime::Task<Result<void>> HostImpl::remember() {
-  if (remembers_) co_return Result<void>{};
+runtime::Task<Result<void>> Rejoin::remember() {
+  if (state_.remembers) co_return Result<void>{};
   const std::string path = fmt::format("{}/{}", options_.log_directory, kMemberFile);
   const std::unique_ptr<runtime::File> file = co_await env_.disk().open(path, runtime::OpenMode::create);
   co_await file->flush();
   co_await env_.disk().sync_directory(options_.log_directory);
-  remembers_ = true;
+  state_.remembers = true;
   log::info("raft", "this node is a member of all its shards");
   co_return Result<void>{};
 }
 
-runtime::Task<Result<net::TypedReply<StandReply>>> HostImpl::on_ask_stand(net::Request request) {
+runtime::Task<Result<net::TypedReply<StandReply>>> Rejoin::answer(NodeId peer) {
+  for (unsigned index = 1; index < state_.slots.size(); ++index)
+    if (state_.is_stuck(index, env_.now()))
+      co_return fail(Errc::unavailable, "a reactor of this node is blocked");
   net::TypedReply<StandReply> reply;
-  reply.message.remembers = remembers_;
-  for (auto& [id, group] : groups_) {
-    if (failed_ || stopping_) co_return fail(Errc::unavailable, "raft has stopped on this node");
-    const Stand stand = group->core.stand();
-    reply.message.groups.push_back({id, stand.term, stand.end});
-    reply.message.members.push_back(stand.configuration);
-    group->core.peer_forgot(request.peer, env_.now());
-    mark(*group);
+  reply.message.remembers = state_.remembers;
+  const Survey groups = co_await survey(peer);
+  for (const auto& [id, group] : groups) {
+    reply.message.groups.push_back({id, group.durable.term, group.durable.end});
+    reply.message.members.push_back(group.durable.configuration);
+    if (group.doubts || !state_.remembers) reply.message.remembers = false;
   }
   co_return std::move(reply);
+}
+
+// The part of each reactor.
+
+void ReactorHost::doubt_if_it_does(Group& group) {
+  if (!group.core.doubts() || !state_->remembers) return;
+  tell(0, [id = group.id, last = group.core.log().last()](ReactorHost& main) {
+    main.node_.rejoin().doubt(id, last);
+  });
+}
+
+runtime::Task<Result<ReactorHost::Survey>> ReactorHost::survey(std::optional<NodeId> forgetful) {
+  if (failed_) co_return fail(Errc::unavailable, "raft has stopped on this node");
+  Survey all;
+  for (auto& [id, group] : groups_) {
+    Core& core = group->core;
+    all[id] = {core.stand(), core.configuration(), core.log_end(), core.doubts(), core.remembers()};
+    if (!forgetful) continue;
+    core.peer_forgot(*forgetful, env_.now());
+    mark(*group);
+  }
+  co_return std::move(all);
+}
+
+runtime::Task<Result<bool>> ReactorHost::adopt(ShardId group) { co_return find_or_adopt(group) != nullptr; }
+
+runtime::Task<Result<void>> ReactorHost::rejoin(std::map<ShardId, Stand> others) {
+  for (const auto& [id, newest] : others) {
+    Group& group = *find(id);
+    // The group's members changed before this replica had everything again, and nobody will send it the rest.
+    const bool left_out = !group.core.remembers() && !newest.configuration.is_member(options_.self);
+    if (takes_part_ && !group.core.doubts() && !left_out) continue;
+    group.core.rejoin(newest, env_.now());
+    mark(group);
+  }
+  co_return Result<void>{};
 }
 
 }  // namespace claudefs::raft

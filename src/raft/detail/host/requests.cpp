@@ -1,7 +1,7 @@
 // Proposals, read barriers, leadership transfers.
 #include <fmt/format.h>
 
-#include "raft/detail/host/host_impl.h"
+#include "raft/detail/host/reactor_host.h"
 
 #include "base/mutant.h"
 #include "base/probe.h"
@@ -18,19 +18,24 @@ constexpr std::size_t kProposalOverhead = 512;  // memory for the waiting reques
 }  // namespace
 
 // A single command is always admitted, whatever its size.
-Result<void> HostImpl::admit(const Group& group, std::size_t bytes) const {
+Result<void> ReactorHost::admit(const Group& group, std::size_t bytes) const {
   const std::size_t count = group.proposals.size();
   const bool group_is_full =
       count >= options_.proposals_max || (count != 0 && group.proposed_bytes + bytes > kGroupBytes);
-  const bool node_is_full = proposed_bytes_ != 0 && proposed_bytes_ + bytes > kNodeBytes;
+  // Within its own share, a reactor need not look at the others.
+  std::size_t on_node = proposed_bytes_;
+  if (on_node != 0 && on_node + bytes > kNodeBytes / state_->slots.size())
+    for (const NodeState::Slot& slot : state_->slots)
+      if (&slot != &slot_) on_node += slot.proposed_bytes.load(std::memory_order_relaxed);
+  const bool node_is_full = on_node != 0 && on_node + bytes > kNodeBytes;
   if (!group_is_full && !node_is_full) return {};
   CFS_PROBE(raft_overloaded, "a proposal is told to wait, as too much is under way");
   return fail(Errc::overloaded,
               fmt::format("group {}: {} proposals are under way, {} bytes on this node; try again later",
-                          group.id, count, proposed_bytes_));
+                          group.id, count, on_node));
 }
 
-runtime::Task<Result<Buffer>> HostImpl::propose(ShardId id, Buffer command) {
+runtime::Task<Result<Buffer>> ReactorHost::propose(ShardId id, Buffer command) {
   Group* group = find(id);
   if (group == nullptr) co_return fail(unknown_group(id));
   if (failed_ || stopping_) co_return fail(Errc::not_leader, "raft has stopped on this node");
@@ -47,13 +52,14 @@ runtime::Task<Result<Buffer>> HostImpl::propose(ShardId id, Buffer command) {
   group->proposals.emplace(*index, Group::Proposal{group->core.term(), bytes, reply});
   group->proposed_bytes += bytes;
   proposed_bytes_ += bytes;
+  slot_.proposed_bytes.store(proposed_bytes_, std::memory_order_relaxed);
   const runtime::Span span("raft commit");
   if (span) group->traced.push_back(runtime::SpanLink::current());
   mark(*group);
   co_return co_await reply->wait();
 }
 
-runtime::Task<Result<void>> HostImpl::read_barrier(ShardId id) {
+runtime::Task<Result<void>> ReactorHost::read_barrier(ShardId id) {
   Group* group = find(id);
   if (group == nullptr) co_return fail(unknown_group(id));
   if (failed_ || stopping_) co_return fail(Errc::unavailable, "raft has stopped on this node");
@@ -86,7 +92,7 @@ runtime::Task<Result<void>> HostImpl::read_barrier(ShardId id) {
   co_return Result<void>{};
 }
 
-runtime::Task<Result<void>> HostImpl::transfer_leadership(ShardId id, NodeId to) {
+runtime::Task<Result<void>> ReactorHost::transfer_leadership(ShardId id, NodeId to) {
   Group* group = find(id);
   if (group == nullptr) co_return fail(unknown_group(id));
   if (!group->core.is_leader()) co_return fail(not_leader(*group));

@@ -4,7 +4,8 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
-#include "raft/detail/host/host_impl.h"
+#include "net/client_reactors.h"
+#include "raft/detail/host/reactor_host.h"
 
 namespace claudefs::raft {
 namespace {
@@ -15,23 +16,22 @@ constexpr runtime::Duration kResumeFor{15'000'000'000};
 constexpr runtime::Duration kBetweenSnapshots{200'000'000};
 }  // namespace
 
-runtime::Task<void> HostImpl::stream_snapshot(Group* group, NodeId peer) {
+runtime::Task<void> ReactorHost::stream_snapshot(Group* group, NodeId peer) {
   std::optional<LogIndex> sent;
-  if (streams_ < kStreamsMax) {
-    ++streams_;
+  if (state_->snapshot_streams++ < kStreamsMax) {
     Result<LogIndex> result = co_await send_snapshot(group, peer).result();
-    --streams_;
     if (result) sent = *result;
     const std::string how = result ? "installed" : result.error().to_string();
     log::info("raft", "snapshot sent",
               {log::kv("group", group->id), log::kv("to", peer), log::kv("result", how)});
   }
+  --state_->snapshot_streams;
   if (!sent) group->catching_up.erase(peer);
   group->core.snapshot_sent(peer, sent);
   mark(*group);
 }
 
-runtime::Task<Result<LogIndex>> HostImpl::send_snapshot(Group* group, NodeId peer) {
+runtime::Task<Result<LogIndex>> ReactorHost::send_snapshot(Group* group, NodeId peer) {
   Core& core = group->core;
   SnapshotPiece piece;
   piece.group = group->id;
@@ -55,14 +55,15 @@ runtime::Task<Result<LogIndex>> HostImpl::send_snapshot(Group* group, NodeId pee
 
 // Sends a piece until it has arrived. Returns false if the follower already has what the snapshot would
 // bring. Tries again after broken connections and refusals, because the follower keeps what it has.
-runtime::Task<Result<bool>> HostImpl::send_piece(Group* group, NodeId peer, SnapshotPiece piece,
-                                                 Buffer content) {
+runtime::Task<Result<bool>> ReactorHost::send_piece(Group* group, NodeId peer, SnapshotPiece piece,
+                                                    Buffer content) {
   const u64 end = piece.offset + content.size();
+  net::Client& client = net::to_partition(parts_.client, net::partition_of(group->id));
   runtime::Instant give_up = env_.now() + kResumeFor;
   while (true) {
     if (stopping_ || !group->core.is_leader() || group->core.term() != piece.term)
       co_return fail(Errc::not_leader, "leadership was lost");
-    auto reply = co_await net::call(client_, address_of_(peer), piece, kPieceTimeout, content).result();
+    auto reply = co_await net::call(client, parts_.address_of(peer), piece, kPieceTimeout, content).result();
     if (reply) {
       const SnapshotReply& said = reply->message;
       if (said.have) co_return false;
@@ -82,21 +83,21 @@ runtime::Task<Result<bool>> HostImpl::send_piece(Group* group, NodeId peer, Snap
   }
 }
 
-runtime::Task<Result<net::TypedReply<SnapshotReply>>> HostImpl::on_snapshot(SnapshotPiece piece,
-                                                                            net::Request request) {
+runtime::Task<Result<net::TypedReply<SnapshotReply>>> ReactorHost::on_snapshot(SnapshotPiece piece,
+                                                                               NodeId from, Buffer content) {
   Group* group = find(piece.group);
-  if (group == nullptr || group->stopped || !takes_part_ || failed_ || stopping_)
+  if (group == nullptr || group->stopped || !takes_part_ || !is_running() || is_muted_)
     co_return fail(Errc::unavailable, fmt::format("group {} is not hosted here", piece.group));
-  if (request.peer.value != 0 && request.peer != piece.from)
+  if (from.value != 0 && from != piece.from)
     co_return fail(Errc::access_denied, "a snapshot in another node's name");
   net::TypedReply<SnapshotReply> reply;
-  reply.message = co_await install_piece(group, std::move(piece), std::move(request.payload));
+  reply.message = co_await install_piece(group, std::move(piece), std::move(content));
   mark(*group);
   co_return std::move(reply);
 }
 
 // Drops the old state. There is one stream at a time: a newer one replaces what an older one has brought.
-Result<void> HostImpl::begin_install(Group& group, const SnapshotPiece& piece) {
+Result<void> ReactorHost::begin_install(Group& group, const SnapshotPiece& piece) {
   group.install.reset();
   CFS_PROBE(raft_host_snapshot_begins, "the state of a replica is replaced by a snapshot");
   group.core.snapshot_begins();
@@ -105,8 +106,8 @@ Result<void> HostImpl::begin_install(Group& group, const SnapshotPiece& piece) {
   return {};
 }
 
-runtime::Task<Result<SnapshotReply>> HostImpl::install_piece(Group* group, SnapshotPiece piece,
-                                                             Buffer content) {
+runtime::Task<Result<SnapshotReply>> ReactorHost::install_piece(Group* group, SnapshotPiece piece,
+                                                                Buffer content) {
   Core& core = group->core;
   SnapshotReply reply;
   if (!core.snapshot_heard(piece.from, piece.term, env_.now())) co_return reply;

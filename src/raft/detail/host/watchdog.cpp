@@ -12,20 +12,15 @@ constexpr runtime::Duration kReconnectEvery = std::chrono::seconds(2);
 constexpr runtime::Duration kIdleHeartbeatEvery = std::chrono::seconds(5);
 }  // namespace
 
-Watchdog::Watchdog(runtime::Env& env, net::Client& client, u64 boot, runtime::Duration interval)
+Watchdog::Watchdog(runtime::Env& env, net::Client& client, std::shared_ptr<NodeState> node)
     : env_(env),
       client_(client),
-      shared_(new Shared{boot, interval, env.now()}),
+      shared_(new Shared{std::move(node)}),
       scope_(std::in_place, env.executor()) {}
 
 void Watchdog::add_peer(std::function<std::string()> address) {
   if (scope_ && env_.network().watchdog_reactor() != nullptr)
     scope_->spawn(stay_connected(std::move(address)));
-}
-
-std::optional<runtime::Duration> Watchdog::tick(runtime::Instant now) {
-  const runtime::Instant previous = shared_->last_tick.exchange(now);
-  return shared_->was_blocked.exchange(false) ? std::optional(now - previous) : std::nullopt;
 }
 
 void Watchdog::stop() {
@@ -52,21 +47,22 @@ runtime::Task<Result<void>> Watchdog::serve(runtime::Executor* executor, std::sh
 
 runtime::Task<void> Watchdog::send_heartbeats(runtime::Executor* executor, Shared* shared,
                                               net::OneWayStream* stream) {
-  const runtime::Duration threshold = shared->interval * 5 / 2;
+  NodeState& node = *shared->node;
+  const runtime::Duration threshold = node.block_threshold();
   for (runtime::Instant last_sent = executor->now(); !shared->stopped;) {
-    const runtime::Instant now = executor->now(), last_tick = shared->last_tick;
+    const runtime::Instant now = executor->now(), last_tick = node.oldest_tick(now);
     const bool blocked = now - last_tick >= threshold && !CFS_MUTANT(raft_host_watchdog_is_silent);
     if (blocked || now - last_sent >= kIdleHeartbeatEvery) {
-      WatchdogHeartbeat heartbeat{.boot = shared->boot};
+      WatchdogHeartbeat heartbeat{.boot = node.boot};
       if (blocked) {
         heartbeat.blocked_ms = static_cast<u64>((now - last_tick) / std::chrono::milliseconds(1));
-        shared->was_blocked = true;
+        for (NodeState::Slot& slot : node.slots)
+          if (slot.last_tick.load() <= now - threshold) slot.was_blocked = true;
       }
       if (!co_await stream->send(WatchdogHeartbeat::kMethod, wire::encode(heartbeat))) break;
       last_sent = now;
     }
-    co_await executor->sleep_until(now < last_tick + threshold ? last_tick + threshold
-                                                               : now + shared->interval);
+    co_await executor->sleep_until(now < last_tick + threshold ? last_tick + threshold : now + node.interval);
   }
   stream->close();
 }

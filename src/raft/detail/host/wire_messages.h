@@ -6,13 +6,13 @@
 
 namespace claudefs::raft {
 
-// Messages of any groups, in order. Raft can cope with their loss. They also show that the sender is alive:
-// if nothing else was sent for one heartbeat interval, an empty one is sent (PeerWatch).
+// Messages of any groups, in order. Raft can cope with their loss. Those between main reactors also show that
+// the sender is alive: if nothing else was sent for one heartbeat interval, an empty one is sent (PeerWatch).
 struct RaftMessages {
   static constexpr u16 kMethod = 0x0101;
   using Reply = net::Empty;
   std::vector<Message> messages;
-  u64 boot = 0;  // of the sending process: another number after each start
+  u64 boot = 0;  // of the sending process: another number after each start; 0: this is no sign of life
   u32 pace = 0;  // of the sender, microseconds (Pace); 0: not known
   static auto fields(auto& self) { return field_list(self.messages, self.boot, self.pace); }
 };
@@ -22,7 +22,7 @@ struct WatchdogHeartbeat {
   static constexpr u16 kMethod = 0x0104;
   using Reply = net::Empty;
   u64 boot = 0;
-  u64 blocked_ms = 0;  // since the main reactor's last tick; 0: it is not blocked
+  u64 blocked_ms = 0;  // of the reactor that has not ticked for the longest; 0: none is blocked
   static auto fields(auto& self) { return field_list(self.boot, self.blocked_ms); }
 };
 
