@@ -59,7 +59,7 @@ class GroupLog final : public Log {
     return append_with_crc(std::move(content), crc);
   }
 
-  Task<Result<LogPosition>> append_with_crc(std::vector<Buffer> content, u32 crc) override {
+  Task<Result<LogPosition>> append_with_crc(std::vector<Buffer> content, u32 crc) {
     u64 length = 0;
     for (const Buffer& piece : content) length += piece.size();
     if (length > options_.record_bytes_max)
@@ -280,6 +280,10 @@ Task<Result<std::unique_ptr<Log>>> Log::open(runtime::Env& env, std::string dire
   auto log = std::make_unique<GroupLog>(env, std::move(directory), magic, options);
   co_await log->start(std::move(replay));
   co_return std::unique_ptr<Log>(std::move(log));
+}
+
+Task<Result<LogPosition>> append_with_crc(Log& log, std::vector<Buffer> content, u32 crc) {
+  return dynamic_cast<GroupLog&>(log).append_with_crc(std::move(content), crc);
 }
 
 Result<u32> suspend_file_reuse(Log& log) { return dynamic_cast<GroupLog&>(log).suspend_reuse(); }

@@ -73,8 +73,9 @@ class Log {
   virtual u64 disk_bytes() const = 0;
   // Writes what is waiting, and refuses new appends. Await it before destruction, except to simulate a crash.
   virtual runtime::Task<void> stop() = 0;
-  // Like append(), if another thread has computed the CRC-32C of the content.
-  virtual runtime::Task<Result<LogPosition>> append_with_crc(std::vector<Buffer> content, u32 crc) = 0;
 };
+
+// Like Log::append(), if another thread has computed the CRC-32C of the content.
+runtime::Task<Result<LogPosition>> append_with_crc(Log& log, std::vector<Buffer> content, u32 crc);
 
 }  // namespace claudefs::store

@@ -254,7 +254,7 @@ runtime::Task<Result<void>> RaftLog::append_encoded(std::vector<EncodedBatch>* b
       if (batch.key_version != key_version())
         seal(batch, co_await store::decrypt_record(options_.cipher, batch.record));
       bytes += batch.record.size();
-      writes.push_back(log_->append_with_crc({batch.record}, batch.crc));
+      writes.push_back(store::append_with_crc(*log_, {batch.record}, batch.crc));
     }
     const auto positions = co_await runtime::join_all(env_.executor(), std::move(writes));
     auto batch = batches->begin();
