@@ -65,8 +65,9 @@ AgreedClock::~AgreedClock() = default;
 
 runtime::Env& AgreedClock::env() { return *agreed_env_; }
 std::unique_ptr<runtime::Env> AgreedClock::follow(runtime::Env& env) const {
-  return with_clock(
-      env, [this, &env] { return WallTime{env.now().ns + published_offset_.load(std::memory_order_relaxed)}; });
+  return with_clock(env, [this, &env] {
+    return WallTime{env.now().ns + published_offset_.load(std::memory_order_relaxed)};
+  });
 }
 
 WallTime AgreedClock::now() {

@@ -8,12 +8,12 @@
 // A clock that shows a time before kReleaseYear does not count: after a dead battery it says 1970 or 2000.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
 #include <vector>
-#include <atomic>
 
 #include "base/ids.h"
 #include "runtime/env.h"
@@ -55,7 +55,6 @@ class AgreedClock {
   runtime::Duration own_skew();
 
  private:
-
   // An offset is the difference of a wall clock to our monotonic clock, in nanoseconds.
   i64 own_offset() const;
   i64 agreed_offset();

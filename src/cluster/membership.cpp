@@ -301,8 +301,8 @@ std::unique_ptr<Membership> Membership::start(runtime::Env& env, net::Client& cl
                                               std::shared_ptr<NodeList> nodes,
                                               std::shared_ptr<AgreedClock> clock, NodeId self,
                                               std::function<Heartbeat()> own, MembershipOptions options) {
-  auto shared =
-      std::make_shared<Shared>(env, spec, std::move(nodes), std::move(clock), self, std::move(own), std::move(options));
+  auto shared = std::make_shared<Shared>(env, spec, std::move(nodes), std::move(clock), self, std::move(own),
+                                         std::move(options));
   methods.on<Heartbeat>(
       [shared](Heartbeat beat, net::Request request) {
         return take_heartbeat(shared, std::move(beat), std::move(request));

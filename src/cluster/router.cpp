@@ -8,8 +8,8 @@
 #include "base/probe.h"
 #include "cluster/detail/node_health.h"
 #include "cluster/shard_call.h"
-#include "runtime/backoff.h"
 #include "net/client_reactors.h"
+#include "runtime/backoff.h"
 #include "runtime/owner.h"
 
 namespace claudefs::cluster {

@@ -37,7 +37,8 @@ Task<void> LevelKeeper::follow() {
   do {
     const cluster::Formats formats = cluster::formats_of(parts_.map());
     // A new node has no shard to ask yet, but the level is never above the format of the directories.
-    if (level_ < parts_.reads) level_ = std::max(level_, std::min({parts_.lowest_level(), parts_.reads, formats.begun}));
+    if (level_ < parts_.reads)
+      level_ = std::max(level_, std::min({parts_.lowest_level(), parts_.reads, formats.begun}));
     if (formats.common != common_) {
       common_ = formats.common;
       common_since_ = parts_.env.now();

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "base/mutant.h"
 #include "cluster/address.h"
 #include "events/operations.h"
 #include "meta/hlc.h"
@@ -19,7 +20,6 @@
 #include "store/inspect.h"
 #include "store/journal.h"
 #include "store/shard_store.h"
-#include "base/mutant.h"
 
 namespace claudefs::node {
 namespace {
@@ -250,8 +250,18 @@ void Node::create_partitions() {
   store_lender_ = std::make_unique<StoreLender>(env_, options_.object_store);
   const NodeSight sight{[this](NodeId id) { return membership_ && membership_->is_up(id); },
                         [this] { return is_space_short(); }, options_.object_store};
-  ReactorServices::Parts parts{options_, *clock_, *raft_, *kv_, table_, *journal_, shards(), *store_lender_, {}, sight,
-                               [this] { return membership_->map(); }, [this] { return files_to_scrub(); }};
+  ReactorServices::Parts parts{options_,
+                               *clock_,
+                               *raft_,
+                               *kv_,
+                               table_,
+                               *journal_,
+                               shards(),
+                               *store_lender_,
+                               {},
+                               sight,
+                               [this] { return membership_->map(); },
+                               [this] { return files_to_scrub(); }};
   partitions_ = std::make_unique<Partitions>(reactors_, std::move(parts), [this] { return is_stuck(); });
 }
 
@@ -421,14 +431,13 @@ runtime::Task<Result<void>> Node::raise_format(u32 format) {
 void Node::keep_level() {
   if (options_.reads == 1)
     for (const u16 kind : {meta::SetLevel::kKind, meta::TellLevel::kKind}) table_.forget_command(kind);
-  LevelKeeper::Parts parts{
-      env_,
-      service(),
-      [this] { return membership_ ? membership_->map() : cluster::ClusterMap(); },
-      [this](u32 format) { return raise_format(format); },
-      options_.reads,
-      options_.time_to_go_back,
-      [this] { return partitions_->status(true).level; }};
+  LevelKeeper::Parts parts{env_,
+                           service(),
+                           [this] { return membership_ ? membership_->map() : cluster::ClusterMap(); },
+                           [this](u32 format) { return raise_format(format); },
+                           options_.reads,
+                           options_.time_to_go_back,
+                           [this] { return partitions_->status(true).level; }};
   levels_ = std::make_shared<LevelKeeper>(std::move(parts));
   register_level_keeper(service(), levels_);
 }

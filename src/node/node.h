@@ -18,12 +18,12 @@
 #include "node/metadata_copier.h"
 #include "node/node_reactors.h"
 #include "node/object_store_keeper.h"
+#include "node/partitions.h"
 #include "qos/service.h"
 #include "raft/host.h"
 #include "site/service.h"
 #include "store/devices.h"
 #include "store/kv.h"
-#include "node/partitions.h"
 
 namespace claudefs::node {
 
@@ -103,11 +103,13 @@ class Node {
   const raft::Host& raft() const { return *raft_; }
   meta::OperationTable& operations() { return table_; }
   Partitions& partitions() { return *partitions_; }
-  meta::ShardService& service() { return partitions_->main().shards(); }  // the main reactor's: it has shard 0
+  meta::ShardService& service() {
+    return partitions_->main().shards();
+  }  // the main reactor's: it has shard 0
   const cluster::Membership& membership() const { return *membership_; }
   KeyService& keys() { return keys_; }
   cluster::Router& router() { return partitions_->main().router(); }  // after start()
-  net::Client& rpc() { return *client_; }         // after start()
+  net::Client& rpc() { return *client_; }                             // after start()
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
   data::NodeService& data() const { return partitions_->main().node_data(); }
@@ -140,7 +142,7 @@ class Node {
   runtime::Task<Result<void>> open_raft();
   void create_partitions();
   void add_alerts(std::vector<cluster::Alert>& out);
-  bool is_stuck() const;  // one of its reactors is blocked
+  bool is_stuck() const;        // one of its reactors is blocked
   bool is_space_short() const;  // true if shards fill any node that is up
   cluster::Heartbeat heartbeat() const;
   std::vector<data::ScrubFile> files_to_scrub();

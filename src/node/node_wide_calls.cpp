@@ -28,7 +28,8 @@ Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, Jo
   if (!CFS_MUTANT(node_answers_without_partitions))
     for (unsigned index = 1; index < reactors; ++index)
       calls.push_back(main->dispatcher->forward(index, request));
-  std::vector<Result<net::Reply>> replies = co_await runtime::join_all(main->env.executor(), std::move(calls));
+  std::vector<Result<net::Reply>> replies =
+      co_await runtime::join_all(main->env.executor(), std::move(calls));
   std::vector<Buffer> bodies;
   for (Result<net::Reply>& reply : replies) {
     if (!reply) co_return fail(std::move(reply.error()));

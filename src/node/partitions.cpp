@@ -101,7 +101,8 @@ Task<void> Partitions::send_news() {
     (void)parts_.clock.now();  // publishes the agreed time
     const std::shared_ptr<const NodeNews> newest = news();
     for (unsigned index = 1; index < all_.size(); ++index)
-      reactor(index).executor().post_remote([services = all_[index].get(), newest] { services->hear(newest); });
+      reactor(index).executor().post_remote(
+          [services = all_[index].get(), newest] { services->hear(newest); });
   }
 }
 

@@ -38,9 +38,8 @@ ReactorServices::ReactorServices(NodeReactor& reactor, const Parts& parts, const
 }
 
 NodeSight ReactorServices::sight_from_news() {
-  NodeSight sight{[this](NodeId node) { return news_->up.contains(node); },
-                  [this] { return news_->is_space_short; },
-                  {}};
+  NodeSight sight{
+      [this](NodeId node) { return news_->up.contains(node); }, [this] { return news_->is_space_short; }, {}};
   if (parts_.sight.object_store) sight.object_store = [this] { return borrowed_store_; };
   return sight;
 }

@@ -7,9 +7,9 @@
 #include "data/backup.h"
 #include "data/restore.h"
 #include "meta/level.h"
+#include "net/partition.h"
 #include "node/part_writer.h"
 #include "runtime/compute.h"
-#include "net/partition.h"
 #include "runtime/reactors.h"
 
 namespace claudefs::node {

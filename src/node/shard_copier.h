@@ -10,8 +10,8 @@
 #include "meta/shard_service.h"
 #include "node/metadata_copy.h"
 #include "runtime/scope.h"
-#include "runtime/sync.h"
 #include "runtime/shared_semaphore.h"
+#include "runtime/sync.h"
 
 namespace claudefs::node {
 

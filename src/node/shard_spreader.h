@@ -29,7 +29,8 @@ class ShardSpreader {
     NodeId self{};
     runtime::NamedSemaphores semaphores;
   };
-  explicit ShardSpreader(Parts parts) : parts_(std::move(parts)), turn_(parts_.semaphores.get("shard_move", 1)) {}
+  explicit ShardSpreader(Parts parts)
+      : parts_(std::move(parts)), turn_(parts_.semaphores.get("shard_move", 1)) {}
   runtime::Task<void> run(ShardId shard);  // a leader task
 
  private:

@@ -13,8 +13,9 @@ class StoreLender::Borrowed final : public objects::ObjectStore {
     });
   }
   runtime::Task<Result<Buffer>> get(std::string name, u64 offset, u64 length) override {
-    return call<Buffer>(
-        [name = std::move(name), offset, length](ObjectStore& store) { return store.get(name, offset, length); });
+    return call<Buffer>([name = std::move(name), offset, length](ObjectStore& store) {
+      return store.get(name, offset, length);
+    });
   }
   runtime::Task<Result<void>> remove(std::string name) override {
     return call<void>([name = std::move(name)](ObjectStore& store) { return store.remove(name); });

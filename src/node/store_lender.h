@@ -12,7 +12,8 @@ class StoreLender {
   StoreLender(runtime::Env& env, data::ObjectStoreNow current)
       : current_(std::move(current)), scope_(env.executor()) {}
 
-  // For the reactor of `env`, which calls this. Requests fail with unavailable once the node has replaced `store`.
+  // For the reactor of `env`, which calls this. Requests fail with unavailable once the node has replaced
+  // `store`.
   std::shared_ptr<objects::ObjectStore> lend(runtime::Env& env, std::weak_ptr<objects::ObjectStore> store);
 
  private:

@@ -53,7 +53,7 @@ struct ClusterOptions {
   std::optional<data::TierPace> tier;  // there is an object store, which gets cold segments at this pace
   bool encrypted = false;              // empty servers encrypt their Raft logs from the start
   u8 site = 0;                         // tells clusters of one world apart
-  u32 server_reactors = 0;  // replaces the random number, unless it is 0
+  u32 server_reactors = 0;             // replaces the random number, unless it is 0
 };
 
 inline constexpr const char* kSecondVolume = "second";
@@ -114,8 +114,8 @@ class Cluster {
   Server& add_server();
   void start_server(Server& server);
   void set_server_reactors(u32 count) { options_.server_reactors = count; }  // for later starts
-  void crash_server(Server& server);          // does not restart it
-  void crash_or_kill_server(Server& server);  // see ClusterOptions::kills
+  void crash_server(Server& server);                                         // does not restart it
+  void crash_or_kill_server(Server& server);                                 // see ClusterOptions::kills
   // Erases the whole disk of a server that is down, or only one of its devices.
   void wipe_server(Server& server, const std::string& directory = {});
   void wipe_log(Server& server);             // the Raft log alone

@@ -58,8 +58,7 @@ std::optional<std::string> unquiet(Cluster& cluster) {
 // Asks the leader, because a server that is no longer a member keeps its old replica.
 std::vector<NodeId> members_of(Cluster& cluster, ShardId shard) {
   for (const auto& server : cluster.servers())
-    if (server->serves() && server->leads(shard))
-      return server->node->raft().status(shard).members;
+    if (server->serves() && server->leads(shard)) return server->node->raft().status(shard).members;
   return {};
 }
 

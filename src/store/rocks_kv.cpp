@@ -9,18 +9,18 @@
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
 
+#include <rocksdb/system_clock.h>
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <bit>
-#include <array>
-#include <rocksdb/system_clock.h>
 
 #include "base/log.h"
+#include "runtime/shared_semaphore.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
 #include "store/kv_caches.h"
 #include "store/memory_kv.h"
-#include "runtime/shared_semaphore.h"
 
 namespace claudefs::store {
 namespace {
@@ -210,8 +210,8 @@ class RocksIterator final : public KvIterator {
 // What the partitions of one database share.
 struct Progress {
   std::atomic<u64> writes = 1;
-  std::atomic<u64> flushed = 0;      // a value of `writes`
-  std::atomic<u64> unstalled = 0;    // the same. Only writes cause a stall, and asking RocksDB takes its mutex
+  std::atomic<u64> flushed = 0;    // a value of `writes`
+  std::atomic<u64> unstalled = 0;  // the same. Only writes cause a stall, and asking RocksDB takes its mutex
   std::atomic<unsigned> views = 1;
   runtime::SharedSemaphore flushing{1};
 };
@@ -277,11 +277,15 @@ class RocksKv final : public RocksReader, public Rewritable {
         memory_most_(first.memory_most_),
         progress_(first.progress_) {}
 
-  std::unique_ptr<Kv> add_partition(runtime::Env& env) override { return std::make_unique<RocksKv>(env, *this); }
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override {
+    return std::make_unique<RocksKv>(env, *this);
+  }
   void set_cached_only(bool only) override {
     how_.read_tier = only ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
   }
-  std::unique_ptr<Kv> snapshot() override { return std::make_unique<RocksSnapshot>(directory_, db_, counter_); }
+  std::unique_ptr<Kv> snapshot() override {
+    return std::make_unique<RocksSnapshot>(directory_, db_, counter_);
+  }
 
   Result<void> write(const KvBatch& batch) override {
     rocksdb::WriteBatch rows;
@@ -308,7 +312,6 @@ class RocksKv final : public RocksReader, public Rewritable {
     if (status.ok()) return {};
     return fail(error_of(status, directory_));
   }
-
 
   runtime::Task<Result<void>> check_space(u64 bytes) override {
     const runtime::DiskSpace space = co_await env_.disk().space(directory_);

@@ -111,9 +111,7 @@ class RowCache final : public KvWrapper {
     co_return co_await below().flush().result();
   }
 
-  u64 room_to_flush() const override {
-    return below().room_to_flush() + 2 * *options_.reserved;
-  }
+  u64 room_to_flush() const override { return below().room_to_flush() + 2 * *options_.reserved; }
 
  private:
   using Kind = KvBatch::Op::Kind;
@@ -211,7 +209,7 @@ class RowCache final : public KvWrapper {
   mutable std::size_t young_bytes_ = 0;
   std::shared_ptr<DirtyRows> dirty_ = std::make_shared<DirtyRows>();  // immutable while iterators share it
   std::size_t dirty_bytes_ = 0;
-  u64 reserved_ = 0;  // its part of RowCacheOptions::reserved
+  u64 reserved_ = 0;         // its part of RowCacheOptions::reserved
   mutable u64 skipped_ = 0;  // dirty removals that scans have stepped over
   // RocksDB aborts if it continues after a full disk. So dirty rows stay here; the Raft log has them too.
   bool disk_full_ = false;

@@ -20,7 +20,8 @@ void log_refused(const std::string& peer, const Error& error) {
 
 class Impl final : public MetricsServer {
  public:
-  Impl(std::function<void(MetricSet&)> collect, Refresh refresh) : collect_(std::move(collect)), refresh_(std::move(refresh)) {}
+  Impl(std::function<void(MetricSet&)> collect, Refresh refresh)
+      : collect_(std::move(collect)), refresh_(std::move(refresh)) {}
 
   Result<void> listen(runtime::Env& env, std::string address, MetricsAccess access) {
     token_ = std::move(access.token);

@@ -155,11 +155,15 @@ MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
     io.collect(devices, set);
     admin::collect_device_features(block_devices(*at), devices, set);
   };
-  return {node.env(), collect, default_metrics_address(cluster::listen_address(options.listen, name)),
+  return {node.env(),
+          collect,
+          default_metrics_address(cluster::listen_address(options.listen, name)),
           [spec = &options.spec, hosts = std::vector{host_of(name), host_of(node.address()), host_name(),
                                                      std::string("localhost")}] {
             return net::Authority::of(spec->id, spec->secret).issue_for_hosts(hosts);
-          }, false, [at] { return at->partitions().refresh_report(); }};
+          },
+          false,
+          [at] { return at->partitions().refresh_report(); }};
 }
 
 // Warns if other machines cannot reach this node. Debian's installer writes "127.0.1.1 host1" into /etc/hosts

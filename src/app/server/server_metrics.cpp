@@ -110,8 +110,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
   if (const auto age = node.copier() != nullptr ? node.copier()->backup_age() : std::nullopt)
     gauge("claudefs_backup_age_seconds", "Age of the newest complete backup. Only one node reports it.",
           static_cast<u64>(*age / std::chrono::seconds(1)));
-  for (const auto& [volume, cache] : shards.caches)
-    collect_cache_volume(volume, cache, set);
+  for (const auto& [volume, cache] : shards.caches) collect_cache_volume(volume, cache, set);
   const meta::SplitFigures& directories = shards.directories;
   counter("claudefs_directory_splits_total", "Directories that this node, as a leader, split.",
           directories.splits);

@@ -247,42 +247,42 @@ void add_procedure(meta::ShardService& service, CorePtr core, u16 kind, Procedur
 }
 
 void add_leader_work(const NodeService::Parts& parts, const CorePtr& core) {
-    add_task(parts.service, core, &Core::indexer);
-    add_task(parts.service, core, &Core::sealer);
-    add_task(parts.service, core, &Core::repairer);
-    add_task(parts.service, core, &Core::reclaimer);
-    add_task(parts.service, core, &Core::compactor);
-    add_task(parts.service, core, &Core::reencryptor);
-    add_task(parts.service, core, &Core::consolidator);
-    add_task(parts.service, core, &Core::reducer);
-    add_task(parts.service, core, &Core::balancer);
-    if (parts.object_store) {
-      add_task(parts.service, core, &Core::uploader);
-      add_task(parts.service, core, &Core::evictor);
-      add_task(parts.service, core, &Core::blob_keeper);
-      add_task(parts.service, core, &Core::blob_checker);
-      add_task(parts.service, core, &Core::blob_rewriter);
-      add_task(parts.service, core, &Core::warmer);
-      add_task(parts.service, core, &Core::flash_keeper);
-      serve_backup_requests(parts.service, {core, core->cold, core->uploader, core->blob_checker});
-    }
-    add_procedure(parts.service, core, StorageSummary::kKind, summarize);
-    add_procedure(parts.service, core, SpaceOutlook::kKind, report_outlook);
-    add_procedure(parts.service, core, ReportBadCopy::kKind, take_report);
-    add_procedure(parts.service, core, FindSafePoint::kKind, find_safe_point);
-    add_procedure(parts.service, core, FindHome::kKind, answer_find_home);
-    add_procedure(parts.service, core, WarmSegments::kKind, warm);
-    add_procedure(parts.service, core, ReportReads::kKind, count_reads);
-    add_procedure(parts.service, core, GetReadTrace::kKind, get_read_trace);
-    add_procedure(parts.service, core, GetReencryption::kKind, report_reencryption);
-    parts.service.add_procedure(
-        PinChunks::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
-          return pin_chunks(service, shard, id, std::move(body));
-        });
-    parts.service.add_procedure(
-        KeepSegments::kKind, [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
-          return keep_segments(service, shard, id, std::move(body));
-        });
+  add_task(parts.service, core, &Core::indexer);
+  add_task(parts.service, core, &Core::sealer);
+  add_task(parts.service, core, &Core::repairer);
+  add_task(parts.service, core, &Core::reclaimer);
+  add_task(parts.service, core, &Core::compactor);
+  add_task(parts.service, core, &Core::reencryptor);
+  add_task(parts.service, core, &Core::consolidator);
+  add_task(parts.service, core, &Core::reducer);
+  add_task(parts.service, core, &Core::balancer);
+  if (parts.object_store) {
+    add_task(parts.service, core, &Core::uploader);
+    add_task(parts.service, core, &Core::evictor);
+    add_task(parts.service, core, &Core::blob_keeper);
+    add_task(parts.service, core, &Core::blob_checker);
+    add_task(parts.service, core, &Core::blob_rewriter);
+    add_task(parts.service, core, &Core::warmer);
+    add_task(parts.service, core, &Core::flash_keeper);
+    serve_backup_requests(parts.service, {core, core->cold, core->uploader, core->blob_checker});
+  }
+  add_procedure(parts.service, core, StorageSummary::kKind, summarize);
+  add_procedure(parts.service, core, SpaceOutlook::kKind, report_outlook);
+  add_procedure(parts.service, core, ReportBadCopy::kKind, take_report);
+  add_procedure(parts.service, core, FindSafePoint::kKind, find_safe_point);
+  add_procedure(parts.service, core, FindHome::kKind, answer_find_home);
+  add_procedure(parts.service, core, WarmSegments::kKind, warm);
+  add_procedure(parts.service, core, ReportReads::kKind, count_reads);
+  add_procedure(parts.service, core, GetReadTrace::kKind, get_read_trace);
+  add_procedure(parts.service, core, GetReencryption::kKind, report_reencryption);
+  parts.service.add_procedure(PinChunks::kKind,
+                              [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
+                                return pin_chunks(service, shard, id, std::move(body));
+                              });
+  parts.service.add_procedure(KeepSegments::kKind,
+                              [service = &parts.service](ShardId shard, cluster::RequestId id, Buffer body) {
+                                return keep_segments(service, shard, id, std::move(body));
+                              });
   parts.service.add_alert_source([core](std::vector<cluster::Alert>& out) { core->sealer.add_alerts(out); });
 }
 

@@ -162,7 +162,7 @@ class LeaseKeeper {
   std::map<SessionId, Heard> heard_;
   LockWaits waits_;
   std::map<VolumeId, std::shared_ptr<FlushRound>> flush_rounds_;
-  runtime::Instant awake_since_{};  // when this process last went on after standing still
+  runtime::Instant awake_since_{};                      // when this process last went on after standing still
   std::optional<runtime::Instant> keep_alives_passed_;  // nothing: they arrive on this reactor
   runtime::Scope scope_;
 };

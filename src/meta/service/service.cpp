@@ -6,7 +6,10 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "meta/commands.h"
+#include "meta/detail/execution.h"
+#include "meta/detail/keys.h"
 #include "meta/detail/locks.h"
+#include "meta/detail/restoring.h"
 #include "meta/detail/unknown.h"
 #include "meta/detail/volumes.h"
 #include "meta/feed.h"
@@ -21,9 +24,6 @@
 #include "meta/steps.h"
 #include "runtime/backoff.h"
 #include "runtime/trace.h"
-#include "meta/detail/execution.h"
-#include "meta/detail/keys.h"
-#include "meta/detail/restoring.h"
 
 namespace claudefs::meta {
 namespace {
@@ -32,8 +32,8 @@ using namespace std::chrono_literals;
 constexpr runtime::Duration kBusyPatience = 1s;  // how long a request waits for a transaction to end
 constexpr runtime::Duration kCheckpointEvery = 10s;
 constexpr runtime::Duration kFirstPause = 2ms;
-constexpr u64 kMaxClientLeadMs = 2000;     // so that no client can set the shards' clocks
-constexpr int kQuotaAttempts = 4;          // others may take the quota that was asked for
+constexpr u64 kMaxClientLeadMs = 2000;  // so that no client can set the shards' clocks
+constexpr int kQuotaAttempts = 4;       // others may take the quota that was asked for
 
 cluster::ShardReply reply_of(Result<Buffer> result) {
   if (result) return {Errc::ok, {}, {}, std::move(*result)};
@@ -279,20 +279,21 @@ runtime::Task<cluster::ShardReply> Service::retry_while_busy(cluster::ShardReque
 runtime::Task<void> Service::warm(const cluster::ShardRequest& request, DecodedPtr decoded) {
   const OperationTable::Query* const found = parts_.table.find_query(request.kind);
   return shards_.at(request.shard)
-      ->machine->warm([request, decoded = std::move(decoded),
-                       query = found != nullptr ? *found : OperationTable::Query()](const ReadContext& state) {
-        if (request.id.sequence != 0) (void)recorded_outcome(state, request.id);
-        (void)history::StubFiller::needed_by(state, request, decoded.get());
-        if (decoded == nullptr) {
-          if (query && !state.get(restoring_key())) (void)query(state, request.body);
-          return;
-        }
-        const Claims claims = decoded->claims(state);
-        for (const InodeId inode : claims.named) (void)state.get(inode_key(inode));
-        (void)check_volume(state, request.id.session, claims.named);
-        (void)check_unlocked(state, claims.named);
-        if (query) (void)decoded->read(state, [](InodeId) { return true; });
-      });
+      ->machine->warm(
+          [request, decoded = std::move(decoded),
+           query = found != nullptr ? *found : OperationTable::Query()](const ReadContext& state) {
+            if (request.id.sequence != 0) (void)recorded_outcome(state, request.id);
+            (void)history::StubFiller::needed_by(state, request, decoded.get());
+            if (decoded == nullptr) {
+              if (query && !state.get(restoring_key())) (void)query(state, request.body);
+              return;
+            }
+            const Claims claims = decoded->claims(state);
+            for (const InodeId inode : claims.named) (void)state.get(inode_key(inode));
+            (void)check_volume(state, request.id.session, claims.named);
+            (void)check_unlocked(state, claims.named);
+            if (query) (void)decoded->read(state, [](InodeId) { return true; });
+          });
 }
 
 runtime::Task<Result<Buffer>> Service::warm_and_attempt(cluster::ShardRequest request, DecodedPtr decoded,

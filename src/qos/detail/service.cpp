@@ -53,10 +53,11 @@ class ServiceImpl final : public Service {
                         return next(std::move(request));
                       });
     for (const u16 method : kMeteredMethods)
-      if (methods.find(method) != nullptr) methods.intercept(method, [this](const net::MethodTable::Handler& next, net::Request request) {
-        if (!enforcer_.is_active() || is_from_node(request)) return next(std::move(request));
-        return serve_metered(&next, std::move(request));
-      });
+      if (methods.find(method) != nullptr)
+        methods.intercept(method, [this](const net::MethodTable::Handler& next, net::Request request) {
+          if (!enforcer_.is_active() || is_from_node(request)) return next(std::move(request));
+          return serve_metered(&next, std::move(request));
+        });
   }
 
   Task<void> admit_background(u64 bytes) override {

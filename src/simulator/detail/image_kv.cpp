@@ -74,9 +74,10 @@ class ImageKv::Partition final : public store::KvWrapper {
   runtime::Task<Result<void>> flush() override {
     co_await below().flush();
     const auto done = std::make_shared<runtime::Promised<Result<void>>>(env_.executor());
-    whole_.env_.executor().post_remote([whole = &whole_, caller = &env_.executor(), weak = std::weak_ptr(done)] {
-      if (!weak.expired()) whole->scope_.spawn(whole->flush_for(caller, weak));
-    });
+    whole_.env_.executor().post_remote(
+        [whole = &whole_, caller = &env_.executor(), weak = std::weak_ptr(done)] {
+          if (!weak.expired()) whole->scope_.spawn(whole->flush_for(caller, weak));
+        });
     co_return co_await done->wait().result();
   }
   bool is_stalled() const override { return whole_.is_stalled(); }

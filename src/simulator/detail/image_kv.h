@@ -41,7 +41,8 @@ class ImageKv final : public store::Kv {
   class Partition;
   runtime::Task<Result<void>> load();
   runtime::Task<Result<void>> write_image();
-  runtime::Task<void> flush_for(runtime::Executor* caller, std::weak_ptr<runtime::Promised<Result<void>>> done);
+  runtime::Task<void> flush_for(runtime::Executor* caller,
+                                std::weak_ptr<runtime::Promised<Result<void>>> done);
   std::string path(const char* name) const { return directory_ + "/" + name; }
 
   runtime::Env& env_;

@@ -1,5 +1,5 @@
-// Goal: a node whose shards run on several reactors keeps sessions and leases as one reactor does, and a blocked
-// reactor counts as a blocked node. Method: simulated clusters with four reactors on each server.
+// Goal: a node whose shards run on several reactors keeps sessions and leases as one reactor does, and a
+// blocked reactor counts as a blocked node. Method: simulated clusters with four reactors on each server.
 #include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {
@@ -22,7 +22,8 @@ struct PartitionedNode : ::testing::Test {
       parent = rig.call(ShardId{0}, make).value().inode.id;
     }
     const client::Opened file =
-        rig.run(rig.files().create_file({.parent = parent, .name = "f", .mode = 0644}, {.write = true})).value();
+        rig.run(rig.files().create_file({.parent = parent, .name = "f", .mode = 0644}, {.write = true}))
+            .value();
     EXPECT_TRUE(rig.run(rig.files().fsync(file.handle)));
     EXPECT_TRUE(rig.run(rig.files().write(file.handle, 0, Buffer::copy_of("buffered"))));
     EXPECT_NE(file.inode.id.shard(), ShardId{0});
@@ -42,7 +43,11 @@ TEST_F(PartitionedNode, one_keep_alive_renews_the_leases_of_all_partitions) {
   const client::Opened file = write_without_sync();
   rig.world.run_for(40s);
   EXPECT_EQ(sessions_lost(), 0u);
-  EXPECT_TRUE(server().node->partitions().of(file.inode.id.shard()).shards().is_held(file.inode.id.shard(), file.inode.id));
+  EXPECT_TRUE(server()
+                  .node->partitions()
+                  .of(file.inode.id.shard())
+                  .shards()
+                  .is_held(file.inode.id.shard(), file.inode.id));
 
   ASSERT_TRUE(rig.run(rig.files().write(file.handle, 8, Buffer::copy_of(" and more"))));
   rig.mount(meta::kDefaultVolumeName);
@@ -61,9 +66,10 @@ TEST_F(PartitionedNode, no_session_expires_while_any_one_reactor_is_blocked) {
 
 TEST_F(PartitionedNode, requests_that_name_no_partition_reach_their_shard) {
   const InodeId file = write_without_sync().inode.id;
-  const cluster::ShardRequest request{file.shard(), meta::GetAttributes::kKind, {},
-                                      wire::encode(meta::GetAttributes{file})};
-  const auto reply = rig.run(net::call(rig.machines.front().mount->rpc(), server().node->address(), request, 5s));
+  const cluster::ShardRequest request{
+      file.shard(), meta::GetAttributes::kKind, {}, wire::encode(meta::GetAttributes{file})};
+  const auto reply =
+      rig.run(net::call(rig.machines.front().mount->rpc(), server().node->address(), request, 5s));
   EXPECT_EQ(reply.value().message.code, Errc::ok);
 }
 

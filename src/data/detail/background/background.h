@@ -15,8 +15,8 @@
 #include "data/detail/segments/segment_reader.h"
 #include "data/detail/segments/shard_writer.h"
 #include "meta/shard_service.h"
-#include "runtime/sync.h"
 #include "runtime/shared_semaphore.h"
+#include "runtime/sync.h"
 
 namespace claudefs::data {
 

@@ -18,7 +18,9 @@ class Throttle {
   using SharedPtr = std::shared_ptr<Shared>;
   // Each reactor has its own. Those of one node have the same `shared`, and so one rate.
   explicit Throttle(runtime::Env& env, Admit admit = {}, SharedPtr shared = {})
-      : env_(env), admit_(std::move(admit)), shared_(shared ? std::move(shared) : std::make_shared<Shared>()) {}
+      : env_(env),
+        admit_(std::move(admit)),
+        shared_(shared ? std::move(shared) : std::make_shared<Shared>()) {}
   const SharedPtr& shared() const { return shared_; }
 
   static constexpr u64 kBusyRate = 48_MiB;  // bytes a second; the least default

@@ -15,7 +15,9 @@ namespace claudefs::data {
 class Repairer {
  public:
   Repairer(Background& background, Rebuilder& rebuilder)
-      : background_(background), rebuilder_(rebuilder), permits_(background.semaphores.get("repair", kAtOnce)) {}
+      : background_(background),
+        rebuilder_(rebuilder),
+        permits_(background.semaphores.get("repair", kAtOnce)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   // A read found this copy lost or wrong: looks at its segment now. Returns false if nothing refers to the
   // copy.

@@ -8,7 +8,8 @@ namespace claudefs::data {
 
 class Sealer {
  public:
-  explicit Sealer(Background& background) : background_(background), permits_(background.semaphores.get("seal", 8)) {}
+  explicit Sealer(Background& background)
+      : background_(background), permits_(background.semaphores.get("seal", 8)) {}
   runtime::Task<void> run(ShardId shard);  // until destroyed or stopping
   void add_alerts(std::vector<cluster::Alert>& alerts) const;
 
