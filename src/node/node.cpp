@@ -262,7 +262,7 @@ void Node::create_partitions() {
                                sight,
                                [this] { return membership_->map(); },
                                [this] { return files_to_scrub(); }};
-  partitions_ = std::make_unique<Partitions>(reactors_, std::move(parts), [this] { return is_stuck(); });
+  partitions_ = std::make_unique<Partitions>(reactors_, std::move(parts));
 }
 
 bool Node::is_stuck() const {

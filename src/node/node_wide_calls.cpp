@@ -6,11 +6,15 @@
 #include "meta/session_replies.h"
 #include "qos/messages.h"
 #include "site/service.h"
+#include "runtime/deadline.h"
 
 namespace claudefs::node {
 namespace {
 
 using runtime::Task;
+// Less than a client waits. The partitions of a blocked reactor must not cost the others their leases.
+constexpr runtime::Duration kKeepAliveWithin = std::chrono::seconds(1);
+
 using JoinReplies = Result<Buffer> (*)(const std::vector<Buffer>&);
 
 struct ShardRequestHead {
@@ -20,14 +24,25 @@ struct ShardRequestHead {
 
 Result<Buffer> first_reply(const std::vector<Buffer>& replies) { return replies.front(); }
 
-// Without the reply of one reactor there is none: a keep-alive renews no lease before all have recorded it.
+// A late reactor's part of a keep-alive's reply is empty, so the leases of its shards are not renewed.
+Task<Result<net::Reply>> ask_reactor(NodeReactor* main, unsigned index, net::Request request) {
+  const bool is_keep_alive = request.method == meta::KeepAlive::kMethod;
+  Task<Result<net::Reply>> call = main->dispatcher->forward(index, std::move(request));
+  if (!is_keep_alive) co_return co_await std::move(call).result();
+  Result<net::Reply> reply =
+      co_await runtime::with_deadline(main->env.executor(), main->env.now() + kKeepAliveWithin, std::move(call))
+          .result();
+  if (!reply && reply.error().code == Errc::timed_out) co_return net::Reply();
+  co_return reply;
+}
+
 Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, JoinReplies join,
                                         const net::MethodTable::Handler* own, net::Request request) {
   std::vector<Task<Result<net::Reply>>> calls;
   calls.push_back((*own)(request));
   if (!CFS_MUTANT(node_answers_without_partitions))
     for (unsigned index = 1; index < reactors; ++index)
-      calls.push_back(main->dispatcher->forward(index, request));
+      calls.push_back(ask_reactor(main, index, request));
   std::vector<Result<net::Reply>> replies =
       co_await runtime::join_all(main->env.executor(), std::move(calls));
   std::vector<Buffer> bodies;

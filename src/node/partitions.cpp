@@ -37,8 +37,8 @@ Task<Result<void>> destroy_services(NodeReactor* reactor, std::unique_ptr<Reacto
 
 }  // namespace
 
-Partitions::Partitions(NodeReactors& reactors, ReactorServices::Parts parts, std::function<bool()> is_stuck)
-    : reactors_(reactors), parts_(std::move(parts)), is_stuck_(std::move(is_stuck)), all_(reactors.count()) {
+Partitions::Partitions(NodeReactors& reactors, ReactorServices::Parts parts)
+    : reactors_(reactors), parts_(std::move(parts)), all_(reactors.count()) {
   all_.front() = std::make_unique<ReactorServices>(reactors.main(), parts_);
 }
 
@@ -92,7 +92,6 @@ std::shared_ptr<const NodeNews> Partitions::news() const {
   news->is_space_short = parts_.sight.is_space_short();
   if (const auto store = parts_.sight.object_store ? parts_.sight.object_store() : nullptr)
     news->object_store = store;
-  news->is_stuck = is_stuck_();
   return news;
 }
 

@@ -8,8 +8,8 @@ namespace claudefs::node {
 // Call it on the main reactor, in the order of its methods. Without destroy(), its destruction is a crash.
 class Partitions {
  public:
-  // Creates the main reactor's services. `is_stuck`: one of the node's reactors is blocked.
-  Partitions(NodeReactors& reactors, ReactorServices::Parts parts, std::function<bool()> is_stuck);
+  // Creates the main reactor's services.
+  Partitions(NodeReactors& reactors, ReactorServices::Parts parts);
   ~Partitions();
   Partitions(const Partitions&) = delete;
   Partitions& operator=(const Partitions&) = delete;
@@ -41,7 +41,6 @@ class Partitions {
 
   NodeReactors& reactors_;
   const ReactorServices::Parts parts_;
-  const std::function<bool()> is_stuck_;
   std::vector<std::unique_ptr<ReactorServices>> all_;  // by reactor; null before open() and after destroy()
   std::vector<runtime::Published<ShardsStatus>> statuses_;  // of the further reactors
   std::map<unsigned, ShardsReport> reports_;                // the same

@@ -137,7 +137,7 @@ void ReactorServices::hear(std::shared_ptr<const NodeNews> news) {
     router_->learn(news_->map);
     data_->observe(news_->map);
   }
-  if (!news_->is_stuck) shards_->note_keep_alives_pass();
+  shards_->note_keep_alives_pass();
   status_changed_.notify_all();
 }
 

@@ -25,7 +25,6 @@ struct NodeNews {
   std::set<NodeId> up;
   bool is_space_short = false;
   std::optional<std::weak_ptr<objects::ObjectStore>> object_store;
-  bool is_stuck = false;  // a reactor is blocked, so keep-alives get no reply
 };
 
 // Only its own reactor may use it, unless a method says otherwise.

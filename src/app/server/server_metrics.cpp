@@ -80,7 +80,7 @@ void collect_server(node::Node& node, admin::MetricSet& set) {
           "Duration of the metadata store's current stall.",
           std::chrono::duration<double>(node.raft().store_stalled_for()).count());
   set.add(MetricKind::counter, "claudefs_reactor_blocked_seconds_total",
-          "Time that the main reactor was blocked.",
+          "Time that reactors were blocked, summed.",
           std::chrono::duration<double>(node.raft().total_blocked()).count());
   const node::ShardsReport shards = node.partitions().report();
   const data::DataFigures& figures = shards.data;

@@ -10,6 +10,10 @@ namespace claudefs::meta {
 Result<Buffer> join_keep_alive_replies(const std::vector<Buffer>& replies) {
   TRY_ASSIGN(RoutedKeepAliveReply all, wire::decode<RoutedKeepAliveReply>(replies.front()));
   for (std::size_t i = 1; i < replies.size(); ++i) {
+    if (replies[i].empty()) {
+      all.monitors_session = true;  // that reactor is late, and may need further keep-alives
+      continue;
+    }
     TRY_ASSIGN(const RoutedKeepAliveReply part, wire::decode<RoutedKeepAliveReply>(replies[i]));
     all.shards.insert(all.shards.end(), part.shards.begin(), part.shards.end());
     all.led.insert(all.led.end(), part.led.begin(), part.led.end());

@@ -64,6 +64,17 @@ TEST_F(PartitionedNode, no_session_expires_while_any_one_reactor_is_blocked) {
   EXPECT_TRUE(rig.run(rig.files().fsync(file.handle)));
 }
 
+TEST_F(PartitionedNode, a_blocked_reactor_costs_the_others_no_lease) {
+  const client::Opened file = write_without_sync();
+  const unsigned own = net::reactor_of(net::partition_of(file.inode.id.shard()), 4);
+  server().machine->block_reactor(own % 3 + 1, 30s);
+  rig.world.run_for(20s);
+  const runtime::Instant began = rig.world.now();
+  EXPECT_TRUE(rig.run(rig.files().write(file.handle, 8, Buffer::copy_of("more"))));
+  EXPECT_TRUE(rig.run(rig.files().fsync(file.handle)));
+  EXPECT_LT(rig.world.now() - began, 1s);
+}
+
 TEST_F(PartitionedNode, requests_that_name_no_partition_reach_their_shard) {
   const InodeId file = write_without_sync().inode.id;
   const cluster::ShardRequest request{
@@ -87,7 +98,8 @@ TEST_F(PartitionedCluster, a_blocked_reactor_counts_as_a_blocked_node) {
   rig.world.run_for(10s);
   EXPECT_FALSE(server(0).node->membership().is_up(NodeId{3}));
   for (ShardId shard{}; shard.value < rig.cluster.options().shards; ++shard.value)
-    EXPECT_TRUE(server(0).leads(shard) || server(1).leads(shard)) << shard.value;
+    if (net::reactor_of(net::partition_of(shard), 4) == 2)
+      EXPECT_TRUE(server(0).leads(shard) || server(1).leads(shard)) << shard.value;
   rig.world.run_for(20s);
   EXPECT_TRUE(server(0).node->membership().is_up(NodeId{3}));
 }
