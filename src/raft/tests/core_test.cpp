@@ -84,6 +84,30 @@ TEST(Core, TheOnlyVoterLeadsWhenItsTermIsDurable) {
   EXPECT_EQ(core.term(), Term{4});
 }
 
+// It may have waited in the connection of a blocked reactor.
+TEST(Core, AnAcknowledgementFromBeforeALossDoesNotCount) {
+  Core core(options(), recovered({}), kStart);
+  const Instant now = kStart + 2s;
+  core.tick(now);
+  core.step(message(MessageKind::pre_vote_reply, kA, 1), now);
+  grants(core);
+  core.step(message(MessageKind::vote_reply, kA, 1), now);
+  ASSERT_TRUE(core.is_leader());
+  const auto acknowledge_append = [&] {
+    Message reply = message(MessageKind::append_reply, kA, 1, 1);
+    for (const Message& sent : core.take(now).messages)
+      if (sent.to == kA && sent.kind == MessageKind::append) reply.stamp = sent.stamp;
+    return reply;
+  };
+  const Message late = acknowledge_append();
+  ASSERT_NE(late.stamp, 0u);
+  core.peer_forgot(kA, now);
+  core.step(late, now);
+  EXPECT_EQ(core.match_of(kA), LogIndex{});
+  core.step(acknowledge_append(), now);
+  EXPECT_EQ(core.match_of(kA), LogIndex{1});
+}
+
 TEST(Core, AConfigurationEndsWithItsEntry) {
   Core core(options(), recovered({Term{4}, NodeId{}}, {4}), kStart);
   Message change = message(MessageKind::append, kA, 4, 1, 4);

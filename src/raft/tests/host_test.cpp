@@ -174,6 +174,7 @@ TEST(Host, ABusyGroupKeepsItsLogUntilASnapshotHasCaughtUp) {
 // completely or not at all.
 TEST(Host, SnapshotsSurviveInterruptionsAndDamage) {
   HostCluster cluster(4);
+  cluster.options.balance_every = 0s;  // a new leader would start its snapshot again
   cluster.options.log_file_bytes = 64_KiB;
   cluster.options.log_keep_bytes = 64_KiB;
   cluster.options.cache_bytes = 4_KiB;

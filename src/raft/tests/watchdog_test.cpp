@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "host_cluster.h"
+#include "raft/detail/host/log_writer.h"
 
 namespace claudefs::raft::testing {
 namespace {
@@ -218,6 +219,55 @@ TEST(Partitions, NothingIsLostInCrashesWithOtherReactorCounts) {
     EXPECT_GT(cluster.acknowledged(), 200U) << seed;
     EXPECT_EQ(cluster.violation(), "") << seed;
   }
+}
+
+// Copies, and notes which reactors have used which keys.
+struct NotingCipher final : store::Cipher {
+  u32 version() const override { return newest; }
+  KeyId new_key() const override { return {.version = newest}; }
+  void apply_to_file(const KeyId&, u64, MutableByteSpan) const override {}
+  void seal(const KeyId&, ByteSpan plain, MutableByteSpan sealed) const override {
+    std::ranges::fill(sealed, std::byte{});
+    std::ranges::copy(plain, sealed.begin());
+    ++sealed_records;
+  }
+  bool open(const KeyId& key, ByteSpan sealed, MutableByteSpan plain) const override {
+    std::ranges::copy(sealed.first(plain.size()), plain.begin());
+    opened_with = key.version;
+    return true;
+  }
+  u32 newest = 1;
+  mutable u32 sealed_records = 0, opened_with = 0;
+};
+
+TEST(Partitions, ARecordThatWaitsDuringAKeyRotationGetsTheNewKey) {
+  sim::World world(88);
+  sim::Node& node = world.add_node("n");
+  node.set_reactors(3);
+  const auto cipher = std::make_shared<NotingCipher>();
+  const RaftLog::Options options{.file_bytes = 64_KiB, .entry_bytes_max = 4_KiB, .cipher = cipher};
+  LogWriter writer(node, sim::run(world, node, RaftLog::open(node, "raft", options)).value().value(), 1s);
+  runtime::IoReactor& partition = *runtime::reactors_of(node).at(1);
+  const GroupRecord record{ShardId{1}, {}, {}, {Entry{LogIndex{1}, Term{1}, EntryKind::noop, {}}}};
+  node.block_reactor(0, 1s);
+  runtime::Scope scope(partition.executor());
+  scope.spawn([](runtime::Task<Result<void>> write) -> runtime::Task<void> {
+    EXPECT_TRUE(co_await std::move(write));
+  }(writer.write(&partition.executor(), {record})));
+  world.run_for(500ms);
+  EXPECT_EQ(cipher->sealed_records, 1U) << "encryption needs nothing of the log's reactor";
+  cipher->newest = 2;
+  world.run_for(1s);
+  const RaftLog::Stored stored = sim::run(world, node, writer.log().read(ShardId{1}, LogIndex{1}))->value();
+  EXPECT_TRUE(writer.decode(stored.record));
+  EXPECT_EQ(cipher->opened_with, 2U);
+}
+
+TEST(Partitions, AGroupBelongsToItsReactor) {
+  WatchedCluster cluster(89, false, {5, 1, 3});
+  const Host& host = *cluster.member(0).host;
+  cluster.member(0).node->executor().post_remote([&] { (void)host.leads(kStuckGroup); });
+  EXPECT_DEATH(cluster.world().run_for(1s), "is_sibling_of_running");
 }
 
 TEST(Partitions, StopEndsTheWorkOfAllReactors) {

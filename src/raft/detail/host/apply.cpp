@@ -20,6 +20,7 @@ constexpr runtime::Duration kMaxStallPause = std::chrono::seconds(30);
 bool ReactorHost::must_pause_writes() {
   const bool stalled = parts_.is_store_stalled && parts_.is_store_stalled();
   pace_.store_checked(stalled || prepare_hangs_, env_.now());
+  if (stalled) slot_.store_stalled_for = pace_.stalled_for(env_.now());
   return stalled && !CFS_MUTANT(raft_host_ignores_stall) && pace_.stalled_for(env_.now()) < kMaxStallPause;
 }
 
