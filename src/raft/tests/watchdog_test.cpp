@@ -145,11 +145,13 @@ TEST(Partitions, AStuckOneLosesItsLeadershipsAndIsReported) {
 }
 
 TEST(Partitions, AStuckLogCostsAllLeaderships) {
-  WatchedCluster cluster(83, true, {5, 1, 3});
-  cluster.member(0).node->block_reactor(0, 10s);
-  cluster.world().run_for(4s);
-  for (u16 group = 0; group < HostCluster::kGroups; ++group)
-    EXPECT_TRUE(cluster.leads_elsewhere(ShardId{group})) << group;
+  for (const bool busy : {true, false}) {
+    WatchedCluster cluster(83, busy, {5, 1, 3});
+    cluster.member(0).node->block_reactor(0, 10s);
+    cluster.world().run_for(4s);
+    for (u16 group = 0; group < HostCluster::kGroups; ++group)
+      EXPECT_TRUE(cluster.leads_elsewhere(ShardId{group})) << group;
+  }
 }
 
 TEST(Partitions, ANodeWithdrawsWhenOneIsStuckForAMinute) {
@@ -221,7 +223,7 @@ TEST(Partitions, NothingIsLostInCrashesWithOtherReactorCounts) {
   }
 }
 
-// Copies, and notes which reactors have used which keys.
+// Copies instead of encrypting, and notes its use.
 struct NotingCipher final : store::Cipher {
   u32 version() const override { return newest; }
   KeyId new_key() const override { return {.version = newest}; }
