@@ -12,6 +12,7 @@
 #include "admin/histogram.h"
 #include "net/rpc.h"
 #include "runtime/http.h"
+#include "runtime/thread_lock.h"
 #include "runtime/trace.h"
 
 namespace claudefs::admin {
@@ -39,45 +40,52 @@ struct GetIoLatency {
   static auto fields(auto&) { return field_list(); }
 };
 
-// One kind of operation on one device.
+// One kind of operation on one device. Each reactor records in its own lane.
 class LatencyWindow {
  public:
-  LatencyWindow(runtime::Executor& executor, runtime::Duration max_age)
-      : executor_(executor), max_age_(max_age) {}
+  LatencyWindow(runtime::Executor& executor, runtime::Duration max_age, unsigned reactors = 1)
+      : executor_(executor), max_age_(max_age), lanes_(reactors) {}
 
   template <class T>
   runtime::Task<Result<T>> time(runtime::Task<Result<T>> operation, std::string_view name = "I/O") {
+    return time_on(0, &executor_, std::move(operation), name);
+  }
+  template <class T>
+  runtime::Task<Result<T>> time_on(unsigned reactor, runtime::Executor* executor,
+                                   runtime::Task<Result<T>> operation, std::string_view name) {
     const runtime::Span span(name);
-    const runtime::Instant began = executor_.now();
-    Pending pending(*this, began);
+    const runtime::Instant began = executor->now();
+    const Pending pending(lanes_[reactor], began);
     Result<T> result = co_await std::move(operation).result();
-    record(began);
+    lanes_[reactor].record(began, executor->now());
     co_return result;
   }
   RecentLatency recent() const;
-  const Histogram& histogram() const { return histogram_; }
+  Histogram histogram() const;
 
  private:
-  struct Pending {  // an operation may be abandoned
-    LatencyWindow& window;
-    Pending(LatencyWindow& of, runtime::Instant now) : window(of) {
-      if (window.pending_++ == 0) window.progress_ = now;
-    }
-    ~Pending() { --window.pending_; }
-  };
   struct Sample {
     runtime::Instant ended;
     runtime::Duration latency;
   };
-  void record(runtime::Instant began);
+  struct Lane {
+    void record(runtime::Instant began, runtime::Instant now);
+    mutable runtime::ThreadLock lock;
+    Histogram histogram;
+    std::array<Sample, 15> samples{};
+    u64 count = 0;
+    u64 pending = 0;
+    runtime::Instant progress{};
+  };
+  struct Pending {  // an operation may be abandoned
+    Lane& lane;
+    Pending(Lane& of, runtime::Instant now);
+    ~Pending();
+  };
 
   runtime::Executor& executor_;
   const runtime::Duration max_age_;
-  Histogram histogram_;
-  std::array<Sample, 15> samples_{};
-  u64 count_ = 0;
-  u64 pending_ = 0;
-  runtime::Instant progress_{};
+  std::vector<Lane> lanes_;
 };
 
 // Outlives the node, its files and its HTTP clients.

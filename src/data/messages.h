@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/ids.h"
+#include "net/partition.h"
 #include "net/rpc.h"
 #include "objects/object_store.h"
 #include "store/shard_store.h"
@@ -16,6 +17,8 @@ struct JournalAppend {  // payload: the bytes
   SegmentId segment{};
   u32 offset = 0;
   SessionId writer{};  // whose reservation it may use
+  // Keeps a segment's appends in order, and their bytes off the main reactor's connections.
+  net::Partition partition() const { return {static_cast<u8>(1 + segment.value % (net::kPartitions - 1))}; }
   static auto fields(auto& self) { return field_list(self.segment, self.offset, self.writer); }
 };
 struct JournalRead {  // reply payload: the bytes

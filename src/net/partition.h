@@ -19,7 +19,8 @@ constexpr bool spreads_partitions(unsigned reactors) { return reactors >= 3; }
 
 // Partition 0 stays on the main reactor: the leader tasks of shard 0 use the node's own state.
 constexpr unsigned reactor_of(Partition partition, unsigned reactors) {
-  return spreads_partitions(reactors) && partition.value != 0 ? 1 + (partition.value - 1U) % (reactors - 1) : 0;
+  return spreads_partitions(reactors) && partition.value != 0 ? 1 + (partition.value - 1U) % (reactors - 1)
+                                                              : 0;
 }
 
 constexpr bool runs_partitions(unsigned reactor, unsigned reactors) {

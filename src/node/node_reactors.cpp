@@ -14,7 +14,8 @@ Task<Result<void>> run_reactor_step(NodeReactors::Step step, NodeReactor* reacto
 Task<Result<void>> equip_reactor(NodeReactor* reactor, std::shared_ptr<net::ServerGroup> group,
                                  std::shared_ptr<net::ClientFactory> clients, net::Identity identity) {
   reactor->dispatcher = net::Dispatcher::create(reactor->env, std::move(group), reactor->methods);
-  if (!reactor->client) reactor->client = clients->create(reactor->env, &reactor->methods, std::move(identity));
+  if (!reactor->client)
+    reactor->client = clients->create(reactor->env, &reactor->methods, std::move(identity));
   co_return Result<void>();
 }
 

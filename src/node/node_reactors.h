@@ -50,7 +50,8 @@ class NodeReactors {
 
   NodeReactor& main() const { return *all_.front(); }
   unsigned count() const { return static_cast<unsigned>(all_.size()); }
-  // Runs `step` on all reactors at once, each with its own copy. Returns the first error, after all have ended.
+  // Runs `step` on all reactors at once, each with its own copy. Returns the first error, after all have
+  // ended.
   using Step = std::function<runtime::Task<Result<void>>(NodeReactor*)>;
   runtime::Task<Result<void>> on_each(Step step);
 

@@ -68,7 +68,7 @@ class BlockDevices {
  public:
   virtual ~BlockDevices() = default;
   virtual void disable(DeviceFeatures features) = 0;  // before any device is opened
-  // Null: no block device was opened by this path.
+  // As of this call. Null: no block device was opened by this path.
   virtual const DeviceStatus* status(const std::string& path) const = 0;
 };
 

@@ -1,5 +1,5 @@
 // One-sided transfers between the memory of two processes (RDMA): docs/architecture/rdma.md.
-// A fabric is neither private nor authenticated. Use all of this on the main reactor.
+// A fabric is neither private nor authenticated. Each reactor has its own, with its own links.
 #pragma once
 
 #include <atomic>
@@ -83,6 +83,7 @@ struct FabricMemory {
   std::atomic<u64> registrations = 0;
   std::atomic<u64> nanoseconds = 0;  // to register and deregister
   std::atomic<u64> bytes = 0;        // held now
+  u64 max_idle_bytes = 128_MiB;      // that one domain keeps registered for reuse
 };
 
 class Fabric {
@@ -92,6 +93,8 @@ class Fabric {
   virtual Result<std::unique_ptr<FabricListener>> listen(const std::string& address) = 0;
   // `address` is a listener's.
   virtual Task<Result<std::shared_ptr<FabricLink>>> connect(std::string address, u64 token) = 0;
+  // Another reactor calls this, to get its own. It counts in this one's `memory`, which outlives it.
+  virtual std::unique_ptr<Fabric> for_reactor(Env& env) = 0;
 
   FabricMemory memory;
 };

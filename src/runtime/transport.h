@@ -1,10 +1,13 @@
 // A process's choice between RDMA and TCP for strips, and the outcome: docs/tuning.md#rdma.
 #pragma once
 
+#include <atomic>
 #include <map>
 
 #include "base/fields.h"
 #include "runtime/fabric.h"
+#include "runtime/reactors.h"
+#include "runtime/thread_lock.h"
 
 namespace claudefs::runtime {
 
@@ -28,21 +31,24 @@ struct UnusedPaths {
   }
 };
 
-// A base class of every Network.
+// A base class of every Network. All reactors use that of the main one, and the others only for `fabric`.
 struct Transport {
   TransportOptions options;
   std::unique_ptr<Fabric> fabric;  // null: TCP only
   u64 min_bytes = 64_KiB;          // for less, registration costs more than TCP
-  std::string why_off;             // why there is no fabric, or why the server cannot listen on it
+  UnusedPaths unused;              // this and the above are set before any client or server exists
 
-  u64 links = 0;
-  u64 sent_bytes = 0;
-  u64 received_bytes = 0;
-  u64 fallbacks = 0;  // calls that began on the fabric and continued over TCP
-  u64 failures = 0;   // of links
+  std::atomic<u64> links = 0;
+  std::atomic<u64> sent_bytes = 0;
+  std::atomic<u64> received_bytes = 0;
+  std::atomic<u64> fallbacks = 0;  // calls that began on the fabric and continued over TCP
+  std::atomic<u64> failures = 0;   // of links
+
+  mutable ThreadLock lock;  // for the rest
+  std::string why_off;      // why there is no fabric, or why the server cannot listen on it
+  bool has_listened = false;
   std::string last_failure;
   Instant last_failure_at;
-  UnusedPaths unused;
   std::map<const void*, std::string> client_reports;  // on a server, by open connection
 
   // Counts in `links` while it exists.
@@ -54,17 +60,28 @@ struct Transport {
     ~CountedLink() { --links_; }
 
    private:
-    u64& links_;
+    std::atomic<u64>& links_;
   };
 
   void note_failure(Instant now, std::string cause) {
+    const std::lock_guard held(lock);
     ++failures;
     last_failure = std::move(cause);
     last_failure_at = now;
   }
 };
 
-inline Transport& transport_of(Env& env) { return dynamic_cast<Transport&>(env.network()); }
+inline Transport& transport_of(Env& env) {
+  return dynamic_cast<Transport&>(reactors_of(env).at(0)->env().network());
+}
+
+// That of the reactor of `env`, on which this is called. Null: TCP only.
+inline Fabric* fabric_of(Env& env) {
+  const std::unique_ptr<Fabric>& main = transport_of(env).fabric;
+  std::unique_ptr<Fabric>& own = dynamic_cast<Transport&>(env.network()).fabric;
+  if (main && !own) own = main->for_reactor(reactors_of(env).own().env());
+  return main ? own.get() : nullptr;
+}
 
 // Probes for a fabric, and logs one line if an expected one is unusable. It may change the environment, so
 // call it first thing on a new Reactor.

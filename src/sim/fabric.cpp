@@ -11,9 +11,10 @@ using runtime::Task;
 // token are connectionless: the server reaches the caller only after set_peer().
 class SimFabricLink final : public runtime::FabricLink {
  public:
-  SimFabricLink(Node& node, std::shared_ptr<FabricSwitch> fabric, u64 id)
-      : FabricLink(node.executor()),
+  SimFabricLink(Node& node, runtime::Executor& executor, std::shared_ptr<FabricSwitch> fabric, u64 id)
+      : FabricLink(executor),
         node_(node),
+        executor_(executor),
         switch_(std::move(fabric)),
         random_(node.world().seed(), "fabric", id) {}
   void connect_to(const std::shared_ptr<SimFabricLink>& peer) {
@@ -70,7 +71,7 @@ class SimFabricLink final : public runtime::FabricLink {
     Task<void> release() override {
       released_ = true;
       if (link_.memory_) link_.memory_->erase(remote_.key);
-      co_await link_.node_.executor().yield();
+      co_await link_.executor_.yield();
     }
 
    private:
@@ -133,9 +134,10 @@ class SimFabricLink final : public runtime::FabricLink {
   }
 
   Node& node_;
+  runtime::Executor& executor_;
   std::shared_ptr<FabricSwitch> switch_;
   RandomStream random_;
-  runtime::Condition closing_{node_.executor()};
+  runtime::Condition closing_{executor_};
   std::shared_ptr<Memory> memory_ = std::make_shared<Memory>();  // null once closed
   std::string own_address_;
   std::weak_ptr<SimFabricLink> awaited_;
@@ -147,22 +149,26 @@ namespace {
 
 class SimFabric final : public runtime::Fabric, public runtime::FabricListener {
  public:
-  SimFabric(Node& node, std::shared_ptr<FabricSwitch> fabric) : node_(node), switch_(std::move(fabric)) {}
+  SimFabric(Node& node, runtime::Executor& executor, std::shared_ptr<FabricSwitch> fabric)
+      : node_(node), executor_(executor), switch_(std::move(fabric)) {}
+  std::unique_ptr<Fabric> for_reactor(runtime::Env& env) override {
+    return std::make_unique<SimFabric>(node_, env.executor(), switch_);
+  }
   Result<std::unique_ptr<FabricListener>> listen(const std::string& /*address*/) override {
-    return std::make_unique<SimFabric>(node_, switch_);
+    return std::make_unique<SimFabric>(node_, executor_, switch_);
   }
   std::string address() const override { return node_.name() + ":0"; }
   Result<std::shared_ptr<runtime::FabricLink>> expect(u64 token) override {
-    auto link = std::make_shared<SimFabricLink>(node_, switch_, token);
+    auto link = std::make_shared<SimFabricLink>(node_, executor_, switch_, token);
     switch_->expected[token] = link;
     return link;
   }
   Task<Result<std::shared_ptr<runtime::FabricLink>>> connect(std::string /*address*/, u64 token) override {
-    co_await node_.executor().sleep(1ms);
+    co_await executor_.sleep(1ms);
     const auto entry = switch_->expected.extract(token);
     const auto peer = entry ? entry.mapped().lock() : nullptr;
     if (!peer) co_return fail(Errc::unavailable, "RDMA connection: refused");
-    const auto link = std::make_shared<SimFabricLink>(node_, switch_, ~token);
+    const auto link = std::make_shared<SimFabricLink>(node_, executor_, switch_, ~token);
     link->connect_to(peer);
     if (token % 2 == 0)
       peer->connect_to(link);
@@ -173,6 +179,7 @@ class SimFabric final : public runtime::Fabric, public runtime::FabricListener {
 
  private:
   Node& node_;
+  runtime::Executor& executor_;
   std::shared_ptr<FabricSwitch> switch_;
 };
 
@@ -180,7 +187,7 @@ class SimFabric final : public runtime::Fabric, public runtime::FabricListener {
 
 void attach_fabric(Node& node, std::shared_ptr<FabricSwitch> fabric) {
   runtime::transport_of(node).fabric =
-      fabric ? std::make_unique<SimFabric>(node, std::move(fabric)) : nullptr;
+      fabric ? std::make_unique<SimFabric>(node, node.executor(), std::move(fabric)) : nullptr;
 }
 
 }  // namespace claudefs::sim

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/lru.h"
 #include "base/mutant.h"
+#include "base/pieces.h"
 #include "base/probe.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
@@ -25,7 +26,6 @@ using runtime::Task;
 // Opening a shard costs more than a small read in it. Each may take a file descriptor, and there are systems
 // on which a process gets no more than 4096.
 constexpr u64 kOpenMost = 2048;
-constexpr u64 kOffloadChecksumsFrom = 128_KiB;
 constexpr runtime::Duration kProgressEvery = std::chrono::seconds(10);
 
 // An open shard: all that a read needs besides the content.
@@ -76,8 +76,8 @@ class Writing {
   u64 bytes_;
 };
 
-std::string name_of(const ShardKey& key) {
-  return fmt::format("shard {:x}.{}.{}", key.segment.value, key.generation, key.index);
+ReadAt image_reader(ShardImage& image) {
+  return [&image](u64 offset, MutableByteSpan into) { return image.read_at(offset, into); };
 }
 
 // `device` is null for a directory.
@@ -128,16 +128,17 @@ class PlacedShards final : public ShardStore {
   }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
-    return write_as(runtime::Lifetime::fresh, key, std::move(data));
+    return write_prepared(PreparedStrip::of(key, std::move(data), false));
   }
   Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) override {
-    return write_as(runtime::Lifetime::rewritten, key, std::move(data));
+    return write_prepared(PreparedStrip::of(key, std::move(data), true));
   }
-  Task<Result<void>> write_as(runtime::Lifetime lifetime, ShardKey key, std::vector<Buffer> data) {
+  Task<Result<void>> write_prepared(PreparedStrip strip) override {
+    const ShardKey key = strip.key;
+    std::vector<Buffer>& data = strip.data;
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
-    u64 length = 0;
-    for (const Buffer& piece : data) length += piece.size();
+    const u64 length = size_of_pieces(data);
     if (length > kShardBytesMax) co_return fail(Errc::too_big, name_of(key) + " is too long");
     while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
     const ShardInfo info{key, static_cast<u32>(length)};
@@ -158,12 +159,10 @@ class PlacedShards final : public ShardStore {
       co_return fail(Errc::no_space, fmt::format("{}: {} of {} bytes are used", place_->name(), used_bytes(),
                                                  capacity_bytes()));
     const Writing writing(in_use_, key, bytes);
-    std::vector<Buffer> image;
-    image.reserve(data.size() + 1);
-    const std::vector<u32> checksums = co_await checksums_of(data, length);
-    image.push_back(encode_shard_head(info, checksums));
-    for (Buffer& piece : data) image.push_back(std::move(piece));
-    co_await place_->put(info, std::move(image), lifetime);
+    data.insert(data.begin(), std::move(strip.head));
+    const PutOptions how{strip.is_rewrite ? runtime::Lifetime::rewritten : runtime::Lifetime::fresh,
+                         strip.writer};
+    co_await place_->put(info, std::move(data), how);
     if (replaces) close(key);
     co_return Result<void>();
   }
@@ -200,9 +199,12 @@ class PlacedShards final : public ShardStore {
   u64 capacity_bytes() const override { return std::min(bytes_max_, bytes_there_); }
   void limit_to_free(u64 bytes) override { bytes_there_ = used_bytes() + bytes; }
   DirectoryStats directory_stats() const override { return place_->stats(); }
+  std::vector<std::shared_ptr<SharedStrips>> shared() const override { return {index_.shared()}; }
+  void stop_sharing() override { index_.shared()->close(); }
 
   Task<void> stop() override {
     stopping_ = true;
+    stop_sharing();
     while (in_use_->operations != 0) co_await in_use_->changed.wait();
     open_.reset();
     co_await place_->stop();
@@ -226,11 +228,13 @@ class PlacedShards final : public ShardStore {
 
   Task<void> check_index() {
     checked_ = co_await place_->check();
-    if (*checked_)
+    if (*checked_) {
       index_.mark_built();
-    else if (!stopping_)
+      index_.shared()->open();
+    } else if (!stopping_) {
       log::error("store", "the strips of a disk cannot be listed",
                  {log::kv("error", checked_->error().text)});
+    }
     ++closed_;
     in_use_->changed.notify_all();
   }
@@ -240,14 +244,6 @@ class PlacedShards final : public ShardStore {
     if (const std::optional<Strip> strip = index_.find(key)) return strip->info;
     TRY(index_.status());
     return fail(Errc::not_found, name_of(key) + " is not here");
-  }
-
-  Task<std::vector<u32>> checksums_of(std::vector<Buffer> data, u64 bytes) {
-    if (bytes < kOffloadChecksumsFrom || !runtime::offloads_copies(env_.network()))
-      co_return block_checksums(data);
-    const auto out = std::make_shared<std::vector<u32>>();
-    co_await env_.offload().run([out, data = std::move(data)] { *out = block_checksums(data); });
-    co_return std::move(*out);
   }
 
   Task<Result<Buffer>> read_range(ShardKey key, u32 offset, u32 length, bool verifies) {
@@ -262,25 +258,8 @@ class PlacedShards final : public ShardStore {
     if (stopping_) co_return fail(Errc::cancelled, place_->name() + " is stopping");
     const Operation operation(in_use_);
     const std::shared_ptr<OpenShard> shard = co_await open_shard(key, verifies);
-    const ShardInfo& info = shard->head.info;
-    if (u64{offset} + length > info.length)
-      co_return fail(Errc::out_of_range, fmt::format("{} has {} bytes", name_of(key), info.length));
-    const u32 from = offset / kShardBlock * kShardBlock;
-    const u32 end =
-        static_cast<u32>(std::min<u64>(u64{shard_blocks(offset + length)} * kShardBlock, info.length));
-    if (length == 0) co_return Buffer();
-    Buffer blocks = Buffer::allocate(round_up(end - from, kShardBlock), kShardBlock);
-    u64 place = u64{shard_data_at(info.length)} + from;
-    if (CFS_MUTANT(store_shard_reads_wrong_block) && from != 0) place -= kShardBlock;
-    const std::size_t got = co_await shard->image->read_at(place, blocks.mutable_span());
-    if (got < end - from) co_return fail(Errc::corrupt, name_of(key) + " is cut short");
-    if (!verifies) co_return blocks.slice(offset - from, length);
-    const std::vector<u32> checksums =
-        co_await checksums_of(std::vector(1, blocks.slice(0, end - from)), end - from);
-    for (u32 at = from; at < end; at += kShardBlock)
-      if (checksums[(at - from) / kShardBlock] != shard->head.checksums[at / kShardBlock])
-        co_return fail(Errc::corrupt, fmt::format("{}: the block at {} does not check", name_of(key), at));
-    co_return blocks.slice(offset - from, length);
+    co_return co_await read_shard_range(image_reader(*shard->image), &shard->head, offset, length, verifies)
+        .result();
   }
 
   // Errors: corrupt and io_error mean that the existing shard cannot be trusted.
@@ -305,9 +284,8 @@ class PlacedShards final : public ShardStore {
     shard->image = co_await place_->find(info);
     shard->head.info = info;
     if (with_checksums) {
-      Buffer bytes = Buffer::allocate(shard_data_at(info.length), kShardBlock);
-      const std::size_t got = co_await shard->image->read_at(0, bytes.mutable_span());
-      auto head = parse_shard_head_of(info, bytes.span().first(got));
+      const Buffer bytes = co_await read_shard_head(image_reader(*shard->image), info);
+      auto head = parse_shard_head_of(info, bytes);
       if (!head) co_return fail(head.error().code, place_->name_of(info) + ": " + head.error().text);
       shard->head = std::move(*head);
     }
@@ -357,6 +335,14 @@ Task<Result<std::unique_ptr<ShardStore>>> open_place(runtime::Env& env, DevicePa
   co_return std::unique_ptr<ShardStore>(std::move(store));
 }
 }  // namespace
+
+PreparedStrip PreparedStrip::of(ShardKey key, std::vector<Buffer> data, bool is_rewrite) {
+  const u64 length = size_of_pieces(data);
+  Buffer head;
+  if (length <= kShardBytesMax)
+    head = encode_shard_head({key, static_cast<u32>(length)}, block_checksums(data));
+  return {key, std::move(data), std::move(head), is_rewrite};
+}
 
 Task<Result<std::unique_ptr<ShardStore>>> ShardStore::open(runtime::Env& env, std::string directory,
                                                            u64 bytes_max, StripIndexOptions index) {

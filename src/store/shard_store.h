@@ -31,11 +31,25 @@ struct ShardInfo {
   u32 length = 0;
 };
 
+// A strip with its checksums, which any reactor can compute.
+struct PreparedStrip {
+  static PreparedStrip of(ShardKey key, std::vector<Buffer> data, bool is_rewrite);
+  ShardKey key;
+  std::vector<Buffer> data;
+  Buffer head;
+  bool is_rewrite = false;  // see ShardStore::rewrite()
+  // The reactor on whose ring the bytes should go to the disk. Null: the store's.
+  runtime::IoReactor* writer = nullptr;
+};
+
 class Kv;
+class SharedStrips;
 
 inline constexpr runtime::Duration kIndexCheckWait = std::chrono::seconds(1);
 struct StripIndexOptions {
-  Kv* kv = nullptr;  // must outlive the store; nullptr: a new index in memory
+  // Must outlive the store. For a StripReader, its views must see each write at once. nullptr: a new index in
+  // memory.
+  Kv* kv = nullptr;
   DeviceId device{};
   // How long opening waits for the check of an existing index. The rest of it runs in the background.
   runtime::Duration check_wait = kIndexCheckWait;
@@ -101,6 +115,14 @@ class ShardStore {
     return read(key, offset, length);
   }
   virtual DirectoryStats directory_stats() const { return {}; }
+  virtual runtime::Task<Result<void>> write_prepared(PreparedStrip strip) {
+    return strip.is_rewrite ? rewrite(strip.key, std::move(strip.data))
+                            : write(strip.key, std::move(strip.data));
+  }
+  // One for each disk, for store/strip_reader.h. Any reactor may call it.
+  virtual std::vector<std::shared_ptr<SharedStrips>> shared() const { return {}; }
+  // From now on, only read() and its like read this store.
+  virtual void stop_sharing() {}
 };
 
 }  // namespace claudefs::store

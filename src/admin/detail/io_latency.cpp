@@ -5,6 +5,8 @@
 #include "admin/metrics.h"
 #include "runtime/block_device.h"
 #include "runtime/direct_file.h"
+#include "runtime/reactors.h"
+#include "runtime/shared_file.h"
 
 namespace claudefs::admin {
 using runtime::Task;
@@ -16,6 +18,24 @@ constexpr std::size_t kMinSamples = 3;
 constexpr std::size_t kMaxTimedRequestBytes = 1 << 20;  // larger requests measure bandwidth, not latency
 
 u64 microseconds_of(runtime::Duration time) { return static_cast<u64>(time.count() / 1000); }
+
+class TimedSharedFile final : public runtime::SharedFile {
+ public:
+  TimedSharedFile(runtime::SharedFilePtr file, LatencyWindow& reads)
+      : file_(std::move(file)), reads_(reads) {}
+  Task<Result<std::size_t>> read_at(runtime::Env& env, u64 offset, MutableByteSpan into) const override {
+    return reads_.time_on(runtime::reactors_of(env).own_index(), &env.executor(),
+                          file_->read_at(env, offset, into), "disk read");
+  }
+  Task<Result<void>> write_at(runtime::Env& env, u64 offset, std::vector<Buffer> pieces,
+                              runtime::BlockDevice::WriteOptions options) const override {
+    return file_->write_at(env, offset, std::move(pieces), options);
+  }
+
+ private:
+  const runtime::SharedFilePtr file_;
+  LatencyWindow& reads_;
+};
 
 // Plain writes are not timed, as they usually end in the page cache.
 class TimedFile : public runtime::File {
@@ -42,7 +62,7 @@ class TimedFile : public runtime::File {
   IoMonitor::DiskWindows& disk_;
 };
 
-class TimedDirectFile : public TimedFile, public runtime::DirectFile {
+class TimedDirectFile : public TimedFile, public runtime::DirectFile, public runtime::ShareableFile {
  public:
   using TimedFile::TimedFile;
   Task<Result<void>> go_direct() override { return direct().go_direct(); }
@@ -54,6 +74,10 @@ class TimedDirectFile : public TimedFile, public runtime::DirectFile {
     return direct().punch_hole(offset, length);
   }
   Task<Result<bool>> is_at_its_path() override { return direct().is_at_its_path(); }
+  runtime::SharedFilePtr share() override {
+    runtime::SharedFilePtr shared = runtime::share(*file_);
+    return shared ? std::make_shared<TimedSharedFile>(std::move(shared), disk_.read) : nullptr;
+  }
 
  private:
   runtime::DirectFile& direct() { return dynamic_cast<runtime::DirectFile&>(*file_); }
@@ -160,29 +184,57 @@ Task<Result<net::TypedReply<IoLatency>>> reply_with_latency(IoLatency latency) {
 
 }  // namespace
 
-void LatencyWindow::record(runtime::Instant began) {
-  progress_ = executor_.now();
-  histogram_.record(progress_ - began);
-  samples_[count_++ % samples_.size()] = {progress_, progress_ - began};
+LatencyWindow::Pending::Pending(Lane& of, runtime::Instant now) : lane(of) {
+  const std::lock_guard lock(lane.lock);
+  if (lane.pending++ == 0) lane.progress = now;
+}
+
+LatencyWindow::Pending::~Pending() {
+  const std::lock_guard lock(lane.lock);
+  --lane.pending;
+}
+
+void LatencyWindow::Lane::record(runtime::Instant began, runtime::Instant now) {
+  const std::lock_guard held(lock);
+  progress = now;
+  histogram.record(now - began);
+  samples[count++ % samples.size()] = {now, now - began};
+}
+
+Histogram LatencyWindow::histogram() const {
+  Histogram out;
+  for (const Lane& lane : lanes_) {
+    const std::lock_guard lock(lane.lock);
+    out.merge(lane.histogram);
+  }
+  return out;
 }
 
 RecentLatency LatencyWindow::recent() const {
   const runtime::Instant now = executor_.now();
-  std::vector<runtime::Duration> latencies;
-  for (std::size_t i = 0; i < std::min<u64>(count_, samples_.size()); ++i)
-    if (now - samples_[i].ended < max_age_) latencies.push_back(samples_[i].latency);
-  std::ranges::sort(latencies);
   RecentLatency out;
-  if (latencies.size() >= kMinSamples)
-    out.median_us = std::max<u64>(1, microseconds_of(latencies[(latencies.size() - 1) / 2]));
-  if (pending_ != 0) out.stalled_us = microseconds_of(now - progress_);
+  std::vector<Sample> samples;
+  for (const Lane& lane : lanes_) {
+    const std::lock_guard lock(lane.lock);
+    for (std::size_t i = 0; i < std::min<u64>(lane.count, lane.samples.size()); ++i)
+      if (now - lane.samples[i].ended < max_age_) samples.push_back(lane.samples[i]);
+    if (lane.pending != 0 && now > lane.progress)
+      out.stalled_us = std::max(out.stalled_us, microseconds_of(now - lane.progress));
+  }
+  std::ranges::sort(samples, std::greater(), &Sample::ended);
+  samples.resize(std::min(samples.size(), lanes_.front().samples.size()));
+  std::ranges::sort(samples, {}, &Sample::latency);
+  if (samples.size() >= kMinSamples)
+    out.median_us = std::max<u64>(1, microseconds_of(samples[(samples.size() - 1) / 2].latency));
   return out;
 }
 
 IoMonitor::IoMonitor(runtime::Env& env, const std::vector<std::string>& directories)
     : store_(env.executor(), kStoreWindow), env_(std::make_unique<TimedEnv>(env, disks_)) {
   for (const std::string& directory : directories)
-    disks_.push_back({directory, {env.executor(), kDiskWindow}, {env.executor(), kDiskWindow}});
+    disks_.push_back({directory,
+                      {env.executor(), kDiskWindow, runtime::reactors_of(env).count()},
+                      {env.executor(), kDiskWindow}});
 }
 IoMonitor::~IoMonitor() = default;
 

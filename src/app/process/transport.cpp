@@ -77,9 +77,11 @@ static void alert_of_clients(const runtime::Transport& transport, admin::NodeDes
 void describe_transport(runtime::Env& env, const std::string& address, admin::NodeDescription& node) {
   constexpr auto kAlertTime = std::chrono::minutes(2);  // twice the longest backoff
   const runtime::Transport& transport = runtime::transport_of(env);
+  const std::lock_guard lock(transport.lock);
   const bool on = transport.fabric && transport.why_off.empty();
-  std::string why = on ? fmt::format("provider {}, {} links", transport.options.provider, transport.links)
-                       : transport.why_off;
+  std::string why =
+      on ? fmt::format("provider {}, {} links", transport.options.provider, transport.links.load())
+         : transport.why_off;
   if (!on && transport.options.mode == "rdma")
     node.alerts.push_back({"rdma_off", fmt::format("RDMA is off at {}, using TCP: {}", address, why), false});
   if (transport.failures != 0) {

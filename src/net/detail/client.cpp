@@ -76,7 +76,8 @@ class ClientImpl final : public Client {
     const runtime::Transport& transport = runtime::transport_of(context_->env);
     if (transport.fabric || transport.unused.any()) fabric_.emplace(context_->env);
     views_.reserve(kPartitions);
-    for (u8 partition = 0; partition < kPartitions; ++partition) views_.emplace_back(*this, Partition{partition});
+    for (u8 partition = 0; partition < kPartitions; ++partition)
+      views_.emplace_back(*this, Partition{partition});
   }
   ~ClientImpl() override {
     family_->leave(membership_);
@@ -137,15 +138,18 @@ class ClientImpl final : public Client {
     if (protection == Protection::tls || runtime::is_traced())
       return connection->call(method, std::move(body), std::move(payload), timeout);
     return detail::Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
-                                        detail::deadline_after(context_->env.executor(), timeout), protection);
+                                        detail::deadline_after(context_->env.executor(), timeout),
+                                        protection);
   }
 
   std::shared_ptr<detail::FabricSession> fabric_session(const std::string& address, u64 bytes) {
     if (!fabric_) return nullptr;
     detail::Peer& peer = *peer_of(address);
-    const std::shared_ptr<detail::Connection> main = is_self(peer) ? nullptr : peer.open_to({});
-    if (main) fabric_->report_unused_paths(main);
-    return main ? fabric_->session(main, bytes) : nullptr;
+    if (is_self(peer)) return nullptr;
+    if (const auto main = peer.open_to({})) fabric_->report_unused_paths(main);
+    const std::shared_ptr<detail::Connection> connection =
+        fabric_->suits(bytes) ? peer.for_fabric() : nullptr;
+    return connection ? fabric_->session(connection) : nullptr;
   }
 
   Result<void> renew(const Credentials& enrolled) override {
@@ -230,9 +234,11 @@ Task<Result<void>> PartitionView::send(std::string address, u16 method, Buffer b
 std::unique_ptr<Client> ClientFamily::create(runtime::Env& env, const MethodTable* methods,
                                              std::optional<Identity> self) {
   const std::lock_guard lock(lock_);
-  auto context = std::make_shared<detail::Context>(env, self ? std::move(*self) : self_, methods, limits_, tls_);
+  auto context =
+      std::make_shared<detail::Context>(env, self ? std::move(*self) : self_, methods, limits_, tls_);
   context->first_birth = birth_;
-  auto client = std::make_unique<ClientImpl>(std::move(context), shared_from_this(), !std::exchange(has_first_, true));
+  auto client =
+      std::make_unique<ClientImpl>(std::move(context), shared_from_this(), !std::exchange(has_first_, true));
   for (const auto& [address, node] : expected_) client->peer_of(address)->expect(node);
   members_.push_back({&env.executor(), client->membership()});
   return client;

@@ -46,7 +46,7 @@ Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self) {
 }
 
 Context::Context(runtime::Env& e, Identity s, const MethodTable* m, Limits l,
- Result<std::shared_ptr<const TlsSettings>> t)
+                 Result<std::shared_ptr<const TlsSettings>> t)
     : env(e), self(std::move(s)), methods(m), limits(l), tls(std::move(t)) {}
 
 Connection::Connection(std::shared_ptr<Context> context, std::unique_ptr<runtime::Stream> stream, Side side,
@@ -121,8 +121,9 @@ Task<void> Connection::read_loop() {
       ++context_->stats.frames_received;
       dispatch(std::move(**frame));
     } else {
-      Task<Result<std::size_t>> reading =
-          reader_.wants_bypass() ? terms_.bypass->read_bypassed(reader_.space()) : stream_->read(reader_.space());
+      Task<Result<std::size_t>> reading = reader_.wants_bypass()
+                                              ? terms_.bypass->read_bypassed(reader_.space())
+                                              : stream_->read(reader_.space());
       Result<std::size_t> got = co_await std::move(reading);
       if (!got) {
         close({Errc::connection_lost, fmt::format("{}: {}", stream_->peer(), got.error().text)});

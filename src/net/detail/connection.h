@@ -25,7 +25,7 @@ Result<std::shared_ptr<const TlsSettings>> tls_of(const Identity& self);
 // What all connections of a Server or Client share.
 struct Context {
   Context(runtime::Env& env, Identity self, const MethodTable* methods, Limits limits,
- Result<std::shared_ptr<const TlsSettings>> tls);
+          Result<std::shared_ptr<const TlsSettings>> tls);
   bool speaks_tls() const { return self.tls != Identity::Tls::off; }
   // May speak without TLS to a peer that proves that it knows the secret.
   bool speaks_plain() const {
@@ -37,13 +37,13 @@ struct Context {
   Identity self;
   // That a node has said to any client of one factory.
   std::shared_ptr<std::atomic<Birth>> first_birth = std::make_shared<std::atomic<Birth>>(Birth::none);
-  const MethodTable* methods;       // null: no request is answered
+  const MethodTable* methods;  // null: no request is answered
   Limits limits;
   Stats stats;
   Result<std::shared_ptr<const TlsSettings>> tls;
   runtime::Published<ClientRights> rights;  // see override_rights()
   LinkAcceptor accept_link;
-  MethodTable transport_methods;  // that a server answers besides `methods`
+  MethodTable transport_methods;                  // that a server answers besides `methods`
   std::shared_ptr<ReactorDispatcher> dispatcher;  // of a server
 };
 
@@ -195,7 +195,7 @@ class Connection final : public ProxiedChannel, public std::enable_shared_from_t
   SendQueue queue_;
   CallTable calls_;
   std::size_t serving_ = 0;
-  bool used_ = false;  // since close_when_idle() last looked
+  bool used_ = false;   // since close_when_idle() last looked
   bool heard_ = false;  // since the watch last fired
   unsigned silent_ticks_ = 0;
   Watch watch_;

@@ -46,7 +46,8 @@ Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
 
 Task<Result<Greeted>> Connection::greet(Dialled dialled) {
   co_await exchange_hellos(dialled);
-  co_return Greeted{std::exchange(stream_, std::make_unique<DivertedStream>()), terms_, std::move(reader_), nullptr};
+  co_return Greeted{std::exchange(stream_, std::make_unique<DivertedStream>()), terms_, std::move(reader_),
+                    nullptr};
 }
 
 void Connection::resume(Terms terms, FrameReader reader) {
@@ -181,7 +182,8 @@ Result<void> Connection::check_welcome() const {
   TRY(check_format(terms_.peer, terms_.peer_reads, context_->self));
   TRY(check_client_level(terms_.peer, terms_.peer_client_level, context_->self));
   const Birth own = context_->birth();
-  if (own == terms_.said_birth || own == terms_.peer_birth || CFS_MUTANT(net_birth_after_hello_ignored)) return {};
+  if (own == terms_.said_birth || own == terms_.peer_birth || CFS_MUTANT(net_birth_after_hello_ignored))
+    return {};
   return fail(Errc::connection_lost,
               "this process has joined the cluster since the hello, and says it again");
 }

@@ -23,9 +23,7 @@ struct FabricDialer::Path {
   std::shared_ptr<FabricSession> session;
 };
 
-std::shared_ptr<FabricSession> FabricDialer::session(const std::shared_ptr<Connection>& connection,
-                                                     u64 bytes) {
-  if (!transport_.fabric || bytes < transport_.min_bytes || bytes > kMaxFabricBytes) return nullptr;
+std::shared_ptr<FabricSession> FabricDialer::session(const std::shared_ptr<Connection>& connection) {
   const auto at = paths_.find(connection.get());
   if (at == paths_.end()) {
     scope_.spawn(follow(connection));
@@ -111,7 +109,7 @@ Task<Result<std::shared_ptr<FabricSession>>> FabricDialer::dial(std::shared_ptr<
   OpenFabric::Reply terms = co_await wire::decode<OpenFabric::Reply>(reply.body);
   terms.encrypt |= request.encrypt;
   const auto link = co_await runtime::with_deadline(env_.executor(), env_.now() + kFabricDialTimeout,
-                                                    transport_.fabric->connect(terms.address, terms.token));
+                                                    fabric_->connect(terms.address, terms.token));
   auto session = std::make_shared<FabricSession>(env_, std::move(connection), link, std::move(terms));
   // A fabric may connect and yet lose transfers. Real calls must not wait to find that out.
   co_await session->call(FabricCall::kProbe, Buffer::adopt(link->own_address()),

@@ -1,4 +1,5 @@
-// Opens a client's RDMA links in the background, one for each main connection, and backs off after failures.
+// Opens a client's RDMA links in the background, one for each connection that it is given, and backs off
+// after failures.
 #pragma once
 
 #include <set>
@@ -11,8 +12,9 @@ namespace claudefs::net::detail {
 class FabricDialer {
  public:
   explicit FabricDialer(runtime::Env& env) : env_(env), scope_(env.executor()) {}
+  bool suits(u64 bytes) const { return fabric_ && bytes >= transport_.min_bytes && bytes <= kMaxFabricBytes; }
   // Null: use TCP for this transfer.
-  std::shared_ptr<FabricSession> session(const std::shared_ptr<Connection>& connection, u64 bytes);
+  std::shared_ptr<FabricSession> session(const std::shared_ptr<Connection>& connection);
   // Tells the peer, once for each connection, which paths this process cannot use.
   void report_unused_paths(const std::shared_ptr<Connection>& connection);
 
@@ -25,6 +27,7 @@ class FabricDialer {
 
   runtime::Env& env_;
   runtime::Transport& transport_ = runtime::transport_of(env_);
+  runtime::Fabric* const fabric_ = runtime::fabric_of(env_);
   std::map<const Connection*, Path*> paths_;  // only looked up; follow() owns them
   std::set<const Connection*> reported_;      // only looked up
   runtime::Scope scope_;

@@ -35,20 +35,23 @@ FabricService::FabricService(Context& context, const std::string& address)
   table.on<ReportUnusedPaths>(std::bind_front(&FabricService::report, this), Subject::Kind::client);
   // With a wildcard, only a connection tells which device to use.
   const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
-  if (transport_.fabric && !address.empty() && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
+  if (fabric_ && !address.empty() && (!wildcard || !transport_.options.address.empty()))
+    (void)listener_for(address);
 }
 
 Result<runtime::FabricListener*> FabricService::listener_for(std::string address) {
   if (const std::string& host = transport_.options.address; !host.empty())
     address = host.contains(':') ? "[" + host + "]:0" : host + ":0";
   if (const auto at = listeners_.find(address); at != listeners_.end()) return at->second.get();
-  auto listener = transport_.fabric->listen(address);
+  auto listener = fabric_->listen(address);
+  const std::lock_guard lock(transport_.lock);
   if (!listener) {
-    if (listeners_.empty() && std::exchange(transport_.why_off, listener.error().text).empty())
+    if (!transport_.has_listened && std::exchange(transport_.why_off, listener.error().text).empty())
       log::warn("rdma", "RDMA is off, using TCP: " + transport_.why_off);
     return fail(listener.error());
   }
   transport_.why_off.clear();
+  transport_.has_listened = true;
   log::info("rdma", "listening", {log::kv("address", (*listener)->address())});
   return (listeners_[address] = std::move(*listener)).get();
 }
@@ -59,8 +62,9 @@ std::shared_ptr<FabricService::Caller> FabricService::caller_of(const Request& r
 }
 
 void FabricService::forget(const Channel& connection) {
-  transport_.client_reports.erase(&connection);
   close_link(connection);
+  const std::lock_guard lock(transport_.lock);
+  transport_.client_reports.erase(&connection);
 }
 
 void FabricService::close_link(const Channel& connection) {
@@ -83,11 +87,11 @@ std::string FabricService::fail_link(Caller& caller, const Error& error) {
 }
 
 FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Request request) {
-  if (!transport_.fabric) co_return fail(Errc::unsupported, transport_.why_off);
+  if (!fabric_) co_return fail(Errc::unsupported, transport_.why_off);  // which never changes then
   if (message.provider != transport_.options.provider)
     co_return fail(Errc::unsupported, "its --rdma-provider is " + transport_.options.provider);
   const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
-  if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
+  if (!connection) co_return fail(Errc::unsupported, "RDMA needs a connection");
   runtime::FabricListener* const listener = co_await listener_for(connection->terms().local_address);
   close_link(*connection);
   u64 token = 0;
@@ -111,8 +115,10 @@ FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Req
   if (const auto caller = caller_of(request)) {
     const std::string cause = printable_cause(message.cause);
     // Either end may have seen only that the other one closed.
-    if (fail_link(*caller, {Errc::unavailable, cause}) != cause)
+    if (fail_link(*caller, {Errc::unavailable, cause}) != cause) {
+      const std::lock_guard lock(transport_.lock);
       transport_.last_failure = fmt::format("{}: {} (there: {})", caller->name, caller->failure, cause);
+    }
     close_link(*request.channel.lock());
   }
   co_return TypedReply<Empty>();
@@ -121,8 +127,9 @@ FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Req
 FabricService::Answer<ReportUnusedPaths> FabricService::report(ReportUnusedPaths message, Request request) {
   const runtime::UnusedPaths& paths = message.paths;
   std::vector<std::string> unused;
+  const std::lock_guard lock(transport_.lock);
   // Many Ethernet cards have an RDMA device that nobody means to use.
-  if (!paths.rdma.empty() && (paths.rdma_requested || (transport_.fabric && transport_.why_off.empty())))
+  if (!paths.rdma.empty() && (paths.rdma_requested || (fabric_ && transport_.why_off.empty())))
     unused.push_back("RDMA: " + printable_cause(paths.rdma));
   if (!paths.kernel_tls.empty()) unused.push_back("kernel TLS: " + printable_cause(paths.kernel_tls));
   const std::shared_ptr<Channel> channel = request.channel.lock();

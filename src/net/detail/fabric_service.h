@@ -42,6 +42,7 @@ class FabricService {
 
   runtime::Env& env_;
   runtime::Transport& transport_ = runtime::transport_of(env_);
+  runtime::Fabric* const fabric_ = runtime::fabric_of(env_);
   ReactorDispatcher& dispatcher_;
   std::map<std::string, std::unique_ptr<runtime::FabricListener>> listeners_;  // by local address
   std::map<const Channel*, std::shared_ptr<Caller>> callers_;                  // only looked up

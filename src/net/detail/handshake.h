@@ -22,15 +22,15 @@ struct Hello {
   u32 reads = 1;     // Identity::reads
   bool tls = false;  // it would speak TLS, too
   Birth birth = Birth::first_release;
-  std::string release{};  // for people
-  bool traces = false;    // it serves a TracedRequest
-  bool bulk = false;      // from the server: it knows bulk connections; from the client: this is one
-  bool bypass = false;    // it sends and receives payloads outside TLS
-  u32 client_level = 1;   // Identity::client_level
-  u16 reactors = 1;       // from the server: how many it has
-  bool crowded = false;   // from the server: it has many connections, so open as few as possible
+  std::string release{};          // for people
+  bool traces = false;            // it serves a TracedRequest
+  bool bulk = false;              // from the server: it knows bulk connections; from the client: this is one
+  bool bypass = false;            // it sends and receives payloads outside TLS
+  u32 client_level = 1;           // Identity::client_level
+  u16 reactors = 1;               // from the server: how many it has
+  bool crowded = false;           // from the server: it has many connections, so open as few as possible
   std::optional<u8> partition{};  // from the client: the connection is for the reactor that runs this one
-  bool small = false;     // from the client: this bulk connection is for small transfers
+  bool small = false;             // from the client: this bulk connection is for small transfers
   static auto fields(auto& self) {
     return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
                       self.reads, self.tls, self.birth, self.release, self.traces, self.bulk, self.bypass,

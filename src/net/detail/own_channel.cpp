@@ -38,8 +38,8 @@ Result<void> OwnChannel::start(unsigned reactor, Request request, std::shared_pt
   return {};
 }
 
-Task<void> OwnChannel::serve(std::shared_ptr<OwnChannel> self, unsigned reactor,
-                             Request request, std::shared_ptr<Answer> answer) {
+Task<void> OwnChannel::serve(std::shared_ptr<OwnChannel> self, unsigned reactor, Request request,
+                             std::shared_ptr<Answer> answer) {
   // A caller in a loop must let others run, as it does when it calls another node.
   co_await self->context_->env.executor().yield();
   Result<Reply> reply = co_await self->context_->dispatcher->deliver(reactor, std::move(request));
@@ -58,8 +58,8 @@ Task<Result<Reply>> OwnChannel::call(u16 method, Buffer body, Buffer payload, ru
                     deadline_after(context_->env.executor(), timeout));
 }
 
-Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
-                                           Buffer payload, Instant deadline) {
+Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method,
+                                           Buffer body, Buffer payload, Instant deadline) {
   const auto answer = std::make_shared<Answer>(self->context_->env.executor());
   Request request;
   request.method = method;
@@ -73,13 +73,14 @@ Task<Result<Reply>> OwnChannel::call_until(std::shared_ptr<OwnChannel> self, uns
                  fmt::format("this node did not answer itself to method {:#06x} in time", method));
 }
 
-Task<Result<void>> OwnChannel::send_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
-                                          Instant deadline) {
+Task<Result<void>> OwnChannel::send_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method,
+                                          Buffer body, Instant deadline) {
   Request request;
   request.method = method;
   request.body = std::move(body);
   request.deadline = deadline;
-  co_return self->start(reactor, std::move(request), std::make_shared<Answer>(self->context_->env.executor()));
+  co_return self->start(reactor, std::move(request),
+                        std::make_shared<Answer>(self->context_->env.executor()));
 }
 
 }  // namespace claudefs::net::detail

@@ -16,10 +16,11 @@ class OwnChannel final : public ProxiedChannel, public std::enable_shared_from_t
   runtime::Task<Result<Reply>> call(u16 method, Buffer body, Buffer payload,
                                     runtime::Duration timeout) override;
   // These act as if the request had arrived on `reactor`.
-  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
-                                                 Buffer payload, runtime::Instant deadline);
-  static runtime::Task<Result<void>> send_until(std::shared_ptr<OwnChannel> self, unsigned reactor, u16 method, Buffer body,
-                                                runtime::Instant deadline);
+  static runtime::Task<Result<Reply>> call_until(std::shared_ptr<OwnChannel> self, unsigned reactor,
+                                                 u16 method, Buffer body, Buffer payload,
+                                                 runtime::Instant deadline);
+  static runtime::Task<Result<void>> send_until(std::shared_ptr<OwnChannel> self, unsigned reactor,
+                                                u16 method, Buffer body, runtime::Instant deadline);
   unsigned own_reactor() const { return context_->dispatcher->index(); }
   unsigned reactors() const { return context_->dispatcher->group()->count(); }
   std::string peer_address() const override { return "this node"; }
@@ -31,8 +32,8 @@ class OwnChannel final : public ProxiedChannel, public std::enable_shared_from_t
     Result<Reply> reply;
   };
   Result<void> start(unsigned reactor, Request request, std::shared_ptr<Answer> answer);
-  static runtime::Task<void> serve(std::shared_ptr<OwnChannel> self, unsigned reactor,
-                                   Request request, std::shared_ptr<Answer> answer);
+  static runtime::Task<void> serve(std::shared_ptr<OwnChannel> self, unsigned reactor, Request request,
+                                   std::shared_ptr<Answer> answer);
 
   std::shared_ptr<Context> context_;
   std::shared_ptr<const Subject> self_;

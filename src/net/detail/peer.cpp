@@ -125,6 +125,18 @@ std::shared_ptr<Connection> Peer::for_small_transfer() {
   return for_transfer(small_, spreads_partitions(reactors()) && !is_crowded() ? 1 : 0, true);
 }
 
+std::shared_ptr<Connection> Peer::for_fabric() {
+  if (reactors() > 1) {
+    if (const auto first = std::ranges::find_if(large_, is_usable); first != large_.end()) return *first;
+    (void)for_large_transfer(1);
+    return nullptr;
+  }
+  std::shared_ptr<Connection> main = open_to({});
+  if (!main && any_open() && !for_calls_.attempt && executor_.now() >= for_calls_.retry_at)
+    start_dial(for_calls_, {});
+  return main;
+}
+
 std::shared_ptr<Connection> Peer::for_transfer(Connections& pool, std::size_t max, bool small) {
   std::shared_ptr<Connection> best;
   std::size_t open = 0;
@@ -190,7 +202,8 @@ Task<void> Peer::follow(std::shared_ptr<Connection> connection, bool is_main) {
   if (was_idle || !is_main) co_return;
   // Idle ones would notice only by a timeout that the peer has restarted.
   for (const std::shared_ptr<Connection>& each : all())
-    if (each != by_reactor_[0] && (each->is_bulk() || each->is_quiet())) each->close(connection->closed_why());
+    if (each != by_reactor_[0] && (each->is_bulk() || each->is_quiet()))
+      each->close(connection->closed_why());
   if (stays)
     log::info("net", "connection ended",
               {log::kv("address", address_), log::kv("error", connection->closed_why().to_string())});
@@ -226,7 +239,8 @@ Task<Result<void>> Peer::dial_with(Attempt* attempt, bool tls) {
   attempt->how.tls = tls;
   co_await attempt->connection->open(attempt->how);
   // expect() may have been called meanwhile.
-  if (const NodeId found = attempt->connection->peer(); expected_ != attempt->how.expected && found != expected_)
+  if (const NodeId found = attempt->connection->peer();
+      expected_ != attempt->how.expected && found != expected_)
     co_return fail(not_the_one(address_, found, expected_));
   co_return Result<void>();
 }

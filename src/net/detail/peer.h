@@ -28,9 +28,12 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   std::shared_ptr<Connection> for_large_transfer(std::size_t max);
   // The same with one connection, on which nothing large delays them.
   std::shared_ptr<Connection> for_small_transfer();
+  // The one that RDMA links belong to: a bulk connection if the peer has further reactors, otherwise the main
+  // one. Null while it opens in the background.
+  std::shared_ptr<Connection> for_fabric();
   // Another connection like `main`, as a bare stream after its hello.
-  static runtime::Task<Result<std::unique_ptr<runtime::Stream>>> dial_stream(std::shared_ptr<Peer> self,
-                                                                             std::shared_ptr<Connection> main);
+  static runtime::Task<Result<std::unique_ptr<runtime::Stream>>> dial_stream(
+      std::shared_ptr<Peer> self, std::shared_ptr<Connection> main);
   void disconnect(const Error& why);
   // From now on a connection to any other node is closed.
   void expect(NodeId node);

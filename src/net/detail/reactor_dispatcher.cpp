@@ -79,9 +79,9 @@ ReactorDispatcher::ReactorDispatcher(runtime::Env& env, std::shared_ptr<ServerGr
       group_(std::move(group)),
       index_(index),
       methods_(methods),
-      forwarding_{[this](Request request) { return deliver(index_, std::move(request)); },
-                  Subject::Kind::guest,
-                  {}} {}
+      forwarding_{
+          [this](Request request) { return deliver(index_, std::move(request)); }, Subject::Kind::guest, {}} {
+}
 
 void ReactorDispatcher::route(u16 method, Route route) {
   if (spreads_partitions(group_->count())) routes_[method] = std::move(route);
@@ -117,12 +117,13 @@ Task<Result<Reply>> ReactorDispatcher::run(Request request, Then then, const Met
   if (handler) return handler(std::move(request));
   if (then == Then::route) return deliver(index_, std::move(request));
   const MethodTable::Row* const row = methods_.find(request.method);
-  if (Result<void> callable = check_callable(row, request); !callable) return failed_request(callable.error());
+  if (Result<void> callable = check_callable(row, request); !callable)
+    return failed_request(callable.error());
   return row->handler(std::move(request));
 }
 
-// It waits beyond the request's deadline, so that a connection's limit on calls also bounds what queues up for
-// a stuck reactor.
+// It waits beyond the request's deadline, so that a connection's limit on calls also bounds what queues up
+// for a stuck reactor.
 Task<Result<Reply>> ReactorDispatcher::hop(unsigned reactor, Request request, Then then,
                                            MethodTable::Handler handler) {
   CFS_PROBE(net_request_forwarded, "a request is forwarded to another reactor");

@@ -27,7 +27,8 @@ class ReactorDispatcher final : public Dispatcher, public std::enable_shared_fro
   std::unique_ptr<Server> attach(Identity self, Limits limits) override;
   Result<std::unique_ptr<Server>> listen(std::string address, Identity self, Limits limits) override;
 
-  // The request's own row if it is served here; otherwise one that forwards it. Null: nobody knows the method.
+  // The request's own row if it is served here; otherwise one that forwards it. Null: nobody knows the
+  // method.
   const MethodTable::Row* row_for(const Request& request) const;
   // As if the request had arrived on `reactor`. It checks the caller's rights.
   runtime::Task<Result<Reply>> deliver(unsigned reactor, Request request);
@@ -53,7 +54,8 @@ class ReactorDispatcher final : public Dispatcher, public std::enable_shared_fro
   enum class Then : u8 { route, handle };
   unsigned reactor_for(const Request& request) const;
   runtime::Task<Result<Reply>> run(Request request, Then then, const MethodTable::Handler& handler);
-  runtime::Task<Result<Reply>> hop(unsigned reactor, Request request, Then then, MethodTable::Handler handler);
+  runtime::Task<Result<Reply>> hop(unsigned reactor, Request request, Then then,
+                                   MethodTable::Handler handler);
   runtime::Task<Result<Reply>> arrive(Request request, std::shared_ptr<ChannelOrigin> origin, Then then,
                                       MethodTable::Handler handler);
   std::shared_ptr<ChannelOrigin> origin_of(const std::weak_ptr<Channel>& channel) const;

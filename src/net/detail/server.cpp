@@ -82,8 +82,10 @@ class ServerImpl final : public Server {
       entry.reactor = reactor_of(*terms.partition, group().count());
     }
     entry.info = {greeted.stream->peer(), terms.uses_tls, terms.peer_release};
-    if (!terms.uses_next_authority) entry.outdated_peer = name_of(*terms.subject) + " at " + entry.info.address;
-    if (entry.reactor != 0 && !greeted.stream->move_to(*runtime::reactors_of(context_->env).at(entry.reactor)))
+    if (!terms.uses_next_authority)
+      entry.outdated_peer = name_of(*terms.subject) + " at " + entry.info.address;
+    if (entry.reactor != 0 &&
+        !greeted.stream->move_to(*runtime::reactors_of(context_->env).at(entry.reactor)))
       entry.reactor = 0;
     const unsigned reactor = entry.reactor;
     greeted.listing = std::make_unique<ServerGroup::Listing>(context_->dispatcher->group(), std::move(entry));
@@ -100,8 +102,8 @@ class ServerImpl final : public Server {
   }
 
   Task<void> attend(detail::Greeted greeted) {
-    const auto connection =
-        std::make_shared<detail::Connection>(context_, std::move(greeted.stream), detail::Side::server, handlers_);
+    const auto connection = std::make_shared<detail::Connection>(context_, std::move(greeted.stream),
+                                                                 detail::Side::server, handlers_);
     const u64 id = ++last_connection_;
     connections_.emplace(id, connection);
     connection->resume(greeted.terms, std::move(greeted.reader));
@@ -161,7 +163,9 @@ void divert_links(Server& server, LinkAcceptor accept) {
   dynamic_cast<ServerImpl&>(server).set_link_acceptor(std::move(accept));
 }
 
-void override_rights(Server& server, ClientRights rights) { group_of(server).rights.publish(std::move(rights)); }
+void override_rights(Server& server, ClientRights rights) {
+  group_of(server).rights.publish(std::move(rights));
+}
 
 std::vector<std::string> peers_without_next_authority(const Server& server) {
   std::vector<std::string> out;

@@ -28,7 +28,8 @@ void finish_hop(const std::shared_ptr<Hop>& hop, Result<Reply> reply) {
 }
 
 runtime::Task<void> serve_hop(detail::ReactorDispatcher* there, std::shared_ptr<Hop> hop) {
-  const auto trace = hop->is_traced ? std::make_shared<runtime::Trace>(there->executor(), 0, nullptr) : nullptr;
+  const auto trace =
+      hop->is_traced ? std::make_shared<runtime::Trace>(there->executor(), 0, nullptr) : nullptr;
   Result<Reply> reply;
   {
     const runtime::Span span("serve", trace);

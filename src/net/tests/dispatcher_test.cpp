@@ -128,7 +128,8 @@ TEST_F(SimulatedDispatch, ACrowdedServerGetsFewConnections) {
 }
 
 TEST_F(SimulatedDispatch, ARestartWithAnotherCountIsFollowed) {
-  for (const auto& [count, expected] : {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
+  for (const auto& [count, expected] :
+       {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
     far.crash();
     servers.reset();
     far.restart();
@@ -155,10 +156,12 @@ TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
     for (int round = 0; round < 12; ++round) {
       if (round == 2)
         for (const auto& part : servers->parts) part->service.begun = 0;
-      for (const auto& each : clients) EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
+      for (const auto& each : clients)
+        EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
       world.run_for(100ms);
     }
-    for (unsigned index = 0; index < 4; ++index) EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+    for (unsigned index = 0; index < 4; ++index)
+      EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
   }
 }
 
@@ -179,7 +182,8 @@ TEST_F(SimulatedDispatch, RenewalRevocationAndRightsHoldOnEveryReactor) {
   const auto issue = [&](u64 number) {
     Credentials out{.certificate = {}, .key = make_key(), .authority = authority.certificate()};
     const Subject subject{.kind = Subject::Kind::client, .node = {}, .client = number, .rights = {}};
-    out.certificate = authority.issue(public_key_of(out.key).value(), subject, {{0}, {INT64_MAX / 2}}).value();
+    out.certificate =
+        authority.issue(public_key_of(out.key).value(), subject, {{0}, {INT64_MAX / 2}}).value();
     return out;
   };
   u64 revoked = 0;
@@ -195,10 +199,9 @@ TEST_F(SimulatedDispatch, RenewalRevocationAndRightsHoldOnEveryReactor) {
   runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
   const auto sibling = factory_of(*client)->create(second.env());
   const auto ask = [&](u16 method, int partition) {
-    return run(reactor_in(second.run(
-        [](Client* caller, u16 m, int p) -> Task<Result<Reply>> {
-          co_return co_await to_partition(*caller, {2}).call("far:1", m, where_body(p), {}, 5s).result();
-        }(sibling.get(), method, partition))));
+    return run(reactor_in(second.run([](Client* caller, u16 m, int p) -> Task<Result<Reply>> {
+      co_return co_await to_partition(*caller, {2}).call("far:1", m, where_body(p), {}, 5s).result();
+    }(sibling.get(), method, partition))));
   };
   EXPECT_EQ(ask(kEverywhere, 0), "2");
   EXPECT_TRUE(ask(kRouted, 3).contains("may not call"));

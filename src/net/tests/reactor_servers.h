@@ -36,7 +36,8 @@ struct ReactorServers {
     address = std::move(at);
     group = co_await make_server_group(env);
     parts.resize(runtime::reactors_of(env).count());
-    for (auto index = static_cast<unsigned>(parts.size()); index-- != 0;) co_await on(index, start_part(index));
+    for (auto index = static_cast<unsigned>(parts.size()); index-- != 0;)
+      co_await on(index, start_part(index));
     address = parts[0]->server->address();
     co_return Result<void>();
   }
@@ -60,8 +61,8 @@ struct ReactorServers {
     methods.add(kRouted, std::bind_front(where, &part));
     if (index == 0) methods.add(kOnlyMain, std::bind_front(where, &part));
     part.dispatcher = Dispatcher::create(own, group, methods);
-    part.dispatcher->route(kRouted,
-                           [](const Request& request) { return Partition{static_cast<u8>(request.body.data()[0])}; });
+    part.dispatcher->route(
+        kRouted, [](const Request& request) { return Partition{static_cast<u8>(request.body.data()[0])}; });
     if (index == 0)
       part.server = co_await part.dispatcher->listen(address, self);
     else

@@ -18,33 +18,52 @@ namespace {
 constexpr int kRwfAtomic = 0x40;  // of Linux 6.11
 constexpr u32 kMaxErrorsInARow = 16;
 
-// Shared with the tasks under way, so that the descriptors outlive them.
-struct OpenDevice {
-  DiskQueues& queues;
-  UringLoop& loop;
-  Offload& offload;
-  std::string path;
-  UringFile file;
+// What all reactors know of an open device. Its other members are fixed once it is open.
+struct ProbedDevice {
   DeviceProbe probe;
-  std::shared_ptr<DeviceStatus> status;
   PlacementHandles handles;
-  u64 placed_writes = 0;
-  u32 errors_in_a_row = 0;
+  std::shared_ptr<SharedDeviceStatus> status;  // null until it is open
+  std::array<std::atomic<bool>, kDeviceFeatureNames.size()> is_on{};
+  std::atomic<u64> placed_writes = 0;
+  std::atomic<u32> errors_in_a_row = 0;
+};
 
-  bool uses(DeviceFeature feature) const { return probe.status.uses(feature); }
-  void turn_off(DeviceFeature feature, const std::string& why) {
-    if (!uses(feature)) return;
-    probe.status.why_off[feature] = why;
-    if (status) {
-      status->why_off[feature] = why;
+// One reactor's access to it. Shared with the tasks under way, so that the descriptors outlive them.
+struct OpenDevice {
+  DiskRing& ring;
+  UringFile file;
+  std::shared_ptr<ProbedDevice> common;
+  UringLoop& loop = ring.loop;
+  std::string path = file.opened().path;
+  DeviceProbe& probe = common->probe;
+
+  bool uses(DeviceFeature feature) const { return common->is_on[feature]; }
+  // A low memlock limit can leave a further reactor with a smaller ring, or none.
+  bool sends_commands() const { return uses(kNvmePassthrough) && loop.takes_device_commands(); }
+  template <class F>
+  void update(F change) const {
+    if (!common->status) return change(probe.status);
+    const std::lock_guard lock(common->status->lock);
+    change(common->status->status);
+  }
+  void count(DeviceFeature feature, u64 bytes) const {
+    update([&](DeviceStatus& status) { status.feature_bytes[feature] += bytes; });
+  }
+  void count(Lifetime lifetime, u64 bytes) const {
+    update([&](DeviceStatus& status) { status.written_bytes[std::to_underlying(lifetime)] += bytes; });
+  }
+  void turn_off(DeviceFeature feature, const std::string& why) const {
+    if (!common->is_on[feature].exchange(false)) return;
+    update([&](DeviceStatus& status) { status.why_off[feature] = why; });
+    if (common->status)
       log::warn("runtime", fmt::format("{}: {} is off: {}", path, kDeviceFeatureNames[feature], why));
-    }
     if (feature == kNvmePassthrough) turn_off(kFdp, "it needs nvme_passthrough");
   }
-  std::optional<u16> placement(Lifetime lifetime) {
+  std::optional<u16> placement(Lifetime lifetime) const {
     if (!uses(kFdp)) return std::nullopt;
+    const PlacementHandles& handles = common->handles;
     const auto& groups = handles[std::min<std::size_t>(std::to_underlying(lifetime), handles.size() - 1)];
-    return groups[placed_writes++ % groups.size()];
+    return groups[common->placed_writes++ % groups.size()];
   }
 };
 using DevicePtr = std::shared_ptr<OpenDevice>;
@@ -62,17 +81,15 @@ std::vector<iovec> iovecs_of_pieces(const std::vector<Buffer>& pieces) {
 Task<Result<u64>> send_nvme(DevicePtr device, nvme_uring_cmd command, std::vector<iovec> data = {}) {
   command.addr = reinterpret_cast<u64>(data.data());
   command.data_len = static_cast<u32>(data.size());
-  u64 bytes = 0;
-  for (const iovec& part : data) bytes += part.iov_len;
-  const auto completion = co_await device->queues.submit(bytes, [&](io_uring_sqe* sqe) {
+  auto operation = device->loop.submit([&](io_uring_sqe* sqe) {
     sqe->opcode = IORING_OP_URING_CMD;
     sqe->fd = device->probe.character.get();
     sqe->cmd_op = data.empty() ? NVME_URING_CMD_IO : NVME_URING_CMD_IO_VEC;
     std::memcpy(reinterpret_cast<std::byte*>(sqe) + offsetof(io_uring_sqe, cmd), &command, sizeof command);
   });
-  const int status = completion.result;
-  if (status == 0) co_return completion.device_result;
-  if (device->status) ++device->status->passthrough_errors;
+  const int status = co_await operation;
+  if (status == 0) co_return operation.device_result;
+  if (device->common->status) device->update([](DeviceStatus& all) { ++all.passthrough_errors; });
   std::string why = status < 0 ? std::strerror(-status) : fmt::format("status {:#x}", status);
   if (status == -EACCES)
     why +=
@@ -86,17 +103,17 @@ Task<bool> transfer_all(DevicePtr device, std::vector<Task<Result<u64>>> command
   const std::vector<Result<u64>> results = co_await join_all(device->loop, std::move(commands));
   for (const Result<u64>& result : results) {
     if (result) continue;
-    if (++device->errors_in_a_row >= kMaxErrorsInARow && !device->uses(kZns))
+    if (++device->common->errors_in_a_row >= kMaxErrorsInARow && !device->uses(kZns))
       device->turn_off(kNvmePassthrough, "commands keep failing: " + result.error().text);
     co_return false;
   }
-  device->errors_in_a_row = 0;
-  device->status->feature_bytes[kNvmePassthrough] += bytes;
+  if (device->common->errors_in_a_row != 0) device->common->errors_in_a_row = 0;
+  device->count(kNvmePassthrough, bytes);
   co_return true;
 }
 
 Task<Result<std::size_t>> read_device(DevicePtr device, u64 offset, MutableByteSpan into) {
-  if (device->uses(kNvmePassthrough) && (offset | into.size()) % DirectFile::kAlignment == 0) {
+  if (device->sends_commands() && (offset | into.size()) % DirectFile::kAlignment == 0) {
     const DeviceProbe& probe = device->probe;
     std::vector<Task<Result<u64>>> commands;
     for (u64 at = 0; at < into.size(); at += probe.max_transfer_bytes) {
@@ -111,8 +128,8 @@ Task<Result<std::size_t>> read_device(DevicePtr device, u64 offset, MutableByteS
 Task<Result<void>> write_device(DevicePtr device, u64 offset, std::vector<Buffer> pieces,
                                 BlockDevice::WriteOptions options) {
   const u64 bytes = size_of_pieces(pieces);
-  device->status->written_bytes[std::to_underlying(options.lifetime)] += bytes;
-  if (device->uses(kNvmePassthrough) && (offset | bytes) % DirectFile::kAlignment == 0) {
+  device->count(options.lifetime, bytes);
+  if (device->sends_commands() && (offset | bytes) % DirectFile::kAlignment == 0) {
     const DeviceProbe& probe = device->probe;
     const std::optional<u16> placement = device->placement(options.lifetime);
     std::vector<Task<Result<u64>>> commands;
@@ -124,7 +141,7 @@ Task<Result<void>> write_device(DevicePtr device, u64 offset, std::vector<Buffer
       commands.push_back(send_nvme(device, command, iovecs_of_pieces(part)));
     }
     if (co_await transfer_all(device, std::move(commands), bytes)) {
-      if (placement) device->status->feature_bytes[kFdp] += bytes;
+      if (placement) device->count(kFdp, bytes);
       co_return Result<void>();
     }
   }
@@ -146,13 +163,17 @@ Task<Result<void>> write_device_atomically(DevicePtr device, u64 offset, Buffer 
   }
   if (written != static_cast<int>(bytes.size()))
     co_return fail_errno(written < 0 ? -written : EIO, "write " + device->path);
-  device->status->feature_bytes[kAtomicWrites] += bytes.size();
-  device->status->written_bytes[std::to_underlying(Lifetime::metadata)] += bytes.size();
+  device->count(kAtomicWrites, bytes.size());
+  device->count(Lifetime::metadata, bytes.size());
   co_return Result<void>();
 }
 
 Task<Result<void>> discard_on_device(DevicePtr device, u64 offset, u64 length) {
-  if (!device->uses(kDiscard)) co_return fail(Errc::unsupported, device->status->why_off[kDiscard]);
+  if (!device->uses(kDiscard)) {
+    std::string why;
+    device->update([&](const DeviceStatus& status) { why = status.why_off[kDiscard]; });
+    co_return fail(Errc::unsupported, std::move(why));
+  }
   bool sent = false;
   if (device->uses(kNvmePassthrough) && length <= device->probe.max_discard_bytes) {
     // Some devices read a whole page, whatever the number of ranges.
@@ -163,7 +184,7 @@ Task<Result<void>> discard_on_device(DevicePtr device, u64 offset, u64 length) {
   Result<void> done;
   if (!sent) done = co_await device->file.discard(offset, length).result();
   if (done)
-    device->status->feature_bytes[kDiscard] += length;
+    device->count(kDiscard, length);
   else
     device->turn_off(kDiscard, done.error().text);
   co_return done;
@@ -171,7 +192,7 @@ Task<Result<void>> discard_on_device(DevicePtr device, u64 offset, u64 length) {
 
 Task<Result<std::vector<Zone>>> list_zones(DevicePtr device) {
   Result<std::vector<Zone>> zones;
-  co_await device->offload.run([&] { zones = report_zones(device->file.descriptor(), device->path); });
+  co_await device->ring.offload.run([&] { zones = report_zones(device->file.descriptor(), device->path); });
   co_return zones;
 }
 
@@ -179,15 +200,15 @@ Task<Result<u64>> append_to_zone(DevicePtr device, u64 start, std::vector<Buffer
   const u64 bytes = size_of_pieces(pieces);
   const u64 sector =
       co_await send_nvme(device, device->probe.nvme.append(start, bytes), iovecs_of_pieces(pieces));
-  device->status->feature_bytes[kNvmePassthrough] += bytes;
-  device->status->feature_bytes[kZns] += bytes;
-  device->status->written_bytes[std::to_underlying(lifetime)] += bytes;
+  device->count(kNvmePassthrough, bytes);
+  device->count(kZns, bytes);
+  device->count(lifetime, bytes);
   co_return sector * device->probe.nvme.sector_bytes;
 }
 
 Task<Result<void>> send_zone_action(DevicePtr device, u64 start, ZoneAction action) {
   co_await send_nvme(device, device->probe.nvme.manage_zone(start, action));
-  if (action == ZoneAction::reset) ++device->status->zone_resets;
+  if (action == ZoneAction::reset) device->update([](DeviceStatus& status) { ++status.zone_resets; });
   co_return Result<void>();
 }
 
@@ -203,13 +224,37 @@ Task<void> try_nvme_commands(DevicePtr device) {
   if (!device->uses(kFdp)) co_return;
   const Result<u64> listed =
       co_await send_nvme(device, nvme.placement_status(block.size()), iovecs_of(block));
-  if (listed) device->handles = parse_placement_status(block);
-  if (device->handles.size() < 2)
+  if (listed) device->common->handles = parse_placement_status(block);
+  if (device->common->handles.size() < 2)
     device->turn_off(kFdp, listed ? "it has only one placement handle"
                                   : "it lists no placement handles (" + listed.error().text + ")");
 }
 
-class DeviceFile final : public File, public DirectFile, public BlockDevice {
+class SharedDevice final : public SharedFile {
+ public:
+  explicit SharedDevice(const OpenDevice& device)
+      : file_(device.file.opened()), common_(device.common), counted_(device.ring.shared_bytes) {}
+  Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
+    return read_device(here(env, into.size()), offset, into);
+  }
+  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
+                              BlockDevice::WriteOptions options) const override {
+    DevicePtr device = here(env, size_of_pieces(pieces));
+    return write_device(std::move(device), offset, std::move(pieces), options);
+  }
+
+ private:
+  DevicePtr here(Env& env, u64 bytes) const {
+    DiskRing& ring = ring_for_transfer(env, *counted_, bytes);
+    return DevicePtr(new OpenDevice{ring, UringFile(ring, file_), common_});
+  }
+
+  const UringFile::Opened file_;
+  const std::shared_ptr<ProbedDevice> common_;
+  const std::shared_ptr<SharedFileBytes> counted_;
+};
+
+class DeviceFile final : public File, public DirectFile, public BlockDevice, public ShareableFile {
  public:
   explicit DeviceFile(DevicePtr device) : device_(std::move(device)) {}
 
@@ -221,7 +266,7 @@ class DeviceFile final : public File, public DirectFile, public BlockDevice {
   }
   // Through the block layer, because a flush that failed here could not be repeated.
   Task<Result<void>> flush() override {
-    ++device_->status->flushes;
+    device_->update([](DeviceStatus& status) { ++status.flushes; });
     return device_->file.flush();
   }
   Task<Result<void>> flush_and_drop_cache() override { return device_->file.flush_and_drop_cache(); }
@@ -232,6 +277,8 @@ class DeviceFile final : public File, public DirectFile, public BlockDevice {
   Task<Result<void>> discard(u64 offset, u64 length) override {
     return discard_on_device(device_, offset, length);
   }
+
+  SharedFilePtr share() override { return std::make_shared<SharedDevice>(*device_); }
 
   Limits limits() const override {
     Limits limits = device_->probe.limits;
@@ -258,21 +305,26 @@ class DeviceFile final : public File, public DirectFile, public BlockDevice {
 
 }  // namespace
 
-Task<Result<std::unique_ptr<File>>> open_device_file(DiskQueues& queues, Offload& offload, Descriptor file,
-                                                     std::string path, DeviceFeatures disabled,
-                                                     std::shared_ptr<DeviceStatus>& status) {
-  const DevicePtr device(new OpenDevice{queues, queues.main(), offload, path,
-                                        UringFile(queues, offload, std::move(file), path)});
-  co_await offload.run([&] { device->probe = probe_device(device->file.descriptor()); });
+Task<Result<std::unique_ptr<File>>> open_device_file(DiskRing& ring, Descriptor file, std::string path,
+                                                     DeviceFeatures disabled,
+                                                     std::shared_ptr<SharedDeviceStatus>& status) {
+  const DevicePtr device(
+      new OpenDevice{ring, UringFile(ring, std::move(file), path), std::make_shared<ProbedDevice>()});
+  co_await ring.offload.run([&] { device->probe = probe_device(device->file.descriptor()); });
+  for (std::size_t i = 0; i < kDeviceFeatureNames.size(); ++i)
+    device->common->is_on[i] = device->probe.status.why_off[i].empty();
   for (const DeviceFeature feature : {kNvmePassthrough, kFdp, kAtomicWrites, kDiscard})
     if (disabled[feature]) device->turn_off(feature, "it is in device-disable");
   co_await try_nvme_commands(device);
-  if (!status) status = std::make_shared<DeviceStatus>(device->probe.status);
+  if (!status) {
+    status = std::make_shared<SharedDeviceStatus>();
+    status->status = device->probe.status;
+  }
   if (device->uses(kZns) && !device->uses(kNvmePassthrough))
     co_return fail(Errc::unsupported, fmt::format("{} is zoned and cannot be used without nvme_passthrough, "
                                                   "which is off: {}. Its content is unchanged",
                                                   path, device->probe.status.why_off[kNvmePassthrough]));
-  device->status = status;
+  device->common->status = status;
   co_return std::unique_ptr<File>(new DeviceFile(device));
 }
 

@@ -14,6 +14,7 @@
 #include "runtime/detail/device_file.h"
 #include "runtime/detail/disk_file.h"
 #include "runtime/disk_stats.h"
+#include "runtime/reactors.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -82,14 +83,21 @@ Task<Result<std::unique_ptr<File>>> UringDisk::open(std::string path, OpenMode m
   if (got < 0) co_return fail_errno(-got, "open " + path);
   if (struct stat about{};
       mode == OpenMode::read_write && ::fstat(got, &about) == 0 && S_ISBLK(about.st_mode))
-    co_return co_await open_device_file(queues_, offload_, Descriptor(got), path, disabled_, devices_[path])
-        .result();
-  co_return std::unique_ptr<File>(new UringFile(queues_, offload_, Descriptor(got), std::move(path)));
+    co_return co_await open_device_file(ring_, Descriptor(got), path, disabled_, devices_[path]).result();
+  co_return std::unique_ptr<File>(new UringFile(ring_, Descriptor(got), std::move(path)));
 }
 
 const DeviceStatus* UringDisk::status(const std::string& path) const {
   const auto found = devices_.find(path);
-  return found == devices_.end() ? nullptr : found->second.get();
+  if (found == devices_.end() || !found->second) return nullptr;
+  const std::lock_guard lock(found->second->lock);
+  return &(copies_[path] = found->second->status);
+}
+
+DiskRing& ring_for_transfer(Env& env, SharedFileBytes& counted, u64 bytes) {
+  Reactors& reactors = reactors_of(env);
+  counted.add(reactors.own_index(), bytes);
+  return dynamic_cast<UringDisk&>(reactors.own().env().disk()).ring();
 }
 
 Task<Result<void>> UringDisk::remove(std::string path) {
@@ -171,5 +179,5 @@ Task<Result<DiskSpace>> UringDisk::space(std::string path) {
 }  // namespace claudefs::runtime::detail
 
 claudefs::u64 claudefs::runtime::io_reactor_bytes(const Disk& disk) {
-  return dynamic_cast<const detail::UringDisk&>(disk).queues().io_reactor_bytes();
+  return dynamic_cast<const detail::UringDisk&>(disk).ring().shared_bytes->sum();
 }

@@ -4,7 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "runtime/block_device.h"
-#include "runtime/detail/disk_queues.h"
+#include "runtime/detail/device_file.h"
 #include "runtime/env.h"
 
 namespace claudefs::runtime::detail {
@@ -13,8 +13,7 @@ DiskSpace space_of(const struct statvfs& about, bool is_root);
 
 class UringDisk final : public Disk, public BlockDevices {
  public:
-  UringDisk(DiskQueues& queues, Offload& offload)
-      : queues_(queues), loop_(queues.main()), offload_(offload) {}
+  UringDisk(UringLoop& loop, Offload& offload) : ring_{loop, offload} {}
   Task<Result<std::unique_ptr<File>>> open(std::string path, OpenMode mode) override;
   Task<Result<void>> remove(std::string path) override;
   Task<Result<void>> rename(std::string from, std::string to) override;
@@ -24,14 +23,16 @@ class UringDisk final : public Disk, public BlockDevices {
   Task<Result<DiskSpace>> space(std::string path) override;
   void disable(DeviceFeatures features) override { disabled_ = features; }
   const DeviceStatus* status(const std::string& path) const override;
-  const DiskQueues& queues() const { return queues_; }
+  DiskRing& ring() { return ring_; }
+  const DiskRing& ring() const { return ring_; }
 
  private:
-  DiskQueues& queues_;
-  UringLoop& loop_;
-  Offload& offload_;
+  DiskRing ring_;
+  UringLoop& loop_ = ring_.loop;
+  Offload& offload_ = ring_.offload;
   DeviceFeatures disabled_;
-  std::map<std::string, std::shared_ptr<DeviceStatus>> devices_;  // by path
+  std::map<std::string, std::shared_ptr<SharedDeviceStatus>> devices_;  // by path
+  mutable std::map<std::string, DeviceStatus> copies_;                  // that status() has returned
 };
 
 }  // namespace claudefs::runtime::detail

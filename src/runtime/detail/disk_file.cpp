@@ -44,7 +44,29 @@ AlignedPart aligned_part(const std::vector<Buffer>& pieces) {
   }
   return out;
 }
+
+class SharedUringFile final : public SharedFile {
+ public:
+  SharedUringFile(UringFile::Opened file, std::shared_ptr<SharedFileBytes> counted)
+      : file_(std::move(file)), counted_(std::move(counted)) {}
+  Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
+    return UringFile(ring_for_transfer(env, *counted_, into.size()), file_).read_at(offset, into);
+  }
+  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
+                              BlockDevice::WriteOptions /*options*/) const override {
+    UringFile here(ring_for_transfer(env, *counted_, size_of_pieces(pieces)), file_);
+    return here.write_at(offset, std::move(pieces));
+  }
+
+ private:
+  const UringFile::Opened file_;
+  const std::shared_ptr<SharedFileBytes> counted_;
+};
 }  // namespace
+
+SharedFilePtr UringFile::share() {
+  return std::make_shared<SharedUringFile>(opened(), state_->ring.shared_bytes);
+}
 
 Task<Result<std::size_t>> UringFile::read_at(u64 offset, MutableByteSpan into) {
   return do_read(state_, offset, into);
@@ -76,10 +98,9 @@ Task<Result<std::size_t>> UringFile::do_read(Shared state, u64 offset, MutableBy
     done = co_await read_past_cache(state, offset, into);
   while (done < into.size()) {
     const unsigned ask = static_cast<unsigned>(std::min(into.size() - done, kMostPerCall));
-    const auto completion = co_await state->queues.submit(ask, [&](io_uring_sqe* sqe) {
-      io_uring_prep_read(sqe, state->file.get(), into.data() + done, ask, offset + done);
+    const int got = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+      io_uring_prep_read(sqe, state->file->get(), into.data() + done, ask, offset + done);
     });
-    const int got = completion.result;
     if (got == -EINTR || got == -EAGAIN) continue;
     if (got < 0) co_return fail_errno(-got, "read " + state->path);
     if (got == 0) break;
@@ -97,9 +118,8 @@ Task<Result<std::size_t>> UringFile::read_past_cache(Shared state, u64 offset, M
   if (opened < 0) co_return std::size_t{0};
   const Descriptor direct(opened);  // not kept, because a server has thousands of files open
   const auto ask = static_cast<unsigned>(std::min(into.size(), kMostPerCall) / kAlignment * kAlignment);
-  const auto completion = co_await state->queues.submit(
-      ask, [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, direct.get(), into.data(), ask, offset); });
-  const int got = completion.result;
+  const int got = co_await state->loop.submit(
+      [&](io_uring_sqe* sqe) { io_uring_prep_read(sqe, direct.get(), into.data(), ask, offset); });
   if (got == -EINVAL || got == -EINTR || got == -EAGAIN) co_return std::size_t{0};
   if (got < 0) co_return fail_errno(-got, "read " + state->path);
   co_return static_cast<std::size_t>(got);
@@ -118,11 +138,10 @@ Task<Result<std::size_t>> UringFile::write_past_cache(Shared state, u64 offset, 
   if (offset % kAlignment != 0 || part.bytes < kPastCacheLeast) co_return std::size_t{0};
   if (!state->direct_tried) co_await open_direct(state);
   if (!state->direct) co_return std::size_t{0};
-  const auto completion = co_await state->queues.submit(part.bytes, [&](io_uring_sqe* sqe) {
+  const int put = co_await state->loop.submit([&](io_uring_sqe* sqe) {
     io_uring_prep_writev(sqe, state->direct.get(), part.vectors.data(),
                          static_cast<unsigned>(part.vectors.size()), offset);
   });
-  const int put = completion.result;
   // EINVAL: this file system has further requirements. The page cache takes the rest.
   if (put == -EINVAL || put == -EINTR || put == -EAGAIN) co_return std::size_t{0};
   if (put < 0) co_return fail_errno(-put, "write " + state->path);
@@ -133,13 +152,11 @@ Task<Result<void>> UringFile::do_write(Shared state, u64 offset, std::vector<Buf
                                        std::size_t begun) {
   PendingPieces pending(pieces);
   pending.advance(begun);
-  const u64 end = offset + size_of_pieces(pieces);
   offset += begun;
   while (!pending.empty()) {
-    const auto completion = co_await state->queues.submit(end - offset, [&](io_uring_sqe* sqe) {
-      io_uring_prep_writev2(sqe, state->file.get(), pending.data(), pending.count(), offset, flags);
+    const int put = co_await state->loop.submit([&](io_uring_sqe* sqe) {
+      io_uring_prep_writev2(sqe, state->file->get(), pending.data(), pending.count(), offset, flags);
     });
-    const int put = completion.result;
     // If a durable write fails, the error may be that of its flush. After that nothing may be tried again.
     if (flags == 0 && (put == -EINTR || put == -EAGAIN)) continue;
     if (put < 0) co_return fail_errno(-put, "write " + state->path);
@@ -177,7 +194,7 @@ Task<Result<void>> UringFile::write_durably(Shared state, u64 offset, std::vecto
 }
 
 Task<int> UringFile::reopen_direct(Shared state, int access) {
-  const std::string self = fmt::format("/proc/self/fd/{}", state->file.get());
+  const std::string self = fmt::format("/proc/self/fd/{}", state->file->get());
   co_return co_await state->loop.submit([&](io_uring_sqe* sqe) {
     io_uring_prep_openat(sqe, AT_FDCWD, self.c_str(), access | O_DIRECT | O_CLOEXEC, 0);
   });
@@ -196,7 +213,7 @@ Task<void> UringFile::open_direct(Shared state) {
 
 Task<Result<void>> UringFile::do_flush(Shared state) {
   const int status = co_await state->loop.submit(
-      [&](io_uring_sqe* sqe) { io_uring_prep_fsync(sqe, state->file.get(), IORING_FSYNC_DATASYNC); });
+      [&](io_uring_sqe* sqe) { io_uring_prep_fsync(sqe, state->file->get(), IORING_FSYNC_DATASYNC); });
   // Do not try again even after EINTR: it is not known whether the pages count as clean now.
   if (status < 0) co_return fail_errno(-status, "flush " + state->path);
   co_return Result<void>();
@@ -205,14 +222,15 @@ Task<Result<void>> UringFile::do_flush(Shared state) {
 Task<Result<void>> UringFile::do_flush_and_drop_cache(Shared state) {
   co_await do_flush(state);
   int error = 0;
-  co_await state->offload.run([&] { error = ::posix_fadvise(state->file.get(), 0, 0, POSIX_FADV_DONTNEED); });
+  co_await state->offload.run(
+      [&] { error = ::posix_fadvise(state->file->get(), 0, 0, POSIX_FADV_DONTNEED); });
   if (error != 0) co_return fail_errno(error, "drop the cached pages of " + state->path);
   co_return Result<void>();
 }
 
 Task<Result<void>> UringFile::do_allocate(Shared state, u64 offset, u64 length) {
   const int status = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-    io_uring_prep_fallocate(sqe, state->file.get(), 0, static_cast<off_t>(offset),
+    io_uring_prep_fallocate(sqe, state->file->get(), 0, static_cast<off_t>(offset),
                             static_cast<off_t>(length));
   });
   if (status >= 0) co_return Result<void>();
@@ -227,7 +245,7 @@ Task<Result<void>> UringFile::do_punch_hole(Shared state, u64 offset, u64 length
   int status = -EINTR;
   while (status == -EINTR)
     status = co_await state->loop.submit([&](io_uring_sqe* sqe) {
-      io_uring_prep_fallocate(sqe, state->file.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+      io_uring_prep_fallocate(sqe, state->file->get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                               static_cast<off_t>(offset), static_cast<off_t>(length));
     });
   if (status == -EOPNOTSUPP || status == -ENOSYS)
@@ -240,7 +258,7 @@ Task<Result<bool>> UringFile::do_is_at_its_path(Shared state) {
   struct stat own{}, named{};
   int error = 0;
   co_await state->offload.run([&] {
-    if (::stat(state->path.c_str(), &named) < 0 || ::fstat(state->file.get(), &own) < 0) error = errno;
+    if (::stat(state->path.c_str(), &named) < 0 || ::fstat(state->file->get(), &own) < 0) error = errno;
   });
   if (error == ENOENT || error == ENOTDIR) co_return false;
   if (error != 0) co_return fail_errno(error, "look at " + state->path);
@@ -250,7 +268,7 @@ Task<Result<bool>> UringFile::do_is_at_its_path(Shared state) {
 Task<Result<void>> UringFile::do_truncate(Shared state, u64 size) {
   int error = 0;
   co_await state->offload.run([&] {
-    if (::ftruncate(state->file.get(), static_cast<off_t>(size)) < 0) error = errno;
+    if (::ftruncate(state->file->get(), static_cast<off_t>(size)) < 0) error = errno;
   });
   if (error != 0) co_return fail_errno(error, "truncate " + state->path);
   co_return Result<void>();
@@ -259,9 +277,9 @@ Task<Result<void>> UringFile::do_truncate(Shared state, u64 size) {
 Task<Result<u64>> UringFile::do_size(Shared state) {
   struct stat about{};
   // This reads what the kernel has in memory for an open file, so it does not block.
-  if (::fstat(state->file.get(), &about) < 0) co_return fail_errno(errno, "get the size of " + state->path);
+  if (::fstat(state->file->get(), &about) < 0) co_return fail_errno(errno, "get the size of " + state->path);
   if (!S_ISBLK(about.st_mode)) co_return static_cast<u64>(about.st_size);
-  const off_t end = ::lseek(state->file.get(), 0, SEEK_END);
+  const off_t end = ::lseek(state->file->get(), 0, SEEK_END);
   if (end < 0) co_return fail_errno(errno, "get the size of " + state->path);
   co_return static_cast<u64>(end);
 }
@@ -271,7 +289,7 @@ Task<Result<void>> UringFile::do_go_direct(Shared state) {
   const int got = co_await reopen_direct(state, O_RDWR);
   if (got == -EINVAL) co_return Result<void>();  // a file system that cannot do it, such as tmpfs
   if (got < 0) co_return fail_errno(-got, "open " + state->path);
-  state->file = Descriptor(got);
+  state->file = std::make_shared<const Descriptor>(got);
   state->reads_past_cache = false;
   state->direct_tried = true;
   co_return Result<void>();
@@ -280,12 +298,12 @@ Task<Result<void>> UringFile::do_go_direct(Shared state) {
 // A regular file keeps its space, because somebody has preallocated it.
 Task<Result<void>> UringFile::do_discard(Shared state, u64 offset, u64 length) {
   struct stat about{};
-  if (::fstat(state->file.get(), &about) < 0) co_return fail_errno(errno, "look at " + state->path);
+  if (::fstat(state->file->get(), &about) < 0) co_return fail_errno(errno, "look at " + state->path);
   if (!S_ISBLK(about.st_mode)) co_return fail(Errc::unsupported, state->path + " is no device");
   int error = 0;
   co_await state->offload.run([&] {
     u64 range[2] = {offset, length};
-    if (::ioctl(state->file.get(), BLKDISCARD, range) < 0) error = errno;
+    if (::ioctl(state->file->get(), BLKDISCARD, range) < 0) error = errno;
   });
   if (error == EOPNOTSUPP) co_return fail(Errc::unsupported, state->path + " takes no discards");
   if (error != 0) co_return fail_errno(error, "discard in " + state->path);

@@ -2,16 +2,31 @@
 #pragma once
 
 #include "runtime/detail/descriptor.h"
-#include "runtime/detail/disk_queues.h"
+#include "runtime/detail/disk_ring.h"
 #include "runtime/direct_file.h"
-#include "runtime/env.h"
+#include "runtime/shared_file.h"
 
 namespace claudefs::runtime::detail {
 
-class UringFile final : public File, public DirectFile {
+class UringFile final : public File, public DirectFile, public ShareableFile {
  public:
-  UringFile(DiskQueues& queues, Offload& offload, Descriptor file, std::string path)
-      : state_(new State{queues, queues.main(), offload, std::move(file), std::move(path), {}, false}) {}
+  // An open file, without a reactor.
+  struct Opened {
+    std::shared_ptr<const Descriptor> file;
+    std::string path;
+  };
+  UringFile(DiskRing& ring, Descriptor file, std::string path)
+      : state_(new State{ring,
+                         ring.loop,
+                         ring.offload,
+                         std::make_shared<const Descriptor>(std::move(file)),
+                         std::move(path),
+                         {}}) {}
+  // It uses that descriptor only.
+  UringFile(DiskRing& ring, const Opened& opened)
+      : state_(new State{ring, ring.loop, ring.offload, opened.file, opened.path, {}, true, false}) {}
+  Opened opened() const { return {state_->file, state_->path}; }
+  SharedFilePtr share() override;
   Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
   Task<Result<void>> flush() override;
@@ -25,15 +40,15 @@ class UringFile final : public File, public DirectFile {
   Task<Result<void>> allocate_range(u64 offset, u64 length) override;
   Task<Result<void>> punch_hole(u64 offset, u64 length) override;
   Task<Result<bool>> is_at_its_path() override;
-  int descriptor() const { return state_->file.get(); }
+  int descriptor() const { return state_->file->get(); }
 
  private:
   // Shared with the tasks under way, so that the descriptor outlives them.
   struct State {
-    DiskQueues& queues;
+    DiskRing& ring;
     UringLoop& loop;
     Offload& offload;
-    Descriptor file;
+    std::shared_ptr<const Descriptor> file;
     std::string path;
     Descriptor direct;  // the same file, opened to bypass the page cache
     bool direct_tried = false;

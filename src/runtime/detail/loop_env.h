@@ -15,9 +15,7 @@ class LoopEnv final : public Env {
         pool_(loop, set.workers()),
         system_calls_(loop, set.system_calls()),
         network_(loop, system_calls_, set, own, index),
-        disk_queues_(loop, offloads_copies(network_) ? network_.io_reactors() : 0,
-                     [&set](unsigned io_reactor) { return set.thread(io_reactor + 1); }),
-        disk_(disk_queues_, system_calls_) {}
+        disk_(loop, system_calls_) {}
 
   UringLoop& executor() override { return loop_; }
   Random& random() override { return random_; }
@@ -31,7 +29,6 @@ class LoopEnv final : public Env {
   OffloadPool pool_;
   OffloadPool system_calls_;
   UringNetwork network_;
-  DiskQueues disk_queues_;
   UringDisk disk_;
 };
 

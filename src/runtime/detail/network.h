@@ -26,7 +26,7 @@ class UringNetwork final : public Network, public HostSockets, public Transport,
   unsigned own_index() const override { return index_; }
   IoReactor* at(unsigned index) override { return set_.at(index); }
   IoReactor& own() override { return own_; }
-  std::unique_ptr<Fabric> make_fabric(const std::string& provider);
+  std::unique_ptr<Fabric> make_fabric(const std::string& provider, FabricMemory* totals = nullptr);
 
  private:
   Task<Result<std::vector<SocketAddress>>> addresses_of(std::string address);

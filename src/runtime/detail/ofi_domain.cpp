@@ -102,7 +102,7 @@ OfiRegistrations OfiDomain::keep_idle(std::unique_ptr<OfiRegistration> memory) {
   idle_bytes_ += memory->buffer().size();
   idle_.push_back(std::move(memory));
   OfiRegistrations surplus;
-  for (; idle_bytes_ > kMaxIdleBytes; idle_.pop_front()) {
+  for (; idle_bytes_ > totals_.max_idle_bytes; idle_.pop_front()) {
     idle_bytes_ -= idle_.front()->buffer().size();
     surplus.push_back(std::move(idle_.front()));
   }

@@ -29,8 +29,6 @@ using OfiRegistrations = std::vector<std::unique_ptr<OfiRegistration>>;
 
 class OfiDomain {
  public:
-  static constexpr u64 kMaxIdleBytes = 128_MiB;
-
   static Result<std::shared_ptr<OfiDomain>> open(FabricMemory& totals, std::shared_ptr<fid_fabric> fabric,
                                                  fi_info& info);
   OfiDomain(FabricMemory& totals, std::shared_ptr<fid_fabric> fabric, OfiPtr<fid_domain> handle,
@@ -47,7 +45,7 @@ class OfiDomain {
   // The pool of a server's local buffers, which have no remote access.
   static std::size_t pooled_size(std::size_t bytes);
   std::unique_ptr<OfiRegistration> take_idle(std::size_t pooled_size);  // null: none
-  // Returns the least recently used buffers that exceed kMaxIdleBytes.
+  // Returns the least recently used buffers that exceed FabricMemory::max_idle_bytes.
   OfiRegistrations keep_idle(std::unique_ptr<OfiRegistration> memory);
   void drop_idle();
 

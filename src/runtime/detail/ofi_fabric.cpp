@@ -117,8 +117,12 @@ class OfiConnectionlessListener final : public FabricListener {
 
 class OfiFabric final : public Fabric {
  public:
-  OfiFabric(UringLoop& loop, Offload& workers, const std::string& provider)
-      : context_{loop, workers, ofi_provider(provider), memory} {}
+  OfiFabric(UringLoop& loop, Offload& workers, const std::string& provider, FabricMemory* totals)
+      : provider_(provider),
+        context_{loop, workers, ofi_provider(provider), totals != nullptr ? *totals : memory} {}
+  std::unique_ptr<Fabric> for_reactor(Env& env) override {
+    return dynamic_cast<UringNetwork&>(env.network()).make_fabric(provider_, &memory);
+  }
   Result<std::unique_ptr<FabricListener>> listen(const std::string& address) override {
     TRY_ASSIGN(const std::string host, ip_host_of(address));
     // libfabric would pick any device, and so open a local cluster to the network.
@@ -141,6 +145,7 @@ class OfiFabric final : public Fabric {
     return listener;
   }
 
+  const std::string provider_;
   OfiContext context_;
 };
 
@@ -180,8 +185,8 @@ bool has_rdma_device() { return ::access("/dev/infiniband", F_OK) == 0 || ::acce
 
 }  // namespace
 
-std::unique_ptr<Fabric> UringNetwork::make_fabric(const std::string& provider) {
-  return std::make_unique<OfiFabric>(loop_, offload_, provider);
+std::unique_ptr<Fabric> UringNetwork::make_fabric(const std::string& provider, FabricMemory* totals) {
+  return std::make_unique<OfiFabric>(loop_, offload_, provider, totals);
 }
 
 }  // namespace detail
@@ -201,6 +206,8 @@ void open_transport(Env& env, const TransportOptions& options) {
   } else {
     transport.options.provider = *usable;
     transport.fabric = dynamic_cast<detail::UringNetwork&>(env.network()).make_fabric(*usable);
+    u64& idle = transport.fabric->memory.max_idle_bytes;  // each further reactor has its own domains
+    idle = std::max<u64>(idle / std::max(reactors_of(env).count() - 1, 1U), 16_MiB);
   }
 }
 

@@ -212,7 +212,7 @@ TEST_P(FabricLinks, AServerKeepsABoundedPoolForAllItsLinks) {
     scope.spawn(read(second.server.get(), other->remote()));
   }
   reactor->run(scope.join());
-  EXPECT_EQ(memory.bytes, detail::OfiDomain::kMaxIdleBytes + 2 * large.size());
+  EXPECT_EQ(memory.bytes, memory.max_idle_bytes + 2 * large.size());
 }
 
 TEST_P(ConnectionlessFabricLinks, ALinkTakesOneAddressOfItsCaller) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/check.h"
+#include "runtime/owner.h"
 
 namespace claudefs::sim {
 
@@ -38,6 +39,24 @@ Task<Result<void>> SimFile::punch_hole(u64 offset, u64 length) {
   return do_punch_hole(state_, offset, length);
 }
 Task<Result<bool>> SimFile::is_at_its_path() { return do_is_at_its_path(state_); }
+
+class SimFile::ForAllReactors final : public SharedFile {
+ public:
+  explicit ForAllReactors(Shared state) : state_(std::move(state)) {}
+  Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
+    Owner(env).check();
+    return do_read(state_, offset, into);
+  }
+  Task<Result<void>> write_at(Env& env, u64 offset, std::vector<Buffer> pieces,
+                              BlockDevice::WriteOptions /*options*/) const override {
+    Owner(env).check();
+    return do_write(state_, offset, std::move(pieces));
+  }
+
+ private:
+  Shared state_;
+};
+SharedFilePtr SimFile::share() { return std::make_shared<ForAllReactors>(state_); }
 
 Result<void> SimFile::State::check_space(u64 offset, u64 end) const {
   if (!writable) return fail(Errc::not_permitted, path + " is open for reading only");

@@ -2,11 +2,12 @@
 #pragma once
 
 #include "runtime/direct_file.h"
+#include "runtime/shared_file.h"
 #include "sim/detail/sim_disk.h"
 
 namespace claudefs::sim {
 
-class SimFile final : public runtime::File, public runtime::DirectFile {
+class SimFile final : public runtime::File, public runtime::DirectFile, public runtime::ShareableFile {
  public:
   SimFile(Node& node, SimDisk& disk, std::shared_ptr<SimInode> inode, std::string path, bool writable)
       : state_(new State{node, disk, std::move(inode), std::move(path), writable}) {}
@@ -22,8 +23,10 @@ class SimFile final : public runtime::File, public runtime::DirectFile {
   runtime::Task<Result<void>> allocate_range(u64 offset, u64 length) override;
   runtime::Task<Result<void>> punch_hole(u64 offset, u64 length) override;
   runtime::Task<Result<bool>> is_at_its_path() override;
+  runtime::SharedFilePtr share() override;
 
  private:
+  class ForAllReactors;
   struct State {
     Node& node;
     SimDisk& disk;

@@ -56,6 +56,17 @@ u32 ArenaFiles::end_of_units(u32 unit) const {
   return unit / kUnitsPerArena * kUnitsPerArena + (arena == arenas_.end() ? 0 : arena->second.units);
 }
 
+void ArenaFiles::set_file(u32 number, std::shared_ptr<File> file) {
+  Arena& arena = arenas_[number];
+  arena.file = std::move(file);
+  arena.shared = runtime::share(*arena.file);
+  readers_->change_files([&](SharedStrips::Files& files) {
+    files.units_per_file = kUnitsPerArena;
+    files.offset_of_unit = place_of_unit;
+    files.by_number[number] = arena.shared;
+  });
+}
+
 Task<Result<std::shared_ptr<File>>> ArenaFiles::open_file(u32 number, OpenMode mode) {
   std::shared_ptr<File> file = co_await env_.disk().open(path_of(number), mode);
   (void)co_await as_direct(*file).go_direct().result();  // the page cache is only slower
@@ -78,7 +89,7 @@ Task<Result<void>> ArenaFiles::open() {
       log::warn("store", "not a shard", {log::kv("file", directory_ + "/" + name)});
     if (!number) continue;
     Arena& arena = arenas_[*number];
-    arena.file = co_await open_file(*number, OpenMode::read_write);
+    set_file(*number, co_await open_file(*number, OpenMode::read_write));
     const u64 bytes = co_await arena.file->size();
     arena.units = arena_units(bytes);
     // The check does not read a table without units. Its entries must not count once the file grows again.
@@ -132,7 +143,7 @@ Task<Result<Run>> ArenaFiles::grow(u32 least) {
   if (number == kArenasMax) co_return fail(Errc::unsupported, directory_ + " has all its units");
   if (!arenas_.contains(number)) {
     std::shared_ptr<File> file = co_await create_file(number, OpenMode::create);
-    arenas_[number].file = std::move(file);
+    set_file(number, std::move(file));
   }
   Arena& arena = arenas_.at(number);
   const runtime::DiskSpace space = co_await env_.disk().space(directory_);
@@ -176,10 +187,19 @@ Task<Result<std::size_t>> ArenaFiles::read_at(u64 offset, MutableByteSpan into) 
 }
 
 Task<Result<void>> ArenaFiles::write_at(u64 offset, std::vector<Buffer> pieces) {
+  return write_on(nullptr, offset, std::move(pieces));
+}
+
+Task<Result<void>> ArenaFiles::write_on(runtime::IoReactor* writer, u64 offset, std::vector<Buffer> pieces) {
   Arena& arena = arenas_.at(arena_at(offset));
   co_await check_size(arena);
   const std::shared_ptr<File> file = arena.file;
-  co_await file->write_at(offset_in_arena(offset), std::move(pieces));
+  const u64 within = offset_in_arena(offset);
+  Task<Result<void>> write =
+      writer != nullptr && arena.shared
+          ? detail::write_on(env_, *writer, arena.shared, within, std::move(pieces), {})
+          : file->write_at(within, std::move(pieces));
+  co_await std::move(write);
   arena.is_dirty = true;
   co_return Result<void>();
 }
@@ -239,7 +259,7 @@ Task<Result<std::vector<Run>>> ArenaFiles::lost_units() {
       if (!created)
         co_return fail(created.error().code,
                        fmt::format("{} was deleted or replaced: {}", path_of(number), created.error().text));
-      arena.file = std::move(*created);
+      set_file(number, std::move(*created));
       arena.is_deleted = false;
     }
     arena.is_restoring = true;

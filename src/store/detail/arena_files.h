@@ -9,6 +9,7 @@
 #include "runtime/direct_file.h"
 #include "runtime/env.h"
 #include "store/detail/free_units.h"
+#include "store/detail/shared_strips.h"
 
 namespace claudefs::store::detail {
 
@@ -18,7 +19,8 @@ inline constexpr u32 kUnitsPerArena = kGroupsPerArena * kUnitsPerGroup;
 // Only one of prepare(), grow(), lost_units() and restore_sizes() may run at a time.
 class ArenaFiles final : public runtime::File, public runtime::DirectFile {
  public:
-  ArenaFiles(runtime::Env& env, std::string directory) : env_(env), directory_(std::move(directory)) {}
+  ArenaFiles(runtime::Env& env, std::string directory, std::shared_ptr<SharedStrips> readers)
+      : env_(env), directory_(std::move(directory)), readers_(std::move(readers)) {}
 
   // Opens the existing files and makes them durable.
   runtime::Task<Result<void>> open();
@@ -45,6 +47,8 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
   // Errors: not_found if the file was truncated.
   runtime::Task<Result<std::size_t>> read_at(u64 offset, MutableByteSpan into) override;
   runtime::Task<Result<void>> write_at(u64 offset, std::vector<Buffer> pieces) override;
+  // The same on the ring of `writer`, unless that is null.
+  runtime::Task<Result<void>> write_on(runtime::IoReactor* writer, u64 offset, std::vector<Buffer> pieces);
   runtime::Task<Result<void>> flush() override;  // of the files that were written
   runtime::Task<Result<void>> discard(u64 offset, u64 length) override;
   // Gives a full file system the few blocks that it may need to free others.
@@ -53,6 +57,7 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
  private:
   struct Arena {
     std::shared_ptr<runtime::File> file;  // requests keep it open if it is replaced
+    runtime::SharedFilePtr shared;        // the same file; may be null
     u32 units = 0;
     bool is_dirty = false;
     bool is_deleted = false;
@@ -60,6 +65,7 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
     bool is_restoring = false;        // lost_units() has reported that
   };
   std::string path_of(u32 number) const;
+  void set_file(u32 number, std::shared_ptr<runtime::File> file);
   runtime::Task<Result<std::shared_ptr<runtime::File>>> open_file(u32 number, runtime::OpenMode mode);
   runtime::Task<Result<std::shared_ptr<runtime::File>>> create_file(u32 number, runtime::OpenMode mode);
   runtime::Task<Result<void>> test_file_system();
@@ -77,6 +83,7 @@ class ArenaFiles final : public runtime::File, public runtime::DirectFile {
 
   runtime::Env& env_;
   std::string directory_;
+  const std::shared_ptr<SharedStrips> readers_;
   std::map<u32, Arena> arenas_;  // by number; none is ever erased
   bool is_suitable_ = true;
   bool has_ballast_ = false;

@@ -20,7 +20,8 @@ constexpr runtime::Duration kRetryWhenFull = std::chrono::milliseconds(500);
 
 ArenaKeeper::ArenaKeeper(runtime::Env& env, const std::string& directory, const DeviceId& device,
                          StripIndex& index, LostStrip lost)
-    : DeviceKeeper(env, directory, std::make_unique<ArenaFiles>(env, directory), device, index),
+    : DeviceKeeper(env, directory, std::make_unique<ArenaFiles>(env, directory, index.shared()), device,
+                   index),
       files_(static_cast<ArenaFiles&>(file())),
       lost_(std::move(lost)),
       resizing_(env.executor(), 1) {}

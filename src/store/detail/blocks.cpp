@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "runtime/direct_file.h"
+#include "runtime/io_reactor.h"
 #include "store/detail/fixed.h"
 
 namespace claudefs::store::detail {
@@ -55,7 +56,20 @@ std::vector<Buffer> in_blocks(std::vector<Buffer> pieces) {
   return out;
 }
 
-Task<Result<std::size_t>> read_pieces(File& file, u64 (*offset_of_unit)(u32), std::vector<Piece> pieces,
+static Task<Result<void>> write_shared(runtime::IoReactor* here, runtime::SharedFilePtr file, u64 offset,
+                                       std::vector<Buffer> blocks,
+                                       runtime::BlockDevice::WriteOptions options) {
+  co_return co_await file->write_at(here->env(), offset, std::move(blocks), options).result();
+}
+
+Task<Result<void>> write_on(runtime::Env& env, runtime::IoReactor& writer, runtime::SharedFilePtr file,
+                            u64 offset, std::vector<Buffer> blocks,
+                            runtime::BlockDevice::WriteOptions options) {
+  return writer.run(env.executor(),
+                    write_shared(&writer, std::move(file), offset, std::move(blocks), options));
+}
+
+Task<Result<std::size_t>> read_pieces(ReadAt read, u64 (*offset_of_unit)(u32), std::vector<Piece> pieces,
                                       u64 offset, MutableByteSpan into) {
   const u64 end = shard_file_bytes(pieces.front().shard.length);
   if (offset >= end) co_return std::size_t{0};
@@ -67,7 +81,7 @@ Task<Result<std::size_t>> read_pieces(File& file, u64 (*offset_of_unit)(u32), st
     if (into.empty() || offset >= ends) continue;
     const u64 count = std::min<u64>(into.size(), ends - offset);
     const u64 place = offset_of_unit(piece.start) + offset - begins;
-    const std::size_t got = co_await file.read_at(place, into.first(count));
+    const std::size_t got = co_await read(place, into.first(count));
     if (got != count) co_return fail(Errc::io_error, "the device ends early");
     into = into.subspan(count);
     offset += count;

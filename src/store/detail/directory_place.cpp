@@ -29,6 +29,13 @@ class FileImage final : public ShardImage {
   std::unique_ptr<File> file_;
 };
 
+Task<Result<void>> write_strip_file(runtime::Env* env, std::string path, std::vector<Buffer> image) {
+  const std::unique_ptr<File> file = co_await env->disk().open(path, runtime::OpenMode::create);
+  co_await file->write_at(0, std::move(image));
+  if (!CFS_MUTANT(store_shard_skips_flush)) co_await file->flush();
+  co_return Result<void>();
+}
+
 class DirectoryPlace final : public ShardPlace {
  public:
   DirectoryPlace(runtime::Env& env, std::string directory, StripIndex& index, DisplacedStrip displaced)
@@ -46,6 +53,7 @@ class DirectoryPlace final : public ShardPlace {
   DirectoryStats stats() const override { return {.flushes = flushes_ + syncs_.count()}; }
 
   Task<Result<void>> open() override {
+    index_.shared()->change_files([this](SharedStrips::Files& files) { files.directory = root_; });
     co_await env_.disk().make_directory(root_);
     const std::vector<std::string> names = co_await env_.disk().list(root_);
     directories_.insert(names.begin(), names.end());
@@ -68,11 +76,15 @@ class DirectoryPlace final : public ShardPlace {
   double checked_share() const override { return static_cast<double>(checked_) / kStripDirectories; }
 
   // Writes and flushes the bytes under a temporary name, then renames the file.
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime) override {
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions how) override {
     co_await prepare_directory(info.key.segment);
     const std::string directory = directory_of(info.key.segment);
     const std::string temporary = fmt::format("{}/{}{}", directory, own_temporary_, ++temporaries_);
-    auto stored = co_await put_temporary(temporary, std::move(image)).result();
+    Task<Result<void>> write =
+        write_strip_file(how.writer != nullptr ? &how.writer->env() : &env_, temporary, std::move(image));
+    if (how.writer != nullptr) write = how.writer->run(env_.executor(), std::move(write));
+    ++flushes_;
+    auto stored = co_await std::move(write).result();
     if (stored) stored = co_await env_.disk().rename(temporary, path(info)).result();
     if (!stored) {
       (void)co_await env_.disk().remove(temporary).result();
@@ -187,14 +199,6 @@ class DirectoryPlace final : public ShardPlace {
     if (directories_.contains(name)) co_return Result<void>();
     co_await env_.disk().make_directory(root_ + "/" + name);
     directories_.insert(name);
-    co_return Result<void>();
-  }
-
-  Task<Result<void>> put_temporary(std::string temporary, std::vector<Buffer> image) {
-    const std::unique_ptr<File> file = co_await env_.disk().open(temporary, runtime::OpenMode::create);
-    co_await file->write_at(0, std::move(image));
-    ++flushes_;
-    if (!CFS_MUTANT(store_shard_skips_flush)) co_await file->flush();
     co_return Result<void>();
   }
 

@@ -53,7 +53,7 @@ std::vector<Piece> Strip::pieces() const {
 template <class T>
 bool StripIndex::succeeded(const Result<T>& result) const {
   if (!result && status_) {
-    status_ = fail(Errc::io_error, "the strip index failed: " + result.error().text);
+    invalidate({Errc::io_error, "the strip index failed: " + result.error().text});
     log::error("store", "the strip index failed", {log::kv("error", result.error().text)});
   }
   return result.has_value();
@@ -67,13 +67,26 @@ std::optional<Row> StripIndex::load(const std::string& key) const {
   return succeeded(row) ? std::optional(std::move(*row)) : std::nullopt;
 }
 
-StripIndex::StripIndex(Kv& kv, const DeviceId& device) : kv_(kv), prefix_(index_prefix(device)) {
+StripIndex::StripIndex(Kv& kv, const DeviceId& device)
+    : kv_(kv), prefix_(index_prefix(device)), shared_(std::make_shared<SharedStrips>(kv, device)) {
   totals_ = load<Totals>(prefix_ + kTotals).value_or(Totals());
 }
 
 std::optional<Strip> StripIndex::find(const ShardKey& key) const {
-  std::optional<Strip> strip = load<Strip>(prefix_ + kByKey + ordered(key));
-  if (strip) strip->info.key = key;
+  Result<std::optional<Strip>> strip = find_strip(kv_, shared_->device, key);
+  return succeeded(strip) ? std::move(*strip) : std::nullopt;
+}
+
+void StripIndex::invalidate(const Error& why) const {
+  status_ = fail(Errc::io_error, why.text);
+  shared_->close();
+}
+
+Result<std::optional<Strip>> find_strip(const Kv& kv, const DeviceId& device, const ShardKey& key) {
+  TRY_ASSIGN(const std::optional<std::string> row, kv.get(index_prefix(device) + kByKey + ordered(key)));
+  if (!row) return std::nullopt;
+  TRY_ASSIGN(Strip strip, wire::decode<Strip>(as_bytes(*row)));
+  strip.info.key = key;
   return strip;
 }
 
@@ -133,6 +146,7 @@ std::optional<Strip> StripIndex::replace(const ShardKey& key, const Strip* strip
     for (auto& [row, value] : rows_of(*strip)) batch.put(std::move(row), std::move(value));
   }
   commit(std::move(batch));
+  if (old) shared_->outdate(key);
   return old;
 }
 

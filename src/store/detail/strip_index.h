@@ -4,6 +4,7 @@
 
 #include "base/fields.h"
 #include "store/detail/free_units.h"
+#include "store/detail/shared_strips.h"
 #include "store/kv.h"
 #include "store/shard_store.h"
 
@@ -16,6 +17,9 @@ struct Strip {
   std::vector<Piece> pieces() const;
   static auto fields(auto& self) { return field_list(self.info.length, self.sequence, self.runs); }
 };
+
+// Through any view of the index.
+Result<std::optional<Strip>> find_strip(const Kv& kv, const DeviceId& device, const ShardKey& key);
 
 class StripIndex {
  public:
@@ -32,7 +36,8 @@ class StripIndex {
 
   // The first error of the store. After one, results may be incomplete and nothing is changed.
   Result<void> status() const { return status_; }
-  void invalidate(const Error& why) { status_ = fail(Errc::io_error, why.text); }  // the disk has failed
+  const std::shared_ptr<SharedStrips>& shared() const { return shared_; }
+  void invalidate(const Error& why) const;  // the disk has failed
   const Totals& totals() const { return totals_; }
   std::optional<Strip> find(const ShardKey& key) const;
   std::vector<ShardInfo> list(std::optional<ShardKey> after, std::size_t count) const;
@@ -58,6 +63,7 @@ class StripIndex {
 
   Kv& kv_;
   std::string prefix_;
+  const std::shared_ptr<SharedStrips> shared_;
   Totals totals_;
   mutable Result<void> status_;
 };

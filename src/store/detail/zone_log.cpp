@@ -248,7 +248,7 @@ std::vector<Strip> ZoneLog::next_to_move(Zone& zone) {
 Task<Result<Buffer>> ZoneLog::read_to_move(Strip strip) {
   Buffer image = aligned_zeros(zoned_offset(units_of_shard(strip.info.length)));
   const auto got =
-      co_await read_pieces(*file_, zoned_offset, strip.pieces(), 0, image.mutable_span()).result();
+      co_await read_pieces(reader_of(*file_), zoned_offset, strip.pieces(), 0, image.mutable_span()).result();
   if (got && check_shard_file(strip.info, image.span().first(*got))) co_return image;
   for (const Piece& piece : strip.pieces())
     for (u32 i = 0; i < piece.count; ++i)

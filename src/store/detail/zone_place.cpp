@@ -23,7 +23,8 @@ class ZoneImage final : public ShardImage {
       const Strip strip = strip_;  // another read may follow it meanwhile
       const u64 resets = resets_;
       Result<std::size_t> got =
-          co_await read_pieces(zones_->file(), zoned_offset, strip.pieces(), offset, into).result();
+          co_await read_pieces(reader_of(zones_->file()), zoned_offset, strip.pieces(), offset, into)
+              .result();
       if (zones_->resets_under(strip) == resets || CFS_MUTANT(store_zone_read_ignores_reset)) co_return got;
     }
   }
@@ -53,7 +54,13 @@ class ZonePlace final : public ShardPlace {
   std::string name_of(const ShardInfo& info) const override {
     return fmt::format("{}, {}", name(), shard_file_name(info));
   }
-  Task<Result<void>> open() override { return zones_->open(); }
+  Task<Result<void>> open() override {
+    zones_->index().shared()->change_files([this](SharedStrips::Files& files) {
+      files.offset_of_unit = zoned_offset;
+      files.by_number[0] = runtime::share(zones_->file());
+    });
+    return zones_->open();
+  }
   Task<Result<void>> check() override {
     co_await zones_->recover();
     background_.spawn(zones_->run());
@@ -63,7 +70,8 @@ class ZonePlace final : public ShardPlace {
   u64 bytes_of(u32 length) const override { return zoned_offset(units_of_shard(length)); }
   u64 bytes_most() const override { return zones_->capacity_bytes(); }
 
-  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, runtime::Lifetime) override {
+  // The log orders all appends, so its own reactor submits them.
+  Task<Result<void>> put(ShardInfo info, std::vector<Buffer> image, PutOptions) override {
     const ZoneLogPtr zones = zones_;
     co_return co_await zones->put(info, std::move(image)).result();
   }

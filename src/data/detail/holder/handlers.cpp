@@ -156,49 +156,59 @@ Handlers::Answer<SealFromJournal> Handlers::seal_from_journal(SealFromJournal me
   co_return reply_of<SealFromJournal>({held.length, encrypted});
 }
 
-Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request request) {
+Result<store::PreparedStrip> prepare_shard_write(const ShardWrite& message, const Request& request) {
   if (request.payload.empty() || request.payload.size() > kShardMax)
-    co_return fail(Errc::invalid_argument, fmt::format("a shard of {} bytes", request.payload.size()));
+    return fail(Errc::invalid_argument, fmt::format("a shard of {} bytes", request.payload.size()));
+  return store::PreparedStrip::of(message.key, std::vector(1, request.payload), request.peer != NodeId{});
+}
+
+Handlers::Answer<ShardWrite> Handlers::shard_write(ShardWrite message, Request request) {
+  store::PreparedStrip strip = co_await prepare_shard_write(message, request);
+  co_return co_await write_prepared(message, std::move(request), std::move(strip)).result();
+}
+
+Handlers::Answer<ShardWrite> Handlers::write_prepared(ShardWrite message, Request request,
+                                                      store::PreparedStrip strip) {
   note_traffic(request);
   co_await check_disk();
   co_await admit(request, message.writer);
   const SpaceLedger::InFlight in_flight(space_, request.payload.size());
-  std::vector<Buffer> pieces;
-  pieces.push_back(std::move(request.payload));
-  const auto write = request.peer == NodeId{} ? &store::ShardStore::write : &store::ShardStore::rewrite;
-  Result<void> done = co_await (shards_.*write)(message.key, std::move(pieces)).result();
+  Result<void> done = co_await shards_.write_prepared(std::move(strip)).result();
   if (!done) co_return fail(shard_disk_.note_write(std::move(done.error())));
   bad_.erase(message.key);
   co_return reply_of<ShardWrite>();
 }
 
-Task<Result<Buffer>> Handlers::read_ranges(ShardRead message) {
-  const auto read = message.skip_checksums ? &store::ShardStore::read_unverified : &store::ShardStore::read;
+Task<Result<Buffer>> read_shard_ranges(runtime::Env* env, ReadRange read, ShardRead message) {
+  if (u64{message.offset} + message.length > kShardMax ||
+      u64{message.second_offset} + message.second_length > kShardMax)
+    co_return fail(Errc::out_of_range, "read past the end of a shard");
   if (message.may_be_trimmed()) {
-    const Buffer behind = co_await (shards_.*read)(message.key, message.second_offset, message.second_length);
+    const Buffer behind = co_await read(message.second_offset, message.second_length);
     codec::ByteRange range{0, message.length};
     if (const auto layout = codec::find_piece_proof(message.length, behind))
       range = layout->stored_range({message.part_offset, message.part_length}).value_or(range);
-    const Buffer pieces = co_await (shards_.*read)(message.key, message.offset + range.offset, range.length);
+    const Buffer pieces = co_await read(message.offset + range.offset, range.length);
     co_return Buffer::join(std::vector{pieces, behind});
   }
-  Task<Result<Buffer>> first = (shards_.*read)(message.key, message.offset, message.length);
+  Task<Result<Buffer>> first = read(message.offset, message.length);
   if (message.second_length == 0) co_return co_await std::move(first).result();
   std::vector<Task<Result<Buffer>>> reads;
   reads.push_back(std::move(first));
-  reads.push_back((shards_.*read)(message.key, message.second_offset, message.second_length));
+  reads.push_back(read(message.second_offset, message.second_length));
   std::vector<Buffer> ranges;
-  for (Result<Buffer>& range : co_await runtime::join_all(env_.executor(), std::move(reads)))
+  for (Result<Buffer>& range : co_await runtime::join_all(env->executor(), std::move(reads)))
     ranges.push_back(co_await std::move(range));
   co_return Buffer::join(ranges);
 }
 
 Handlers::Answer<ShardRead> Handlers::shard_read(ShardRead message, Request request) {
-  if (u64{message.offset} + message.length > kShardMax ||
-      u64{message.second_offset} + message.second_length > kShardMax)
-    co_return fail(Errc::out_of_range, "read past the end of a shard");
   note_traffic(request);
-  Result<Buffer> bytes = co_await read_ranges(message).result();
+  const ReadRange read = [this, message](u32 offset, u32 length) {
+    return message.skip_checksums ? shards_.read_unverified(message.key, offset, length)
+                                  : shards_.read(message.key, offset, length);
+  };
+  Result<Buffer> bytes = co_await read_shard_ranges(&env_, read, message).result();
   if (!bytes && bytes.error().code == Errc::not_found) (void)co_await note_if_missing(message.key);
   const bool failed = !bytes && bytes.error().code == Errc::io_error;
   const bool damaged = !bytes && bytes.error().code == Errc::corrupt;

@@ -14,6 +14,11 @@
 
 namespace claudefs::data {
 
+// The parts of a strip request that need nothing of the node's state.
+Result<store::PreparedStrip> prepare_shard_write(const ShardWrite& message, const net::Request& request);
+using ReadRange = std::function<runtime::Task<Result<Buffer>>(u32 offset, u32 length)>;
+runtime::Task<Result<Buffer>> read_shard_ranges(runtime::Env* env, ReadRange read, ShardRead message);
+
 class Handlers {
  public:
   struct Parts {
@@ -36,9 +41,12 @@ class Handlers {
   runtime::Task<Result<void>> remove(store::ShardKey key);
   const SpaceLedger& space() const { return space_; }
 
- private:
   template <class M>
   using Answer = runtime::Task<Result<net::TypedReply<typename M::Reply>>>;
+  Answer<ShardWrite> write_prepared(ShardWrite message, net::Request request, store::PreparedStrip strip);
+  Answer<ShardRead> shard_read(ShardRead message, net::Request request);
+
+ private:
   template <class M>
   void on(Answer<M> (Handlers::*handler)(M, net::Request),
           net::Subject::Kind least = net::Subject::Kind::admin);
@@ -47,8 +55,6 @@ class Handlers {
   Answer<JournalDrop> journal_drop(JournalDrop message, net::Request request);
   Answer<SealFromJournal> seal_from_journal(SealFromJournal message, net::Request request);
   Answer<ShardWrite> shard_write(ShardWrite message, net::Request request);
-  runtime::Task<Result<Buffer>> read_ranges(ShardRead message);
-  Answer<ShardRead> shard_read(ShardRead message, net::Request request);
   Answer<ShardRemove> shard_remove(ShardRemove message, net::Request request);
   Answer<ShardHolds> shard_holds(ShardHolds message, net::Request request);
   Answer<ReserveSpace> reserve_space(ReserveSpace message, net::Request request);

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "base/mutant.h"
+#include "base/pieces.h"
 #include "base/probe.h"
 #include "data/detail/holder/disk_health.h"
 
@@ -46,22 +47,22 @@ class ShardDisksImpl final : public ShardDisks {
   }
 
   Task<Result<void>> write(ShardKey key, std::vector<Buffer> data) override {
-    return write_as(&ShardStore::write, key, std::move(data));
+    return write_prepared(store::PreparedStrip::of(key, std::move(data), false));
   }
   Task<Result<void>> rewrite(ShardKey key, std::vector<Buffer> data) override {
-    return write_as(&ShardStore::rewrite, key, std::move(data));
+    return write_prepared(store::PreparedStrip::of(key, std::move(data), true));
   }
-  Task<Result<void>> write_as(decltype(&ShardStore::write) method, ShardKey key, std::vector<Buffer> data) {
-    u64 bytes = 0;
-    for (const Buffer& piece : data) bytes += piece.size();
+  Task<Result<void>> write_prepared(store::PreparedStrip strip) override {
+    const u64 bytes = size_of_pieces(strip.data);
     std::optional<Error> full, failed;
-    for (One* disk : in_order_for(key)) {
+    for (One* disk : in_order_for(strip.key)) {
       if (!disk->health.sound()) continue;  // since the order was made
       const UnderWay under_way(disk->under_way, bytes);
-      Result<void> written = co_await (*disk->shards.*method)(key, data).result();
+      Result<void> written = co_await disk->shards->write_prepared(strip).result();
       if (written) co_return written;
       Error error = disk->health.note_write(std::move(written.error()));
       if (!disk->health.sound()) {
+        disk->shards->stop_sharing();
         CFS_PROBE(data_write_to_other_disk, "a shard goes to another disk of the node, because one fails");
         failed = std::move(error);
       } else if (error.code == Errc::no_space) {
@@ -88,6 +89,7 @@ class ShardDisksImpl final : public ShardDisks {
       Result<Buffer> bytes = co_await (*disk->shards.*method)(key, offset, length).result();
       if (bytes) co_return bytes;
       disk->health.note_read(bytes.error());
+      if (!disk->health.sound()) disk->shards->stop_sharing();
       error = std::move(bytes.error());
     }
     co_return fail(status ? error : status.error());
@@ -160,6 +162,14 @@ class ShardDisksImpl final : public ShardDisks {
       sum.losses += stats.losses;
     }
     return sum;
+  }
+  std::vector<std::shared_ptr<store::SharedStrips>> shared() const override {
+    std::vector<std::shared_ptr<store::SharedStrips>> out;
+    for (const auto& disk : disks_) std::ranges::copy(disk->shards->shared(), std::back_inserter(out));
+    return out;
+  }
+  void stop_sharing() override {
+    for (const auto& disk : disks_) disk->shards->stop_sharing();
   }
   Task<void> stop() override {
     for (const auto& disk : disks_) co_await disk->shards->stop();

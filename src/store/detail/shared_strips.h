@@ -1,0 +1,60 @@
+// What the owner of one disk's strips shares with the readers on other reactors.
+//
+// These pin nothing. A reader takes the key's version, then the index row and the bytes, and accepts them if
+// the version is still the same. The owner raises it after it has changed the row, and before the space can
+// be reused.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <map>
+
+#include "runtime/published.h"
+#include "runtime/shared_file.h"
+#include "store/shard_store.h"
+
+namespace claudefs::store {
+
+class SharedStrips {
+ public:
+  struct Files {
+    std::string directory;  // of strip files
+    u32 units_per_file = ~u32{0};
+    u64 (*offset_of_unit)(u32) = nullptr;  // within a file
+    std::map<u32, runtime::SharedFilePtr> by_number;
+  };
+
+  SharedStrips(Kv& index, const DeviceId& id) : kv(index), device(id) {}
+
+  // For any reactor.
+  Kv& kv;
+  const DeviceId device;
+  runtime::Published<Files> files_reader() const { return files_.reader(); }
+  bool is_readable() const { return state_ == State::readable; }
+  u32 version(const ShardKey& key) const { return versions_[slot_of(key)]; }
+
+  // For the owner.
+  void change_files(const std::function<void(Files&)>& change) {
+    Files next = *files_.get();
+    change(next);
+    files_.publish(std::move(next));
+  }
+  void outdate(const ShardKey& key) { ++versions_[slot_of(key)]; }
+  void open() {  // once the index is checked
+    if (state_ == State::checking) state_ = State::readable;
+  }
+  void close() { state_ = State::closed; }  // for good
+
+ private:
+  enum class State : u8 { checking, readable, closed };
+  static constexpr unsigned kSlotBits = 14;
+  static std::size_t slot_of(const ShardKey& key) {
+    return (key.segment.value ^ u64{key.index} << 32) * 0x9e3779b97f4a7c15 >> (64 - kSlotBits);
+  }
+
+  std::atomic<State> state_ = State::checking;
+  std::array<std::atomic<u32>, 1U << kSlotBits> versions_{};
+  runtime::Published<Files> files_;
+};
+
+}  // namespace claudefs::store
