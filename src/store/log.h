@@ -75,4 +75,7 @@ class Log {
   virtual runtime::Task<void> stop() = 0;
 };
 
+// Like Log::append(), if another thread has computed the CRC-32C of the content.
+runtime::Task<Result<LogPosition>> append_with_crc(Log& log, std::vector<Buffer> content, u32 crc);
+
 }  // namespace claudefs::store
