@@ -19,6 +19,7 @@
 #include "raft/encrypted_log.h"
 #include "store/inspect.h"
 #include "store/journal.h"
+#include "store/kv_uncached.h"
 #include "store/shard_store.h"
 
 namespace claudefs::node {
@@ -191,10 +192,11 @@ runtime::Task<Result<void>> Node::open_stores() {
   if (options_.reads == 1) co_await nodes_->learn(cluster::ToldNodes{{}, net::Birth::first_release});
   co_await founding_->complete(nodes_);
   journal_ = co_await store::Journal::open(env_, directories.journal(), journal_bytes_);
+  if (reactors_.count() > 1) strip_rows_ = store::add_uncached(*kv_, env_);
   const store::StripIndexOptions index{
-      .kv = kv_.get(), .check_wait = options_.index_check_wait, .may_use_arenas = [format = format_] {
-        return *format >= store::kArenaFormat;
-      }};
+      .kv = strip_rows_ ? strip_rows_.get() : kv_.get(),
+      .check_wait = options_.index_check_wait,
+      .may_use_arenas = [format = format_] { return *format >= store::kArenaFormat; }};
   co_return co_await data_disks_->open(journal_bytes_ + kRaftFilesMost * raft_file_bytes_, index).result();
 }
 

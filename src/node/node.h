@@ -161,6 +161,7 @@ class Node {
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
   KeyService keys_{*this};
   std::unique_ptr<store::Kv> kv_;
+  std::unique_ptr<store::Kv> strip_rows_;  // the view of the strip index; null with one reactor
   std::shared_ptr<cluster::NodeList> nodes_;
   std::unique_ptr<store::Journal> journal_;
   std::unique_ptr<DataDisks> data_disks_;

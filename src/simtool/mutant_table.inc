@@ -467,6 +467,7 @@
 {"store_nvme_reuses_during_discard", "store: units are reused while their discard is in flight"},
 {"store_nvme_trusts_atomicity", "store: an atomic table write commits a strip that is not durable"},
 {"store_partner_not_checked", "store: whatever two devices of a node are given go together"},
+{"store_reader_trusts_freed_units", "store: a further reactor returns bytes whose strip was removed during the read"},
 {"store_record_in_plaintext", "store: log records are not encrypted"},
 {"store_replay_reads_cache", "store: a log replays records that only the page cache has"},
 {"store_replay_trusts_names", "store: a log counts on names that a power cut may undo"},

@@ -138,6 +138,7 @@ constexpr UnitTest kUnitTests[] = {
     {"store_zone_", "test_store", "Zones.*", true},
     {"store_trusts_unsynced_superblock", "test_store", "DataDisks.ASuperblockThatWasOpened*", true},
     {"store_trusts_unsynced_shard", "test_store", "*ShardStoreSim*", true},
+    {"store_reader_trusts_freed_units", "test_store", "SimulatedStripReader.ASlowRead*", true},
     {"store_replay_reads_cache", "test_store", "LogCrash.WhatIsReplayedAfterAFailedFlushIsDurable", true},
     {"store_replay_trusts_names", "test_store", "LogCrash.ASpare*", true},
     {"store_formats_unmounted_disk", "test_store", "*ADiskThatIsNotMountedIsLeftAloneUntilItIsReplaced*",

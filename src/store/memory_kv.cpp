@@ -33,6 +33,7 @@ class MemoryView final : public Kv {
   std::unique_ptr<KvIterator> iterate() const override { return whole_.iterate(); }
   runtime::Task<Result<void>> flush() override { return whole_.flush(); }
   u64 disk_bytes() const override { return 0; }
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override { return whole_.add_partition(env); }
   std::unique_ptr<Kv> snapshot() override { return whole_.snapshot(); }
 
  private:

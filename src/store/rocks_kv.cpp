@@ -19,7 +19,7 @@
 #include "runtime/shared_semaphore.h"
 #include "store/detail/rocks_files.h"
 #include "store/inspect.h"
-#include "store/kv_caches.h"
+#include "store/kv_uncached.h"
 #include "store/memory_kv.h"
 
 namespace claudefs::store {
@@ -434,12 +434,13 @@ class RocksKv final : public RocksReader, public Rewritable {
 };
 
 // Rewriting files changes no row, so it may bypass the caches.
-class CachedRocksKv final : public KvWrapper, public Rewritable {
+class CachedRocksKv final : public KvWrapper, public Rewritable, public LayeredKv {
  public:
   CachedRocksKv(std::unique_ptr<Kv> rocks, Rewritable& files)
       : KvWrapper(with_caches(std::move(rocks))), files_(files) {}
   runtime::Task<Result<std::vector<KvFile>>> stale_files() override { return files_.stale_files(); }
   runtime::Task<Result<void>> rewrite(std::string file) override { return files_.rewrite(std::move(file)); }
+  std::unique_ptr<Kv> add_uncached(runtime::Env& env) override { return store::add_uncached(below(), env); }
 
  private:
   Rewritable& files_;

@@ -47,8 +47,8 @@ class SharedStrips;
 
 inline constexpr runtime::Duration kIndexCheckWait = std::chrono::seconds(1);
 struct StripIndexOptions {
-  // Must outlive the store. For a StripReader, its views must see each write at once. nullptr: a new index in
-  // memory.
+  // Must outlive the store. For a StripReader it must have no caches: store/kv_uncached.h. nullptr: a new
+  // index in memory.
   Kv* kv = nullptr;
   DeviceId device{};
   // How long opening waits for the check of an existing index. The rest of it runs in the background.

@@ -23,12 +23,12 @@ def figure(pg: Playground, mount: str, name: str) -> float:
 
 
 def connect(pg: Playground, mount: str, links: int) -> None:
-    """Links open on demand."""
+    """Links open on demand, one from each reactor that moves strips."""
     def linked() -> bool:
         with open(f"{mount}/warm", "wb") as file:
             file.write(os.urandom(3 * MIB))
             os.fsync(file.fileno())
-        return figure(pg, mount, "links") == links
+        return figure(pg, mount, "links") >= links
 
     wait_for(linked, 90, f"{links} RDMA links", 0.5)
 

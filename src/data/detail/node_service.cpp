@@ -7,6 +7,7 @@
 #include "data/detail/background/queues.h"
 #include "data/detail/holder/handlers.h"
 #include "data/detail/holder/scrubber.h"
+#include "data/detail/holder/strip_server.h"
 #include "data/detail/holder/sweeper.h"
 #include "data/detail/index/hooks.h"
 #include "data/detail/index/promises.h"
@@ -293,8 +294,11 @@ DataFigures figures_of(const Core& core) {
 
 class FurtherService final : public LeaderService {
  public:
-  FurtherService(const NodeService::Parts& parts, NodeLimits limits)
-      : limits_(std::move(limits)), core_(std::make_shared<Core>(parts, limits_)) {
+  FurtherService(const NodeService::Parts& parts, NodeLimits limits, net::Dispatcher& dispatcher,
+                 Handlers& main)
+      : limits_(std::move(limits)),
+        core_(std::make_shared<Core>(parts, limits_)),
+        strips_({parts.env, parts.methods, dispatcher, core_->throttle, parts.shards, main}) {
     add_leader_work(parts, core_);
   }
   ~FurtherService() override { core_->background.stopping = true; }
@@ -313,6 +317,7 @@ class FurtherService final : public LeaderService {
  private:
   const NodeLimits limits_;
   CorePtr core_;
+  StripServer strips_;
 };
 
 class NodeServiceImpl final : public NodeService {
@@ -367,8 +372,8 @@ class NodeServiceImpl final : public NodeService {
   bool writers_need_space() const override { return handlers_.space().has_writers() && refuses_writes(); }
   DataFigures figures() const override { return figures_of(*core_); }
   void observe(const cluster::ClusterMap& map) override { core_->watch.observe(map, env_.now()); }
-  std::unique_ptr<LeaderService> extend(Parts parts) override {
-    return std::make_unique<FurtherService>(parts, limits_);
+  std::unique_ptr<LeaderService> extend(Parts parts, net::Dispatcher& dispatcher) override {
+    return std::make_unique<FurtherService>(parts, limits_, dispatcher, handlers_);
   }
   ScrubReply scrub(Scrub message) override {
     if (message.begin) scrubber_.begin_now();

@@ -5,6 +5,7 @@
 #include "net/transfer.h"
 #include "runtime/reactor.h"
 #include "runtime/trace.h"
+#include "sim/fabric.h"
 #include "sim/run.h"
 
 namespace claudefs::net::test {
@@ -163,6 +164,28 @@ TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
     for (unsigned index = 0; index < 4; ++index)
       EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
   }
+}
+
+TEST_F(SimulatedDispatch, RdmaRunsBetweenFurtherReactors) {
+  EXPECT_TRUE(sim::run(world, far, servers->stop()).value());
+  const auto fabric = std::make_shared<sim::FabricSwitch>();
+  for (sim::Node* node : {&near, &far}) sim::attach_fabric(*node, fabric);
+  start(4);
+  near.set_reactors(2);
+  runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
+  const auto sibling = factory_of(*client)->create(second.env());
+  const auto send = [](Client* caller) -> Task<Result<void>> {
+    co_await transfer(*caller, "far:1", EchoTransfer(), 5s, pattern(100'000));
+    co_return Result<void>();
+  };
+  for (int round = 0; round < 4; ++round, world.run_for(1s))
+    EXPECT_TRUE(run(second.run(send(sibling.get()))));
+  const u64 before = runtime::transport_of(far).received_bytes;
+  servers->parts[0]->service.begun = 0;
+  EXPECT_TRUE(run(second.run(send(sibling.get()))));
+  EXPECT_EQ(runtime::transport_of(far).received_bytes - before, 100'000U);
+  EXPECT_EQ(runtime::transport_of(near).links, 1U);
+  EXPECT_EQ(servers->parts[0]->service.begun, 0U);
 }
 
 TEST_F(SimulatedDispatch, ATraceFollowsAForwardedRequest) {

@@ -4,7 +4,7 @@
 #include <set>
 
 #include "base/check.h"
-#include "store/kv_caches.h"
+#include "store/kv_uncached.h"
 #include "store/memory_kv.h"
 
 namespace claudefs::simulator {
@@ -88,13 +88,16 @@ class CheckedIterator final : public store::KvIterator {
   std::unique_ptr<store::KvIterator> cached_, plain_;
 };
 
-class CheckedKv final : public store::KvWrapper {
+class CheckedKv final : public store::KvWrapper, public store::LayeredKv {
  public:
   CheckedKv(std::unique_ptr<store::Kv> cached, const store::Kv& bottom, std::shared_ptr<store::Kv> plain)
       : KvWrapper(std::move(cached)), bottom_(bottom), plain_(std::move(plain)) {}
 
   std::unique_ptr<store::Kv> add_partition(runtime::Env& env) override {
     return std::make_unique<CheckedKv>(below().add_partition(env), bottom_, plain_);
+  }
+  std::unique_ptr<store::Kv> add_uncached(runtime::Env& env) override {
+    return std::make_unique<CheckedKv>(store::add_uncached(below(), env), bottom_, plain_);
   }
   Result<std::optional<std::string>> get(std::string_view key) const override {
     Result<std::optional<std::string>> cached = below().get(key);

@@ -11,11 +11,11 @@
 
 #include "runtime/scope.h"
 #include "runtime/sync.h"
-#include "store/kv.h"
+#include "store/kv_uncached.h"
 
 namespace claudefs::simulator {
 
-class ImageKv final : public store::Kv {
+class ImageKv final : public store::Kv, public store::LayeredKv {
  public:
   // Errors: corrupt (the image fails its check), and those of the disk.
   static runtime::Task<Result<std::unique_ptr<store::Kv>>> open(runtime::Env& env, std::string directory) {
@@ -30,6 +30,10 @@ class ImageKv final : public store::Kv {
   Result<std::optional<std::string>> get(std::string_view key) const override { return memory_->get(key); }
   Result<void> write(const store::KvBatch& batch) override;
   std::unique_ptr<store::Kv> add_partition(runtime::Env& env) override;
+  // What it writes enters the image with the next flush of another view.
+  std::unique_ptr<store::Kv> add_uncached(runtime::Env& env) override {
+    return store::add_uncached(*memory_, env);
+  }
   void set_cached_only(bool only) override { memory_->set_cached_only(only); }
   std::unique_ptr<store::Kv> snapshot() override { return memory_->snapshot(); }
   std::unique_ptr<store::KvIterator> iterate() const override { return memory_->iterate(); }

@@ -1,6 +1,7 @@
 #include "data/detail/holder/strip_server.h"
 
 #include "base/probe.h"
+#include "runtime/reactors.h"
 
 namespace claudefs::data {
 namespace {

@@ -1,0 +1,147 @@
+// Goal: further reactors read and write strips on their own rings, and never return the bytes of another
+// strip.
+#include "store/strip_reader.h"
+
+#include "runtime/disk_stats.h"
+#include "runtime/reactors.h"
+#include "sim/run.h"
+#include "store/kv_uncached.h"
+#include "store/memory_kv.h"
+#include "store/tests/shards_at.h"
+
+namespace claudefs::store {
+namespace strip_reader_test {
+using namespace std::chrono_literals;
+using runtime::Task;
+
+constexpr u32 kLength = 300'000;
+const ShardKey kFirst{SegmentId{1}}, kSecond{SegmentId{2}};
+
+Buffer content_of(ShardKey key) {
+  Buffer out = Buffer::allocate(kLength, 4_KiB);
+  for (u32 i = 0; i < kLength; ++i)
+    out.data()[i] = static_cast<std::byte>(i * 7 + (i >> 12) + key.segment.value);
+  return out;
+}
+
+// A store on the main reactor, and its reader on the second one.
+struct Rig {
+  Task<Result<void>> open(ShardsAt at, Kv* index) {
+    shards = co_await at.open(env, 64_MiB, index);
+    while (shards->is_checking_index()) co_await env.executor().sleep(1ms);
+    co_return co_await second.run(set_reader(true)).result();
+  }
+  Task<Result<void>> close() {
+    co_await second.run(set_reader(false));
+    co_await shards->stop();
+    co_return Result<void>();
+  }
+  Task<Result<void>> set_reader(bool exists) {
+    reader = exists ? StripReader::create(second.env(), *shards) : nullptr;
+    co_return Result<void>();
+  }
+  Task<Result<void>> write(ShardKey key) {
+    PreparedStrip strip = PreparedStrip::of(key, std::vector(1, content_of(key)), false);
+    strip.writer = &second;
+    return shards->write_prepared(std::move(strip));
+  }
+  Task<Result<Buffer>> read(ShardKey key, bool verifies) {
+    return second.run(reader->read(key, 5000, 100'000, verifies));
+  }
+
+  runtime::Env& env;
+  runtime::IoReactor& second = *runtime::reactors_of(env).at(1);
+  std::unique_ptr<ShardStore> shards = nullptr;
+  std::unique_ptr<StripReader> reader = nullptr;
+};
+
+struct StripsOnReactors : ::testing::TestWithParam<Form> {};
+
+TEST_P(StripsOnReactors, AreWrittenReadCheckedAndRemoved) {
+  const TemporaryDirectory directory;
+  const auto reactor = runtime::Reactor::create({.reactors = 2}).value();
+  const ShardsAt at = GetParam() == Form::device ? make_device(directory / "device", 64_MiB)
+                                                 : ShardsAt::of(directory / "strips", GetParam());
+  const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
+  const std::unique_ptr<Kv> index = add_uncached(*kv, reactor->env());
+  Rig rig{reactor->env()};
+  ASSERT_TRUE(run(*reactor, rig.open(at, index.get())));
+  EXPECT_FALSE(run(*reactor, rig.read(kFirst, false)));
+  for (const ShardKey key : {kFirst, kSecond}) ASSERT_TRUE(run(*reactor, rig.write(key)));
+  EXPECT_EQ(runtime::io_reactor_bytes(reactor->env().disk()) >= 2 * u64{kLength}, GetParam() != Form::files);
+  EXPECT_EQ(run(*reactor, rig.shards->read(kFirst, 0, kLength)), content_of(kFirst));
+  for (const bool verifies : {false, true})
+    EXPECT_EQ(run(*reactor, rig.read(kFirst, verifies)), content_of(kFirst).slice(5000, 100'000));
+  EXPECT_TRUE(run(*reactor, index->flush()));  // so that the row is cold
+  EXPECT_EQ(run(*reactor, rig.read(kSecond, true)), content_of(kSecond).slice(5000, 100'000));
+
+  if (GetParam() != Form::files) {
+    flip_bit(at.units_path(), place_on_device(at.units_path(), kSecond, 20'000), 1);
+    EXPECT_EQ(run(*reactor, rig.read(kSecond, true)).error().code, Errc::corrupt);
+  }
+  EXPECT_TRUE(run(*reactor, rig.shards->remove(kFirst)));
+  EXPECT_EQ(run(*reactor, rig.read(kFirst, false)).error().code, Errc::not_found);
+  rig.shards->stop_sharing();
+  EXPECT_FALSE(run(*reactor, rig.read(kSecond, false)));
+  EXPECT_TRUE(run(*reactor, rig.close()));
+}
+
+INSTANTIATE_TEST_SUITE_P(Forms, StripsOnReactors, kForms, name_of_form);
+
+struct SimulatedStripReader : ::testing::Test {
+  SimulatedStripReader() {
+    node.set_reactors(2);
+    rig.emplace(node);
+    EXPECT_TRUE(run(rig->open(ShardsAt::of("/strips", Form::arenas), &kv)));
+    EXPECT_TRUE(run(rig->write(kFirst)));
+  }
+  template <class T>
+  T run(Task<T> task) {
+    return sim::run(world, node, std::move(task)).value();
+  }
+  static Task<void> read_into(Rig* from, std::optional<Result<Buffer>>* out) {
+    *out = co_await from->read(kFirst, false);
+  }
+
+  sim::World world{1};
+  sim::Node& node = world.add_node("a");
+  MemoryKv kv;
+  std::optional<Rig> rig;
+};
+
+TEST_F(SimulatedStripReader, ASlowReadDoesNotReturnWhatHasTakenTheStripsPlace) {
+  const sim::FaultOptions usual = node.disk_faults();
+  node.disk_faults().disk_delay_min = node.disk_faults().disk_delay_max = 20s;
+  std::optional<Result<Buffer>> got;
+  runtime::Scope scope(node.executor());
+  scope.spawn(read_into(&*rig, &got));
+  world.run_for(1s);
+  node.disk_faults() = usual;
+  EXPECT_TRUE(run(rig->shards->remove(kFirst)));
+  world.run_for(5s);
+  EXPECT_TRUE(run(rig->write(kSecond)));
+  EXPECT_FALSE(got);
+  world.run_for(20s);
+  ASSERT_TRUE(got);
+  EXPECT_FALSE(*got);
+}
+
+TEST_F(SimulatedStripReader, NeedsNothingOfTheMainReactorAndItsWritesSurviveACrash) {
+  node.block_reactor(0, 10s);
+  std::optional<Result<Buffer>> got;
+  rig->second.spawn([](StripReader* reader, std::optional<Result<Buffer>>* out) -> Task<void> {
+    *out = co_await reader->read(kFirst, 0, kLength, true);
+  }(rig->reader.get(), &got));
+  world.run_for(1s);
+  EXPECT_EQ(got, content_of(kFirst));
+  node.crash();
+  rig.reset();
+  node.restart();
+  world.run_for(10s);
+  rig.emplace(node);
+  ASSERT_TRUE(run(rig->open(ShardsAt::of("/strips", Form::arenas), &kv)));
+  EXPECT_EQ(run(rig->read(kFirst, true)), content_of(kFirst).slice(5000, 100'000));
+}
+
+}  // namespace strip_reader_test
+}  // namespace claudefs::store
