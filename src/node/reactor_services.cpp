@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "data/messages.h"
 #include "meta/level.h"
 #include "node/node.h"
 #include "node/node_wide_calls.h"
@@ -12,9 +13,19 @@ namespace claudefs::node {
 
 using namespace std::chrono_literals;
 
+// A large strip takes the main connection while its sender's bulk connection opens.
+template <class M>
+static std::optional<net::Partition> route_large_strip(const net::Request& request) {
+  const Result<M> message = wire::decode<M>(request.body);
+  if (!message || message->bulk_bytes(request.payload) < net::kBulkBytes) return std::nullopt;
+  return net::Partition{static_cast<u8>(1 + message->key.segment.value % (net::kPartitions - 1))};
+}
+
 ReactorServices::ReactorServices(NodeReactor& reactor, const Parts& parts)
     : reactor_(reactor), parts_(parts), env_(parts.clock.env()), sight_(parts.sight) {
   create_services(nullptr);
+  reactor.dispatcher->route(data::ShardWrite::kMethod, route_large_strip<data::ShardWrite>);
+  reactor.dispatcher->route(data::ShardRead::kMethod, route_large_strip<data::ShardRead>);
 }
 
 ReactorServices::ReactorServices(NodeReactor& reactor, const Parts& parts, const ReactorServices& main,

@@ -398,7 +398,8 @@ TEST(Arenas, GrowthStopsAtTheEndOfAGroupAndOfAFile) {
   const auto file = rig.run(rig.node.disk().open("arenas/0000.arena", runtime::OpenMode::create)).value();
   ASSERT_TRUE(rig.run(dynamic_cast<runtime::DirectFile&>(*file).allocate_range(
       place_of_unit(kUnitsPerArena - 3), kUnitBytes)));
-  ArenaFiles files(rig.node, "arenas");
+  MemoryKv index;
+  ArenaFiles files(rig.node, "arenas", std::make_shared<SharedStrips>(index, kDevice));
   ASSERT_TRUE(rig.run(files.open()));
   EXPECT_EQ(rig.run(files.grow(5)).value(), detail::Run(kUnitsPerArena - 2, 2));
   EXPECT_EQ(rig.run(files.grow(5)).value().start, kUnitsPerArena);

@@ -110,13 +110,14 @@ struct SimulatedStripReader : ::testing::Test {
 };
 
 TEST_F(SimulatedStripReader, ASlowReadDoesNotReturnWhatHasTakenTheStripsPlace) {
-  const sim::FaultOptions usual = node.disk_faults();
-  node.disk_faults().disk_delay_min = node.disk_faults().disk_delay_max = 20s;
+  sim::FaultOptions slow = node.disk_faults();
+  slow.disk_delay_min = slow.disk_delay_max = 20s;
+  node.set_disk_faults(slow);
   std::optional<Result<Buffer>> got;
   runtime::Scope scope(node.executor());
   scope.spawn(read_into(&*rig, &got));
   world.run_for(1s);
-  node.disk_faults() = usual;
+  node.set_disk_faults({});
   EXPECT_TRUE(run(rig->shards->remove(kFirst)));
   world.run_for(5s);
   EXPECT_TRUE(run(rig->write(kSecond)));
