@@ -6,6 +6,7 @@
 #include "runtime/scope.h"
 #include "sim/run.h"
 #include "store/detail/arena_files.h"
+#include "store/memory_kv.h"
 #include "store/tests/shards_at.h"
 
 namespace claudefs::store::detail {
