@@ -191,6 +191,7 @@ TEST_F(FabricCalls, AnOverdueReadSendsLaterCallsOverTcp) {
 TEST_F(FabricCalls, AServerKnowsAClientsUnusedPathsWhileItIsConnected) {
   caller.fabric.reset();
   caller.unused = {.process = "a mount", .rdma = "no\033library", .kernel_tls = "no module"};
+  client = Client::create(near, identity(0));
   connect();
   ASSERT_EQ(callee.client_reports.size(), 1u);
   EXPECT_EQ(callee.client_reports.begin()->second,
