@@ -5,6 +5,7 @@
 #include "net/transfer.h"
 #include "runtime/reactor.h"
 #include "runtime/trace.h"
+#include "sim/fabric.h"
 #include "sim/run.h"
 
 namespace claudefs::net::test {
@@ -128,7 +129,8 @@ TEST_F(SimulatedDispatch, ACrowdedServerGetsFewConnections) {
 }
 
 TEST_F(SimulatedDispatch, ARestartWithAnotherCountIsFollowed) {
-  for (const auto& [count, expected] : {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
+  for (const auto& [count, expected] :
+       {std::pair{4U, "01231"}, {3U, "01212"}, {2U, "00000"}, {5U, "01234"}}) {
     far.crash();
     servers.reset();
     far.restart();
@@ -155,11 +157,35 @@ TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
     for (int round = 0; round < 12; ++round) {
       if (round == 2)
         for (const auto& part : servers->parts) part->service.begun = 0;
-      for (const auto& each : clients) EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
+      for (const auto& each : clients)
+        EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
       world.run_for(100ms);
     }
-    for (unsigned index = 0; index < 4; ++index) EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+    for (unsigned index = 0; index < 4; ++index)
+      EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
   }
+}
+
+TEST_F(SimulatedDispatch, RdmaRunsBetweenFurtherReactors) {
+  EXPECT_TRUE(sim::run(world, far, servers->stop()).value());
+  const auto fabric = std::make_shared<sim::FabricSwitch>();
+  for (sim::Node* node : {&near, &far}) sim::attach_fabric(*node, fabric);
+  start(4);
+  near.set_reactors(2);
+  runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
+  const auto sibling = factory_of(*client)->create(second.env());
+  const auto send = [](Client* caller) -> Task<Result<void>> {
+    co_await transfer(*caller, "far:1", EchoTransfer(), 5s, pattern(100'000));
+    co_return Result<void>();
+  };
+  for (int round = 0; round < 4; ++round, world.run_for(1s))
+    EXPECT_TRUE(run(second.run(send(sibling.get()))));
+  const u64 before = runtime::transport_of(far).received_bytes;
+  servers->parts[0]->service.begun = 0;
+  EXPECT_TRUE(run(second.run(send(sibling.get()))));
+  EXPECT_EQ(runtime::transport_of(far).received_bytes - before, 100'000U);
+  EXPECT_EQ(runtime::transport_of(near).links, 1U);
+  EXPECT_EQ(servers->parts[0]->service.begun, 0U);
 }
 
 TEST_F(SimulatedDispatch, ATraceFollowsAForwardedRequest) {
@@ -179,7 +205,8 @@ TEST_F(SimulatedDispatch, RenewalRevocationAndRightsHoldOnEveryReactor) {
   const auto issue = [&](u64 number) {
     Credentials out{.certificate = {}, .key = make_key(), .authority = authority.certificate()};
     const Subject subject{.kind = Subject::Kind::client, .node = {}, .client = number, .rights = {}};
-    out.certificate = authority.issue(public_key_of(out.key).value(), subject, {{0}, {INT64_MAX / 2}}).value();
+    out.certificate =
+        authority.issue(public_key_of(out.key).value(), subject, {{0}, {INT64_MAX / 2}}).value();
     return out;
   };
   u64 revoked = 0;
@@ -195,10 +222,9 @@ TEST_F(SimulatedDispatch, RenewalRevocationAndRightsHoldOnEveryReactor) {
   runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
   const auto sibling = factory_of(*client)->create(second.env());
   const auto ask = [&](u16 method, int partition) {
-    return run(reactor_in(second.run(
-        [](Client* caller, u16 m, int p) -> Task<Result<Reply>> {
-          co_return co_await to_partition(*caller, {2}).call("far:1", m, where_body(p), {}, 5s).result();
-        }(sibling.get(), method, partition))));
+    return run(reactor_in(second.run([](Client* caller, u16 m, int p) -> Task<Result<Reply>> {
+      co_return co_await to_partition(*caller, {2}).call("far:1", m, where_body(p), {}, 5s).result();
+    }(sibling.get(), method, partition))));
   };
   EXPECT_EQ(ask(kEverywhere, 0), "2");
   EXPECT_TRUE(ask(kRouted, 3).contains("may not call"));
