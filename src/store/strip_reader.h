@@ -1,5 +1,5 @@
 // Reads strips on a reactor that does not own their store, and without a message to the one that does:
-// docs/architecture/reactors.md#strips.
+// docs/architecture/strip-io.md.
 #pragma once
 
 #include "store/shard_store.h"

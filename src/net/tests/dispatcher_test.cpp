@@ -1,5 +1,6 @@
 // Goal: every request reaches the reactor that serves it, whichever connection it takes.
 // Method: a server on four reactors, in the simulated world, and on real threads with TLS.
+#include "base/tests/with_mutant.h"
 #include "net/detail/server_group.h"
 #include "net/tests/reactor_servers.h"
 #include "net/transfer.h"

@@ -2,6 +2,7 @@
 // strip.
 #include "store/strip_reader.h"
 
+#include "base/tests/with_mutant.h"
 #include "runtime/disk_stats.h"
 #include "runtime/reactors.h"
 #include "sim/run.h"

@@ -1,4 +1,4 @@
-// Serves strip reads and writes on a further reactor: docs/architecture/reactors.md#strips. The main
+// Serves strip reads and writes on a further reactor: docs/architecture/strip-io.md. The main
 // reactor's Handlers admit and commit writes, and judge every read that fails here.
 #pragma once
 
