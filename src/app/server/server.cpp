@@ -148,7 +148,7 @@ MetricsPage::Parts metrics_parts(node::Node& node, const ServerOptions& options,
   const std::string name = node.address_of(options.node);
   const auto collect = [at, &activity, &io, &disk](admin::MetricSet& set) {
     collect_server(*at, set);
-    collect_disk_queues(disk, set);
+    collect_disk_bytes(disk, set);
     activity.collect(set);
     collect_transport(at->env(), set);
     const std::vector<admin::Device> devices = describe_state(*at).devices;

@@ -29,7 +29,7 @@ static void collect_cache_volume(VolumeId volume, const meta::CacheMetrics& cach
   counter("claudefs_kv_evictions_total", "Files evicted for size or TTL.", cache.counters.evictions);
 }
 
-void collect_disk_queues(const runtime::Disk& disk, admin::MetricSet& set) {
+void collect_disk_bytes(const runtime::Disk& disk, admin::MetricSet& set) {
   set.add(admin::MetricKind::counter, "claudefs_io_reactor_disk_bytes_total",
           "Bytes of disk I/O submitted on I/O reactors.",
           static_cast<double>(runtime::io_reactor_bytes(disk)));

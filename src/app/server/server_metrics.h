@@ -7,6 +7,6 @@
 namespace claudefs::app {
 
 void collect_server(node::Node& node, admin::MetricSet& set);
-void collect_disk_queues(const runtime::Disk& disk, admin::MetricSet& set);
+void collect_disk_bytes(const runtime::Disk& disk, admin::MetricSet& set);
 
 }  // namespace claudefs::app
