@@ -16,7 +16,9 @@
 #include "node/key_service.h"
 #include "node/level_keeper.h"
 #include "node/metadata_copier.h"
+#include "node/node_reactors.h"
 #include "node/object_store_keeper.h"
+#include "node/partitions.h"
 #include "qos/service.h"
 #include "raft/host.h"
 #include "site/service.h"
@@ -100,15 +102,18 @@ class Node {
   raft::Host& raft() { return *raft_; }
   const raft::Host& raft() const { return *raft_; }
   meta::OperationTable& operations() { return table_; }
-  meta::ShardService& service() { return *service_; }
+  Partitions& partitions() { return *partitions_; }
+  meta::ShardService& service() {
+    return partitions_->main().shards();
+  }  // the main reactor's: it has shard 0
   const cluster::Membership& membership() const { return *membership_; }
   KeyService& keys() { return keys_; }
-  cluster::Router& router() { return *router_; }  // after start()
-  net::Client& rpc() { return *client_; }         // after start()
+  cluster::Router& router() { return partitions_->main().router(); }  // after start()
+  net::Client& rpc() { return *client_; }                             // after start()
   store::Journal& journal() { return *journal_; }
   store::ShardStore& shards() { return *data_disks_->shards(); }
-  data::NodeService& data() { return *data_; }
-  const qos::Service& qos() const { return *qos_; }
+  data::NodeService& data() const { return partitions_->main().node_data(); }
+  const qos::Service& qos() const { return partitions_->main().qos(); }
   const ObjectStoreKeeper& object_store() const { return *object_store_; }
   const MetadataCopier* copier() const { return copier_.get(); }  // nullptr: it copies nothing
   // The time on which the cluster agrees.
@@ -120,7 +125,8 @@ class Node {
   u32 level() const { return levels_->level(); }
 
  private:
-  net::Identity identity() const;
+  net::Identity identity(const NodeReactor& reactor) const;
+  void publish_view();
   store::Owner owner() const { return {options_.spec.id, options_.self, options_.reads}; }
   runtime::Task<Result<void>> raise_format(u32 format);
   void keep_level();
@@ -133,7 +139,10 @@ class Node {
   runtime::WallTime last_stamp() const;
   runtime::Task<Result<void>> start_services();
   runtime::Task<Result<void>> start_serving();
-  runtime::Task<Result<void>> add_shards();
+  runtime::Task<Result<void>> open_raft();
+  void create_partitions();
+  void add_alerts(std::vector<cluster::Alert>& out);
+  bool is_stuck() const;        // one of its reactors is blocked
   bool is_space_short() const;  // true if shards fill any node that is up
   cluster::Heartbeat heartbeat() const;
   std::vector<data::ScrubFile> files_to_scrub();
@@ -142,7 +151,6 @@ class Node {
   runtime::Env& env_;
   Options options_;
   std::shared_ptr<cluster::AgreedClock> clock_;
-  net::MethodTable methods_;
   meta::OperationTable table_;
   store::Devices devices_;
   u64 fast_total_ = 0;  // 0: there is no fast device
@@ -150,32 +158,28 @@ class Node {
   u64 raft_file_bytes_ = 0;
   const u64 incarnation_;
   const std::shared_ptr<Strangers> strangers_ = std::make_shared<Strangers>();  // shared with connections
-  // Shared with connections, which refuse nodes that do not read it.
   const std::shared_ptr<u32> format_ = std::make_shared<u32>(1);
   KeyService keys_{*this};
   std::unique_ptr<store::Kv> kv_;
+  std::unique_ptr<store::Kv> strip_rows_;  // the view of the strip index; null with one reactor
   std::shared_ptr<cluster::NodeList> nodes_;
-  // The same, once it is open, for connections: they exist before and after it.
-  const std::shared_ptr<std::shared_ptr<cluster::NodeList>> known_nodes_ =
-      std::make_shared<std::shared_ptr<cluster::NodeList>>();
   std::unique_ptr<store::Journal> journal_;
   std::unique_ptr<DataDisks> data_disks_;
-  std::unique_ptr<net::Client> client_;
+  NodeReactors reactors_{env_, [this](const NodeReactor& reactor) { return identity(reactor); }};
+  net::MethodTable& methods_ = reactors_.main().methods;
+  const std::unique_ptr<net::Client>& client_ = reactors_.main().client;
+  const std::unique_ptr<net::Server>& server_ = reactors_.main().server;
   std::unique_ptr<Founding> founding_;
   std::unique_ptr<raft::Host> raft_;
-  std::unique_ptr<cluster::Router> router_;
-  std::unique_ptr<qos::Service> qos_;
-  std::unique_ptr<meta::ShardService> service_;
+  std::unique_ptr<StoreLender> store_lender_;
+  std::unique_ptr<Partitions> partitions_;
   std::unique_ptr<ObjectStoreKeeper> object_store_;
-  std::unique_ptr<data::NodeService> data_;
-  std::shared_ptr<ShardCopier> shard_copier_;  // nullptr: this node uses no object store
-  std::shared_ptr<MetadataCopier> copier_;     // the same
+  std::shared_ptr<MetadataCopier> copier_;  // nullptr: this node uses no object store
   std::unique_ptr<Enroller> enroller_;
   std::unique_ptr<site::Service> sites_;
   std::unique_ptr<DiskWatch> fast_watch_;  // nullptr: there is no fast device
   std::unique_ptr<cluster::Membership> membership_;
   std::shared_ptr<LevelKeeper> levels_;
-  std::unique_ptr<net::Server> server_;
   std::optional<runtime::Scope> background_;
 };
 

@@ -27,7 +27,7 @@ static std::string printable_cause(const std::string& text) {
 }
 
 FabricService::FabricService(Context& context, const std::string& address)
-    : env_(context.env), methods_(*context.methods) {
+    : env_(context.env), dispatcher_(*context.dispatcher) {
   MethodTable& table = context.transport_methods;
   table.on<OpenFabric>(std::bind_front(&FabricService::open, this), Subject::Kind::client);
   table.on<FabricCall>(std::bind_front(&FabricService::serve, this), Subject::Kind::client);
@@ -35,20 +35,23 @@ FabricService::FabricService(Context& context, const std::string& address)
   table.on<ReportUnusedPaths>(std::bind_front(&FabricService::report, this), Subject::Kind::client);
   // With a wildcard, only a connection tells which device to use.
   const bool wildcard = address.starts_with("0.0.0.0:") || address.starts_with("[::]:");
-  if (transport_.fabric && (!wildcard || !transport_.options.address.empty())) (void)listener_for(address);
+  if (fabric_ && !address.empty() && (!wildcard || !transport_.options.address.empty()))
+    (void)listener_for(address);
 }
 
 Result<runtime::FabricListener*> FabricService::listener_for(std::string address) {
   if (const std::string& host = transport_.options.address; !host.empty())
     address = host.contains(':') ? "[" + host + "]:0" : host + ":0";
   if (const auto at = listeners_.find(address); at != listeners_.end()) return at->second.get();
-  auto listener = transport_.fabric->listen(address);
+  auto listener = fabric_->listen(address);
+  const std::lock_guard lock(transport_.lock);
   if (!listener) {
-    if (listeners_.empty() && std::exchange(transport_.why_off, listener.error().text).empty())
+    if (!transport_.has_listened && std::exchange(transport_.why_off, listener.error().text).empty())
       log::warn("rdma", "RDMA is off, using TCP: " + transport_.why_off);
     return fail(listener.error());
   }
   transport_.why_off.clear();
+  transport_.has_listened = true;
   log::info("rdma", "listening", {log::kv("address", (*listener)->address())});
   return (listeners_[address] = std::move(*listener)).get();
 }
@@ -59,8 +62,9 @@ std::shared_ptr<FabricService::Caller> FabricService::caller_of(const Request& r
 }
 
 void FabricService::forget(const Channel& connection) {
-  transport_.client_reports.erase(&connection);
   close_link(connection);
+  const std::lock_guard lock(transport_.lock);
+  transport_.client_reports.erase(&connection);
 }
 
 void FabricService::close_link(const Channel& connection) {
@@ -83,12 +87,12 @@ std::string FabricService::fail_link(Caller& caller, const Error& error) {
 }
 
 FabricService::Answer<OpenFabric> FabricService::open(OpenFabric message, Request request) {
-  if (!transport_.fabric) co_return fail(Errc::unsupported, transport_.why_off);
+  if (!fabric_) co_return fail(Errc::unsupported, transport_.why_off);  // which never changes then
   if (message.provider != transport_.options.provider)
     co_return fail(Errc::unsupported, "its --rdma-provider is " + transport_.options.provider);
   const auto connection = std::dynamic_pointer_cast<Connection>(request.channel.lock());
-  if (!connection || connection->is_bulk()) co_return fail(Errc::unsupported, "RDMA needs a main connection");
-  runtime::FabricListener* const listener = co_await listener_for(connection->local_address());
+  if (!connection) co_return fail(Errc::unsupported, "RDMA needs a connection");
+  runtime::FabricListener* const listener = co_await listener_for(connection->terms().local_address);
   close_link(*connection);
   u64 token = 0;
   env_.random().fill_secret(std::as_writable_bytes(std::span(&token, 1)));
@@ -111,8 +115,10 @@ FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Req
   if (const auto caller = caller_of(request)) {
     const std::string cause = printable_cause(message.cause);
     // Either end may have seen only that the other one closed.
-    if (fail_link(*caller, {Errc::unavailable, cause}) != cause)
+    if (fail_link(*caller, {Errc::unavailable, cause}) != cause) {
+      const std::lock_guard lock(transport_.lock);
       transport_.last_failure = fmt::format("{}: {} (there: {})", caller->name, caller->failure, cause);
+    }
     close_link(*request.channel.lock());
   }
   co_return TypedReply<Empty>();
@@ -121,8 +127,9 @@ FabricService::Answer<CloseFabric> FabricService::close(CloseFabric message, Req
 FabricService::Answer<ReportUnusedPaths> FabricService::report(ReportUnusedPaths message, Request request) {
   const runtime::UnusedPaths& paths = message.paths;
   std::vector<std::string> unused;
+  const std::lock_guard lock(transport_.lock);
   // Many Ethernet cards have an RDMA device that nobody means to use.
-  if (!paths.rdma.empty() && (paths.rdma_requested || (transport_.fabric && transport_.why_off.empty())))
+  if (!paths.rdma.empty() && (paths.rdma_requested || (fabric_ && transport_.why_off.empty())))
     unused.push_back("RDMA: " + printable_cause(paths.rdma));
   if (!paths.kernel_tls.empty()) unused.push_back("kernel TLS: " + printable_cause(paths.kernel_tls));
   const std::shared_ptr<Channel> channel = request.channel.lock();
@@ -162,13 +169,10 @@ Task<Result<TransferSeal>> FabricService::push(Caller* caller, Buffer bytes, run
 }
 
 FabricService::Answer<FabricCall> FabricService::serve(FabricCall message, Request request) {
-  const MethodTable::Row* const row = methods_.find(message.method);
-  if (row == nullptr && message.method != FabricCall::kProbe)
-    co_return fail(Errc::unsupported,
-                   fmt::format("method {:#06x} is not known here; upgrade", message.method));
-  if (row != nullptr && request.from->kind < row->least)
-    co_return fail(Errc::access_denied,
-                   fmt::format("{} may not call method {:#06x}", name_of(*request.from), message.method));
+  const bool is_probe = message.method == FabricCall::kProbe;
+  request.method = message.method;
+  request.body = message.body;
+  if (!is_probe) co_await check_callable(dispatcher_.row_for(request), request);
   if (message.source.length > kMaxFabricBytes)
     co_return fail(Errc::too_big, "the payload is too big for RDMA");
 
@@ -186,11 +190,9 @@ FabricService::Answer<FabricCall> FabricService::serve(FabricCall message, Reque
     co_return out;
   }
 
-  request.method = message.method;
-  request.body = message.body;
   request.payload = *payload;
   Result<Reply> answer = Reply{{}, *payload};
-  if (row != nullptr) answer = co_await row->handler(std::move(request)).result();
+  if (!is_probe) answer = co_await dispatcher_.deliver(dispatcher_.index(), std::move(request)).result();
   reply.handled = true;
   if (!answer) {
     reply.code = answer.error().code;

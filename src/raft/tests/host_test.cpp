@@ -174,6 +174,7 @@ TEST(Host, ABusyGroupKeepsItsLogUntilASnapshotHasCaughtUp) {
 // completely or not at all.
 TEST(Host, SnapshotsSurviveInterruptionsAndDamage) {
   HostCluster cluster(4);
+  cluster.options.balance_every = 0s;  // a new leader would start its snapshot again
   cluster.options.log_file_bytes = 64_KiB;
   cluster.options.log_keep_bytes = 64_KiB;
   cluster.options.cache_bytes = 4_KiB;
@@ -450,7 +451,8 @@ TEST(Host, TooManyProposalsAreToldToWait) {
   cluster.world().run_for(15s);
   // Clients that retry get each command applied exactly once.
   ASSERT_EQ(cluster.leader_of(ShardId{0}), 0);
-  for (int i = 0; i < 60; ++i) cluster.member(0).scope->spawn(cluster.write_patiently(0, ShardId{0}, 3));
+  for (int i = 0; i < 60; ++i)
+    cluster.reactor_of(0, ShardId{0}).scope->spawn(cluster.write_patiently(0, ShardId{0}, 3));
   cluster.world().run_for(5s);
   EXPECT_EQ(cluster.patient(), 180u);
   EXPECT_TRUE(cluster.reach(&HostCluster::converged, 5s));

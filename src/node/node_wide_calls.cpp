@@ -1,0 +1,86 @@
+#include "node/node_wide_calls.h"
+
+#include "base/mutant.h"
+#include "cluster/shard_call.h"
+#include "meta/lease_operations.h"
+#include "meta/session_replies.h"
+#include "qos/messages.h"
+#include "site/service.h"
+#include "runtime/deadline.h"
+
+namespace claudefs::node {
+namespace {
+
+using runtime::Task;
+// Less than a client waits. The partitions of a blocked reactor must not cost the others their leases.
+constexpr runtime::Duration kKeepAliveWithin = std::chrono::seconds(1);
+
+using JoinReplies = Result<Buffer> (*)(const std::vector<Buffer>&);
+
+struct ShardRequestHead {
+  ShardId shard{};
+  static auto fields(auto& self) { return field_list(self.shard); }
+};
+
+Result<Buffer> first_reply(const std::vector<Buffer>& replies) { return replies.front(); }
+
+// A late reactor's part of a keep-alive's reply is empty, so the leases of its shards are not renewed.
+Task<Result<net::Reply>> ask_reactor(NodeReactor* main, unsigned index, net::Request request) {
+  const bool is_keep_alive = request.method == meta::KeepAlive::kMethod;
+  Task<Result<net::Reply>> call = main->dispatcher->forward(index, std::move(request));
+  if (!is_keep_alive) co_return co_await std::move(call).result();
+  Result<net::Reply> reply =
+      co_await runtime::with_deadline(main->env.executor(), main->env.now() + kKeepAliveWithin, std::move(call))
+          .result();
+  if (!reply && reply.error().code == Errc::timed_out) co_return net::Reply();
+  co_return reply;
+}
+
+Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, JoinReplies join,
+                                        const net::MethodTable::Handler* own, net::Request request) {
+  std::vector<Task<Result<net::Reply>>> calls;
+  calls.push_back((*own)(request));
+  if (!CFS_MUTANT(node_answers_without_partitions))
+    for (unsigned index = 1; index < reactors; ++index)
+      calls.push_back(ask_reactor(main, index, request));
+  std::vector<Result<net::Reply>> replies =
+      co_await runtime::join_all(main->env.executor(), std::move(calls));
+  std::vector<Buffer> bodies;
+  for (Result<net::Reply>& reply : replies) {
+    if (!reply) co_return fail(std::move(reply.error()));
+    bodies.push_back(std::move(reply->body));
+  }
+  Buffer joined = co_await join(bodies);
+  co_return net::Reply{std::move(joined), {}};
+}
+
+void gather_method(NodeReactor& main, unsigned reactors, u16 method, JoinReplies join) {
+  if (reactors == 1) return;
+  main.methods.intercept(method,
+                         [&main, reactors, join](const net::MethodTable::Handler& own, net::Request request) {
+                           return gather_replies(&main, reactors, join, &own, std::move(request));
+                         });
+}
+
+}  // namespace
+
+void route_shard_requests(NodeReactor& reactor) {
+  if (runtime::reactors_of(reactor.env).count() == 1) return;
+  reactor.dispatcher->route(cluster::ShardRequest::kMethod,
+                            [](const net::Request& request) -> std::optional<net::Partition> {
+                              const auto head = wire::decode<ShardRequestHead>(request.body);
+                              return head ? std::optional(net::partition_of(head->shard)) : std::nullopt;
+                            });
+}
+
+void gather_node_wide_calls(NodeReactor& main) {
+  const unsigned all = runtime::reactors_of(main.env).count();
+  unsigned with_partitions = 1;
+  while (with_partitions < all && net::runs_partitions(with_partitions, all)) ++with_partitions;
+  gather_method(main, with_partitions, meta::KeepAlive::kMethod, meta::join_keep_alive_replies);
+  gather_method(main, with_partitions, meta::AskSessions::kMethod, meta::join_session_lists);
+  gather_method(main, with_partitions, site::kQueueEndsMethod, site::join_queue_ends);
+  gather_method(main, all, qos::AnnounceRules::kMethod, first_reply);
+}
+
+}  // namespace claudefs::node
