@@ -8,6 +8,7 @@
 
 #include "client/file_system.h"
 #include "client/handover.h"
+#include "cluster/links.h"
 #include "net/rpc.h"
 
 namespace claudefs::client {
@@ -45,11 +46,15 @@ class ClusterMount {
   const FileSystem& files() const { return *files_; }
   const net::Client& rpc() const { return *rpc_; }  // after start()
   net::Client& rpc() { return *rpc_; }
-  cluster::Router& router() { return *router_; }                 // after start()
+  cluster::Router& router() { return *router_; }  // after start()
+  // After start(). Null with fewer than three reactors.
+  const std::shared_ptr<cluster::Links>& links() const { return links_; }
+  net::Stats rpc_stats() const;                                  // of all reactors
   const data::ChunkIo* chunks() const { return chunks_.get(); }  // nullptr before the session is open
 
  private:
   runtime::Task<Result<void>> find_cluster();
+  void disconnect();
 
   // In the order of construction; destroyed in reverse.
   runtime::Env& env_;
@@ -57,6 +62,7 @@ class ClusterMount {
   net::MethodTable pushes_;  // methods that nodes may call on this client
   std::unique_ptr<net::Client> rpc_;
   std::unique_ptr<cluster::Router> router_;
+  std::shared_ptr<cluster::Links> links_;
   std::shared_ptr<data::ChunkIo> chunks_;
   std::unique_ptr<FileSystem> files_;
 };

@@ -7,7 +7,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/detail/node_health.h"
-#include "cluster/shard_call.h"
+#include "cluster/links.h"
 #include "runtime/backoff.h"
 
 namespace claudefs::cluster {
@@ -45,6 +45,7 @@ class RouterImpl final : public Router {
         refreshed_(env.executor()),
         scope_(env.executor()) {}
 
+  void follow(MapSource source) { source_ = std::move(source); }
   const ClusterMap& map() const override { return map_; }
   u16 shard_count() const override { return static_cast<u16>(map_.shards.size()); }
   std::string address_of(NodeId node) const override {
@@ -232,9 +233,18 @@ class RouterImpl final : public Router {
   }
 
   Task<void> fetch_map() {
+    const Result<void> fetched = co_await (source_ ? ask_source() : ask_nodes());
+    refresh_error_ = fetched ? std::nullopt : std::optional(fetched.error());
+    fetched_at_ = env_.now();
+    refreshing_ = false;
+    refreshed_.notify_all();
+  }
+
+  Task<Result<void>> ask_source() { co_return adopt(co_await source_()); }
+
+  Task<Result<void>> ask_nodes() {
     Error last{Errc::unavailable, "no address of any node is known"};
     std::string tried;
-    bool found = false;
     std::vector<std::string> addresses = sources();
     for (std::size_t i = 0; i < addresses.size(); ++i) {
       const std::string address = addresses[i];
@@ -245,24 +255,15 @@ class RouterImpl final : public Router {
         reply = fail(Errc::unavailable, address + " is not a member of the cluster");
       }
       Result<void> taken = reply ? adopt(std::move(reply->message)) : fail(std::move(reply.error()));
-      if (taken) {
-        found = true;
-        break;
-      }
+      if (taken) co_return taken;
       // At the first contact a refusal says more than silence: the cluster file belongs to another cluster. A
       // client that knows the cluster already just waits for it.
       const bool refused = shard_count() == 0 && !is_retryable(last.code);
       if (!refused || !is_retryable(taken.error().code)) last = std::move(taken.error());
       tried += (tried.empty() ? "" : ", ") + address;
     }
-    refresh_error_.reset();
-    if (!found)
-      refresh_error_ =
-          Error{is_retryable(last.code) ? Errc::unavailable : last.code,
-                fmt::format("no node gave the cluster map; asked {}; last: {}", tried, last.to_string())};
-    fetched_at_ = env_.now();
-    refreshing_ = false;
-    refreshed_.notify_all();
+    co_return fail(is_retryable(last.code) ? Errc::unavailable : last.code,
+                   fmt::format("no node gave the cluster map; asked {}; last: {}", tried, last.to_string()));
   }
 
   Result<void> adopt(ClusterMap map) {
@@ -298,6 +299,7 @@ class RouterImpl final : public Router {
   runtime::Env& env_;
   net::Client& client_;
   std::vector<std::string> seeds_;
+  MapSource source_;
   RouterOptions options_;
   ClusterMap map_;
   std::vector<NodeId> leaders_;  // index = shard; 0: unknown
@@ -315,6 +317,13 @@ class RouterImpl final : public Router {
 std::unique_ptr<Router> Router::create(runtime::Env& env, net::Client& client, std::vector<std::string> seeds,
                                        RouterOptions options) {
   return std::make_unique<RouterImpl>(env, client, std::move(seeds), options);
+}
+
+std::unique_ptr<Router> create_follower(runtime::Env& env, net::Client& client, MapSource source,
+                                        RouterOptions options) {
+  auto router = std::make_unique<RouterImpl>(env, client, std::vector<std::string>(), options);
+  router->follow(std::move(source));
+  return router;
 }
 
 }  // namespace claudefs::cluster

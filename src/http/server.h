@@ -29,6 +29,8 @@ struct ServerOptions {
   Limits limits;
   // Told when reading a header fails, as it does after a failed TLS handshake. May be empty.
   std::function<void(const std::string& peer, const Error&)> on_read_error;
+  // From three reactors, the further ones run the connections. The handler stays on the main one.
+  bool uses_all_reactors = false;
 };
 
 using Handler = std::function<runtime::Task<Response>(Request)>;

@@ -16,6 +16,7 @@ namespace claudefs::access::nfs {
 namespace detail {
 class GssCalls;
 struct GssCall;
+class RecordStreams;
 }  // namespace detail
 
 // Hears of connections.
@@ -59,7 +60,8 @@ class RpcServer {
   struct Connection;
   runtime::Task<void> serve_datagrams();
   runtime::Task<void> accept(std::shared_ptr<runtime::Listener> listener);
-  runtime::Task<void> serve_connection(std::shared_ptr<Connection> connection);
+  runtime::Task<void> serve_connection(std::shared_ptr<Connection> connection,
+                                       std::unique_ptr<runtime::Stream> stream);
   runtime::Task<void> read(std::shared_ptr<Connection> connection);
   runtime::Task<void> answer(std::shared_ptr<Connection> connection, Call call,
                              runtime::Semaphore::Permit permit);
@@ -73,6 +75,7 @@ class RpcServer {
   std::vector<Program*> programs_;
   RpcServerOptions options_;
   RpcServerStats stats_;
+  std::unique_ptr<detail::RecordStreams> streams_;
   std::vector<std::shared_ptr<runtime::Listener>> listeners_;
   std::map<u64, std::shared_ptr<Connection>> connections_;  // by number; until their last call has ended
   std::unique_ptr<runtime::DatagramSocket> datagrams_;

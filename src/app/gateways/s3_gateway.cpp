@@ -160,8 +160,8 @@ runtime::Task<Result<void>> listen_for_s3(runtime::Reactor& reactor, const S3Opt
                                           access::s3::Gateway& gateway, S3Volumes& volumes,
                                           MetricsPage& metrics) {
   runtime::Env& env = reactor.env();
-  const http::ServerOptions http_options{options.address, co_await load_s3_tls(options),
-                                         access::s3::kHttpLimits};
+  http::ServerOptions http_options{options.address, co_await load_s3_tls(options), access::s3::kHttpLimits};
+  http_options.uses_all_reactors = true;
   co_await metrics.apply(options.metrics);
   const auto server = co_await http::Server::start(env, http_options,
                                                    std::bind_front(&access::s3::Gateway::handle, &gateway));

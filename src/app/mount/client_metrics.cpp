@@ -57,17 +57,16 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
           leases.answered_here);
   counter("claudefs_range_lease_writes_total",
           "Writes to shared files that were buffered under range leases.", leases.range_writes);
-  counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.",
-          client.rpc().stats().bulk_bytes);
+  const net::Stats rpc = client.rpc_stats();
+  counter("claudefs_io_reactor_bytes_total", "Bytes that I/O reactors sent or received.", rpc.bulk_bytes);
   counter("claudefs_tls_bypassed_bytes_total", "Bytes of encrypted strips sent or received outside TLS.",
-          client.rpc().stats().bypassed_bytes);
+          rpc.bypassed_bytes);
   counter("claudefs_sessions_lost_total", "Sessions that expired under this client.", leases.sessions_lost);
   const client::PrefetchStats prefetch = client.files().prefetch_stats();
   counter("claudefs_prefetch_issued_total", "Inodes prefetched for scans.", prefetch.issued);
   counter("claudefs_prefetch_hits_total", "Prefetched inodes that were then accessed.", prefetch.hits);
   counter("claudefs_prefetch_wasted_total", "Prefetched inodes not accessed in time.", prefetch.wasted);
-  counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.",
-          client.rpc().stats().calls_made);
+  counter("claudefs_rpc_calls_total", "Messages to nodes that want an answer.", rpc.calls_made);
   if (disk_cache) add_disk_cache(*disk_cache, counter, gauge);
   if (fuse.passthrough) add_passthrough_metrics(*fuse.passthrough, counter, gauge);
   if (client.chunks() == nullptr) return;

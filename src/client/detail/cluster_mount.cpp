@@ -2,13 +2,26 @@
 
 #include <fmt/format.h>
 
+#include "data/chunk_reactors.h"
+
 namespace claudefs::client {
 
 using namespace std::chrono_literals;
 
 ClusterMount::ClusterMount(runtime::Env& env, Settings settings)
     : env_(env), settings_(std::move(settings)) {}
-ClusterMount::~ClusterMount() = default;
+ClusterMount::~ClusterMount() { disconnect(); }
+
+// In this order: the calls of each must end before the next goes.
+void ClusterMount::disconnect() {
+  files_.reset();
+  chunks_.reset();
+  if (links_) std::exchange(links_, nullptr)->close();
+  router_.reset();
+  rpc_.reset();
+}
+
+net::Stats ClusterMount::rpc_stats() const { return links_ ? links_->stats() : rpc_->stats(); }
 
 runtime::Task<Result<void>> ClusterMount::find_cluster() {
   const runtime::Instant deadline = env_.now() + settings_.connect_within;
@@ -26,12 +39,7 @@ runtime::Task<Result<void>> ClusterMount::find_cluster() {
 }
 
 runtime::Task<Result<void>> ClusterMount::start() {
-  // A start that failed may have left these. Destroy them in this order: the calls of each must end before
-  // the next goes.
-  files_.reset();
-  chunks_.reset();
-  router_.reset();
-  rpc_.reset();
+  disconnect();  // a start may have failed
   pushes_ = {};
   rpc_ = net::Client::create(env_, settings_.identity, &pushes_);
   router_ = cluster::Router::create(env_, *rpc_, settings_.seeds, settings_.routing);
@@ -41,9 +49,9 @@ runtime::Task<Result<void>> ClusterMount::start() {
     co_return fail(
         Errc::wrong_cluster,
         "the cluster was restored or recreated after this mount was made: unmount and mount again");
-  ChunkIoFactory over = chunk_io_over(env_, *rpc_, *router_, settings_.chunks);
-  ChunkIoFactory keep = [this, over](SessionId session, codec::DomainKey key) {
-    chunks_ = over(session, key);
+  links_ = cluster::Links::create(env_, *rpc_, *router_, settings_.identity, settings_.routing);
+  ChunkIoFactory keep = [this](SessionId session, codec::DomainKey key) {
+    chunks_ = data::create_spread_chunk_io({env_, *rpc_, *router_, session, key}, settings_.chunks, links_);
     return chunks_;
   };
   FileSystem::Parts parts{env_, *router_, keep, rpc_.get(), &pushes_};
@@ -55,12 +63,15 @@ runtime::Task<Result<void>> ClusterMount::start() {
 
 Result<void> ClusterMount::renew(const net::Credentials& enrolled) {
   settings_.identity.enrolled = std::make_shared<const net::Credentials>(enrolled);
-  return rpc_ ? rpc_->renew(enrolled) : Result<void>();
+  if (rpc_) TRY(rpc_->renew(enrolled));
+  if (links_) links_->renew(enrolled);
+  return {};
 }
 
 void ClusterMount::set_patience(runtime::Duration patience) {
   settings_.patience = patience;
   if (router_) router_->set_give_up_after(patience);
+  if (links_) links_->set_give_up_after(patience);
   if (files_) files_->set_patience(patience);
 }
 
@@ -68,6 +79,7 @@ runtime::Task<Result<void>> ClusterMount::stop() {
   Result<void> flushed;
   set_patience(std::min<runtime::Duration>(settings_.patience, 60s));
   if (files_) flushed = co_await files_->stop().result();
+  if (links_) links_->stop();
   if (rpc_) co_await rpc_->stop();
   co_return flushed;
 }

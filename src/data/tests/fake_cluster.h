@@ -218,6 +218,7 @@ class FakeRouter final : public cluster::Router {
   FakeRouter(runtime::Env& env, std::map<NodeId, std::unique_ptr<FakeNode>>& nodes, MiniShards& shards)
       : env_(env), nodes_(nodes), shards_(shards) {}
   runtime::Task<Result<void>> refresh() override {
+    if (env_.now() < gives_no_map_until) co_return fail(Errc::unavailable, "no node gave the cluster map");
     rebuild();
     co_return Result<void>();
   }
@@ -240,6 +241,7 @@ class FakeRouter final : public cluster::Router {
   std::map<u16, meta::ShardService::Procedure> procedures;  // procedures of the shards' leader
   u32 level = 1;                                            // as the map tells it
   u32 min_client_level = 1;
+  runtime::Instant gives_no_map_until{};
   bool tells_room = false;  // how full the nodes are
   const cluster::ClusterMap& map() const override { return map_; }
   u16 shard_count() const override { return shards_.count(); }

@@ -123,6 +123,17 @@ TEST(Homes, AreNotUsedByAClientWhoseMapIsStale) {
   rig.expect_content(stored, plain);
 }
 
+TEST(Homes, AreNotUsedByAClientThatGetsNoMap) {
+  HomesRig rig;
+  rig.router.min_client_level = 1;
+  rig.router.gives_no_map_until = rig.env.now() + 70s;
+  const std::vector<Buffer> plain = noises(kPart, 20'000, 1);
+  const Result<StoredChunks> unconfirmed = rig.wait(rig.io->store(plain, Source::large_file));
+  ASSERT_FALSE(unconfirmed);
+  EXPECT_EQ(unconfirmed.error().code, Errc::unavailable);
+  for (const StoredChunk& each : rig.write(plain).chunks) EXPECT_FALSE(codec::is_homed(each.ref.hash));
+}
+
 TEST(Homes, ACopyIsFoundWithoutAHook) {
   HomesRig rig;
   for (u64 file = 0; file < 8; ++file) {

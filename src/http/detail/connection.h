@@ -1,6 +1,7 @@
 // One connection: reads requests, calls the handler and writes its responses, one after the other.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <vector>
@@ -11,16 +12,19 @@ namespace claudefs::http::detail {
 
 class Connection {
  public:
-  // `options` and `handler` outlive the connection.
+  // The references outlive it. `waiting_since` is Instant::never() unless it is waiting for bytes of its
+  // peer.
   Connection(runtime::Env& env, std::unique_ptr<runtime::Stream> stream, const ServerOptions& options,
-             const Handler& handler)
-      : env_(env), stream_(std::move(stream)), options_(options), handler_(handler) {}
+             const Handler& handler, std::atomic<runtime::Instant>& waiting_since)
+      : env_(env),
+        stream_(std::move(stream)),
+        options_(options),
+        handler_(handler),
+        waiting_since_(waiting_since) {}
 
   runtime::Task<void> run();
   void close() { stream_->close(); }
   void close_when_idle();
-  // Instant::never() unless it is waiting for bytes of its peer.
-  runtime::Instant waiting_since() const { return waiting_since_; }
 
  private:
   runtime::Task<Result<void>> serve_request();
@@ -40,7 +44,7 @@ class Connection {
   std::unique_ptr<Parser> parser_;  // of the current request
   Result<void> parse_result_;
   std::string input_;  // received, and not parsed yet
-  runtime::Instant waiting_since_ = runtime::Instant::never();
+  std::atomic<runtime::Instant>& waiting_since_;
   runtime::Duration body_timeout_{};  // for the next piece of the request body
   bool handling_ = false;
   bool owes_continue_ = false;

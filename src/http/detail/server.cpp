@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <vector>
 
-#include "http/detail/connection.h"
+#include "http/detail/worker.h"
 #include "runtime/accept.h"
-#include "runtime/scope.h"
 
 namespace claudefs::http {
 namespace {
+
+using detail::TicketPtr;
+using detail::Worker;
 
 class ServerImpl final : public Server {
  public:
@@ -17,20 +19,20 @@ class ServerImpl final : public Server {
       : env_(env),
         listener_(std::move(listener)),
         options_(std::move(options)),
-        handler_(std::move(handler)),
+        main_(env, options_, std::move(handler)),
         scope_(env.executor()) {
     scope_.spawn(accept_loop());
   }
   void set_tls(std::shared_ptr<const net::TlsServer> tls) override {
     if (tls == options_.tls) return;
     options_.tls = std::move(tls);
-    for (detail::Connection* connection : open_) connection->close_when_idle();
+    for (const TicketPtr& ticket : open_) main_.close(ticket, Worker::When::idle);
   }
   std::string address() const override { return listener_->address(); }
   runtime::Task<void> stop() override {
     scope_.stop_accepting();
     listener_->close();
-    for (detail::Connection* connection : open_) connection->close();
+    for (const TicketPtr& ticket : open_) main_.close(ticket, Worker::When::now);
     co_await scope_.join();
   }
 
@@ -38,29 +40,28 @@ class ServerImpl final : public Server {
   runtime::Task<void> accept_loop() {
     while (auto stream = co_await runtime::accept_next(env_.executor(), *listener_)) {
       if (!scope_.accepting() || (open_.size() >= options_.limits.connections && !evict_one())) continue;
-      if (options_.tls) stream = options_.tls->over(std::move(stream));
       scope_.spawn(serve(std::move(stream)));
     }
   }
   bool evict_one() {
-    const auto oldest = std::ranges::min_element(open_, {}, &detail::Connection::waiting_since);
-    if (oldest == open_.end() || (*oldest)->waiting_since() == runtime::Instant::never()) return false;
-    (*oldest)->close();
+    const auto since = [](const TicketPtr& ticket) { return ticket->waiting_since.load(); };
+    const auto oldest = std::ranges::min_element(open_, {}, since);
+    if (oldest == open_.end() || since(*oldest) == runtime::Instant::never()) return false;
+    main_.close(*oldest, Worker::When::now);
     open_.erase(oldest);
     return true;
   }
   runtime::Task<void> serve(std::unique_ptr<runtime::Stream> stream) {
-    detail::Connection connection(env_, std::move(stream), options_, handler_);
-    open_.push_back(&connection);
-    co_await connection.run();
-    std::erase(open_, &connection);
+    const TicketPtr ticket = open_.emplace_back(std::make_shared<detail::Ticket>());
+    co_await main_.hand_over(ticket, std::move(stream), options_.tls);
+    std::erase(open_, ticket);
   }
 
   runtime::Env& env_;
   const std::unique_ptr<runtime::Listener> listener_;
   ServerOptions options_;
-  const Handler handler_;
-  std::vector<detail::Connection*> open_;
+  Worker main_;
+  std::vector<TicketPtr> open_;
   runtime::Scope scope_;
 };
 

@@ -33,7 +33,7 @@ Task<Response> handle(Request request) {
   co_return response;
 }
 
-struct HttpServer : ::testing::Test {
+struct HttpServer : ::testing::TestWithParam<unsigned> {  // by the number of reactors
   struct Peer {
     std::unique_ptr<runtime::Stream> stream;
     std::string received;
@@ -60,20 +60,33 @@ struct HttpServer : ::testing::Test {
   static std::string ok(const std::string& body) {
     return "HTTP/1.1 200 OK\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body;
   }
+  std::unique_ptr<Server> start(Limits limits) {
+    machine.set_reactors(GetParam());
+    return Server::start(machine, {.address = "server:80", .limits = limits, .uses_all_reactors = true},
+                         handle)
+        .value();
+  }
   void TearDown() override { EXPECT_TRUE(sim::run(world, machine, server->stop(), 1s)); }
 
   sim::World world{1};
   sim::Node& machine = world.add_node("server");
   sim::Node& client = world.add_node("client");
-  std::unique_ptr<Server> server =
-      Server::start(machine,
-                    {"server:80", nullptr, {.connections = 3, .header_bytes = 200, .body_bytes = 20}}, handle)
-          .value();
+  std::unique_ptr<Server> server = start({.connections = 3, .header_bytes = 200, .body_bytes = 20});
   std::deque<Peer> peers;
   runtime::Scope readers{client.executor()};
 };
+INSTANTIATE_TEST_SUITE_P(Reactors, HttpServer, ::testing::Values(1u, 3u));
 
-TEST_F(HttpServer, AnswersPipelinedRequestsInOrderUntilAskedToClose) {
+TEST_P(HttpServer, ABlockedReactorHoldsUpOnlyItsConnections) {
+  Peer &first = connect(), &second = connect();
+  machine.block_reactor(GetParam() - 1, 1s);
+  EXPECT_EQ(exchange(first, "GET /a HTTP/1.1\r\n\r\n"), GetParam() == 1 ? "" : ok("/a"));
+  EXPECT_EQ(exchange(second, "GET /b HTTP/1.1\r\n\r\n"), "");
+  world.run_for(1s);
+  EXPECT_EQ(second.received, ok("/b"));
+}
+
+TEST_P(HttpServer, AnswersPipelinedRequestsInOrderUntilAskedToClose) {
   Peer& peer = connect();
   EXPECT_EQ(exchange(peer, "GET /a HTTP/1.1\r\n\r\nPUT /echo HTTP/1.1\r\nContent-Length: 2\r\n\r\nhiGET /b"),
             ok("/a") + ok("hi"));
@@ -84,7 +97,7 @@ TEST_F(HttpServer, AnswersPipelinedRequestsInOrderUntilAskedToClose) {
   EXPECT_TRUE(peer.closed);
 }
 
-TEST_F(HttpServer, ReadsAChunkedBodyAfterContinue) {
+TEST_P(HttpServer, ReadsAChunkedBodyAfterContinue) {
   Peer& peer = connect();
   EXPECT_EQ(
       exchange(peer, "PUT /echo HTTP/1.1\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n"),
@@ -95,14 +108,14 @@ TEST_F(HttpServer, ReadsAChunkedBodyAfterContinue) {
   EXPECT_EQ(response, ok("abcde"));
 }
 
-TEST_F(HttpServer, ReadsAnEmptyChunkedBodyInPieces) {
+TEST_P(HttpServer, ReadsAnEmptyChunkedBodyInPieces) {
   Peer& peer = connect();
   exchange(peer, "PUT /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n");
   exchange(peer, "\r");
   EXPECT_EQ(exchange(peer, "\n"), ok(""));
 }
 
-TEST_F(HttpServer, StreamsResponsesAndDoesNotEndABrokenOne) {
+TEST_P(HttpServer, StreamsResponsesAndDoesNotEndABrokenOne) {
   const std::string chunks = "chunked\r\n\r\na\r\n0123456789\r\na\r\n0123456789\r\n";
   Peer& peer = connect();
   EXPECT_TRUE(exchange(peer, "GET /stream HTTP/1.1\r\n\r\n").ends_with(chunks + "0\r\n\r\n"));
@@ -112,16 +125,16 @@ TEST_F(HttpServer, StreamsResponsesAndDoesNotEndABrokenOne) {
       exchange(connect(), "GET /stream HTTP/1.0\r\n\r\n").ends_with("close\r\n\r\n01234567890123456789"));
 }
 
-TEST_F(HttpServer, SendsAStreamOfKnownLengthWithoutChunks) {
+TEST_P(HttpServer, SendsAStreamOfKnownLengthWithoutChunks) {
   Peer& peer = connect();
   const std::string body = "01234567890123456789";
   EXPECT_EQ(exchange(peer, "GET /stream?sized HTTP/1.1\r\n\r\n"), ok(body));
   EXPECT_EQ(exchange(peer, "HEAD /stream?sized HTTP/1.1\r\n\r\n") + body, ok(body));
 }
 
-TEST_F(HttpServer, CutsOffABodyBelowTheMinimumRate) {
+TEST_P(HttpServer, CutsOffABodyBelowTheMinimumRate) {
   ASSERT_TRUE(sim::run(world, machine, server->stop(), 1s));
-  server = Server::start(machine, {"server:80", nullptr, {.min_body_rate = 10}}, handle).value();
+  server = start({.min_body_rate = 10});
   Peer &slow = connect(), &fast = connect();
   for (Peer* peer : {&slow, &fast}) exchange(*peer, "PUT /echo HTTP/1.1\r\nContent-Length: 9999\r\n\r\n");
   for (int i = 0; i < 20; ++i) {
@@ -132,12 +145,12 @@ TEST_F(HttpServer, CutsOffABodyBelowTheMinimumRate) {
   EXPECT_TRUE(slow.closed && !fast.closed);
 }
 
-TEST_F(HttpServer, DecodesTheTargetAndKeepsUserTextInsideItsField) {
+TEST_P(HttpServer, DecodesTheTargetAndKeepsUserTextInsideItsField) {
   EXPECT_EQ(exchange(connect(), "GET /a%20b+?x&q=1+2%0d%0aB:%20c HTTP/1.1\r\n\r\n"),
             "HTTP/1.1 200 OK\r\nQ: 1 2  B: c\r\nContent-Length: 5\r\n\r\n/a b+");
 }
 
-TEST_F(HttpServer, RefusesMalformedAndOversizedRequestsAtOnce) {
+TEST_P(HttpServer, RefusesMalformedAndOversizedRequestsAtOnce) {
   const std::string put = "PUT /echo HTTP/1.1\r\n", chunked = put + "Transfer-Encoding: chunked\r\n";
   const std::pair<std::string, std::string> cases[] = {
       {"400", "nonsense\r\n\r\n"},
@@ -159,13 +172,13 @@ TEST_F(HttpServer, RefusesMalformedAndOversizedRequestsAtOnce) {
   }
 }
 
-TEST_F(HttpServer, NeverTakesAnUnreadBodyForARequest) {
+TEST_P(HttpServer, NeverTakesAnUnreadBodyForARequest) {
   Peer& peer = connect();
   EXPECT_TRUE(exchange(peer, "PUT /a HTTP/1.1\r\nContent-Length: 19\r\n\r\n").contains("Connection: close"));
   EXPECT_EQ(exchange(peer, "GET /b HTTP/1.1\r\n\r\n"), "");
 }
 
-TEST_F(HttpServer, TimesOutSlowHeadersStalledBodiesAndIdlePeers) {
+TEST_P(HttpServer, TimesOutSlowHeadersStalledBodiesAndIdlePeers) {
   Peer &slow = connect(), &stalled = connect(), &idle = connect();
   exchange(stalled, "PUT /echo HTTP/1.1\r\nContent-Length: 2\r\n\r\na");
   exchange(idle, "GET / HTTP/1.1\r\n\r\n");
@@ -180,7 +193,7 @@ TEST_F(HttpServer, TimesOutSlowHeadersStalledBodiesAndIdlePeers) {
   EXPECT_TRUE(idle.closed);
 }
 
-TEST_F(HttpServer, IdleConnectionsMakeRoomForNewOnes) {
+TEST_P(HttpServer, IdleConnectionsMakeRoomForNewOnes) {
   for (int i = 0; i < 3; ++i) connect();
   EXPECT_EQ(exchange(connect(), "GET / HTTP/1.1\r\n\r\n"), ok("/"));
   EXPECT_TRUE(peers[0].closed && !peers[1].closed);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "data/chunk_reactors.h"
 #include "kv/detail/index.h"
 #include "meta/squash.h"
 #include "runtime/deadline.h"
@@ -40,8 +41,9 @@ class ClusterCache final : public Cache {
                meta::Caller caller, u16 umask)
       : env_(env),
         files_(mount.files()),
-        chunks_(data::ChunkIo::create({env, mount.rpc(), mount.router(), session.session, session.domain_key},
-                                      {.cache_bytes = 0})),
+        chunks_(data::create_spread_chunk_io(
+            {env, mount.rpc(), mount.router(), session.session, session.domain_key}, {.cache_bytes = 0},
+            mount.links())),
         index_(env, mount.router(), session.session, std::move(caller), umask),
         putting_(env.executor(), kInFlightBytes),
         getting_(env.executor(), kInFlightBytes) {}

@@ -81,7 +81,8 @@ Result<std::shared_ptr<Client>> Client::connect(Options options) {
   if (const auto file = std::filesystem::absolute(options.connect.cluster_file, error); !error)
     options.connect.cluster_file = file;
   const auto client = std::make_shared<Client>();
-  TRY_ASSIGN(client->loop_, LoopThread::start(options.threads, [weak = std::weak_ptr(client)] {
+  TRY_ASSIGN(client->loop_,
+             LoopThread::start(options.threads, options.reactors, [weak = std::weak_ptr(client)] {
                const std::shared_ptr<Client> left = weak.lock();
                if (const Result<void> ended = left ? left->shutdown() : Result<void>(); !ended)
                  log::error("library", "some writes could not be written back",

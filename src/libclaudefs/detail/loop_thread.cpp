@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "runtime/fork_gate.h"
+#include "runtime/reactors.h"
 #include "runtime/thread_signals.h"
 
 // The linker sends the library's registrations of static destructors here. exit() would run them while the
@@ -56,7 +57,8 @@ log::Level log_level_of_environment() {
 
 }  // namespace
 
-Result<std::unique_ptr<LoopThread>> LoopThread::start(unsigned workers, std::function<void()> at_exit) {
+Result<std::unique_ptr<LoopThread>> LoopThread::start(unsigned workers, unsigned reactors,
+                                                      std::function<void()> at_exit) {
   static std::once_flag once;
   std::call_once(once, [] {
     threads = new Threads;
@@ -75,7 +77,7 @@ Result<std::unique_ptr<LoopThread>> LoopThread::start(unsigned workers, std::fun
   sigset_t before;
   ::pthread_sigmask(SIG_SETMASK, &blocked, &before);
   try {
-    loop->thread_ = std::thread(&LoopThread::run, loop.get(), workers, std::move(started));
+    loop->thread_ = std::thread(&LoopThread::run, loop.get(), workers, reactors, std::move(started));
   } catch (const std::system_error&) {  // reported below
   }
   ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
@@ -88,14 +90,19 @@ Result<std::unique_ptr<LoopThread>> LoopThread::start(unsigned workers, std::fun
   return loop;
 }
 
-void LoopThread::run(unsigned workers, std::promise<Result<void>> started) {
+void LoopThread::run(unsigned workers, unsigned reactors, std::promise<Result<void>> started) {
   ::pthread_setname_np(::pthread_self(), "claudefs");
-  const auto reactor = runtime::Reactor::create({.offload_threads = workers, .polls_briefly = true});
+  const auto reactor =
+      runtime::Reactor::create({.offload_threads = workers, .polls_briefly = true, .reactors = reactors});
   if (!reactor) return started.set_value(fail(reactor.error()));
   ForkSafeEnv env((*reactor)->env());
   runtime::Event stopping(env.executor());
   env_ = &env;
   stopping_ = &stopping;
+  // All start now, so that none starts during a fork().
+  for (unsigned index = 0; index < reactors; ++index)
+    if (runtime::IoReactor* each = runtime::reactors_of(env).at(index))
+      executors_.push_back(&each->executor());
   started.set_value({});
   (*reactor)->run(stopping.wait());
 }
@@ -120,15 +127,16 @@ void LoopThread::before_fork() {
   threads->lock.lock();
   threads->fork_done = {};
   const std::shared_future<void> done = threads->fork_done.get_future().share();
-  for (LoopThread* loop : threads->running) {
-    const auto paused = std::make_shared<std::promise<void>>();
-    const std::future<void> has_paused = paused->get_future();
-    loop->post([paused, done] {
-      paused->set_value();
-      done.wait();
-    });
-    has_paused.wait();
-  }
+  for (LoopThread* loop : threads->running)
+    for (runtime::Executor* executor : loop->executors_) {
+      const auto paused = std::make_shared<std::promise<void>>();
+      const std::future<void> has_paused = paused->get_future();
+      executor->post_remote([paused, done] {
+        paused->set_value();
+        done.wait();
+      });
+      has_paused.wait();
+    }
   runtime::close_fork_gate();  // last, because a reactor may wait for a worker
 }
 

@@ -1,4 +1,4 @@
-// A reactor on a thread of its own, inside a program that knows nothing of it.
+// Reactors on threads of their own, inside a program that knows nothing of them.
 //
 // The threads take no signals. fork() pauses them outside of all library code, so that the child inherits no
 // held lock, for example of OpenSSL.
@@ -8,6 +8,7 @@
 #include <future>
 #include <memory>
 #include <thread>
+#include <vector>
 
 #include "runtime/reactor.h"
 #include "runtime/sync.h"
@@ -17,7 +18,8 @@ namespace claudefs::libclaudefs {
 class LoopThread {
  public:
   // `at_exit` runs in exit() if the thread still runs, and must call stop().
-  static Result<std::unique_ptr<LoopThread>> start(unsigned workers, std::function<void()> at_exit);
+  static Result<std::unique_ptr<LoopThread>> start(unsigned workers, unsigned reactors,
+                                                   std::function<void()> at_exit);
 
   // True in a child process, where the threads do not exist. Call nothing else then, and never destroy it.
   bool is_inherited() const;
@@ -29,7 +31,7 @@ class LoopThread {
 
  private:
   LoopThread() = default;
-  void run(unsigned workers, std::promise<Result<void>> started);
+  void run(unsigned workers, unsigned reactors, std::promise<Result<void>> started);
   static void before_fork();
   static void after_fork_in_parent();
   static void after_fork_in_child();
@@ -39,6 +41,7 @@ class LoopThread {
   std::function<void()> at_exit_;
   std::thread thread_;
   runtime::Env* env_ = nullptr;
+  std::vector<runtime::Executor*> executors_;  // of all its reactors
   runtime::Event* stopping_ = nullptr;
 };
 

@@ -1,5 +1,6 @@
 #include "libclaudefs/detail/options.h"
 
+#include <sched.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,6 +17,7 @@ namespace {
 constexpr u64 kSecondsMax = 365 * 24 * 3600;
 constexpr u64 kMemoryMin = 64_KiB, kMemoryMax = u64{1} << 40;
 constexpr std::size_t kClientNameMax = 128;
+constexpr u64 kMaxReactors = 64;
 
 Result<u64> number_in(std::string_view value, u64 min, u64 max, int base = 10) {
   u64 number = 0;
@@ -48,6 +50,16 @@ u16 process_umask() {
       number_in(std::string_view(status).substr(at + kKey.size(), 4), 0, 0777, 8).value_or(022));
 }
 
+// A quarter of the cores that the job may use. Fewer than four reactors would be slower than one with
+// workers.
+unsigned default_reactors() {
+  if (const char* wanted = ::secure_getenv("CLAUDEFS_REACTORS"))
+    if (const Result<u64> count = number_in(wanted, 1, kMaxReactors)) return static_cast<unsigned>(*count);
+  cpu_set_t allowed;
+  const int cores = ::sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
+  return cores / 4 < 4 ? 1 : static_cast<unsigned>(std::min(cores / 4, 8));
+}
+
 Result<void> set_option(Options& options, std::string_view name, std::string_view value) {
   bootstrap::ConnectOptions& connect = options.connect;
   if (value.empty() && name != "root") return fail(Errc::invalid_argument, "write NAME=VALUE");
@@ -76,6 +88,8 @@ Result<void> set_option(Options& options, std::string_view name, std::string_vie
     TRY_ASSIGN(connect.files.dirty_bytes_total, memory_size(value));
   } else if (name == "threads") {
     TRY_ASSIGN(options.threads, number_in(value, 1, 256));
+  } else if (name == "reactors") {
+    TRY_ASSIGN(options.reactors, number_in(value, 1, kMaxReactors));
   } else if (name == "timeout" || name == "connect_timeout") {
     TRY_ASSIGN(const u64 seconds, number_in(value, 1, kSecondsMax));
     (name == "timeout" ? connect.timeout : connect.connect_timeout) = std::chrono::seconds(seconds);
@@ -83,7 +97,7 @@ Result<void> set_option(Options& options, std::string_view name, std::string_vie
     return fail(
         Errc::invalid_argument,
         "unknown; there are cluster, volume, root, name, names, read_only, umask, cache, dirty, threads, "
-        "timeout and connect_timeout");
+        "reactors, timeout and connect_timeout");
   }
   return {};
 }
@@ -99,6 +113,7 @@ Options default_options() {
   options.connect.files.names = client::NameSync::sync;
   options.tree.umask = process_umask();
   options.threads = std::clamp(std::thread::hardware_concurrency() / 4, 2u, 8u);
+  options.reactors = default_reactors();
   return options;
 }
 

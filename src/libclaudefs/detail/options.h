@@ -14,6 +14,7 @@ struct Options {
   access::path::TreeOptions tree;
   std::string root;
   unsigned threads = 2;
+  unsigned reactors = 1;
 };
 
 // From the environment and the state of this process.

@@ -34,6 +34,13 @@ Task<Result<std::size_t>> RecordReader::read(MutableByteSpan into) {
   co_return got;
 }
 
+bool RecordReader::has_next() const {
+  if (to_ - from_ < 4) return false;
+  const u32 word = XdrReader(ahead_.slice(from_, 4)).number();
+  const std::size_t length = word & ~kLastFragment;
+  return (word & kLastFragment) != 0 && length != 0 && length <= std::min(to_ - from_ - 4, record_most_);
+}
+
 Task<Result<Buffer>> RecordReader::next() {
   std::vector<Buffer> fragments;
   std::size_t length = 0;

@@ -11,6 +11,7 @@ class RecordReader {
       : stream_(stream), record_most_(record_most), ahead_(Buffer::allocate(kReadAhead)) {}
   // The next record; an empty one at the end of the stream. Errors: the stream's; too_big.
   runtime::Task<Result<Buffer>> next();
+  bool has_next() const;  // true: next() will give a record without waiting
 
  private:
   static constexpr std::size_t kReadAhead = 64 << 10;

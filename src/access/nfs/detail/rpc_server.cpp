@@ -6,7 +6,7 @@
 #include "access/nfs/detail/calls_back.h"
 #include "access/nfs/detail/gss_calls.h"
 #include "access/nfs/detail/messages.h"
-#include "access/nfs/detail/record_reader.h"
+#include "access/nfs/detail/record_streams.h"
 #include "access/nfs/networks.h"
 #include "base/log.h"
 #include "runtime/accept.h"
@@ -16,16 +16,16 @@ namespace claudefs::access::nfs {
 using runtime::Task;
 
 struct RpcServer::Connection {
-  Connection(runtime::Executor& executor, u64 number_, std::unique_ptr<runtime::Stream> stream_,
+  Connection(runtime::Executor& executor, u64 number_, const runtime::Stream& accepted,
              std::size_t calls_at_once)
       : number(number_),
-        stream(std::move(stream_)),
-        sending(executor),
+        at(accepted.local()),
+        client(accepted.peer()),
         calls(executor, calls_at_once),
         sent(executor) {}
   const u64 number;
-  std::unique_ptr<runtime::Stream> stream;
-  runtime::Mutex sending;
+  const std::string at, client;
+  std::optional<detail::RecordStreams::Id> stream;  // none while it moves to its reactor
   runtime::Semaphore calls;
   std::shared_ptr<detail::CallsBack> back;
   std::size_t waiting = 0;  // bytes of answers that are not sent yet
@@ -40,32 +40,12 @@ bool has_reserved_port(const std::string& address) {
   return std::from_chars(text.data(), text.data() + text.size(), port).ec == std::errc() && port < 1024;
 }
 
-// Closes a stream at a time, unless it is destroyed before.
-class Deadline final : public runtime::TimerNode {
- public:
-  Deadline(runtime::Env& env, runtime::Stream& stream, runtime::Duration within)
-      : executor_(env.executor()), stream_(stream) {
-    due = env.now() + within;
-    executor_.arm(*this);
-  }
-  ~Deadline() override {
-    if (armed_) executor_.disarm(*this);
-  }
-  void fire() override {
-    log::warn("nfs", "a connection is closed: the client does not take its answers",
-              {log::kv("client", stream_.peer())});
-    stream_.close();
-  }
-
- private:
-  runtime::Executor& executor_;
-  runtime::Stream& stream_;
-};
-
 }  // namespace
 
 RpcServer::RpcServer(runtime::Env& env, std::vector<Program*> programs, RpcServerOptions options)
     : env_(env), programs_(std::move(programs)), options_(options), scope_(env.executor()) {
+  streams_ = std::make_unique<detail::RecordStreams>(
+      env, detail::RecordStreams::Limits{options.record_most, options.answer_within});
   if (options.kerberos != nullptr) secured_ = std::make_unique<detail::GssCalls>(env, *options.kerberos);
 }
 RpcServer::~RpcServer() = default;
@@ -98,7 +78,8 @@ Task<void> RpcServer::stop() {
   if (datagrams_ != nullptr) datagrams_->close();
   scope_.stop_accepting();
   for (const auto& listener : listeners_) listener->close();
-  for (const auto& [number, connection] : connections_) connection->stream->close();
+  for (const auto& [number, connection] : connections_)
+    if (connection->stream) streams_->close(*connection->stream);
   co_await scope_.join();
 }
 
@@ -111,26 +92,26 @@ Task<void> RpcServer::accept(std::shared_ptr<runtime::Listener> listener) {
       stream->close();
       continue;
     }
-    const auto connection = std::make_shared<Connection>(env_.executor(), ++last_connection_,
-                                                         std::move(stream), options_.calls_at_once);
+    const auto connection =
+        std::make_shared<Connection>(env_.executor(), ++last_connection_, *stream, options_.calls_at_once);
     connection->back = std::make_shared<detail::CallsBack>(
         env_, [this, weak = std::weak_ptr(connection)](std::vector<Buffer> message) {
           return send_if_there(weak.lock(), std::move(message));
         });
     connections_.emplace(connection->number, connection);
-    scope_.spawn(serve_connection(connection));
+    scope_.spawn(serve_connection(connection, std::move(stream)));
   }
 }
 
-Task<void> RpcServer::serve_connection(std::shared_ptr<Connection> connection) {
+Task<void> RpcServer::serve_connection(std::shared_ptr<Connection> connection,
+                                       std::unique_ptr<runtime::Stream> stream) {
   ++stats_.connections;
-  const std::string at = connection->stream->local();
-  const std::string client = connection->stream->peer();
-  if (options_.watch != nullptr) options_.watch->connected(at, client);
-  co_await read(connection);
-  if (options_.watch != nullptr) options_.watch->disconnected(at, client);
+  if (options_.watch != nullptr) options_.watch->connected(connection->at, connection->client);
+  connection->stream = co_await streams_->add(std::move(stream));
+  if (scope_.accepting()) co_await read(connection);
+  if (options_.watch != nullptr) options_.watch->disconnected(connection->at, connection->client);
   connection->back->end();
-  connection->stream->close();
+  streams_->close(*connection->stream);
   // Its calls still need memory, so it counts until they have ended.
   (void)co_await connection->calls.acquire(options_.calls_at_once);
   connections_.erase(connection->number);
@@ -138,20 +119,25 @@ Task<void> RpcServer::serve_connection(std::shared_ptr<Connection> connection) {
 }
 
 Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
-  const std::string peer = split_address(connection->stream->peer()).host;
-  const std::string at = connection->stream->local();
-  const bool reserved_port = has_reserved_port(connection->stream->peer());
-  detail::RecordReader records(*connection->stream, options_.record_most);
+  const std::string peer = split_address(connection->client).host;
+  const std::string& at = connection->at;
+  const bool reserved_port = has_reserved_port(connection->client);
+  std::vector<Buffer> records;  // the next one is the last
   for (;;) {
     runtime::Semaphore::Permit permit = co_await connection->calls.acquire();
     while (connection->waiting > options_.answers_most) co_await connection->sent.wait();
-    const Result<Buffer> record = co_await records.next().result();
-    if (!record && record.error().code == Errc::too_big)
-      log::warn("nfs", "a connection is closed: the client sends what is no call",
-                {log::kv("client", peer), log::kv("error", record.error().text)});
-    if (!record || record->empty() || !scope_.accepting()) break;
-    if (connection->back->take(*record)) continue;
-    auto message = detail::read_call(*record);
+    if (records.empty()) {
+      Result<std::vector<Buffer>> arrived = co_await streams_->read(*connection->stream);
+      if (!arrived && arrived.error().code == Errc::too_big)
+        log::warn("nfs", "a connection is closed: the client sends what is no call",
+                  {log::kv("client", peer), log::kv("error", arrived.error().text)});
+      if (arrived) records.assign(arrived->rbegin(), arrived->rend());
+    }
+    if (records.empty() || !scope_.accepting()) break;
+    const Buffer record = std::move(records.back());
+    records.pop_back();
+    if (connection->back->take(record)) continue;
+    auto message = detail::read_call(record);
     if (auto* call = std::get_if<Call>(&message)) {
       call->peer = peer;
       call->at = at;
@@ -204,12 +190,7 @@ Task<void> RpcServer::send(std::shared_ptr<Connection> connection, std::vector<B
   std::size_t size = 0;
   for (const Buffer& piece : record) size += piece.size();
   connection->waiting += size;
-  {
-    const auto turn = co_await connection->sending.lock();
-    const Deadline deadline(env_, *connection->stream, options_.answer_within);
-    const Result<void> sent = co_await connection->stream->write(std::move(record)).result();
-    if (!sent) connection->stream->close();  // half a record may be out
-  }
+  (void)co_await streams_->send(*connection->stream, std::move(record));
   connection->waiting -= size;
   connection->sent.notify_all();
 }

@@ -40,9 +40,10 @@ std::vector<Buffer> call_of(u32 id) {
   return detail::as_record(std::move(out).finish());
 }
 
-class RpcServers : public ::testing::Test {
+class RpcServers : public ::testing::TestWithParam<unsigned> {  // by the number of reactors
  public:
   void start(Program& program, RpcServerOptions options = {}) {
+    host.set_reactors(GetParam());
     server = std::make_unique<RpcServer>(host, std::vector<Program*>{&program}, options);
     server->serve(std::move(*host.network().listen("server:2049")));
   }
@@ -75,8 +76,9 @@ class RpcServers : public ::testing::Test {
   std::vector<std::unique_ptr<runtime::Stream>> clients;
   std::unique_ptr<RpcServer> server;
 };
+INSTANTIATE_TEST_SUITE_P(Reactors, RpcServers, ::testing::Values(1u, 3u));
 
-TEST_F(RpcServers, who_reads_no_answers_gets_few_and_is_cut_off) {
+TEST_P(RpcServers, who_reads_no_answers_gets_few_and_is_cut_off) {
   Talker program(1 << 20);
   call_and_not_read(program);
   EXPECT_LE(program.asked, 6u) << "answers of a megabyte wait for a client that takes none";
@@ -94,14 +96,14 @@ Task<Result<u32>> read_answers(runtime::Stream& stream, u32 count) {
   co_return count;
 }
 
-TEST_F(RpcServers, who_reads_late_gets_all_answers) {
+TEST_P(RpcServers, who_reads_late_gets_all_answers) {
   Talker program(1 << 20);
   runtime::Stream& client = call_and_not_read(program);
   EXPECT_EQ(sim::run(world, guest, read_answers(client, 64)).value(), 64u);
   EXPECT_EQ(program.asked, 64u);
 }
 
-TEST_F(RpcServers, a_place_is_free_again_when_its_client_has_gone) {
+TEST_P(RpcServers, a_place_is_free_again_when_its_client_has_gone) {
   Talker program(8);
   RpcServerOptions options;
   options.connections = 100;
@@ -131,7 +133,7 @@ class CallerBack final : public Program {
   }
 };
 
-TEST_F(RpcServers, a_client_is_called_over_its_own_connection) {
+TEST_P(RpcServers, a_client_is_called_over_its_own_connection) {
   CallerBack program;
   start(program);
   runtime::Stream& client = connect();

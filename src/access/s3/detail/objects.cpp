@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "access/s3/detail/beside_main.h"
 #include "access/s3/detail/fencing.h"
 #include "access/s3/detail/text.h"
 
@@ -159,13 +160,17 @@ Task<Result<FilePtr>> open_content(const OpenBucket& bucket, const Object& objec
   co_return file;
 }
 
-Task<Result<Buffer>> read_content(FilePtr file, u64 offset, u64 length) {
+Task<Result<Buffer>> read_content(runtime::Env& env, FilePtr file, u64 offset, u64 length) {
   length = std::min(length, 1_MiB);
   if (length == 0) co_return Buffer();
   const client::ReadResult got = co_await file->read(offset, length);
   if (got.size() != length || (co_await file->stat()).data_version != file->inode().data_version)
     co_return fail(Errc::stale, "the file was written through a mount while it was being read");
-  co_return Buffer::join(got.pieces);
+  if (got.pieces.size() == 1) co_return got.pieces.front();
+  const auto block = std::make_shared<Buffer>();
+  std::function<void()> join = [block, pieces = got.pieces] { *block = Buffer::join(pieces); };
+  co_await run_beside_main(env, length, std::move(join));
+  co_return std::move(*block);
 }
 
 Task<Result<void>> check_may_remove(const OpenBucket& bucket, Inode directory, u32 owner) {

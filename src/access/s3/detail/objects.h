@@ -57,7 +57,7 @@ Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, con
 // Errors: stale, if it has changed since it was loaded.
 Task<Result<FilePtr>> open_content(const OpenBucket& bucket, const Object& object);
 // Reads at most 1 MiB. Errors: stale, if a mount has changed the file since it was opened.
-Task<Result<Buffer>> read_content(FilePtr file, u64 offset, u64 length);
+Task<Result<Buffer>> read_content(runtime::Env& env, FilePtr file, u64 offset, u64 length);
 // The directory's write permission and sticky bit.
 Task<Result<void>> check_may_remove(const OpenBucket& bucket, Inode directory, u32 owner);
 

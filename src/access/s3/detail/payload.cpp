@@ -1,5 +1,6 @@
 #include "access/s3/detail/payload.h"
 
+#include "access/s3/detail/beside_main.h"
 #include "access/s3/detail/fault.h"
 #include "access/s3/detail/text.h"
 #include "base/base64.h"
@@ -8,6 +9,7 @@ namespace claudefs::access::s3 {
 namespace {
 
 constexpr std::size_t kPayloadBlock = 1_MiB;
+constexpr std::size_t kMinPieceBytes = 4_KiB;
 constexpr std::string_view kChecksumPrefix = "x-amz-checksum-";
 
 }  // namespace
@@ -38,7 +40,7 @@ std::unexpected<Error> bad_digest(Algorithm algorithm) {
 
 Result<std::unique_ptr<Payload>> Payload::open(runtime::Env& env, const http::Request& request,
                                                const ChunkSigner& signer, Options options) {
-  auto payload = std::make_unique<Payload>(request, options);
+  auto payload = std::make_unique<Payload>(env, request, options);
   TRY(payload->read_declarations(signer));
   TRY(payload->read_declared_checksum());
   payload->hasher_.emplace(env, std::vector{Algorithm::md5, payload->options_.checksum,
@@ -49,10 +51,10 @@ Result<std::unique_ptr<Payload>> Payload::open(runtime::Env& env, const http::Re
 Result<void> Payload::read_declarations(const ChunkSigner& signer) {
   const std::string_view hash = request_.header("x-amz-content-sha256");
   if (hash == "STREAMING-UNSIGNED-PAYLOAD-TRAILER") {
-    decoder_.emplace(std::nullopt);
+    decoder_ = std::make_shared<ChunkDecoder>(std::nullopt);
   } else if (hash == "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" ||
              hash == "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER") {
-    decoder_.emplace(signer);
+    decoder_ = std::make_shared<ChunkDecoder>(signer);
   } else if (hash.empty() && request_.headers.contains("authorization")) {
     sha256_ = digest_of(Algorithm::sha256, "");  // that is what was signed
   } else if (!hash.empty() && hash != "UNSIGNED-PAYLOAD") {
@@ -90,19 +92,46 @@ Result<void> Payload::check_size(u64 size) const {
                 fmt::format("this body may have at most {} bytes", options_.max_bytes));
 }
 
+// Removes the chunk framing, verifies the chunks' signatures, and joins the rest.
+Task<Result<Buffer>> Payload::decode(std::vector<Buffer> pieces, u64 bytes) {
+  const auto block = std::make_shared<Result<Buffer>>();
+  std::function<void()> work = [block, bytes, decoder = decoder_, pieces = std::move(pieces)] {
+    if (decoder == nullptr) {
+      *block = Buffer::join(pieces);
+      return;
+    }
+    std::string decoded;
+    decoded.reserve(bytes);
+    for (const Buffer& piece : pieces)
+      if (Result<void> fed = decoder->feed(piece.text(), decoded); !fed) {
+        *block = fail(std::move(fed.error()));
+        return;
+      }
+    *block = Buffer::adopt(std::move(decoded));
+  };
+  co_await run_beside_main(env_, bytes, std::move(work));
+  co_return std::move(*block);
+}
+
 Task<Result<Buffer>> Payload::next() {
-  std::string block;
-  block.reserve(std::min<u64>(length_.value_or(0) - std::min(length_.value_or(0), received_),
-                              kPayloadBlock + kPayloadBlock / 4));
-  while (!ended_ && block.size() < kPayloadBlock) {
-    const Result<Buffer> piece = co_await request_.body().result();
-    if (!piece && fault_of(piece.error()).status == 400) co_return piece;  // about a form
-    if (!piece) co_return refuse(400, "IncompleteBody", piece.error().text);
-    ended_ = piece->empty();
-    if (decoder_)
-      co_await decoder_->feed(piece->text(), block);
-    else
-      block += piece->text();
+  Buffer block;
+  while (!ended_ && block.empty()) {
+    std::vector<Buffer> pieces;
+    u64 bytes = 0;
+    while (!ended_ && bytes < kPayloadBlock) {
+      Result<Buffer> piece = co_await request_.body().result();
+      if (!piece && fault_of(piece.error()).status == 400) co_return piece;  // about a form
+      if (!piece) co_return refuse(400, "IncompleteBody", piece.error().text);
+      ended_ = piece->empty();
+      bytes += piece->size();
+      if (ended_) break;
+      // A peer that sends single bytes must not make us keep a buffer for each.
+      if (!pieces.empty() && pieces.back().size() + piece->size() <= kMinPieceBytes)
+        pieces.back() = Buffer::join({pieces.back(), *piece});
+      else
+        pieces.push_back(std::move(*piece));
+    }
+    block = co_await decode(std::move(pieces), bytes);
   }
   if (block.empty()) {
     co_await verify();
@@ -110,9 +139,8 @@ Task<Result<Buffer>> Payload::next() {
   }
   received_ += block.size();
   co_await check_size(received_);
-  const Buffer out = Buffer::adopt(std::move(block));
-  co_await hasher_->add(out);
-  co_return out;
+  co_await hasher_->add(block);
+  co_return block;
 }
 
 Task<Result<void>> Payload::verify() {

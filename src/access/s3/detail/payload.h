@@ -26,17 +26,20 @@ class Payload {
   // After the end: ETag and checksum.
   const Content& content() const { return content_; }
 
-  Payload(const http::Request& request, Options options) : request_(request), options_(options) {}
+  Payload(runtime::Env& env, const http::Request& request, Options options)
+      : env_(env), request_(request), options_(options) {}
 
  private:
   Result<void> read_declarations(const ChunkSigner& signer);
   Result<void> read_declared_checksum();
   Result<void> check_size(u64 size) const;
+  Task<Result<Buffer>> decode(std::vector<Buffer> pieces, u64 bytes);
   Task<Result<void>> verify();
 
+  runtime::Env& env_;
   const http::Request& request_;
   Options options_;
-  std::optional<ChunkDecoder> decoder_;
+  std::shared_ptr<ChunkDecoder> decoder_;  // shared with a worker
   std::optional<Hasher> hasher_;
   std::optional<u64> length_;
   std::string md5_, sha256_;  // as declared; empty: not declared

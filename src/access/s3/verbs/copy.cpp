@@ -55,7 +55,8 @@ Task<Result<Checksum>> copy_content(const Call& call, const CopySource& source, 
     co_return Checksum();
   }
   for (u64 done = 0; done < range.length;) {
-    const Buffer block = co_await read_content(from, range.offset + done, range.length - done);
+    const Buffer block =
+        co_await read_content(call.context.env, from, range.offset + done, range.length - done);
     co_await hasher.add(block);
     co_await to->write(done, block);
     done += block.size();

@@ -75,7 +75,8 @@ struct Download {
 
 Task<Result<Buffer>> next_download_block(std::shared_ptr<Download> download) {
   ByteRange& rest = download->rest;
-  const Result<Buffer> block = co_await read_content(download->file, rest.offset, rest.length).result();
+  const Result<Buffer> block =
+      co_await read_content(download->context.env, download->file, rest.offset, rest.length).result();
   if (!block) {
     log::warn("s3", "download aborted",
               {log::kv("object", download->resource), log::kv("error", block.error().to_string())});
@@ -138,7 +139,8 @@ Reply get_object(Call& call) {
   if (!call.request.is_head && wanted.length != 0) {
     download->file = co_await open_content(*call.bucket, object);
     if (wanted.length <= 1_MiB) {  // one write to the socket, and a proper error if the read fails
-      response.body = co_await read_content(download->file, wanted.offset, wanted.length);
+      response.body =
+          co_await read_content(download->context.env, download->file, wanted.offset, wanted.length);
       call.context.sent_bytes += wanted.length;
       co_return response;
     }

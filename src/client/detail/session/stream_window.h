@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client/detail/session/session.h"
+#include "runtime/reactors.h"
 
 namespace claudefs::client {
 
@@ -15,7 +16,7 @@ class StreamWindow {
   void note(u64 bytes) {
     constexpr int kRoundTrips = 8;
     runtime::Env& env = session_.common().env;
-    if (env.network().io_reactors() == 0) return;  // one core cannot use more than the initial window
+    if (runtime::reactors_of(env).count() == 1) return;  // one core cannot use more than the initial window
     counted_ += bytes;
     const runtime::Instant now = env.now();
     const runtime::Duration delay = service_time_ + kRoundTrips * session_.round_trip();

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "data/chunk_reactors.h"
 #include "data/operations.h"
 #include "data/space_outlook.h"
 
@@ -17,6 +18,7 @@ constexpr runtime::Duration kStoredWithin = 3min;  // an object, by a store that
 constexpr runtime::Duration kLastAttemptAfter = 100ms;
 constexpr u64 kReliefMin = 64_KiB;  // less is not worth a wait, however small the write
 constexpr u64 kRoomEnough = 4_GiB;  // or a tenth of what the node may hold
+constexpr u64 kOffloadAbove = 1_MiB;
 
 template <class Op>
 Task<std::vector<Result<typename Op::Reply>>> ask_every_shard(ClusterSession* session) {
@@ -95,6 +97,17 @@ Task<bool> SpaceWait::next_attempt() {
           {log::kv("trashed_bytes", relief->trashed_bytes), log::kv("garbage_bytes", relief->garbage_bytes)});
   }
   co_return !co_await common.stopping.wait_until(now + 1s);
+}
+
+Task<FlushPlan> make_plan(ClusterSession* session, std::vector<FlushRun> runs) {
+  u64 bytes = 0;
+  for (const FlushRun& run : runs) bytes += run.bytes.size();
+  if (bytes < kOffloadAbove) co_return plan_flush(runs);
+  const auto plan = std::make_shared<FlushPlan>();
+  const std::shared_ptr<data::ChunkIo> io = session->chunk_io();
+  std::function<void()> cut = [plan, runs = std::move(runs)] { *plan = plan_flush(runs); };
+  co_await data::compute_for(*io, session->common().env, bytes, std::move(cut));
+  co_return std::move(*plan);
 }
 
 Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks,

@@ -2,9 +2,12 @@
 #pragma once
 
 #include "client/detail/session/session.h"
+#include "client/detail/write/flush_plan.h"
 
 namespace claudefs::client {
 
+// plan_flush(), on another thread if there is much to cut.
+Task<FlushPlan> make_plan(ClusterSession* session, std::vector<FlushRun> runs);
 // Errors: those of ChunkIo::store.
 Task<Result<data::StoredChunks>> store_chunks(ClusterSession* session, std::vector<Buffer> chunks,
                                               u64 file_size);

@@ -14,25 +14,8 @@ namespace claudefs::client {
 
 namespace {
 
-constexpr u64 kOffloadAbove = 1 << 20;
 constexpr int kStoreAttempts = 3;
 constexpr u64 kCachePartOfFile = 8;
-
-struct PlanJob {
-  std::vector<FlushRun> runs;
-  FlushPlan plan;
-};
-
-Task<FlushPlan> make_plan(runtime::Env& env, std::vector<FlushRun> runs) {
-  u64 total = 0;
-  for (const FlushRun& run : runs) total += run.bytes.size();
-  if (total < kOffloadAbove) co_return plan_flush(runs);
-  // The job owns its input: this frame may be gone when the worker ends.
-  auto job = std::make_shared<PlanJob>();
-  job->runs = std::move(runs);
-  co_await env.offload().run([job] { job->plan = plan_flush(job->runs); });
-  co_return std::move(job->plan);
-}
 
 // True if the refusal concerns the attribute changes that ride on a write, not the write. A quota may refuse
 // either.
@@ -142,7 +125,7 @@ Task<Result<void>> Committer::commit_bytes(FilePtr file, FlushMode mode) {
 // Plans what is in `flushing`. Returns true if all of it will be written; the tail of a stream may go back to
 // `dirty`.
 Task<Result<bool>> Committer::plan_parts(FilePtr file, std::vector<FlushRun> runs, CommitParts& parts) {
-  FlushPlan plan = co_await make_plan(common_.env, std::move(runs));
+  FlushPlan plan = co_await make_plan(&session_, std::move(runs));
   if (!files_.owns_flushing(*file)) co_return fail(session_.expired_error());
   for (PlannedExtent& kept : plan.kept) {
     // If the tail was written again meanwhile, the newer bytes win.

@@ -1,5 +1,5 @@
 // Turns dirty bytes into extents: small runs inline, streams as chunks cut by content. It has no state and
-// needs much CPU, so run it on the offload pool when there is much to cut.
+// needs much CPU, so run it on another thread when there is much to cut.
 #pragma once
 
 #include <vector>

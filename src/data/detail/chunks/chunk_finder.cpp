@@ -7,7 +7,9 @@
 #include "cluster/ask_shards.h"
 #include "data/detail/index/hooks.h"
 #include "data/detail/index/lost_chunks.h"
+#include "data/detail/segments/direct_writer.h"
 #include "meta/data_path.h"
+#include "runtime/backoff.h"
 
 namespace claudefs::data {
 
@@ -48,8 +50,9 @@ bool ChunkFinder::uses_homes() const { return router_.map().min_client_level >= 
 ChunkFinder::Home ChunkFinder::home_for(Source source) {
   if (source != Source::large_file || !uses_homes()) return std::nullopt;
   CFS_PROBE(data_home_chosen, "a writer names chunks by a home");
-  if (!own_) own_ = ShardId{static_cast<u16>(env_.random().next() % router_.shard_count())};
-  return own_;
+  const std::lock_guard lock(homes_.lock_);
+  if (!homes_.own_) homes_.own_ = ShardId{static_cast<u16>(env_.random().next() % router_.shard_count())};
+  return homes_.own_;
 }
 
 codec::ChunkHash ChunkFinder::name_in(Home home, const codec::ChunkHash& hash) const {
@@ -61,19 +64,31 @@ codec::ChunkHash ChunkFinder::name_unique(const codec::ChunkHash& hash, Source s
 }
 
 void ChunkFinder::note_stored(u64 bytes) {
-  own_bytes_ += bytes;
-  if (own_ && own_bytes_ < kBytesPerHome) return;
+  const std::lock_guard lock(homes_.lock_);
+  homes_.own_bytes_ += bytes;
+  if (homes_.own_ && homes_.own_bytes_ < kBytesPerHome) return;
   // Its last hooks are still on their way.
-  if (own_) remember(std::exchange(own_, std::nullopt));
-  own_bytes_ = 0;
+  if (homes_.own_) homes_.remember(std::exchange(homes_.own_, std::nullopt));
+  homes_.own_bytes_ = 0;
 }
 
 // `cluster min-client any` waits longer than this map may be old before it looks for stored data. So it sees
 // these chunks, or this sees its change.
-Task<bool> ChunkFinder::confirm_homes() {
-  const runtime::Instant now = env_.now();
-  const bool is_old = !confirmed_ || now - *confirmed_ > meta::kHomesConfirmedWithin;
-  if (is_old && !CFS_MUTANT(data_homes_by_stale_map) && co_await router_.refresh().result()) confirmed_ = now;
+Task<Result<bool>> ChunkFinder::confirm_homes() {
+  const runtime::Instant deadline = env_.now() + kWriteTimeLimit;
+  runtime::Backoff backoff(std::chrono::milliseconds(50), std::chrono::seconds(1));
+  while (uses_homes() && !CFS_MUTANT(data_homes_by_stale_map)) {
+    const runtime::Instant asked = env_.now();
+    if (confirmed_ && asked - *confirmed_ <= meta::kHomesConfirmedWithin) break;
+    Result<void> refreshed = co_await router_.refresh().result();
+    if (refreshed) {
+      confirmed_ = asked;
+      break;
+    }
+    if (!is_retryable(refreshed.error().code) || env_.now() >= deadline)
+      co_return fail(std::move(refreshed.error()));
+    co_await env_.executor().sleep(backoff.next());
+  }
   co_return uses_homes();
 }
 
@@ -111,7 +126,10 @@ Task<Result<void>> ChunkFinder::follow_hook(codec::ChunkHash hash, Home claim,
   const FindHome::Reply reply = co_await router_.call(shard, FindHome{hash, claim});
   if (reply.claimed && reply.claimed != claim && reply.claimed->value < router_.shard_count()) {
     CFS_PROBE(data_home_joined, "a writer joins the home of another that stores the same content");
-    own_ = search->joined = reply.claimed;
+    {
+      const std::lock_guard lock(homes_.lock_);
+      homes_.own_ = search->joined = reply.claimed;
+    }
     co_await pin_in(reply.claimed, search);
   }
   if (reply.home && reply.home->value < router_.shard_count()) {
@@ -137,20 +155,28 @@ Task<Result<void>> ChunkFinder::pin_in_lost_homes(std::shared_ptr<Search> search
   co_return Result<void>();
 }
 
-void ChunkFinder::remember(Home home) {
+void ChunkFinder::Homes::remember(Home home) {
   std::erase_if(recent_, [&](const Recent& each) { return each.home == home; });
   recent_.insert(recent_.begin(), {home});
   if (recent_.size() > kMaxRecentHomes) recent_.pop_back();
 }
 
+std::vector<ChunkFinder::Home> ChunkFinder::recent_homes() {
+  std::vector<Home> homes;
+  const std::lock_guard lock(homes_.lock_);
+  for (const Homes::Recent& each : homes_.recent_) homes.push_back(each.home);
+  return homes;
+}
+
 void ChunkFinder::remember_hits(const Search& search, Source source) {
-  for (Recent& each : recent_) ++each.misses;
+  const std::lock_guard lock(homes_.lock_);
+  for (Homes::Recent& each : homes_.recent_) ++each.misses;
   for (const auto& [home, hits] : search.hits) {
     // A search by hash costs a request per chunk, so small files or one common chunk must not keep it going.
     const bool is_stream = source == Source::large_file && hits * kJoinShare >= search.hashes.size();
-    if (hits != 0 && (home || is_stream)) remember(home);
+    if (hits != 0 && (home || is_stream)) homes_.remember(home);
   }
-  std::erase_if(recent_, [](const Recent& each) { return each.misses > kMaxHomeMisses; });
+  std::erase_if(homes_.recent_, [](const Homes::Recent& each) { return each.misses > kMaxHomeMisses; });
 }
 
 Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::ChunkHash> hashes,
@@ -162,7 +188,7 @@ Task<Result<ChunkFinder::Found>> ChunkFinder::find_and_pin(std::vector<codec::Ch
   std::vector<Task<Result<void>>> steps;
   steps.push_back(pin_in(target, search));
   if (uses_homes()) {
-    for (const Recent& each : recent_) steps.push_back(pin_in(each.home, search));
+    for (const Home& home : recent_homes()) steps.push_back(pin_in(home, search));
     if (source == Source::large_file) steps.push_back(pin_in_lost_homes(search));
     // Only the first hook claims, because two writers could each win one and exchange their homes.
     Home claim = target;

@@ -9,57 +9,72 @@ using runtime::Task;
 
 constexpr std::size_t kSegmentsAtOnce = 8;
 
-static std::size_t parallel_writers(runtime::Env& env) {
-  return std::clamp(env.network().io_reactors(), 1u, 16u);
-}
 // For so many of Options::pieces_bytes, one more is cached. Both then cover as much as extents of that size.
 constexpr u64 kBytesPerRecord = 2_KiB, kBytesPerMove = 160;
 constexpr u64 kMinMoves = 16384;
 constexpr runtime::Duration kMapAge = 3s;
+constexpr runtime::Duration kColdReadsFollow = 30s;
 constexpr runtime::Duration kReportAgain = 20s;
 
-std::unique_ptr<ChunkIo> ChunkIo::create(Parts parts, Options options) {
-  return std::make_unique<ChunkIoImpl>(std::move(parts), options);
-}
-
-ChunkIoImpl::ChunkIoImpl(Parts parts, Options options)
-    : env_(parts.env),
+ChunkIoImpl::ChunkIoImpl(Parts parts, std::shared_ptr<ChunkShared> shared, unsigned index)
+    : shared_(std::move(shared)),
+      index_(index),
+      owner_(parts.env),
+      env_(parts.env),
       router_(parts.router),
       domain_key_(parts.domain_key),
       unencrypted_key_(codec::unencrypted_domain(parts.domain_key)),
       epochs_(parts.env, parts.router, parts.domain_key),
-      finder_(parts.env, parts.router),
-      memory_(parts.env.executor(), kMemoryUnits * parallel_writers(parts.env)),
-      writing_(parts.env.executor(), kSegmentsAtOnce * parallel_writers(parts.env)),
+      finder_(parts.env, parts.router, shared_->homes),
+      stats_(shared_->counters[index]),
+      memory_(parts.env.executor(), kMemoryUnits),
+      writing_(parts.env.executor(), kSegmentsAtOnce),
       nodes_(parts.env, parts.client, parts.router, parts.session),
       reservation_(parts.env, nodes_, scope_),
-      direct_reader_({parts.env, nodes_, scope_, parts.session, options.signed_gets}),
+      direct_reader_(
+          {parts.env, nodes_, scope_, parts.session, index == 0 ? shared_->options.signed_gets : nullptr}),
       read_reporter_(parts.router, scope_, parts.session),
       joined_reads_(nodes_, scope_),
       reader_(parts.env, nodes_),
-      pool_(parts.env, parts.router, parts.session),
+      pool_(parts.env, parts.router, parts.session, shared_->segments),
       direct_(parts.env, nodes_, pool_),
-      cache_bytes_(options.cache_bytes),
-      pieces_bytes_(options.pieces_bytes),
-      cache_(options.cache_bytes),
-      disk_(options.disk),
-      pieces_(options.pieces_bytes),
+      pieces_bytes_(shared_->options.pieces_bytes / shared_->data_reactors.size()),
+      cache_(shared_->cache),
+      disk_(shared_->options.disk),
+      pieces_(pieces_bytes_),
       directory_(parts.env, nodes_, parts.router, scope_,
-                 std::max(options.pieces_bytes / kBytesPerRecord, SegmentDirectory::kMinRecords)),
+                 std::max(pieces_bytes_ / kBytesPerRecord, SegmentDirectory::kMinRecords)),
       journal_(parts.env, nodes_, pool_, directory_, scope_),
       fetching_(scope_),
       fetching_bases_(scope_),
-      moved_(std::max(options.pieces_bytes / kBytesPerMove, kMinMoves)),
-      bases_(std::max(options.pieces_bytes / kBytesPerMove, kMinMoves)),
+      moved_(std::max(pieces_bytes_ / kBytesPerMove, kMinMoves)),
+      bases_(std::max(pieces_bytes_ / kBytesPerMove, kMinMoves)),
       scope_(parts.env.executor()) {
   // Each put has its own segments, and the blocks of a prefix are read in the order of their puts.
   if (meta::is_cache_volume(meta::volume_of(parts.session))) directory_.enable_prefetch();
-  reader_.use_direct(direct_reader_);
+  reader_.share_window(shared_->reads);
+  direct_.share_window(shared_->writes);
+  reader_.use_direct([this](SegmentId segment, SegmentRange range) {
+    shared_->last_cold_read = env_.now();
+    return get_from_main([segment, range](ChunkIoImpl& main) {
+      return main.direct_reader_.read(segment, range.offset, range.length);
+    });
+  });
   reader_.use_joined(joined_reads_);
   reader_.on_bad_copy([this](const ReportBadCopy& bad) { report(bad); });
 }
 
+bool ChunkIoImpl::reads_cold_data() const {
+  return env_.now() - shared_->last_cold_read.load() < kColdReadsFollow;
+}
+
+void ChunkIoImpl::set_codec(codec::ChunkCodecOptions how) {
+  const std::lock_guard lock(shared_->lock);
+  shared_->codec = how;
+}
+
 Task<Result<void>> ChunkIoImpl::begin_call() {
+  owner_.check();
   ++calls_;
   if (router_.shard_count() == 0) co_await router_.refresh();
   if (!watching_) {
@@ -92,7 +107,10 @@ Task<void> ChunkIoImpl::watch_map(ChunkIoImpl* self) {
   if (self->nodes_.map().strips_bypass_tls) co_await self->nodes_.refresh();
   while (self->calls_ != 0) {
     self->calls_ = 0;
-    co_await self->env_.executor().sleep(kMapAge);
+    // Further reactors ask at the same time, so that the main one fetches one map for all.
+    const runtime::Duration sooner(self->index_ == 0 ? 0 : self->env_.now().ns % kMapAge.count());
+    co_await self->env_.executor().sleep(kMapAge - sooner);
+    self->publish_stats();
     co_await self->nodes_.refresh();
   }
   self->watching_ = false;

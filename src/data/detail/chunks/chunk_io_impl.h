@@ -3,48 +3,84 @@
 #include <set>
 
 #include "codec/chunk_pieces.h"
-#include "data/chunk_io.h"
+#include "data/chunk_reactors.h"
 #include "data/detail/chunks/chunk_finder.h"
+#include "data/detail/chunks/chunk_shared.h"
 #include "data/detail/keys/key_epochs.h"
 #include "data/detail/segments/journal_writer.h"
 #include "data/detail/segments/segment_reader.h"
 #include "data/detail/tier/read_reporter.h"
 #include "data/disk_cache.h"
 #include "data/space_reservation.h"
+#include "runtime/owner.h"
+#include "runtime/per_reactor.h"
 #include "store/shard_store.h"
 
 namespace claudefs::data {
 
+inline constexpr u64 kDirectBytes = 256_KiB;  // from here on new bytes get a segment of their own
 inline constexpr u64 kMemoryUnit = 64_KiB;
-inline constexpr u64 kMemoryUnits = 2048;  // 128 MiB of plain bytes in store() calls; further calls wait
+inline constexpr u64 kMemoryUnits = 2048;  // 128 MiB in the store() calls of a reactor; further calls wait
 
 class ChunkIoImpl final : public ChunkIo {
  public:
-  ChunkIoImpl(Parts parts, Options options);
+  // `index`: of its reactor. 0 is the one that ChunkIo::create() returns.
+  ChunkIoImpl(Parts parts, std::shared_ptr<ChunkShared> shared, unsigned index);
+  ~ChunkIoImpl() override;
+  void spread(SessionId session, std::shared_ptr<cluster::Links> links);
+
+  ChunkIoSource source() const;
+  runtime::Task<void> compute(runtime::Env& env, u64 bytes, std::function<void()> work);
   runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain, Source source) override {
-    return store_batch(std::move(plain), source, true);
+    return store_anywhere(std::move(plain), source, true);
   }
   runtime::Task<Result<StoredChunks>> store_unique(std::vector<Buffer> plain, Source source) override {
-    return store_batch(std::move(plain), source, false);
+    return store_anywhere(std::move(plain), source, false);
   }
   runtime::Task<Result<PinnedChunks>> pin(std::vector<codec::ChunkHash> hashes) override;
   runtime::Task<Result<Buffer>> read(meta::ChunkRef ref) override;
   runtime::Task<Result<Buffer>> read_part(meta::ChunkRef ref, u32 offset, u32 length) override;
   void expect(std::vector<meta::ChunkRef> chunks) override;
   void prefetch_places(std::vector<meta::ChunkRef> chunks) override;
-  bool reads_cold_data() const override { return direct_reader_.is_in_use(); }
+  bool reads_cold_data() const override;
   void keep(const codec::ChunkHash& hash, ByteSpan plain) override;
-  SpaceReservation* reservation() override { return &reservation_; }
-  u64 cache_bytes() const override { return cache_bytes_; }
-  u64 pieces_bytes() const override { return pieces_bytes_; }
-  void set_codec(codec::ChunkCodecOptions how) override { codec_ = how; }
-  const ChunkIoStats& stats() const override {
-    stats_.degraded_reads = reader_.degraded_reads();
-    stats_.store_bytes = direct_reader_.bytes();
-    return stats_;
-  }
+  SpaceReservation* reservation() override { return index_ == 0 ? &reservation_ : nullptr; }
+  u64 cache_bytes() const override { return shared_->options.cache_bytes; }
+  u64 pieces_bytes() const override { return shared_->options.pieces_bytes; }
+  void set_codec(codec::ChunkCodecOptions how) override;
+  const ChunkIoStats& stats() const override;
 
  private:
+  using Peers = runtime::PerReactor<ChunkIoImpl>;
+  // Runs the task that `work` returns for that reactor's ChunkIoImpl.
+  template <class R, class F>
+  runtime::Task<Result<R>> on(unsigned reactor, F work) {
+    owner_.check();
+    if (reactor == index_) return work(*this);
+    return peers_.call<R>(env_, reactor, [work = std::move(work)](ChunkIoImpl& io) mutable {
+      return io.then_publish<R>(work(io));
+    });
+  }
+  template <class R>
+  runtime::Task<Result<R>> then_publish(runtime::Task<Result<R>> task) {
+    Result<R> result = co_await std::move(task).result();
+    publish_stats();
+    co_return result;
+  }
+  // chunk_spread.cpp
+  unsigned reader_of(const meta::ChunkRef& ref) const;
+  std::map<unsigned, std::vector<meta::ChunkRef>> by_reader(const std::vector<meta::ChunkRef>& chunks) const;
+  unsigned least_busy(u64 bytes);
+  runtime::Task<Result<StoredChunks>> store_anywhere(std::vector<Buffer> plain, Source source,
+                                                     bool deduplicate);
+  runtime::Task<Result<Appended>> append_to_journals(std::vector<Buffer> pieces);
+  runtime::Task<Result<Appended>> append_here(std::vector<Buffer> pieces);
+  // The main reactor has the disk cache and the DirectReader.
+  runtime::Task<std::optional<Buffer>> get_from_main(
+      std::function<runtime::Task<std::optional<Buffer>>(ChunkIoImpl&)> get);
+  void tell_main(std::function<void(ChunkIoImpl&)> work);
+  void publish_stats() const;
+
   struct Batch;  // one store()
   using BatchPtr = std::shared_ptr<Batch>;
   runtime::Task<Result<void>> begin_call();
@@ -66,6 +102,8 @@ class ChunkIoImpl final : public ChunkIo {
   // `parts`: parts of it will be read, so a table of its pieces is worth making. `base`: it must be stored
   // whole, not as a delta.
   enum class Use : u8 { content, parts, base };
+  std::optional<Buffer> find_cached(const codec::ChunkHash& hash);
+  runtime::Task<Result<Buffer>> read_here(meta::ChunkRef ref);
   static runtime::Task<Result<Buffer>> fetch(ChunkIoImpl* self, meta::ChunkRef ref, Use use);
   runtime::Task<std::optional<Buffer>> fetch_from_disk(meta::ChunkRef ref, Use use);
   runtime::Task<Result<Buffer>> fetch_from(meta::ChunkRef ref, meta::Location at, bool fresh, Use use);
@@ -82,8 +120,10 @@ class ChunkIoImpl final : public ChunkIo {
   Location last_known_place(const meta::ChunkRef& ref);
   // chunk_expect.cpp
   runtime::Task<void> prepare_reads(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<Result<std::set<SegmentId>>> find_away(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<void> follow_moved_on(unsigned reactor, std::vector<meta::ChunkRef> chunks);
   runtime::Task<void> prefetch_records(std::vector<meta::ChunkRef> chunks);
-  runtime::Task<void> follow_moved(std::vector<meta::ChunkRef> chunks);
+  runtime::Task<Result<void>> follow_moved(std::vector<meta::ChunkRef> chunks);
   runtime::Task<std::vector<meta::ChunkRef>> learn_places(std::vector<codec::ChunkHash> hashes);
   // Those segments of the chunks that are in this state.
   runtime::Task<std::set<SegmentId>> segments_in(SegmentState state, std::vector<meta::ChunkRef> chunks);
@@ -96,6 +136,7 @@ class ChunkIoImpl final : public ChunkIo {
     u32 close_reads = 0;
   };
   using PiecesPtr = std::shared_ptr<Pieces>;
+  runtime::Task<Result<Buffer>> read_part_here(meta::ChunkRef ref, u32 offset, u32 length);
   bool worth_all(Pieces& pieces) const;
   void keep_pieces(codec::ChunkHash hash, codec::PieceTable table, codec::KeyEpoch epoch, Location at);
   runtime::Task<Result<Buffer>> read_pieces(PiecesPtr pieces, codec::ChunkHash hash,
@@ -111,14 +152,19 @@ class ChunkIoImpl final : public ChunkIo {
   void report(const ReportBadCopy& bad);
   static runtime::Task<void> send_report(cluster::Router* router, ReportBadCopy bad);
 
+  const std::shared_ptr<ChunkShared> shared_;
+  const unsigned index_;
+  const runtime::Owner owner_;
+  Peers peers_;                    // empty without further reactors
+  cluster::Link* link_ = nullptr;  // of a further reactor
   runtime::Env& env_;
   cluster::Router& router_;
   const codec::DomainKey domain_key_;
   const codec::DomainKey unencrypted_key_;  // for chunks that are stored unencrypted
   KeyEpochs epochs_;
   ChunkFinder finder_;
-  codec::ChunkCodecOptions codec_;
-  mutable ChunkIoStats stats_;
+  ChunkShared::Counters& stats_;
+  mutable ChunkIoStats sum_;
   u64 calls_ = 0;  // since the map was last fetched
   bool watching_ = false;
   runtime::Semaphore memory_;
@@ -131,9 +177,9 @@ class ChunkIoImpl final : public ChunkIo {
   SegmentReader reader_;
   SegmentPool pool_;
   DirectWriter direct_;
-  const u64 cache_bytes_, pieces_bytes_;
-  Lru<codec::ChunkHash, Buffer> cache_;
-  DiskCache* const disk_;  // nullptr if there is none
+  const u64 pieces_bytes_;  // this reactor's share
+  ChunkCache& cache_;
+  DiskCache* const disk_;  // nullptr if there is none; only the main reactor calls it
   Lru<codec::ChunkHash, PiecesPtr> pieces_;
   u64 parts_asked_ = 0;
   SegmentDirectory directory_;

@@ -15,11 +15,23 @@ using runtime::Task;
 constexpr runtime::Duration kReadTimeLimit = 30s;
 constexpr u32 kFinalRounds = 3;  // for errors that do not pass with time
 
+std::optional<Buffer> ChunkIoImpl::find_cached(const codec::ChunkHash& hash) {
+  std::optional<Buffer> cached = cache_.find(hash);
+  if (cached) ++stats_.cache_hits;
+  return cached;
+}
+
 Task<Result<Buffer>> ChunkIoImpl::read(meta::ChunkRef ref) {
-  if (const Buffer* cached = cache_.find(ref.hash)) {
-    ++stats_.cache_hits;
-    co_return *cached;
-  }
+  if (std::optional<Buffer> cached = find_cached(ref.hash)) co_return std::move(*cached);
+  co_return co_await on<Buffer>(reader_of(ref), [ref](ChunkIoImpl& io) {
+    return io.read_here(ref);
+  }).result();
+}
+
+Task<Result<Buffer>> ChunkIoImpl::read_here(meta::ChunkRef ref) {
+  // A fetch may have ended while the call was on its way.
+  if (std::optional<Buffer> cached = peers_ ? find_cached(ref.hash) : std::nullopt)
+    co_return std::move(*cached);
   co_await begin_call();
   co_return co_await fetching_.get(ref.hash, [this, &ref] { return fetch(this, ref, Use::content); })
       .result();
@@ -33,7 +45,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
     if (plain) co_return *plain;
   }
   const codec::ChunkHash* base = use == Use::base ? nullptr : self->bases_.find(ref.hash);
-  if (base != nullptr && self->cache_bytes_ >= codec::kMaxChunkLength)
+  if (base != nullptr && self->cache_bytes() >= codec::kMaxChunkLength)
     self->scope_.spawn(self->prefetch_base(*base, ref.chunk_length));
   const bool has_hint = ref.hint.segment != SegmentId{};
   runtime::Backoff backoff(20ms, 1s);
@@ -67,7 +79,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch(ChunkIoImpl* self, meta::ChunkRef ref, U
 
 // The caller's bytes may be part of a larger block, which the cache must not hold on to.
 void ChunkIoImpl::keep(const codec::ChunkHash& hash, ByteSpan plain) {
-  if (cache_.find(hash) == nullptr) cache_.put(hash, Buffer::copy_of(plain), plain.size());
+  if (!cache_.find(hash)) cache_.put(hash, Buffer::copy_of(plain));
 }
 
 Location ChunkIoImpl::last_known_place(const meta::ChunkRef& ref) {
@@ -77,7 +89,8 @@ Location ChunkIoImpl::last_known_place(const meta::ChunkRef& ref) {
 
 // Whatever is wrong there, the cluster has the chunk.
 Task<std::optional<Buffer>> ChunkIoImpl::fetch_from_disk(meta::ChunkRef ref, Use use) {
-  const std::optional<Buffer> stored = co_await disk_->get(ref.hash);
+  const std::optional<Buffer> stored =
+      co_await get_from_main([hash = ref.hash](ChunkIoImpl& main) { return main.disk_->get(hash); });
   if (!stored) co_return std::nullopt;
   const Result<Buffer> base = co_await base_of(ref, *stored, use);
   if (base) {
@@ -86,7 +99,7 @@ Task<std::optional<Buffer>> ChunkIoImpl::fetch_from_disk(meta::ChunkRef ref, Use
     if (plain) co_return *plain;
   }
   CFS_PROBE(data_disk_cache_wrong, "the disk cache has something that cannot be opened");
-  disk_->forget(ref.hash);
+  tell_main([hash = ref.hash](ChunkIoImpl& main) { main.disk_->forget(hash); });
   co_return std::nullopt;
 }
 
@@ -123,7 +136,8 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_from(meta::ChunkRef ref, meta::Location 
   const std::optional<Location> pieces_at = use == Use::parts ? std::optional(at) : std::nullopt;
   const codec::Checksum checksum = skips_checks ? codec::Checksum::skip : codec::Checksum::verify;
   Result<Buffer> plain = co_await open(ref, *stored, base, pieces_at, checksum).result();
-  if (plain && disk_ != nullptr) disk_->put(ref.hash, *stored);
+  if (plain && disk_ != nullptr)
+    tell_main([hash = ref.hash, form = *stored](ChunkIoImpl& main) { main.disk_->put(hash, form); });
   // Only a read with all checks tells a damaged disk or link from a copy that was written wrong.
   if (!plain && skips_checks) {
     CFS_PROBE(data_read_repeated_with_checks, "a chunk fails verification and is read again with checksums");
@@ -149,7 +163,7 @@ Task<Result<Buffer>> ChunkIoImpl::base_of(meta::ChunkRef ref, Buffer stored, Use
                                               "builds on it: run `claudefs fsck`",
                                               hash->to_hex()));
   CFS_PROBE(data_delta_read, "a chunk is read that is stored as a delta");
-  if (const Buffer* cached = cache_.find(*hash)) co_return *cached;
+  if (std::optional<Buffer> cached = cache_.find(*hash)) co_return std::move(*cached);
   Result<Buffer> base = co_await fetch_base(*hash, ref.chunk_length).result();
   if (!base)
     co_return fail(base.error().code, fmt::format("it is stored as a delta, and its base cannot be read: {}",
@@ -167,7 +181,7 @@ Task<Result<Buffer>> ChunkIoImpl::fetch_base(codec::ChunkHash base, u32 chunk_le
 
 // The read of the delta joins this one, or finds the base in the cache.
 Task<void> ChunkIoImpl::prefetch_base(codec::ChunkHash base, u32 chunk_length) {
-  if (cache_.find(base) == nullptr) (void)co_await fetch_base(base, chunk_length).result();
+  if (!cache_.find(base)) (void)co_await fetch_base(base, chunk_length).result();
 }
 
 // Some copy is wrong although its checksums match. Reads without each suspect in turn, until the others give
@@ -231,7 +245,7 @@ Task<Result<Buffer>> ChunkIoImpl::open(meta::ChunkRef ref, Buffer stored, Buffer
   if (work->pieces) keep_pieces(ref.hash, std::move(*work->pieces), key.epoch, *pieces_at);
   if (work->plain) {
     ++stats_.chunks_read;
-    cache_.put(ref.hash, *work->plain, work->plain->size());
+    cache_.put(ref.hash, *work->plain);
   }
   co_return std::move(work->plain);
 }

@@ -19,7 +19,6 @@ using runtime::Task;
 
 namespace {
 
-constexpr u64 kDirectBytes = 256_KiB;  // from here on new bytes get a segment of their own
 constexpr Hlc kForever{std::numeric_limits<u64>::max()};
 
 }  // namespace
@@ -110,8 +109,11 @@ Buffer unique_chunk(ByteSpan content, runtime::Random& random) {
 Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, Source source,
                                                     bool deduplicate) {
   auto batch = std::make_shared<Batch>();
-  batch->options = codec_;
-  batch->key = codec_.encrypt ? domain_key_ : unencrypted_key_;
+  {
+    const std::lock_guard lock(shared_->lock);
+    batch->options = shared_->codec;
+  }
+  batch->key = batch->options.encrypt ? domain_key_ : unencrypted_key_;
   if (CFS_MUTANT(data_unencrypted_hit)) batch->key = domain_key_;
   batch->chunks.resize(plain.size());
   for (std::size_t i = 0; i < plain.size(); ++i) {
@@ -123,7 +125,7 @@ Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, S
   co_await begin_call();
   const auto memory =
       co_await memory_.acquire(std::clamp<u64>(batch->plain_bytes / kMemoryUnit, 1, kMemoryUnits));
-  for (bool is_repeated = false;; is_repeated = true) {
+  for (;;) {
     co_await hash_all(batch);
     if (deduplicate) co_await find_and_pin(batch, source);
     for (std::size_t i = 0; !deduplicate && i < batch->chunks.size(); ++i) {
@@ -131,7 +133,7 @@ Task<Result<StoredChunks>> ChunkIoImpl::store_batch(std::vector<Buffer> plain, S
       batch->fresh.push_back(i);
     }
     co_await seal_and_write(batch);
-    if (is_repeated || !batch->has_new_homed_chunk()) break;
+    if (!batch->has_new_homed_chunk()) break;
     if (co_await finder_.confirm_homes()) break;
     batch->fresh.clear();
     batch->lost.clear();
@@ -250,7 +252,7 @@ Task<Result<void>> ChunkIoImpl::write_new(BatchPtr batch) {
 Task<Result<void>> ChunkIoImpl::write_to_journals(BatchPtr batch) {
   std::vector<Buffer> pieces;
   for (const std::size_t i : batch->fresh) pieces.push_back(batch->chunks[i].stored);
-  const Appended appended = co_await journal_.append(std::move(pieces));
+  const Appended appended = co_await append_to_journals(std::move(pieces));
   u32 at = appended.offset;
   for (const std::size_t i : batch->fresh) {
     const u32 length = static_cast<u32>(batch->chunks[i].stored.size());

@@ -25,11 +25,18 @@ static bool may_have_piece_proof(u32 plain_length, u32 stored_length) {
 
 Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 length) {
   if (length == 0) co_return Buffer();
-  ++parts_asked_;
-  if (const Buffer* cached = cache_.find(ref.hash)) {
-    ++stats_.cache_hits;
+  if (const std::optional<Buffer> cached = find_cached(ref.hash)) {
+    ++parts_asked_;
     co_return part_of(*cached, offset, length);
   }
+  const auto read = [ref, offset, length](ChunkIoImpl& io) { return io.read_part_here(ref, offset, length); };
+  co_return co_await on<Buffer>(reader_of(ref), read).result();
+}
+
+Task<Result<Buffer>> ChunkIoImpl::read_part_here(meta::ChunkRef ref, u32 offset, u32 length) {
+  ++parts_asked_;
+  if (const std::optional<Buffer> cached = peers_ ? find_cached(ref.hash) : std::nullopt)
+    co_return part_of(*cached, offset, length);
   co_await begin_call();
   const bool small = length <= ref.chunk_length / kSmallPart && offset <= ref.chunk_length - length;
   const PiecesPtr* known = pieces_.find(ref.hash);
@@ -51,7 +58,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_part(meta::ChunkRef ref, u32 offset, u32 
 
 // Reads are close if the cache would have kept the chunk from one to the next.
 bool ChunkIoImpl::worth_all(Pieces& pieces) const {
-  const bool close = parts_asked_ - pieces.last_read <= cache_bytes_ / codec::ChunkLimits().target;
+  const u64 between = (parts_asked_ - pieces.last_read) * shared_->data_reactors.size();
+  const bool close = between <= cache_bytes() / codec::ChunkLimits().target;
   pieces.close_reads = close ? pieces.close_reads + 1 : 0;
   pieces.last_read = parts_asked_;
   return pieces.close_reads >= kWorthAllReads;
@@ -72,7 +80,8 @@ Task<Result<Buffer>> ChunkIoImpl::read_pieces(PiecesPtr pieces, codec::ChunkHash
   codec::ChunkKeys key = unencrypted_key_;
   if (pieces->table.is_encrypted()) key = co_await epochs_.at(pieces->epoch);
   if (disk_ != nullptr) {
-    const std::optional<Buffer> near = co_await disk_->get_part(hash, range.offset, range.length);
+    const std::optional<Buffer> near = co_await get_from_main(
+        [hash, range](ChunkIoImpl& main) { return main.disk_->get_part(hash, range.offset, range.length); });
     // Perhaps the disk has the chunk in another form than the table is of.
     Result<Buffer> plain = near ? pieces->table.open(key, hash, part, *near) : fail(Errc::not_found);
     if (plain) ++stats_.parts_read;

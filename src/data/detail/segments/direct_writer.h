@@ -27,6 +27,9 @@ class DirectWriter {
         nodes_(nodes),
         pool_(pool),
         window_(std::make_shared<TransferWindow>(env.executor(), kWriteWindow)) {}
+  void share_window(std::shared_ptr<TransferWindow::Line> line) {
+    window_ = std::make_shared<TransferWindow>(env_.executor(), std::move(line));
+  }
   // Tries other nodes and layouts until the time limit. `wanted`: see SegmentPool::take. `padded`: see
   // encode_segment. Errors: no_space, unavailable.
   runtime::Task<Result<WrittenSegment>> write(std::vector<Buffer> pieces, Redundancy wanted = {},

@@ -8,18 +8,46 @@ namespace claudefs::data {
 
 using runtime::Task;
 
+SegmentPool::SegmentPool(runtime::Env& env, cluster::Router& router, SessionId owner,
+                         std::shared_ptr<Stock> stock)
+    : env_(env),
+      router_(router),
+      owner_(owner),
+      asking_(env.executor()),
+      stock_(stock != nullptr ? std::move(stock) : std::make_shared<Stock>()) {}
+
+Redundancy SegmentPool::wanted() const {
+  const std::lock_guard lock(stock_->lock_);
+  return stock_->wanted_;
+}
+
+std::optional<Granted> SegmentPool::take_ready() {
+  const std::lock_guard lock(stock_->lock_);
+  while (!stock_->ready_.empty()) {
+    const Granted granted = stock_->ready_.front();
+    stock_->ready_.pop_front();
+    if (env_.now() - granted.known_at <= kFresh) return granted;
+    stock_->next_count_ = kGrantLeast;  // they were used more slowly than expected
+  }
+  return std::nullopt;
+}
+
+u32 SegmentPool::next_count() {
+  const std::lock_guard lock(stock_->lock_);
+  return std::exchange(stock_->next_count_, std::min(stock_->next_count_ * 2, kGrantMost));
+}
+
 Task<Result<Granted>> SegmentPool::take(Redundancy wanted) {
-  const auto lock = co_await asking_.lock();
-  while (!ready_.empty() && env_.now() - ready_.front().known_at > kFresh) {
-    ready_.pop_front();
-    next_count_ = kGrantLeast;  // they were used more slowly than expected
+  const auto asking = co_await asking_.lock();
+  std::optional<Granted> ready = take_ready();
+  if (!ready) {
+    const std::vector<Granted> more = co_await grant(next_count(), {});
+    ready = more.front();
+    const std::lock_guard lock(stock_->lock_);
+    if (ready->wanted == stock_->wanted_)
+      stock_->ready_.insert(stock_->ready_.end(), more.begin() + 1, more.end());
   }
-  if (ready_.empty()) {
-    const u32 count = std::exchange(next_count_, std::min(next_count_ * 2, kGrantMost));
-    for (const Granted& granted : co_await grant(count, {})) ready_.push_back(granted);
-  }
-  Granted granted = ready_.front();
-  ready_.pop_front();
+  Granted granted = *ready;
   if (wanted.is_set()) {
     WantSegments op{wanted, {granted.id}};
     co_await router_.call(shard_of(granted.id), std::move(op));
@@ -50,7 +78,8 @@ Task<Result<std::vector<Granted>>> SegmentPool::grant(u32 count, std::vector<Nod
         asks ? Redundancy{record.layout.data_shards, record.layout.parity_shards} : Redundancy{};
     granted.push_back({record.id, record.granted, asked, wanted});
     // Those were granted for what was asked for before.
-    if (wanted != std::exchange(wanted_, wanted)) ready_.clear();
+    const std::lock_guard lock(stock_->lock_);
+    if (wanted != std::exchange(stock_->wanted_, wanted)) stock_->ready_.clear();
   }
   if (granted.size() != count)
     co_return fail(Errc::corrupt, "the segment table granted another number of segments");

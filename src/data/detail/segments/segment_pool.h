@@ -7,6 +7,7 @@
 #include "data/redundancy.h"
 #include "runtime/env.h"
 #include "runtime/sync.h"
+#include "runtime/thread_lock.h"
 
 namespace claudefs::data {
 
@@ -19,19 +20,29 @@ struct Granted {
 
 class SegmentPool {
  public:
-  SegmentPool(runtime::Env& env, cluster::Router& router, SessionId owner)
-      : env_(env), router_(router), owner_(owner), asking_(env.executor()) {}
+  // The reactors of a client share one, so that a long file gets consecutive segments.
+  class Stock {
+    friend SegmentPool;
+    runtime::ThreadLock lock_;
+    std::deque<Granted> ready_;
+    u32 next_count_ = kGrantLeast;
+    Redundancy wanted_;
+  };
+  SegmentPool(runtime::Env& env, cluster::Router& router, SessionId owner,
+              std::shared_ptr<Stock> stock = nullptr);
   // A segment without journals, granted so recently that its data and the commit can follow in time. Its
   // shard says which redundancy is wanted, by the owner's volume. A server that writes for others passes
   // `wanted` itself.
   runtime::Task<Result<Granted>> take(Redundancy wanted = {});
   // A segment that `journals` mirror.
   runtime::Task<Result<Granted>> grant_open(std::vector<NodeId> journals);
-  Redundancy wanted() const { return wanted_; }  // as the last grant said
+  Redundancy wanted() const;  // as the last grant said
 
   static constexpr runtime::Duration kFresh{30'000'000'000};
 
  private:
+  std::optional<Granted> take_ready();
+  u32 next_count();
   runtime::Task<Result<std::vector<Granted>>> grant(u32 count, std::vector<NodeId> journals);
   static constexpr u32 kGrantLeast = 2;
   static constexpr u32 kGrantMost = 32;
@@ -40,9 +51,7 @@ class SegmentPool {
   cluster::Router& router_;
   SessionId owner_;
   runtime::Mutex asking_;
-  std::deque<Granted> ready_;
-  u32 next_count_ = kGrantLeast;
-  Redundancy wanted_;
+  std::shared_ptr<Stock> stock_;
 };
 
 }  // namespace claudefs::data

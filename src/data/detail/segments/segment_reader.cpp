@@ -65,8 +65,7 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_pieces(SegmentPtr record, 
     co_return one_piece(co_await read_journal(record, range, without).result());
   if (record->state == SegmentState::away) {
     if (direct_ != nullptr)
-      if (const auto direct = co_await direct_->read(record->id, range.offset, range.length))
-        co_return std::vector(1, *direct);
+      if (const auto direct = co_await direct_(record->id, range)) co_return std::vector(1, *direct);
     co_return one_piece(co_await read_stored(record->id, range, verify_stored_).result());
   }
   Result<std::vector<Buffer>> got = co_await read_sealed(record, range, without, verifier).result();
@@ -116,7 +115,7 @@ Task<Result<std::vector<Buffer>>> SegmentReader::read_shards(SegmentPtr record, 
 
 Task<Result<Buffer>> SegmentReader::read_stored(SegmentId segment, SegmentRange range, bool verify) {
   Error last{Errc::unavailable, "no node answers that could ask the object store"};
-  const SessionId reader = direct_ == nullptr ? SessionId{} : direct_->session();
+  const SessionId reader = direct_ == nullptr ? SessionId{} : nodes_.writer();
   for (const NodeId node : store_readers(nodes_, segment)) {
     StoredRead message{segment, range.offset, range.length, reader, verify};
     auto reply = co_await nodes_.call_for_store(node, message, kStoreTimeout).result();

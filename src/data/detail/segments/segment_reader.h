@@ -36,8 +36,13 @@ class SegmentReader {
   // `tell` hears of shards that their holder does not have, or that are damaged.
   using BadCopy = std::function<void(const ReportBadCopy&)>;
   void on_bad_copy(BadCopy tell) { tell_ = std::move(tell); }
-  void use_direct(DirectReader& direct) { direct_ = &direct; }  // outlives this
-  void use_joined(JoinedReads& joined) { joined_ = &joined; }   // outlives this
+  // For clients: see DirectReader::read.
+  using Direct = std::function<runtime::Task<std::optional<Buffer>>(SegmentId, SegmentRange)>;
+  void use_direct(Direct direct) { direct_ = std::move(direct); }
+  void share_window(std::shared_ptr<TransferWindow::Line> line) {
+    window_ = std::make_shared<TransferWindow>(env_.executor(), std::move(line));
+  }
+  void use_joined(JoinedReads& joined) { joined_ = &joined; }  // outlives this
 
   // `without`: shards that must not be used, because their bytes are wrong. Errors: stale (the segment is
   // gone), unavailable (enough shards may come back), corrupt (too few good copies exist, or the record is
@@ -87,8 +92,8 @@ class SegmentReader {
   bool verify_stored_;
   std::shared_ptr<TransferWindow> window_;
   BadCopy tell_;
-  DirectReader* direct_ = nullptr;  // clients have one
-  JoinedReads* joined_ = nullptr;   // the same
+  Direct direct_;                  // clients have one
+  JoinedReads* joined_ = nullptr;  // the same
   Patience patience_;
   u64 degraded_ = 0;
 };

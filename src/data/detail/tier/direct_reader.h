@@ -28,12 +28,9 @@ class DirectReader {
   void expect(std::vector<SegmentId> segments);
   // For a segment that lies in the store alone. Returns nothing if a node is to be asked.
   runtime::Task<std::optional<Buffer>> read(SegmentId segment, u32 offset, u32 length);
-  SessionId session() const { return parts_.session; }
   u64 bytes() const { return bytes_; }  // that were read so
-  bool is_in_use() const { return parts_.env.now() - last_read_ < kReadsFollow; }
 
  private:
-  static constexpr runtime::Duration kReadsFollow{30'000'000'000};
   void expect_run(SegmentId first, u32 count);
   static runtime::Task<Result<u32>> fetch(DirectReader* self, SegmentId first, u32 count,
                                           StoredSegments::Take take);

@@ -1,0 +1,51 @@
+// The sockets and the record marking of a server's connections. From three reactors, the further ones run
+// them.
+#pragma once
+
+#include <map>
+
+#include "runtime/owner.h"
+#include "runtime/per_reactor.h"
+
+namespace claudefs::access::nfs::detail {
+
+class RecordStreams {
+ public:
+  struct Limits {
+    std::size_t record_most = 0;
+    runtime::Duration send_within{};
+  };
+  struct Id {
+    unsigned reactor = 0;
+    u64 number = 0;
+  };
+  RecordStreams(runtime::Env& env, Limits limits);  // the main reactor's, for which the methods are
+  RecordStreams(runtime::Env& env, Limits limits, std::nullptr_t) : env_(env), limits_(limits) {}
+  RecordStreams(const RecordStreams&) = delete;
+  ~RecordStreams();
+
+  runtime::Task<Id> add(std::unique_ptr<runtime::Stream> stream);
+  // The records that have arrived: one at least, none at the end of the stream. Errors: the stream's;
+  // too_big.
+  runtime::Task<Result<std::vector<Buffer>>> read(Id id);
+  // Records go out in the order of the calls. A failure closes the stream.
+  runtime::Task<Result<void>> send(Id id, std::vector<Buffer> record);
+  void close(Id id);
+
+ private:
+  struct Open;
+  Result<std::shared_ptr<Open>> find(u64 number) const;
+  runtime::Task<Result<void>> add_here(u64 number, std::unique_ptr<runtime::Stream> stream);
+  runtime::Task<Result<std::vector<Buffer>>> read_here(u64 number);
+  runtime::Task<Result<void>> send_here(u64 number, std::vector<Buffer> record);
+  void close_here(u64 number);
+
+  runtime::Env& env_;
+  const runtime::Owner owner_{env_};
+  const Limits limits_;
+  u64 last_number_ = 0;
+  std::map<u64, std::shared_ptr<Open>> open_;
+  runtime::PerReactor<RecordStreams> all_;  // only the main reactor's has it
+};
+
+}  // namespace claudefs::access::nfs::detail

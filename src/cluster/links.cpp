@@ -1,0 +1,143 @@
+#include "cluster/links.h"
+
+#include "runtime/per_reactor.h"
+#include "runtime/thread_lock.h"
+
+namespace claudefs::cluster {
+namespace {
+
+struct LinkSettings {
+  net::Identity identity;
+  RouterOptions options;
+  bool is_stopped = false;
+};
+
+struct LinksShared {
+  struct alignas(64) Published {
+    runtime::ThreadLock lock;
+    net::Stats stats;
+  };
+  LinksShared(LinkSettings initial, unsigned reactors) : settings(std::move(initial)), published(reactors) {}
+  LinkSettings current() {
+    const std::lock_guard guard(lock);
+    return settings;
+  }
+
+  runtime::ThreadLock lock;
+  LinkSettings settings;
+  std::vector<Published> published;  // by reactor
+};
+
+class LinkImpl final : public Link {
+ public:
+  LinkImpl(runtime::Env& env, runtime::PerReactor<LinkImpl> all, std::shared_ptr<LinksShared> shared)
+      : env_(env), all_(std::move(all)), shared_(std::move(shared)), scope_(env.executor()) {
+    const LinkSettings settings = shared_->current();
+    rpc_ = net::Client::create(env, settings.identity);
+    router_ = create_follower(env, *rpc_, [this] { return fetch_map(); }, settings.options);
+    if (settings.is_stopped) stop();
+  }
+  // The main reactor's, which only answers for its router.
+  LinkImpl(runtime::Env& main, Router& router) : env_(main), main_router_(&router), scope_(main.executor()) {}
+
+  net::Client& rpc() override { return *rpc_; }
+  Router& router() override { return *router_; }
+  void publish_stats() override {
+    LinksShared::Published& own = shared_->published[index_];
+    const std::lock_guard guard(own.lock);
+    own.stats = rpc_->stats();
+  }
+  void stop() {
+    if (!std::exchange(is_stopped_, true)) scope_.spawn(rpc_->stop());
+  }
+
+ private:
+  // The first map may be old, so that a reactor can begin to work during an outage.
+  runtime::Task<Result<ClusterMap>> fetch_map() {
+    const bool is_first = router_->shard_count() == 0;
+    return all_.call<ClusterMap>(env_, 0, [is_first](LinkImpl& main) { return main.give_map(is_first); });
+  }
+  runtime::Task<Result<ClusterMap>> give_map(bool may_be_old) {
+    if (!may_be_old) co_await main_router_->refresh();
+    co_return main_router_->map();
+  }
+
+  runtime::Env& env_;
+  const unsigned index_ = runtime::reactors_of(env_).own_index();
+  Router* main_router_ = nullptr;
+  runtime::PerReactor<LinkImpl> all_;
+  std::shared_ptr<LinksShared> shared_;
+  std::unique_ptr<net::Client> rpc_;
+  std::unique_ptr<Router> router_;
+  bool is_stopped_ = false;
+  runtime::Scope scope_;
+};
+
+class LinksImpl final : public Links {
+ public:
+  LinksImpl(runtime::Env& main, net::Client& rpc, Router& router, LinkSettings settings)
+      : rpc_(rpc),
+        shared_(std::make_shared<LinksShared>(std::move(settings), runtime::reactors_of(main).count())),
+        main_(std::make_unique<LinkImpl>(main, router)),
+        all_(runtime::PerReactor<LinkImpl>::create(
+            main, main_.get(), [shared = shared_](runtime::Env& env, runtime::PerReactor<LinkImpl> all) {
+              return std::make_shared<LinkImpl>(env, std::move(all), shared);
+            })) {}
+
+  std::shared_ptr<Link> here(runtime::Env& env) override { return all_.here(env); }
+
+  void renew(const net::Credentials& enrolled) override {
+    const auto copy = std::make_shared<const net::Credentials>(enrolled);
+    change([&](LinkSettings& settings) { settings.identity.enrolled = copy; });
+    for_each([copy](LinkImpl& link) { (void)link.rpc().renew(*copy); });  // the main client has checked it
+  }
+  void set_give_up_after(runtime::Duration time) override {
+    change([&](LinkSettings& settings) { settings.options.give_up_after = time; });
+    for_each([time](LinkImpl& link) { link.router().set_give_up_after(time); });
+  }
+  void stop() override {
+    change([](LinkSettings& settings) { settings.is_stopped = true; });
+    for_each([](LinkImpl& link) { link.stop(); });
+  }
+  net::Stats stats() override {
+    for_each([](LinkImpl& link) { link.publish_stats(); });  // for the next time
+    net::Stats sum = rpc_.stats();
+    for (LinksShared::Published& each : shared_->published) {
+      const std::lock_guard guard(each.lock);
+      sum.calls_made += each.stats.calls_made;
+      sum.bypassed_bytes += each.stats.bypassed_bytes;
+      sum.bulk_bytes += each.stats.bytes_sent + each.stats.bytes_received;
+    }
+    return sum;
+  }
+  void close() override {
+    all_.close();
+    main_.reset();
+  }
+
+ private:
+  void change(const std::function<void(LinkSettings&)>& how) {
+    const std::lock_guard guard(shared_->lock);
+    how(shared_->settings);
+  }
+  void for_each(const std::function<void(LinkImpl&)>& work) {
+    for (const unsigned index : all_.further()) all_.post(index, work);
+  }
+
+  net::Client& rpc_;
+  const std::shared_ptr<LinksShared> shared_;
+  std::unique_ptr<LinkImpl> main_;
+  const runtime::PerReactor<LinkImpl> all_;
+};
+
+}  // namespace
+
+std::shared_ptr<Links> Links::create(runtime::Env& main, net::Client& rpc, Router& router,
+                                     net::Identity identity, RouterOptions options) {
+  const runtime::Reactors& reactors = runtime::reactors_of(main);
+  if (reactors.count() < 3 || reactors.own_index() != 0) return nullptr;
+  identity.birth = [birth = rpc.birth()] { return birth; };
+  return std::make_shared<LinksImpl>(main, rpc, router, LinkSettings{std::move(identity), options});
+}
+
+}  // namespace claudefs::cluster
