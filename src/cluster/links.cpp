@@ -1,5 +1,6 @@
 #include "cluster/links.h"
 
+#include "net/client_reactors.h"
 #include "runtime/per_reactor.h"
 #include "runtime/thread_lock.h"
 
@@ -7,7 +8,7 @@ namespace claudefs::cluster {
 namespace {
 
 struct LinkSettings {
-  net::Identity identity;
+  std::shared_ptr<net::ClientFactory> clients;
   RouterOptions options;
   bool is_stopped = false;
 };
@@ -33,7 +34,7 @@ class LinkImpl final : public Link {
   LinkImpl(runtime::Env& env, runtime::PerReactor<LinkImpl> all, std::shared_ptr<LinksShared> shared)
       : env_(env), all_(std::move(all)), shared_(std::move(shared)), scope_(env.executor()) {
     const LinkSettings settings = shared_->current();
-    rpc_ = net::Client::create(env, settings.identity);
+    rpc_ = settings.clients->create(env);
     router_ = create_follower(env, *rpc_, [this] { return fetch_map(); }, settings.options);
     if (settings.is_stopped) stop();
   }
@@ -86,11 +87,6 @@ class LinksImpl final : public Links {
 
   std::shared_ptr<Link> here(runtime::Env& env) override { return all_.here(env); }
 
-  void renew(const net::Credentials& enrolled) override {
-    const auto copy = std::make_shared<const net::Credentials>(enrolled);
-    change([&](LinkSettings& settings) { settings.identity.enrolled = copy; });
-    for_each([copy](LinkImpl& link) { (void)link.rpc().renew(*copy); });  // the main client has checked it
-  }
   void set_give_up_after(runtime::Duration time) override {
     change([&](LinkSettings& settings) { settings.options.give_up_after = time; });
     for_each([time](LinkImpl& link) { link.router().set_give_up_after(time); });
@@ -106,7 +102,9 @@ class LinksImpl final : public Links {
       const std::lock_guard guard(each.lock);
       sum.calls_made += each.stats.calls_made;
       sum.bypassed_bytes += each.stats.bypassed_bytes;
-      sum.bulk_bytes += each.stats.bytes_sent + each.stats.bytes_received;
+      sum.bulk_bytes += each.stats.bulk_bytes;
+      sum.bytes_sent += each.stats.bytes_sent;
+      sum.bytes_received += each.stats.bytes_received;
     }
     return sum;
   }
@@ -133,11 +131,10 @@ class LinksImpl final : public Links {
 }  // namespace
 
 std::shared_ptr<Links> Links::create(runtime::Env& main, net::Client& rpc, Router& router,
-                                     net::Identity identity, RouterOptions options) {
+                                     RouterOptions options) {
   const runtime::Reactors& reactors = runtime::reactors_of(main);
   if (reactors.count() < 3 || reactors.own_index() != 0) return nullptr;
-  identity.birth = [birth = rpc.birth()] { return birth; };
-  return std::make_shared<LinksImpl>(main, rpc, router, LinkSettings{std::move(identity), options});
+  return std::make_shared<LinksImpl>(main, rpc, router, LinkSettings{net::factory_of(rpc), options});
 }
 
 }  // namespace claudefs::cluster

@@ -25,17 +25,16 @@ class Links {
   // Null with fewer than three reactors: the main one then does everything. `rpc` has reached the cluster. It
   // and `router` must stay until close().
   static std::shared_ptr<Links> create(runtime::Env& main, net::Client& rpc, Router& router,
-                                       net::Identity identity, RouterOptions options);
+                                       RouterOptions options);
   virtual ~Links() = default;
 
   // The link of the calling further reactor, which must also release it. Null after close().
   virtual std::shared_ptr<Link> here(runtime::Env& env) = 0;
 
   // The rest is for the main reactor. These do for all links what their namesakes do for one.
-  virtual void renew(const net::Credentials& enrolled) = 0;
   virtual void set_give_up_after(runtime::Duration time) = 0;
   virtual void stop() = 0;
-  virtual net::Stats stats() = 0;  // of `rpc`, and what the links have published
+  virtual net::Stats stats() = 0;  // of `rpc`, plus the calls and bytes that the links have published
   virtual void close() = 0;
 };
 

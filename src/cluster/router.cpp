@@ -248,7 +248,7 @@ class RouterImpl final : public Router {
     std::vector<std::string> addresses = sources();
     for (std::size_t i = 0; i < addresses.size(); ++i) {
       const std::string address = addresses[i];
-      auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout);
+      auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout).result();
       if (reply && is_from_outsider(reply->message)) {
         for (const NodeView& node : reply->message.nodes)
           if (std::ranges::count(addresses, node.address) == 0) addresses.push_back(node.address);

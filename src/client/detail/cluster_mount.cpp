@@ -49,7 +49,7 @@ runtime::Task<Result<void>> ClusterMount::start() {
     co_return fail(
         Errc::wrong_cluster,
         "the cluster was restored or recreated after this mount was made: unmount and mount again");
-  links_ = cluster::Links::create(env_, *rpc_, *router_, settings_.identity, settings_.routing);
+  links_ = cluster::Links::create(env_, *rpc_, *router_, settings_.routing);
   ChunkIoFactory keep = [this](SessionId session, codec::DomainKey key) {
     chunks_ = data::create_spread_chunk_io({env_, *rpc_, *router_, session, key}, settings_.chunks, links_);
     return chunks_;
@@ -63,9 +63,7 @@ runtime::Task<Result<void>> ClusterMount::start() {
 
 Result<void> ClusterMount::renew(const net::Credentials& enrolled) {
   settings_.identity.enrolled = std::make_shared<const net::Credentials>(enrolled);
-  if (rpc_) TRY(rpc_->renew(enrolled));
-  if (links_) links_->renew(enrolled);
-  return {};
+  return rpc_ ? rpc_->renew(enrolled) : Result<void>();
 }
 
 void ClusterMount::set_patience(runtime::Duration patience) {

@@ -73,7 +73,7 @@ TEST_F(ChunkReactors, data_passes_the_further_reactors_and_is_fetched_once_for_a
   const u64 sent_by_main = many.mount->rpc().stats().bytes_sent;
   store(6, 3, 100'000);
   EXPECT_LT(many.mount->rpc().stats().bytes_sent - sent_by_main, 100'000u);
-  EXPECT_GT(many.mount->rpc_stats().bulk_bytes, 1'800'000u);
+  EXPECT_GT(many.mount->rpc_stats().bytes_sent, 1'800'000u);
   for (std::size_t i = 0; i < refs.size(); ++i) {
     std::vector<runtime::Task<Result<Buffer>>> reads;
     reads.push_back(io->read(refs[i]));
