@@ -40,12 +40,13 @@ def exports_only_its_header():
 
 
 def c_api(pg):
-    must([compile_c(pg, "tests/cluster/libclaudefs_test.c"), pg.mount], 120, env=environment(pg))
+    env = dict(environment(pg), CLAUDEFS_REACTORS="4")  # the Python tests have the default
+    must([compile_c(pg, "tests/cluster/libclaudefs_test.c"), pg.mount], 120, env=env)
     data = noise("example", 17 * 2**20 + 5)
     with open(os.path.join(pg.mount, "example"), "wb") as file:
         file.write(data)
     digest = must(["sh", "-c", '"$0" example | sha256sum', compile_c(pg, "examples/parallel_cat.c")], 120,
-                  env=environment(pg)).out
+                  env=env).out
     check(digest.split()[0] == hashlib.sha256(data).hexdigest(), "the example prints other bytes than the file has")
 
 

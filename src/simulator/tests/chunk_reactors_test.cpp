@@ -119,7 +119,7 @@ TEST_F(ChunkReactors, reads_of_further_reactors_end_when_the_mount_is_destroyed)
   cluster.world().run_for(100ms);
   io.reset();
   many.mount.reset();
-  cluster.world().run_for(1min);
+  cluster.world().run_for(5min);  // a read of its own reactor lasts until its time limit
   EXPECT_EQ(std::ranges::count(outcomes, Errc::unavailable), std::ssize(refs));
   EXPECT_EQ(on(many, read_on(1, source, refs[0])).error().code, Errc::cancelled);
 }
