@@ -7,6 +7,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "cluster/detail/node_health.h"
+#include "cluster/links.h"
 #include "cluster/shard_call.h"
 #include "net/client_reactors.h"
 #include "runtime/backoff.h"
@@ -47,6 +48,7 @@ class RouterImpl final : public Router {
         refreshed_(env.executor()),
         scope_(env.executor()) {}
 
+  void follow(MapSource source) { source_ = std::move(source); }
   const ClusterMap& map() const override { return map_; }
   u16 shard_count() const override { return static_cast<u16>(map_.shards.size()); }
   std::string address_of(NodeId node) const override {
@@ -239,37 +241,37 @@ class RouterImpl final : public Router {
   }
 
   Task<void> fetch_map() {
+    const Result<void> fetched = co_await (source_ ? ask_source() : ask_nodes());
+    refresh_error_ = fetched ? std::nullopt : std::optional(fetched.error());
+    fetched_at_ = env_.now();
+    refreshing_ = false;
+    refreshed_.notify_all();
+  }
+
+  Task<Result<void>> ask_source() { co_return adopt(co_await source_()); }
+
+  Task<Result<void>> ask_nodes() {
     Error last{Errc::unavailable, "no address of any node is known"};
     std::string tried;
-    bool found = false;
     std::vector<std::string> addresses = sources();
     for (std::size_t i = 0; i < addresses.size(); ++i) {
       const std::string address = addresses[i];
-      auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout);
+      auto reply = co_await net::call(client_, address, GetMap{}, kMapTimeout).result();
       if (reply && is_from_outsider(reply->message)) {
         for (const NodeView& node : reply->message.nodes)
           if (std::ranges::count(addresses, node.address) == 0) addresses.push_back(node.address);
         reply = fail(Errc::unavailable, address + " is not a member of the cluster");
       }
       Result<void> taken = reply ? adopt(std::move(reply->message)) : fail(std::move(reply.error()));
-      if (taken) {
-        found = true;
-        break;
-      }
+      if (taken) co_return taken;
       // At the first contact a refusal says more than silence: the cluster file belongs to another cluster. A
       // client that knows the cluster already just waits for it.
       const bool refused = shard_count() == 0 && !is_retryable(last.code);
       if (!refused || !is_retryable(taken.error().code)) last = std::move(taken.error());
       tried += (tried.empty() ? "" : ", ") + address;
     }
-    refresh_error_.reset();
-    if (!found)
-      refresh_error_ =
-          Error{is_retryable(last.code) ? Errc::unavailable : last.code,
-                fmt::format("no node gave the cluster map; asked {}; last: {}", tried, last.to_string())};
-    fetched_at_ = env_.now();
-    refreshing_ = false;
-    refreshed_.notify_all();
+    co_return fail(is_retryable(last.code) ? Errc::unavailable : last.code,
+                   fmt::format("no node gave the cluster map; asked {}; last: {}", tried, last.to_string()));
   }
 
   Result<void> adopt(ClusterMap map) {
@@ -306,6 +308,7 @@ class RouterImpl final : public Router {
   runtime::Owner owner_{env_};
   net::Client& client_;
   std::vector<std::string> seeds_;
+  MapSource source_;
   RouterOptions options_;
   ClusterMap map_;
   std::vector<NodeId> leaders_;  // index = shard; 0: unknown
@@ -323,6 +326,13 @@ class RouterImpl final : public Router {
 std::unique_ptr<Router> Router::create(runtime::Env& env, net::Client& client, std::vector<std::string> seeds,
                                        RouterOptions options) {
   return std::make_unique<RouterImpl>(env, client, std::move(seeds), options);
+}
+
+std::unique_ptr<Router> create_follower(runtime::Env& env, net::Client& client, MapSource source,
+                                        RouterOptions options) {
+  auto router = std::make_unique<RouterImpl>(env, client, std::vector<std::string>(), options);
+  router->follow(std::move(source));
+  return router;
 }
 
 }  // namespace claudefs::cluster
