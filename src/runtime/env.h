@@ -71,8 +71,6 @@ class Network {
   virtual Result<std::unique_ptr<Listener>> listen(std::string address) = 0;
   // The process's reactors besides the main one. Only the main reactor's Env hands work to them.
   virtual unsigned io_reactors() const { return 0; }
-  // Returns them in turn. Null: there is none, or the system refuses its thread.
-  virtual IoReactor* next_io_reactor() { return nullptr; }
   // A reactor for tasks that must run while all others are blocked. Null: the system refuses its thread.
   virtual IoReactor* watchdog_reactor() { return nullptr; }
 };

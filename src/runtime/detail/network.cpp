@@ -32,10 +32,6 @@ Result<std::unique_ptr<Listener>> UringNetwork::listen(std::string address) {
   return TcpListener::open(loop_, address);
 }
 
-IoReactor* UringNetwork::next_io_reactor() {
-  return io_reactors() == 0 ? nullptr : set_.thread(1 + next_io_thread_++ % io_reactors());
-}
-
 Task<Result<std::vector<SocketAddress>>> UringNetwork::addresses_of(std::string address) {
   const HostPort to = co_await parse_host_port(address);
   std::vector<SocketAddress> known = known_addresses(to);

@@ -20,7 +20,6 @@ class UringNetwork final : public Network, public HostSockets, public Transport,
   Result<std::unique_ptr<DatagramSocket>> listen_udp(std::string numeric_address) override;
   Task<Result<std::unique_ptr<Stream>>> connect_unix(std::string path) override;
   unsigned io_reactors() const override { return index_ == 0 ? count() - 1 : 0; }
-  IoReactor* next_io_reactor() override;
   IoReactor* watchdog_reactor() override { return set_.watchdog(); }
   unsigned count() const override { return set_.count(); }
   unsigned own_index() const override { return index_; }
@@ -36,7 +35,6 @@ class UringNetwork final : public Network, public HostSockets, public Transport,
   ReactorSet& set_;
   IoReactor& own_;
   unsigned index_;
-  unsigned next_io_thread_ = 0;
 };
 
 }  // namespace claudefs::runtime::detail

@@ -25,9 +25,6 @@ class SimNetwork final : public runtime::Network, public runtime::Transport, pub
                                                        const std::string& address);
 
   unsigned io_reactors() const override { return count() - 1; }
-  runtime::IoReactor* next_io_reactor() override {
-    return io_reactors() == 0 ? nullptr : at(1 + next_reactor_++ % io_reactors());
-  }
   // A node with one reactor stands for a process that gets no further thread.
   runtime::IoReactor* watchdog_reactor() override {
     return io_reactors() == 0 ? nullptr : &reactor(SimExecutor::kWatchdog);
@@ -59,7 +56,6 @@ class SimNetwork final : public runtime::Network, public runtime::Transport, pub
 
   Node& node_;
   std::map<unsigned, SimIoReactor> reactors_;
-  unsigned next_reactor_ = 0;
   std::map<u16, std::shared_ptr<AcceptQueue>> listening_;
   std::map<u64, std::weak_ptr<SimConnection>> connections_;  // in the order in which they were made
   u64 connection_count_ = 0;
