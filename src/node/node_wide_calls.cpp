@@ -5,8 +5,8 @@
 #include "meta/lease_operations.h"
 #include "meta/session_replies.h"
 #include "qos/messages.h"
-#include "site/service.h"
 #include "runtime/deadline.h"
+#include "site/service.h"
 
 namespace claudefs::node {
 namespace {
@@ -29,9 +29,9 @@ Task<Result<net::Reply>> ask_reactor(NodeReactor* main, unsigned index, net::Req
   const bool is_keep_alive = request.method == meta::KeepAlive::kMethod;
   Task<Result<net::Reply>> call = main->dispatcher->forward(index, std::move(request));
   if (!is_keep_alive) co_return co_await std::move(call).result();
-  Result<net::Reply> reply =
-      co_await runtime::with_deadline(main->env.executor(), main->env.now() + kKeepAliveWithin, std::move(call))
-          .result();
+  Result<net::Reply> reply = co_await runtime::with_deadline(
+                                 main->env.executor(), main->env.now() + kKeepAliveWithin, std::move(call))
+                                 .result();
   if (!reply && reply.error().code == Errc::timed_out) co_return net::Reply();
   co_return reply;
 }
@@ -41,8 +41,7 @@ Task<Result<net::Reply>> gather_replies(NodeReactor* main, unsigned reactors, Jo
   std::vector<Task<Result<net::Reply>>> calls;
   calls.push_back((*own)(request));
   if (!CFS_MUTANT(node_answers_without_partitions))
-    for (unsigned index = 1; index < reactors; ++index)
-      calls.push_back(ask_reactor(main, index, request));
+    for (unsigned index = 1; index < reactors; ++index) calls.push_back(ask_reactor(main, index, request));
   std::vector<Result<net::Reply>> replies =
       co_await runtime::join_all(main->env.executor(), std::move(calls));
   std::vector<Buffer> bodies;

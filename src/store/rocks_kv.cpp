@@ -35,6 +35,9 @@ constexpr u64 kMaxCompactionDebt = 64_GiB;
 // The partitions of a node make their checkpoints at the same time, and one flush is to cover them all.
 constexpr runtime::Duration kFlushGatherTime = std::chrono::milliseconds(5);
 
+// A worker whose snapshot is older has hung in a read, and its requests need another node.
+constexpr runtime::Duration kReadHangsAfter = std::chrono::seconds(2);
+
 // Only for a metric. Each partition counts on a cache line of its own.
 struct alignas(64) RowsRead {
   std::atomic<u64> count = 0;
@@ -258,6 +261,10 @@ class RocksSnapshot final : public RocksReader {
   Result<void> write(const KvBatch&) override { return fail(Errc::unsupported, "a snapshot is read-only"); }
   runtime::Task<Result<void>> flush() override { co_return Result<void>(); }
   u64 disk_bytes() const override { return 0; }
+  std::weak_ptr<void> life() const { return life_; }
+
+ private:
+  const std::shared_ptr<void> life_ = std::make_shared<char>();
 };
 
 // One reactor's view of the database.
@@ -284,7 +291,10 @@ class RocksKv final : public RocksReader, public Rewritable {
     how_.read_tier = only ? rocksdb::kBlockCacheTier : rocksdb::kReadAllTier;
   }
   std::unique_ptr<Kv> snapshot() override {
-    return std::make_unique<RocksSnapshot>(directory_, db_, counter_);
+    auto rows = std::make_unique<RocksSnapshot>(directory_, db_, counter_);
+    std::erase_if(snapshots_, [](const Lent& each) { return each.life.expired(); });
+    snapshots_.push_back({env_.now(), rows->life()});
+    return rows;
   }
 
   Result<void> write(const KvBatch& batch) override {
@@ -392,6 +402,7 @@ class RocksKv final : public RocksReader, public Rewritable {
   }
 
   bool is_stalled() const override {
+    if (has_hung_read()) return true;
     const u64 writes = progress_->writes;
     if (progress_->unstalled == writes) return false;
     if (is_behind()) return true;
@@ -403,6 +414,10 @@ class RocksKv final : public RocksReader, public Rewritable {
 
  private:
   using Properties = rocksdb::DB::Properties;
+  struct Lent {
+    runtime::Instant since;
+    std::weak_ptr<void> life;
+  };
 
   static u64 room_for(u64 unflushed) { return 2 * unflushed + kFreeLeast; }
   u64 property(const std::string& name) const {
@@ -411,6 +426,12 @@ class RocksKv final : public RocksReader, public Rewritable {
     return value;
   }
   u64 unflushed_bytes() const { return property(Properties::kCurSizeAllMemTables); }
+  bool has_hung_read() const {
+    const auto oldest =
+        std::ranges::find_if(snapshots_, [](const Lent& each) { return !each.life.expired(); });
+    return oldest != snapshots_.end() && env_.now() - oldest->since > kReadHangsAfter;
+  }
+
   bool is_behind() const {
     std::string level0_files = "0";
     db_->GetProperty(Properties::kNumFilesAtLevelPrefix + "0", &level0_files);
@@ -431,6 +452,7 @@ class RocksKv final : public RocksReader, public Rewritable {
   const CipherPtr cipher_;
   const u64 memory_most_;  // of rows that are not flushed, while the disk has room
   const std::shared_ptr<Progress> progress_;
+  std::vector<Lent> snapshots_;  // oldest first
 };
 
 // Rewriting files changes no row, so it may bypass the caches.

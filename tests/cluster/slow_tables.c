@@ -1,5 +1,5 @@
 // Preloaded into a server. Flushes or reads of RocksDB's tables block while the directory $SLOW_TABLES has a
-// file "flush" or "read". A blocked main thread creates the file "main" there.
+// file "flush" or "read". A blocked thread creates the file "blocked" there.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <limits.h>
@@ -15,9 +15,9 @@ static void block(int file, const char* operation) {
   const ssize_t length = readlink(link, path, sizeof path);
   if (length < 4 || memcmp(path + length - 4, ".sst", 4) != 0) return;
   snprintf(path, sizeof path, "%s/%s", getenv("SLOW_TABLES"), operation);
-  snprintf(marker, sizeof marker, "%s/main", getenv("SLOW_TABLES"));
+  snprintf(marker, sizeof marker, "%s/blocked", getenv("SLOW_TABLES"));
   while (access(path, F_OK) == 0) {
-    if (gettid() == getpid()) close(creat(marker, 0600));
+    close(creat(marker, 0600));
     usleep(50000);
   }
 }

@@ -22,6 +22,10 @@ def groups_led(pg: Playground) -> float:
     return pg.node_metrics(NODE)["claudefs_raft_groups_led"]
 
 
+def blocked_seconds(pg: Playground) -> float:
+    return pg.node_metrics(NODE)["claudefs_reactor_blocked_seconds_total"]
+
+
 def has_alert(pg: Playground) -> bool:
     return f"node {NODE}'s metadata store is stalled" in str(pg.status()["alerts"])
 
@@ -78,17 +82,19 @@ def read_back(files: list[Path]) -> None:
 def slow_read(pg: Playground, control: Path, files: list[Path]) -> None:
     pg.remount()
     led = groups_led(pg)
+    blocked = blocked_seconds(pg)
+    (control / "blocked").unlink(missing_ok=True)
     (control / "read").touch()
     with ThreadPoolExecutor() as pool:
         reading = pool.submit(read_back, files)
-        wait_for((control / "main").exists, 30, "a cold read on the main reactor", 0.02)
+        wait_for((control / "blocked").exists, 30, "a cold read", 0.02)
         time.sleep(1.5)  # longer than any election timeout
         (control / "read").unlink()
         time.sleep(0.5)
         check(groups_led(pg) == led, "a slow read caused an election")
         reading.result()
-    check(pg.node_metrics(NODE)["claudefs_reactor_blocked_seconds_total"] >= 1.4, "the metric misses the wait")
-    (control / "main").unlink()
+    check(blocked_seconds(pg) - blocked < 1.4, "a cold read blocked its reactor")
+    (control / "blocked").unlink()
 
 
 def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
@@ -96,9 +102,11 @@ def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
     prober = Prober(f"{pg.mount}/probe")
     (control / "read").touch()
     read_back(files)
-    check((control / "main").exists(), "no query read a table on the main reactor")
+    check((control / "blocked").exists(), "no query read a table")
     time.sleep(SESSION_TIMEOUT + 2)
-    check(f"node {NODE} is running but blocked" in str(pg.status()["alerts"]), "status does not name the cause")
+    # A leader task may have met a cold row on the reactor too.
+    is_blocked = f"node {NODE} is running but blocked" in str(pg.status()["alerts"])
+    check(is_blocked or has_alert(pg), "status does not name the cause")
     (control / "read").unlink()
     pg.wait_whole()
     wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
