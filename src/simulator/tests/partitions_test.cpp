@@ -1,5 +1,6 @@
 // Goal: a node whose shards run on several reactors keeps sessions and leases as one reactor does, and a
 // blocked reactor counts as a blocked node. Method: simulated clusters with four reactors on each server.
+#include "base/tests/with_mutant.h"
 #include "simulator/tests/file_rig.h"
 
 namespace claudefs::simulator {

@@ -39,6 +39,8 @@ runtime::Task<void> move_windows(runtime::Env* env, Kv* whole) {
     EXPECT_TRUE(moved);
 }
 
+runtime::Task<void> flush_rows(Kv* kv) { EXPECT_TRUE(co_await kv->flush()); }
+
 TEST(RocksKv, EachReactorFlushesItsOwnPartition) {
   const auto reactor = runtime::Reactor::create({.reactors = 3}).value();
   const TemporaryDirectory directory;
@@ -61,7 +63,7 @@ TEST(RocksKv, AColdReadFailsUntilASnapshotHasMadeIt) {
     KvBatch batch;
     for (int row = 0; row < 20'000; ++row) batch.put(key_of(row), value_of(row));
     ASSERT_TRUE(kv->write(batch));
-    ASSERT_TRUE(reactor->run(kv->flush()));
+    reactor->run(flush_rows(kv.get()));
   }
   const std::unique_ptr<Kv> kv = open_rocks(reactor->env(), directory / "kv").value();
   kv->set_cached_only(true);
