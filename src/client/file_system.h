@@ -29,8 +29,13 @@
 #include "qos/gate.h"
 #include "runtime/env.h"
 
+namespace claudefs::cluster {
+class Links;
+}
+
 namespace claudefs::client {
 
+class Lending;
 class State;
 struct NameWatch;
 
@@ -99,6 +104,7 @@ class FileSystem {
     // it.
     net::Client* rpc = nullptr;
     net::MethodTable* pushes = nullptr;
+    std::shared_ptr<cluster::Links> links = nullptr;  // without them, lent reads fetch no extents
   };
   static std::unique_ptr<FileSystem> create(Parts parts, Options options = {});
   ~FileSystem();
@@ -305,7 +311,8 @@ class FileSystem {
 
   const Options& options() const;
   PrefetchStats prefetch_stats() const;
-  qos::Gate& gate();  // for work that bypasses these verbs
+  Lending& lending();  // to serve requests on other reactors: loans.h
+  qos::Gate& gate();   // for work that bypasses these verbs
   u64 dirty_bytes() const;
   std::size_t open_files() const;
 

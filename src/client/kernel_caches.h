@@ -36,7 +36,7 @@ enum class Refresh : u8 {
 class KernelCaches {
  public:
   virtual ~KernelCaches() = default;
-  // Takes effect at once: the kernel's next use of the attributes asks us.
+  // Takes effect before later replies and catch_up(): the kernel's next use of the attributes asks us.
   virtual void forget_attributes(InodeId inode) = 0;
   // Drops the pages. Dirty ones come as writes before this ends. May wait for requests under way for this
   // inode.
@@ -52,6 +52,9 @@ class KernelCaches {
   virtual runtime::Task<Refresh> refresh(InodeId, u32 /*generation*/) { co_return Refresh::unavailable; }
   // After this the kernel's next use of the name asks us. May wait for requests under way in the directory.
   virtual runtime::Task<void> forget_name(InodeId parent, std::string name) = 0;
+  // Where several reactors reply, a notification waits for their replies, and later replies wait for it. This
+  // waits until the kernel has all that came before.
+  virtual runtime::Task<void> catch_up() { co_return; }
 };
 
 }  // namespace claudefs::client

@@ -89,7 +89,10 @@ struct Client {
   std::unique_ptr<runtime::Scope> scope;  // for everything that runs on it, its operations included
   bool ready = false;
   u64 life = 0;
-  client::FileSystem& files() { return mount->files(); }
+  client::FileSystem& files() {
+    mount->files().lending().settle();  // as a mount does for each request
+    return mount->files();
+  }
 };
 
 class Cluster {

@@ -10,6 +10,22 @@ namespace {
 
 constexpr u64 kPage = 4096;
 
+template <class T>
+runtime::Task<std::optional<T>> at_once(std::optional<T> value) {
+  co_return value;
+}
+
+runtime::Task<std::optional<bool>> at_once(bool is_done) {
+  return at_once(is_done ? std::optional(true) : std::nullopt);
+}
+
+template <class T>
+runtime::Task<Result<T>> borrowed(runtime::Task<std::optional<T>> verb) {
+  std::optional<T> value = co_await std::move(verb);
+  if (!value) co_return fail(Errc::not_found);
+  co_return std::move(*value);
+}
+
 }  // namespace
 
 Kernel::Kernel(sim::Node& machine, client::FileSystem& files, bool keeps)
@@ -18,6 +34,83 @@ Kernel::Kernel(sim::Node& machine, client::FileSystem& files, bool keeps)
       keeps_(keeps),
       random_(machine.world().seed(), "kernel", machine.index()) {
   if (keeps_) files_.set_kernel(this);
+  if (runtime::reactors_of(machine).count() < 3) return;
+  borrowers_ = runtime::PerReactor<client::Borrower>::create(
+      machine, nullptr, [table = files_.lending().begin(*this)](runtime::Env& env, const auto&) {
+        return std::make_shared<client::Borrower>(env, table);
+      });
+}
+
+Kernel::~Kernel() {
+  if (borrowers_) borrowers_.close();
+}
+
+client::FileSystem& Kernel::files() {
+  files_.lending().settle();
+  return files_;
+}
+
+void Kernel::lend(InodeId inode) {
+  if (borrowers_) files_.lending().lend(inode);
+}
+
+void Kernel::on_use(const client::LoanUse& use) {
+  if (use.attributes != nullptr)
+    files_.give_size(use.inode, use.attributes->size, client::SizeReply::if_newest);
+}
+
+template <class T>
+runtime::Task<std::optional<T>> Kernel::borrow(
+    std::function<Task<std::optional<T>>(client::Borrower&)> verb) {
+  if (!borrowers_ || random_.chance(200'000)) co_return std::nullopt;
+  const std::vector<unsigned>& further = borrowers_.further();
+  const unsigned reactor = further[random_.between(0, further.size() - 1)];
+  std::function<Task<Result<T>>(client::Borrower&)> call = [verb](client::Borrower& borrower) {
+    return borrowed(verb(borrower));
+  };
+  Result<T> got = co_await borrowers_.call<T>(machine_, reactor, std::move(call));
+  co_return got ? std::optional<T>(std::move(*got)) : std::nullopt;
+}
+
+// Of the inode, or of the name in it.
+runtime::Task<std::optional<client::Inode>> Kernel::borrow_attributes(InodeId inode,
+                                                                      std::optional<std::string> name) {
+  const u64 asked = clock_;
+  const runtime::Instant began = machine_.executor().now();
+  auto ask = borrow<client::Borrower::Found>([inode, name](client::Borrower& borrower) {
+    return at_once(name ? borrower.lookup({}, inode, *name) : borrower.get_attributes({}, inode));
+  });
+  const std::optional<client::Borrower::Found> found = co_await std::move(ask);
+  if (!found) co_return std::nullopt;
+  if (keeps_) apply(asked, found->inode, began + found->attributes_valid);
+  co_return found->inode;
+}
+
+runtime::Task<Result<Buffer>> Kernel::read_file(client::HandleId handle, InodeId inode, u64 offset,
+                                                u64 length) {
+  auto ask = borrow<client::ReadResult>(
+      [=](client::Borrower& borrower) { return borrower.read({}, inode, {handle, offset, length}); });
+  std::optional<client::ReadResult> got = co_await std::move(ask);
+  if (!got) got = co_await files().read(handle, offset, length);
+  lend(inode);
+  co_return Buffer::join(got->pieces);
+}
+
+runtime::Task<Result<void>> Kernel::write_file(client::HandleId handle, InodeId inode, u64 offset,
+                                               Buffer data) {
+  auto ask = borrow<bool>(
+      [=](client::Borrower& borrower) { return at_once(borrower.write({}, inode, handle, offset, data)); });
+  if (co_await std::move(ask)) co_return Result<void>();
+  co_await files().write(handle, offset, std::move(data));
+  if (borrowers_) files_.lending().lend_for_writing(handle);
+  co_return Result<void>();
+}
+
+runtime::Task<Result<void>> Kernel::release(client::HandleId handle, InodeId inode) {
+  auto ask =
+      borrow<bool>([=](client::Borrower& borrower) { return at_once(borrower.release({}, inode, handle)); });
+  if (co_await std::move(ask)) co_return Result<void>();
+  co_return co_await files().release(handle).result();
 }
 
 // What a mount does with a reply. Linux applies it only when the caller runs again.
@@ -28,6 +121,7 @@ runtime::Task<client::Inode> Kernel::reply(u64 asked, client::Inode inode, clien
   if (!newer && !files_.kernel_lags(inode)) valid_until = valid_until + files_.give_attributes(inode.id);
   if (inode.type == client::FileType::regular)
     files_.give_size(inode.id, inode.size, client::SizeReply::if_newest);
+  lend(inode.id);
   if (random_.chance(200'000)) co_await machine_.executor().sleep(random_.between_times(5us, 3ms));
   apply(asked, inode, valid_until);
   co_return inode;
@@ -45,25 +139,34 @@ void Kernel::apply(u64 asked, const client::Inode& inode, runtime::Instant valid
 
 runtime::Task<Result<client::Inode>> Kernel::lookup(InodeId parent, std::string name) {
   const u64 asked = clock_;
-  const client::Inode found = co_await files_.lookup(parent, std::move(name));
+  if (const std::optional<client::Inode> lent = co_await borrow_attributes(parent, name)) co_return *lent;
+  const client::Inode found = co_await files().lookup(parent, name);
+  if (borrowers_) files_.lending().lend_names(parent, name);
   if (!keeps_) co_return found;
   co_return co_await reply(asked, found, client::AttributesFor::status);
 }
 
 runtime::Task<Result<client::Inode>> Kernel::get_attributes(InodeId inode) {
-  return keeps_ ? revalidate(inode, client::AttributesFor::status) : files_.get_attributes(inode);
+  return keeps_ ? revalidate(inode, client::AttributesFor::status) : files().get_attributes(inode);
 }
 
 runtime::Task<Result<client::Inode>> Kernel::revalidate(InodeId inode, client::AttributesFor purpose) {
   if (const File& file = known(inode); machine_.executor().now() < file.valid_until)
     co_return file.attributes;
   const u64 asked = clock_;
-  const client::Inode got = co_await files_.get_attributes(inode);
+  if (const std::optional<client::Inode> lent = co_await borrow_attributes(inode, std::nullopt))
+    co_return *lent;
+  const client::Inode got = co_await files().get_attributes(inode);
   co_return co_await reply(asked, got, purpose);
 }
 
 runtime::Task<Result<client::HandleId>> Kernel::open(InodeId inode, client::OpenFlags flags) {
-  const client::Opened opened = co_await files_.open(inode, flags);
+  auto ask = borrow<client::Opened>(
+      [=](client::Borrower& borrower) { return at_once(borrower.open({}, inode, flags)); });
+  std::optional<client::Opened> got = co_await std::move(ask);
+  if (!got) got = co_await files().open(inode, flags);
+  const client::Opened opened = *got;
+  lend(inode);
   if (keeps_ && !opened.keep_cache) drop_pages(known(inode));
   if (keeps_ && flags.truncate) {
     distrust(known(inode));
@@ -84,7 +187,7 @@ Buffer Kernel::from_pages(const File& file, u64 offset, u64 end) {
 
 // Gets the attributes first, as the kernel does; then reads the missing pages.
 runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inode, u64 offset, u64 length) {
-  if (!keeps_) co_return Buffer::join((co_await files_.read(handle, offset, length)).pieces);
+  if (!keeps_) co_return co_await read_file(handle, inode, offset, length).result();
   co_await revalidate(inode, client::AttributesFor::read);
   File& file = known(inode);
   u64 end = std::min(offset + length, file.attributes.size);
@@ -99,7 +202,7 @@ runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inod
   if (present != 0) std::memcpy(out.data(), from_pages(file, offset, begin).data(), present);
   const u64 drops = file.drops, asked = clock_;
   const u64 asked_end = (end + kPage - 1) / kPage * kPage;
-  const Buffer got = Buffer::join((co_await files_.read(handle, begin, asked_end - begin)).pieces);
+  const Buffer got = co_await read_file(handle, inode, begin, asked_end - begin);
   Buffer whole = Buffer::zeros(asked_end - begin);
   std::memcpy(whole.data(), got.data(), got.size());
   // A short read lowers the size, unless Linux ignores that too. It would then return zeros up to its size,
@@ -119,7 +222,7 @@ runtime::Task<Result<Buffer>> Kernel::read(client::HandleId handle, InodeId inod
 }
 
 runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode, u64 offset, Buffer data) {
-  if (!keeps_) co_return co_await files_.write(handle, offset, std::move(data)).result();
+  if (!keeps_) co_return co_await write_file(handle, inode, offset, std::move(data)).result();
   File& file = known(inode);
   const u64 end = offset + data.size();
   // Writes into the cached pages. A read that is under way may lack these bytes, so its data is not cached.
@@ -136,7 +239,7 @@ runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode
     if (from < to) std::memcpy(changed.data() + from % kPage, data.data() + (from - offset), to - from);
     page->second = std::move(changed);
   }
-  Result<void> done = co_await files_.write(handle, offset, std::move(data)).result();
+  Result<void> done = co_await write_file(handle, inode, offset, std::move(data)).result();
   ++file.drops;
   distrust(file);
   if (done)
@@ -149,7 +252,7 @@ runtime::Task<Result<void>> Kernel::write(client::HandleId handle, InodeId inode
 runtime::Task<Result<client::Inode>> Kernel::truncate(InodeId inode, u64 size) {
   client::AttributeChange change;
   change.size = size;
-  Result<client::Inode> done = co_await files_.set_attributes(inode, change).result();
+  Result<client::Inode> done = co_await files().set_attributes(inode, change).result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);
@@ -163,7 +266,7 @@ runtime::Task<Result<client::Inode>> Kernel::truncate(InodeId inode, u64 size) {
 
 runtime::Task<Result<void>> Kernel::allocate(client::HandleId handle, InodeId inode,
                                              client::AllocateRequest request) {
-  Result<void> done = co_await files_.allocate(handle, request).result();
+  Result<void> done = co_await files().allocate(handle, request).result();
   if (!keeps_) co_return done;
   File& file = known(inode);
   distrust(file);

@@ -1,15 +1,18 @@
 // Simulates the page and attribute caches of a client machine's kernel, by the rules of Linux' FUSE with
-// FUSE_AUTO_INVAL_DATA. The oracles judge what a program gets through these caches.
+// FUSE_AUTO_INVAL_DATA. The oracles judge what a program gets through these caches. From three reactors,
+// most requests first go to a further one, as in a busy mount.
 #pragma once
 
 #include <map>
 
 #include "client/file_system.h"
+#include "client/loans.h"
+#include "runtime/per_reactor.h"
 #include "sim/node.h"
 
 namespace claudefs::simulator {
 
-class Kernel final : public client::KernelCaches {
+class Kernel final : public client::KernelCaches, public client::LoanUser {
  public:
   template <class T>
   using Task = runtime::Task<T>;
@@ -17,10 +20,12 @@ class Kernel final : public client::KernelCaches {
   // If not `keeps`, nothing is cached. `machine` and `files` must outlive this object, and this object must
   // outlive the coroutines that use it.
   Kernel(sim::Node& machine, client::FileSystem& files, bool keeps);
+  ~Kernel() override;
 
   Task<Result<client::HandleId>> open(InodeId inode, client::OpenFlags flags);
   Task<Result<Buffer>> read(client::HandleId handle, InodeId inode, u64 offset, u64 length);
   Task<Result<void>> write(client::HandleId handle, InodeId inode, u64 offset, Buffer data);
+  Task<Result<void>> release(client::HandleId handle, InodeId inode);
   Task<Result<client::Inode>> get_attributes(InodeId inode);
   Task<Result<client::Inode>> truncate(InodeId inode, u64 size);
   Task<Result<void>> allocate(client::HandleId handle, InodeId inode, client::AllocateRequest request);
@@ -32,7 +37,21 @@ class Kernel final : public client::KernelCaches {
   Task<void> extend(InodeId inode, u64 size) override;
   Task<void> forget_name(InodeId parent, std::string name) override;  // names are not cached
 
+  bool allows_loans() const override { return true; }
+  bool kernel_has(InodeId) const override { return keeps_; }
+  bool may_lend_name(InodeId, const std::string&, InodeId) const override { return true; }
+  void on_use(const client::LoanUse& use) override;
+
  private:
+  client::FileSystem& files();  // with all uses of loans applied
+  // Nothing: no further reactor has answered.
+  template <class T>
+  Task<std::optional<T>> borrow(std::function<Task<std::optional<T>>(client::Borrower&)> verb);
+  Task<std::optional<client::Inode>> borrow_attributes(InodeId inode, std::optional<std::string> name);
+  Task<Result<Buffer>> read_file(client::HandleId handle, InodeId inode, u64 offset, u64 length);
+  Task<Result<void>> write_file(client::HandleId handle, InodeId inode, u64 offset, Buffer data);
+  void lend(InodeId inode);
+
   struct File {
     std::map<u64, Buffer> pages;  // by page number; each is whole, with zeros behind the end of the file
     client::Inode attributes;
@@ -60,6 +79,7 @@ class Kernel final : public client::KernelCaches {
   sim::RandomStream random_;
   std::map<InodeId, File> known_;
   u64 clock_ = 0;
+  runtime::PerReactor<client::Borrower> borrowers_;  // empty with fewer than three reactors
 };
 
 }  // namespace claudefs::simulator

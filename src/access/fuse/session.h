@@ -71,7 +71,7 @@ struct SessionOptions {
   std::function<std::vector<u32>(u32 pid)> groups_of;
   // Returns nothing for a thread that cannot be seen. Must be quick. May be empty.
   std::function<std::optional<ThreadIdentity>(u32 thread)> identity_of;
-  // Whom this client may speak for; others are nobody to it. Empty: everybody.
+  // Whom this client may speak for; others are nobody to it. Empty: everybody. Any reactor may call it.
   std::function<bool(u32 uid)> speaks_for;
   runtime::Duration groups_valid{1'000'000'000};
   // Returns true if a signal is ending the process of this thread. Must be quick. Empty: no program counts as
@@ -88,6 +88,8 @@ struct SessionOptions {
   std::function<void(const client::OperationSample&)> on_operation;
   // Returns nullptr unless this request is to be traced. Must be quick. May be empty.
   std::function<std::shared_ptr<runtime::Trace>(u32 thread, u32 uid)> begin_trace;
+  // True while some programs must have all their requests traced. May be empty.
+  std::function<bool()> traces_all;
 };
 
 struct SessionStats {  // totals
@@ -99,6 +101,7 @@ struct SessionStats {  // totals
   bool over_uring = false;
   bool allows_idmap = false;
   std::optional<PassthroughStats> passthrough;
+  u64 lent = 0;  // requests that further reactors have answered from loans
 };
 
 class FuseSession {

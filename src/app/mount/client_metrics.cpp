@@ -45,6 +45,7 @@ void collect_client(client::ClusterMount& client, const access::fuse::SessionSta
   counter("claudefs_fuse_requests_total", "Requests of the kernel.", fuse.requests);
   counter("claudefs_fuse_failed_total", "Requests answered with an error other than no such entry.",
           fuse.failed);
+  counter("claudefs_fuse_lent_requests_total", "Requests answered without the main reactor.", fuse.lent);
   counter("claudefs_fuse_interrupted_total", "Requests interrupted by their caller.", fuse.interrupted);
   gauge("claudefs_fuse_known_inodes", "Inodes that the kernel holds.", fuse.known_inodes);
   gauge("claudefs_fuse_over_io_uring", "1 if requests come over io_uring.", fuse.over_uring ? 1 : 0);

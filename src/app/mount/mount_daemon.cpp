@@ -23,6 +23,7 @@
 #include "app/server/server_budgets.h"
 #include "base/log.h"
 #include "client/cluster_mount.h"
+#include "client/loans.h"
 #include "data/disk_cache.h"
 #include "manage/core/cluster_access.h"
 #include "manage/core/enrolment.h"
@@ -368,6 +369,7 @@ runtime::Task<Result<MountAnswer>> answer(Mount& mount, AskedMount asked) {
   MountAnswer out;
   if (asked.question.trace != TraceRequest::none) {
     out.trace = co_await mount.tracer.answer(asked.question.trace, asked.pid, asked.caller.uid);
+    files.lending().settle();  // which ends the loans
     co_return out;
   }
   const auto& speaks_for = mount.options.session.speaks_for;
@@ -532,6 +534,7 @@ void connect_session_options(Mount& mount) {
   };
   session.on_operation = [&mount](const client::OperationSample& sample) { mount.activity.record(sample); };
   session.begin_trace = [&mount](u32 thread, u32 uid) { return mount.tracer.begin(thread, uid); };
+  session.traces_all = [&mount] { return mount.tracer.has_watchers(); };
   session.before_unmount = [&mount] { return sync_for_umount8(mount); };
 }
 
@@ -574,6 +577,13 @@ void create_fuse_session(Mount& mount, int device) {
   });
 }
 
+runtime::Task<bool> set_readahead(Mount& mount, u64 bytes) {
+  bool is_set = false;
+  co_await mount.reactor.env().offload().run(
+      [&is_set, bytes, device = mount.device] { is_set = set_kernel_readahead(device, bytes); });
+  co_return is_set;
+}
+
 runtime::Task<void> adapt_readahead(Mount& mount) {
   for (data::ChunkIoStats before; !mount.device.empty() && mount.owns_session;) {
     const data::ChunkIo* chunks = mount.client->chunks();
@@ -582,7 +592,7 @@ runtime::Task<void> adapt_readahead(Mount& mount) {
     if (now.chunks_read < before.chunks_read || now.parts_read < before.parts_read) before = {};
     if (const auto bytes =
             readahead_for(now.chunks_read - before.chunks_read, now.parts_read - before.parts_read)) {
-      (void)set_kernel_readahead(mount.device, *bytes);
+      (void)co_await set_readahead(mount, *bytes);
       before = now;
     }
     co_await mount.reactor.env().executor().sleep(1s);
@@ -612,7 +622,7 @@ runtime::Task<Result<void>> attach_and_serve(Mount& mount) {
   if (taken) mount.session->take_over(taken->handover.kernel);
   open_socket(mount);
   start_watchdog(mount);
-  if (taken || set_kernel_readahead(mount.device, kStreamReadahead))
+  if (taken || co_await set_readahead(mount, kStreamReadahead))
     mount.background.spawn(adapt_readahead(mount));
   co_await wait_for_socket(&mount);
   log::info("mount", taken ? "took over the mount" : "mounted",

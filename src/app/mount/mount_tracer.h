@@ -23,6 +23,7 @@ class MountTracer {  // must outlive its traces
   }
   // The descendants of `pid` are traced while it polls: those of its user, or all for root.
   Result<TraceAnswer> answer(TraceRequest request, u32 pid, u32 uid);
+  bool has_watchers() const { return !watchers_.empty(); }
   void collect(admin::MetricSet& set) const;
 
  private:

@@ -9,11 +9,16 @@ namespace claudefs::client {
 
 using runtime::Task;
 
+class Lender;
+
 struct Common {
   runtime::Env& env;
   const Options& options;
   runtime::Event& stopping;  // set when the file system ends
   runtime::Scope& scope;     // for work in the background
+  Lender* lender = nullptr;  // null in tests of single parts
+  // Call it before you change anything that a loan of the inode relies on: Lender::end_loan.
+  void end_loan(InodeId inode) const;
 };
 
 }  // namespace claudefs::client

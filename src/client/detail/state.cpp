@@ -8,7 +8,8 @@ State::State(FileSystem::Parts parts, Options given)
     : env(parts.env),
       options(std::move(given)),
       stopping(env.executor()),
-      common{env, options, stopping, scope},
+      lender(env, *this, std::move(parts.links)),
+      common{env, options, stopping, scope, &lender},
       lease_clock(env.executor()),
       leaders(env),
       kernel(common, lease_clock, fragments),
@@ -95,6 +96,7 @@ Task<void> State::drop_stale_pages(InodeId inode) {
 }
 
 void State::session_ended(SessionId expired) {
+  lender.end_all_loans();
   if (session.replays()) return start_replay(expired);
   const std::vector<InodeId> lost = held.drop_all();
   lose(lost);
@@ -107,6 +109,7 @@ void State::session_ended(SessionId expired) {
 }
 
 void State::volume_ended() {
+  lender.end_all_loans();
   lose(held.drop_all());
   files.drop_what_is_not_committed();
   known_usage.reset();

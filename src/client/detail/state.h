@@ -8,6 +8,7 @@
 #include "client/detail/leases/lease_session.h"
 #include "client/detail/leases/range_leases.h"
 #include "client/detail/leases/recalls.h"
+#include "client/detail/loans/lender.h"
 #include "client/detail/names/listing_cache.h"
 #include "client/detail/names/names.h"
 #include "client/detail/names/open_directories.h"
@@ -23,6 +24,7 @@ namespace claudefs::client {
 class State {
  public:
   State(FileSystem::Parts parts, Options options);
+  ~State() { lender.abandon(); }
   void note_name(OpenFile& file) const {
     if (auto name = names.last_link_of(file.id())) file.name = std::move(name);
   }
@@ -34,6 +36,7 @@ class State {
   runtime::Env& env;
   Options options;
   runtime::Event stopping;
+  Lender lender;  // the exception: all parts end loans, and it uses all
   Common common;
   LeaseClock lease_clock;
   ShardLeaders leaders;

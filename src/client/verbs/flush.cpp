@@ -51,6 +51,7 @@ Task<Result<void>> FileSystem::fsync(HandleId handle) {
 }
 
 Task<Result<void>> State::flush_files() {
+  lender.settle();
   std::vector<FilePtr> dirty;
   for (const auto& [inode, file] : files.all())
     if (file->is_dirty()) dirty.push_back(file);

@@ -55,6 +55,7 @@ Task<Error> must_be_closed(State& state, FilePtr file) {
 
 Task<Result<Handover>> FileSystem::hand_over() {
   State& state = *state_;
+  state.lender.end_all_loans();
   co_await flush_all();
   co_await state.recalls.leave_all();
   std::vector<FilePtr> reserved;
@@ -127,6 +128,7 @@ Task<Result<void>> FileSystem::adopt_files(Handover from) {
     flags.keep_access_time = std::ranges::binary_search(from.keep_access_time, file.handle);
     Handle& handle = state.files.adopt_handle(file.handle, known[file.inode], flags);
     handle.locks_lost = file.locks_lost;
+    handle.file->was_locked |= file.locks_lost || !file.locks.empty();
     if (const auto name = from.names.find(file.inode); name != from.names.end())
       handle.file->name = NameInDirectory{name->second.directory, name->second.name};
     handle.writer.reset();

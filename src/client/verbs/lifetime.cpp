@@ -30,8 +30,10 @@ Task<Result<void>> FileSystem::begin(std::optional<Handover> from) {
 }
 
 Task<Result<void>> FileSystem::stop() {
+  state_->lender.end();
   Result<void> synced = co_await sync_all().result();
   state_->stopping.set();
+  state_->lender.end();  // wakes its task
   state_->scope.stop_accepting();
   state_->leaders.hurry();
   co_await state_->scope.join();
@@ -47,6 +49,7 @@ u64 FileSystem::dirty_bytes() const { return state_->files.dirty_bytes() + state
 std::size_t FileSystem::open_files() const { return state_->files.handles().size(); }
 
 void FileSystem::forget(InodeId inode) {
+  state_->lender.end_loan(inode);
   if (is_in_snapshot(inode)) state_->snapshot_ids.unpin(inode);
   state_->files.pages().forget(inode);
   state_->directories.removed.erase(inode);

@@ -23,6 +23,7 @@ enum class Asks : u8 { once, waits, reclaims };
 Task<Result<std::vector<meta::FileLock>>> try_lock(State& state, HandleId handle, Lock lock, Asks asks) {
   Handle* found = co_await state.files.find_usable_handle(handle);
   const FilePtr file = found->file;
+  state.files.note_lock(*file);
   state.note_name(*file);
   // Linux does not wait for the answer to a close: the next program's request for the lock may come while the
   // closed handle still holds it.

@@ -157,6 +157,8 @@ Task<Result<ReadResult>> read_once(State& state, HandleId handle, u64 offset, u6
 Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 offset, u64 length,
                                            FillsPages fills) {
   const FilePtr file = co_await state.files.file_of(handle);
+  if (fills == FillsPages::yes && !std::exchange(file->has_cached_reads, true))
+    state.lender.end_write_loan(file->id());
   const u64 arrival = file->pending_writes.begin_read();
   const u64 size = state.files.visible(*file).size;
   const auto timer =

@@ -106,6 +106,7 @@ bool may_wait(const State& state, const OpenFile& file, const AttributeChange& c
 }
 
 Inode keep_for_later(State& state, const FilePtr& file, const AttributeChange& change) {
+  state.lender.end_loan(file->id());
   meta::SetAttributes set = operation_of(file->id(), change);
   set.caller = state.session.known_as(std::move(set.caller));
   file->changes.list.push_back(std::move(set));

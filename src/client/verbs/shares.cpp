@@ -51,6 +51,7 @@ Task<Result<bool>> FileSystem::set_share_mode(HandleId handle, u8 access, u8 den
   co_await release_share(state, handle);
   Handle* const found = co_await state.files.find_handle(handle);
   const InodeId inode = found->file->id();
+  state.files.note_lock(*found->file);
   if (deny != 0) {
     found->lock_owners.insert(share_owner(handle));  // first, because the reply may be lost
     const ShareReservation wanted{.owner = share_owner(handle).first, .access = access, .deny = deny};

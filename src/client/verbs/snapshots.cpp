@@ -21,6 +21,7 @@ Task<Result<net::Reply>> State::on_write_through(net::Request request) {
   } else if (!CFS_MUTANT(snapshot_without_flush)) {
     if (!scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
     if (!CFS_MUTANT(snapshot_keeps_buffering)) session.write_through().begin(asked.ref);
+    lender.end_write_loans();
     const auto done = std::make_shared<runtime::Promised<Result<void>>>(env.executor());
     scope.spawn(flush_for_snapshot(this, done));
     const Result<void> flushed = co_await done->wait().result();

@@ -72,6 +72,7 @@ Task<Result<void>> FileSystem::update_kernel(HandleId handle) {
 }
 
 void FileSystem::give_size(InodeId inode, u64 size, SizeReply reply) {
+  state_->lender.note_size(inode, size);
   if (!is_in_snapshot(inode))
     state_->kernel.files().give_size(inode, size, reply, is_size_leased(*state_, inode, size));
 }

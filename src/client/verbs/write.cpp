@@ -37,7 +37,9 @@ Task<Result<Turn>> take_turn(State* state, FilePtr file, WriteNeeds needs) {
   if (!needs.pattern || !state->range_leases.should_use(*file))
     turn.use = co_await state->write_leases.get(file->id());
   if (!turn.use.is_held() && needs.pattern) turn.by_range = co_await take_range(state, file, needs);
-  if (!needs.past_cache) state->kernel.files().give_pages(file->id());
+  KernelFiles& kernel = state->kernel.files();
+  if (!needs.past_cache && !kernel.may_have_pages(file->id())) state->lender.end_write_loan(file->id());
+  if (!needs.past_cache) kernel.give_pages(file->id());
   turn.may_buffer = turn.by_range;
   if (turn.use.is_held()) turn.may_buffer = co_await state->write_back.make_room(file, needs.range.length);
   co_return std::move(turn);
@@ -72,6 +74,7 @@ Task<Result<void>> FileSystem::write(HandleId handle, u64 offset, Buffer data, b
   Handle* const found = co_await state.files.find_usable_handle(handle);
   if (!found->flags.write) co_return fail(Errc::not_permitted, "write: the handle is open for reading only");
   const bool past_cache = found->flags.past_cache;
+  if (append) state.lender.end_write_loan(file->id());
   file->writer = found->writer;
   KernelFiles& kernel = state.kernel.files();
   const auto mark_pages_stale = [&] {

@@ -176,6 +176,10 @@ Task<Gate::Timer> Gate::admit(Resource resource, u64 amount) {
 
 Gate::Timer Gate::timer() const { return state_->target == Duration() ? Timer() : Timer(state_); }
 
+bool Gate::is_free(Resource resource) const {
+  return state_->target == Duration() && !state_->account_of(resource).limited;
+}
+
 void Gate::announce(u64 version, SessionId session) {
   state_->session = session;
   if (version <= state_->version) return;

@@ -15,6 +15,7 @@
 #include <fmt/format.h>
 
 #include "base/log.h"
+#include "runtime/cpus.h"
 
 namespace claudefs::runtime::detail {
 namespace {
@@ -46,6 +47,17 @@ unsigned possible_cpus() {
     count += fields == 2 ? last - first + 1 : 1;
   }
   return count;
+}
+
+// A reactor that is left without a queue adds its entries to that of another.
+std::vector<u16> queues_of(const FuseQueues::Share& share, unsigned cpus) {
+  std::vector<u16> numbers;
+  for (unsigned cpu = 0; cpu < cpus; ++cpu)
+    if (share.count == 0 ||
+        std::ranges::count(share.reactors, cpu_plan().reactor_for_cpu(cpu, 1, share.count)) != 0)
+      numbers.push_back(static_cast<u16>(cpu));
+  if (numbers.empty()) numbers.push_back(static_cast<u16>(share.reactors.front() % cpus));
+  return numbers;
 }
 
 bool ask_for_no_bytes(int device, u64 file, u64 request) {
@@ -83,7 +95,7 @@ void FuseQueues::Room::forget(std::size_t from, std::size_t to) const {
 }
 
 Result<FuseQueues::Shared> FuseQueues::prepare(UringLoop& loop, OffloadPool& pool, int device,
-                                               std::size_t bytes_max) {
+                                               std::size_t bytes_max, const Share& share) {
   if (!loop.takes_device_commands())
     return fail(Errc::unsupported, "this process has no io_uring that takes device commands");
   const unsigned cpus = possible_cpus();
@@ -100,10 +112,11 @@ Result<FuseQueues::Shared> FuseQueues::prepare(UringLoop& loop, OffloadPool& poo
   const std::size_t page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   bytes_max = std::max<std::size_t>((bytes_max + page - 1) / page * page, FUSE_MIN_READ_BUFFER);
   Shared out(new FuseQueues(loop, pool, std::move(own), bytes_max));
-  out->queues_.resize(cpus);
+  const std::vector<u16> numbers = queues_of(share, cpus);
+  out->queues_.resize(numbers.size());
   out->empty_wanted_ = empty_wanted(cpus);
-  for (unsigned i = 0; i < cpus; ++i) {
-    out->queues_[i].number = static_cast<u16>(i);
+  for (std::size_t i = 0; i < numbers.size(); ++i) {
+    out->queues_[i].number = numbers[i];
     for (unsigned k = 0; k < out->empty_wanted_; ++k) TRY(out->add_entry(out->queues_[i]));
   }
   return out;

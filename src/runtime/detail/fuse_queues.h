@@ -27,8 +27,14 @@ namespace claudefs::runtime::detail {
 class FuseQueues {
  public:
   using Shared = std::shared_ptr<FuseQueues>;
+  // The queues that belong to these further reactors, of a process with `count` reactors. 0: all queues.
+  struct Share {
+    std::vector<unsigned> reactors;
+    unsigned count = 0;
+  };
   // Errors: unsupported, with what is missing.
-  static Result<Shared> prepare(UringLoop& loop, OffloadPool& pool, int device, std::size_t bytes_max);
+  static Result<Shared> prepare(UringLoop& loop, OffloadPool& pool, int device, std::size_t bytes_max,
+                                const Share& share);
 
   // Registers the entries. Errors: unsupported if the kernel refuses them; requests then come from the
   // device.

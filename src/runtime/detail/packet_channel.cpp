@@ -32,10 +32,6 @@ class PacketChannel::Turn {
 };
 
 namespace {
-// A large packet is a write of a stream. The next one follows at once, or after a small request.
-constexpr int kStreamPacket = 256 << 10;
-constexpr unsigned kReadsAfterStreamPacket = 2;
-
 // Of the request that a packet answers. 0: the packet is a notice.
 u64 request_of(const std::vector<Buffer>& pieces) {
   fuse_out_header header{};
@@ -45,8 +41,8 @@ u64 request_of(const std::vector<Buffer>& pieces) {
 }
 }  // namespace
 
-PacketChannel::PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device, bool offloads_copies)
-    : state_(new State{loop, std::move(device), Condition(loop), offloads_copies}), pool_(pool) {
+PacketChannel::PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device)
+    : state_(new State{loop, std::move(device), Condition(loop)}), pool_(pool) {
   // A packet that was ready can be withdrawn before it is read (if its request was interrupted). The read
   // must return then, and not block the whole loop.
   const int flags = ::fcntl(state_->device.get(), F_GETFL);
@@ -54,8 +50,35 @@ PacketChannel::PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor devi
 }
 
 Result<void> PacketChannel::prepare_queues(std::size_t bytes_max) {
-  TRY_ASSIGN(state_->queues, FuseQueues::prepare(state_->loop, pool_, state_->device.get(), bytes_max));
+  TRY_ASSIGN(state_->queues,
+             FuseQueues::prepare(state_->loop, pool_, state_->device.get(), bytes_max, share_));
   return {};
+}
+
+void PacketChannel::choose_queues(std::vector<unsigned> reactors, unsigned count) {
+  state_->queues = nullptr;
+  share_ = {std::move(reactors), count};
+}
+
+void PacketChannel::submit_answers() {
+  if (state_->queues) state_->queues->submit_answers();
+}
+
+// Duplicates, not clones: the kernel can resend unanswered requests only if one open file has them all.
+SharedDevice::Opener PacketChannel::opener() {
+  const auto device = std::make_shared<const Descriptor>(::fcntl(state_->device.get(), F_DUPFD_CLOEXEC, 0));
+  return [device](Env& env) -> std::unique_ptr<PacketDevice> {
+    Descriptor own(::fcntl(device->get(), F_DUPFD_CLOEXEC, 0));
+    if (!own) return nullptr;
+    return std::make_unique<PacketChannel>(static_cast<UringLoop&>(env.executor()),
+                                           static_cast<OffloadPool&>(env.offload()), std::move(own));
+  };
+}
+
+std::size_t PacketChannel::read_now(MutableByteSpan into) {
+  if (state_->closed || state_->paused) return 0;
+  return static_cast<std::size_t>(
+      std::max<ssize_t>(::read(state_->device.get(), into.data(), into.size()), 0));
 }
 
 void PacketChannel::pause() {
@@ -80,14 +103,11 @@ Task<Result<std::size_t>> PacketChannel::do_read(Shared state, MutableByteSpan i
     const int device = state->device.get();
     auto reading = state->loop.submit([&](io_uring_sqe* sqe) {
       io_uring_prep_read(sqe, device, into.data(), static_cast<unsigned>(into.size()), -1);
-      if (state->offloaded_reads != 0) sqe->flags |= IOSQE_ASYNC;
     });
     reading.when(device, POLLIN);
     state->polling = &reading;
     const int got = co_await reading;
     state->polling = nullptr;
-    if (state->offloaded_reads != 0) --state->offloaded_reads;
-    if (got >= kStreamPacket && state->offloads_copies) state->offloaded_reads = kReadsAfterStreamPacket;
     if (got >= 0) co_return static_cast<std::size_t>(got);
     if (state->closed) co_return fail(Errc::connection_lost, "the packet device is closed");
     if (state->paused) co_return fail(Errc::cancelled, "the packet device is left to another process");

@@ -13,15 +13,17 @@
 #include "runtime/patient_device.h"
 #include "runtime/pausable_device.h"
 #include "runtime/queued_device.h"
+#include "runtime/shared_device.h"
 
 namespace claudefs::runtime::detail {
 
 class PacketChannel final : public PacketDevice,
                             public PatientDevice,
                             public PausableDevice,
-                            public QueuedDevice {
+                            public QueuedDevice,
+                            public SharedDevice {
  public:
-  PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device, bool offloads_copies);
+  PacketChannel(UringLoop& loop, OffloadPool& pool, Descriptor device);
   ~PacketChannel() override { close(); }
   // Errors: connection_lost if the file system was unmounted (ENODEV) or the channel closed here.
   Task<Result<std::size_t>> read(MutableByteSpan into) override { return do_read(state_, into); }
@@ -36,6 +38,10 @@ class PacketChannel final : public PacketDevice,
   Task<Result<void>> open_queues(std::function<void(Buffer)> take) override {
     return FuseQueues::open(state_->queues, std::move(take));
   }
+  Opener opener() override;
+  std::size_t read_now(MutableByteSpan into) override;
+  void choose_queues(std::vector<unsigned> reactors, unsigned count) override;
+  void submit_answers() override;
   void pause() override;
   void resume() override { state_->paused = false; }
   void close() override;
@@ -45,8 +51,6 @@ class PacketChannel final : public PacketDevice,
     UringLoop& loop;
     Descriptor device;
     Condition turn_free;
-    bool offloads_copies;
-    unsigned offloaded_reads = 0;  // so many of the next reads go to a kernel worker
     bool turn_taken = false;
     Operation* polling = nullptr;  // the poll of the reader whose turn it is
     bool paused = false;
@@ -60,6 +64,7 @@ class PacketChannel final : public PacketDevice,
   static Task<Result<void>> do_write_patiently(Shared state, std::vector<Buffer> pieces);
   Shared state_;
   OffloadPool& pool_;
+  FuseQueues::Share share_;
 };
 
 }  // namespace claudefs::runtime::detail

@@ -32,8 +32,7 @@ class UringReactor final : public Reactor {
     if (handler) signals_ = std::make_unique<detail::SignalWatch>(*loop_, std::move(handler));
   }
   std::unique_ptr<PacketDevice> packet_device(int descriptor) override {
-    return std::make_unique<detail::PacketChannel>(*loop_, env_.offload(), detail::Descriptor(descriptor),
-                                                   offloads_copies(env_.network()));
+    return std::make_unique<detail::PacketChannel>(*loop_, env_.offload(), detail::Descriptor(descriptor));
   }
 
  private:

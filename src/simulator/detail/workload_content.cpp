@@ -110,7 +110,7 @@ void Workload::note_lost_sessions(const Client& client) {
 runtime::Task<void> Workload::release(Client* client, OpenFile file) {
   const Process by = process(*client);
   const Instant called = now();
-  const Result<void> done = co_await client->files().release(file.handle).result();
+  const Result<void> done = co_await client->kernel->release(file.handle, file.inode).result();
   note(fmt::format("close   client {} file {:#x}: {}", client->number, file.inode,
                    done ? "ok" : done.error().to_string()));
   note_lost_sessions(*client);

@@ -1,8 +1,10 @@
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <algorithm>
 
 #include "access/fuse/detail/context.h"
+#include "client/loans.h"
 
 namespace claudefs::access::fuse::detail {
 namespace {
@@ -91,12 +93,17 @@ Task<Shown> update_kernel(Context& context, client::Inode inode, client::Attribu
 }
 
 fuse_entry_out entry_of(const Context& context, InodeId parent, const std::string& name, const Shown& shown) {
-  const client::Inode& inode = shown.inode;
+  const runtime::Duration name_valid = give_name(context, parent, name, shown.inode);
+  return entry_of(context.node_of(shown.inode.id), shown.inode, name_valid, give_attributes(context, shown));
+}
+
+fuse_entry_out entry_of(u64 node, const client::Inode& inode, runtime::Duration name_valid,
+                        runtime::Duration attributes_valid) {
   fuse_entry_out out{};
-  out.nodeid = context.node_of(inode.id);
+  out.nodeid = node;
   out.generation = client::generation_of(inode);
-  const Validity entry = validity_of(give_name(context, parent, name, inode));
-  const Validity attributes = validity_of(give_attributes(context, shown));
+  const Validity entry = validity_of(name_valid);
+  const Validity attributes = validity_of(attributes_valid);
   out.entry_valid = entry.seconds;
   out.entry_valid_nsec = entry.nanoseconds;
   out.attr_valid = attributes.seconds;
@@ -106,12 +113,33 @@ fuse_entry_out entry_of(const Context& context, InodeId parent, const std::strin
 }
 
 fuse_attr_out attr_out_of(const Context& context, const Shown& shown) {
+  return attr_out_of(shown.inode, give_attributes(context, shown));
+}
+
+fuse_attr_out attr_out_of(const client::Inode& inode, runtime::Duration valid) {
   fuse_attr_out out{};
-  const Validity attributes = validity_of(give_attributes(context, shown));
+  const Validity attributes = validity_of(valid);
   out.attr_valid = attributes.seconds;
   out.attr_valid_nsec = attributes.nanoseconds;
-  out.attr = attributes_of(shown.inode);
+  out.attr = attributes_of(inode);
   return out;
+}
+
+std::vector<Buffer> reply_packet(u64 unique, int error, std::vector<Buffer> pieces) {
+  constexpr std::size_t kMaxPieces = 512;  // one writev takes at most 1024
+  if (pieces.size() > kMaxPieces) pieces.assign(1, Buffer::join(pieces));
+  fuse_out_header header{.len = sizeof(fuse_out_header), .error = error, .unique = unique};
+  for (const Buffer& piece : pieces) header.len += static_cast<u32>(piece.size());
+  std::vector<Buffer> packet;
+  packet.reserve(pieces.size() + 1);
+  packet.push_back(Buffer::copy_of(ByteSpan(reinterpret_cast<const std::byte*>(&header), sizeof(header))));
+  for (Buffer& piece : pieces)
+    if (!piece.empty()) packet.push_back(std::move(piece));
+  return packet;
+}
+
+bool is_plain_write(const fuse_write_in& in) {
+  return (in.write_flags & FUSE_WRITE_CACHE) == 0 && (in.flags & (O_APPEND | O_DSYNC)) == 0;
 }
 
 Reply entry_reply(const Context& context, InodeId parent, const std::string& name, const Shown& shown) {
@@ -165,6 +193,7 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
   }
   if (request.opcode() == FUSE_SETATTR) context.owners.settle(request.node());
   for (const Reply::Name& name : reply.names) {
+    context.lookups.note_name(name.inode, hash_of(name.place));
     if (name.is_directory) context.dentries.forget(name.inode);  // a directory has only one dentry
     // Thread 0 stands for many, so its last lookup does not tell which names they are using.
     const bool is_cached = name.valid > runtime::Duration(0) || thread == 0;
@@ -174,6 +203,7 @@ void record_reply(Context& context, const Request& request, const Reply& reply) 
 }
 
 void forget_lookups(Context& context, InodeId inode, u64 count) {
+  context.fs.lending().end_loan(inode);  // its last lookups count too
   if (!context.lookups.forget(inode, count)) return;
   context.places.forget(inode);
   context.dentries.forget(inode);

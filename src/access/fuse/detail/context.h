@@ -98,6 +98,13 @@ Task<Shown> update_kernel(Context& context, client::Inode inode, client::Attribu
 // Answers for the name in `parent`. `inode` may lack some of the attributes.
 fuse_entry_out entry_of(const Context& context, InodeId parent, const std::string& name, const Shown& shown);
 fuse_attr_out attr_out_of(const Context& context, const Shown& shown);
+// The same with given timeouts. These and the next three also serve further reactors.
+fuse_entry_out entry_of(u64 node, const client::Inode& inode, runtime::Duration name_valid,
+                        runtime::Duration attributes_valid);
+fuse_attr_out attr_out_of(const client::Inode& inode, runtime::Duration valid);
+std::vector<Buffer> reply_packet(u64 unique, int error, std::vector<Buffer> pieces);
+inline bool fills_pages(const fuse_read_in& in) { return (in.read_flags & FUSE_READ_LOCKOWNER) == 0; }
+bool is_plain_write(const fuse_write_in& in);  // it only has to be buffered where it says
 Reply entry_reply(const Context& context, InodeId parent, const std::string& name, const Shown& shown);
 // The answer that there is no such name, if the kernel may keep that.
 std::optional<Reply> absent_reply(const Context& context, InodeId parent, const std::string& name);

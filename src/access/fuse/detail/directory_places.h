@@ -18,6 +18,8 @@ struct Place {
   auto operator<=>(const Place&) const = default;
 };
 
+inline u64 hash_of(const Place& place) { return std::hash<std::string>()(place.name) + place.parent.value; }
+
 class DirectoryPlaces {
  public:
   const std::map<InodeId, Place>& all() const { return places_; }

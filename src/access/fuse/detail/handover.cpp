@@ -11,6 +11,17 @@ namespace {
 constexpr runtime::Duration kAnsweredWithin = 5s;
 }  // namespace
 
+// These may wait for hours. The other process begins them anew, and what was locked meanwhile stays locked.
+void Session::pass_on_lock_waits() {
+  for (const auto& [unique, wait] : context_.lock_waits) {
+    Pending& pending = *pending_.at(unique);
+    if (pending.answered) continue;
+    pending.answered = true;
+    passed_on_.push_back(pending.packet);
+    wait->cancel();
+  }
+}
+
 Task<Result<KernelState>> Session::hand_over() {
   auto* device = dynamic_cast<runtime::PausableDevice*>(device_.get());
   if (device == nullptr || stats_.over_uring)
@@ -24,22 +35,16 @@ Task<Result<KernelState>> Session::hand_over() {
   paused_ = true;
   device->pause();
   KernelState out;
-  // These may wait for hours. The other process begins them anew, and what was locked meanwhile stays locked.
-  for (const auto& [unique, wait] : context_.lock_waits) {
-    Pending& pending = *pending_.at(unique);
-    if (pending.answered) continue;
-    pending.answered = true;
-    passed_on_.push_back(pending.packet);
-    wait->cancel();
-  }
   const runtime::Instant deadline = env_.now() + kAnsweredWithin;
-  while (readers_left_ != 0 || !pending_.empty())
+  for (pass_on_lock_waits(); readers_left_ != 0 || !pending_.empty(); pass_on_lock_waits())
     if (!co_await changed_.wait_until(deadline)) {
       take_back();
       co_return fail(Errc::busy,
                      "a request has not been answered for 5 s: see `claudefs status`, and try again");
     }
+  if (lends_) context_.fs.lending().settle();
   co_await context_.renamed.drain();
+  co_await catch_up();
   out.waiting = passed_on_;
   out.init = init_;
   if (context_.passthrough) out.passthrough = context_.passthrough->state();

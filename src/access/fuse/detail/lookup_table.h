@@ -52,11 +52,36 @@ class LookupTable {
     return at->second.flags;
   }
 
+  void note_name(InodeId inode, u64 hash) {
+    const auto at = known_.find(inode);
+    if (at == known_.end()) return;
+    Known& known = at->second;
+    known.has_several_names |= known.name != 0 && known.name != hash;
+    known.name = hash;
+  }
+  bool had_only_name(InodeId inode, u64 hash) const {
+    const auto at = known_.find(inode);
+    return at != known_.end() && at->second.name == hash && !at->second.has_several_names;
+  }
+
+  // The kernel numbers its requests in order, but several reactors may pass them on in another.
+  void note_cached_read(InodeId inode, u64 request) {
+    if (const auto at = known_.find(inode); at != known_.end())
+      at->second.last_read = std::max(at->second.last_read, request);
+  }
+  bool is_overtaken_by_read(InodeId inode, u64 request) const {
+    const auto at = known_.find(inode);
+    return at != known_.end() && at->second.last_read > request;
+  }
+
  private:
   struct Known {
     u64 count = 0;
     u32 flags = 0;
+    bool has_several_names = false;
     runtime::Instant flags_until{};
+    u64 name = 0;  // the hash of the last one
+    u64 last_read = 0;
   };
   IdMap<InodeId, Known> known_;
 };

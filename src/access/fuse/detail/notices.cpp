@@ -3,6 +3,7 @@
 
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/session.h"
+#include "access/fuse/detail/spread_device.h"
 #include "base/mutant.h"
 #include "runtime/patient_device.h"
 
@@ -84,6 +85,10 @@ Task<void> Session::finish_on_retired_node(const Request& request, Reply& reply)
 // This notice needs no lock that a request may hold, so it can be sent at once, beside the answers.
 void Session::forget_attributes(InodeId inode) {
   if (!ended_) scope_.spawn(drop_attributes(inode));
+}
+
+Task<void> Session::catch_up() {
+  if (spread_ != nullptr) co_await spread_->catch_up();
 }
 
 Task<void> Session::forget_content(InodeId inode) { return forget_range(inode, 0, 0); }

@@ -143,6 +143,16 @@ std::vector<RenameRaces::Source> RenameRaces::cached_sources(const Lookup& looku
   return sources;
 }
 
+bool RenameRaces::may_hold_elsewhere(InodeId inode, const Place& place) const {
+  const auto holds = [&](const History& history) {
+    return history.looked_up && history.looked_up->dentry.inode == inode && history.looked_up->place != place;
+  };
+  for (const auto& [id, thread] : threads_)
+    if (holds(thread.history) || (thread.repeat && holds(thread.repeat->history))) return true;
+  return std::ranges::any_of(
+      dropped_, [&](const auto& dropped) { return dropped.second.inode == inode && dropped.first != place; });
+}
+
 // Creating a dentry takes the directory's lock, so any rename that held it before has ended.
 bool RenameRaces::kernel_knows_move(const Source& source, const Place& target) const {
   const Dentry* dentry = dentries_.find(target);

@@ -29,6 +29,8 @@ class RenameRaces {
 
   // Returns another name of `found` that the thread may hold as the source of a rename, each name once.
   std::optional<Place> source_of(const Lookup& lookup, const client::Inode& found);
+  // False if source_of() finds nothing for the place, apart from what the dentry table has.
+  bool may_hold_elsewhere(InodeId inode, const Place& place) const;
   // The handler calls one of these: the lookup gets ESTALE, it has found an inode, or it has failed.
   void restart(const Lookup& lookup, const Place& source);
   void found(const Lookup& lookup, InodeId inode);

@@ -7,6 +7,7 @@
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/detail/packet_reader.h"
 #include "access/fuse/detail/sample.h"
+#include "access/fuse/detail/spread_device.h"
 #include "base/log.h"
 #include "base/mutant.h"
 #include "runtime/patient_device.h"
@@ -16,6 +17,8 @@ namespace detail {
 namespace {
 
 constexpr runtime::Duration kLookForKilledEvery = std::chrono::milliseconds(500);
+
+constexpr runtime::Duration kInterruptAgainAfter = std::chrono::milliseconds(1);
 
 bool may_be_given_up(u32 opcode) {
   switch (opcode) {
@@ -34,7 +37,8 @@ bool may_be_given_up(u32 opcode) {
 Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device,
                  client::FileSystem& file_system, SessionOptions options)
     : env_(env),
-      device_(std::move(device)),
+      device_(SpreadDevice::wrap(env, std::move(device))),
+      spread_(dynamic_cast<SpreadDevice*>(device_.get())),
       context_{env, file_system, options, {}, CallerCache(env, options), {}, {}, {}},
       changed_(env.executor()),
       scope_(env.executor()) {
@@ -46,6 +50,12 @@ Session::Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> devic
     context_.passthrough =
         std::make_unique<OpenModes>(env, file_system, options.passthrough,
                                     [this](u64 node) { scope_.spawn(drop_node_attributes(node)); });
+}
+
+Session::~Session() {
+  ended_ = true;
+  if (lends_) context_.fs.lending().end();
+  context_.fs.set_kernel(nullptr);
 }
 
 SessionStats Session::stats() const {
@@ -65,6 +75,7 @@ void Session::end(Result<void> why) {
 }
 
 Task<Result<void>> Session::run() {
+  if (spread_ != nullptr) start_spreading();
   start_reading();
   scope_.spawn(let_killed_programs_go());
   while (readers_left_ != 0 || (paused_ && !ended_)) co_await changed_.wait();
@@ -114,6 +125,7 @@ void Session::take(Buffer packet) {
 }
 
 void Session::submit(Request request, const Buffer& packet) {
+  if (lends_) context_.fs.lending().settle();
   ++stats_.requests;
   const u32 opcode = request.opcode();
   switch (opcode) {
@@ -188,6 +200,12 @@ Task<void> Session::serve(Request request, Buffer packet) {
     co_await context_.renamed.validate(request.node(), request.header.pid);
   Result<Reply> outcome = co_await dispatch(request).result();
   while (context_.rename_races.take_recheck(request)) outcome = co_await dispatch(request).result();
+  // The RELEASE that ends the other lock may have been handed out earlier, and still be on another reactor.
+  if (request.opcode() == FUSE_SETLK && outcome && outcome->error == EAGAIN && spread_ != nullptr &&
+      spread_->lanes_read()) {
+    co_await spread_->await_requests();
+    outcome = co_await dispatch(request).result();
+  }
   if (!outcome && outcome.error().code == Errc::stale) {
     const Errc why = co_await why_stale(context_, request);
     outcome = fail(why, std::move(outcome.error().text));
@@ -206,16 +224,19 @@ Task<void> Session::serve(Request request, Buffer packet) {
     co_await finish_on_retired_node(request, *outcome);
   if (span && !outcome) span->error = Error{outcome.error().code, {}}.to_string();
   if (context_.options.on_operation)
-    if (auto sample = sample_of(request, outcome, env_.now() - pending.started)) {
-      sample->uid = context_.callers.recent_uid(request.header.pid, request.header.uid);
-      context_.options.on_operation(*sample);
-    }
+    report_operation(request, sample_of(request, outcome, env_.now() - pending.started));
   if (pending.answered) {
     if (outcome) co_await discard(std::move(*outcome));
     co_return;
   }
   pending.answered = true;  // from here on an interrupt comes too late
   co_await answer(std::move(request), std::move(outcome));
+}
+
+void Session::report_operation(const Request& request, std::optional<client::OperationSample> sample) {
+  if (!sample || !context_.options.on_operation) return;
+  sample->uid = context_.callers.recent_uid(request.header.pid, request.header.uid);
+  context_.options.on_operation(*sample);
 }
 
 Task<Result<Reply>> Session::dispatch(Request request) {
@@ -255,6 +276,7 @@ Task<void> Session::answer(Request request, Result<Reply> outcome) {
   // Count these before the answer is written, because the kernel may forget them as soon as it has the
   // answer.
   record_reply(context_, request, *outcome);
+  lend_after(request, *outcome);
   if (co_await send(unique, 0, std::move(outcome->pieces), outcome->bulk)) co_return;
   for (const InodeId inode : outcome->looked_up) forget_lookups(context_, inode, 1);
   co_await discard(std::move(*outcome));
@@ -271,7 +293,8 @@ Task<void> Session::interrupt(Request request) {
   auto found = pending_.find(target);
   if (found == pending_.end()) {
     // Either the request is answered already, and the kernel drops this. Or it has not been read yet, and the
-    // kernel asks again.
+    // kernel asks again. It does so at once, also while another reactor serves the request.
+    if (spread_ != nullptr) co_await env_.executor().sleep(kInterruptAgainAfter);
     co_await answer_error(request.header.unique, EAGAIN);
     co_return;
   }
@@ -322,17 +345,7 @@ Task<void> Session::let_killed_programs_go() {
 Task<void> Session::answer_error(u64 unique, int error) { co_await send(unique, -error, {}); }
 
 Task<bool> Session::send(u64 unique, int error, std::vector<Buffer> pieces, bool bulk) {
-  fuse_out_header header{};
-  header.unique = unique;
-  header.error = error;
-  std::size_t total = sizeof(header);
-  for (const Buffer& piece : pieces) total += piece.size();
-  header.len = static_cast<u32>(total);
-  std::vector<Buffer> packet;
-  packet.reserve(pieces.size() + 1);
-  packet.push_back(Buffer::copy_of(ByteSpan(reinterpret_cast<const std::byte*>(&header), sizeof(header))));
-  for (Buffer& piece : pieces)
-    if (!piece.empty()) packet.push_back(std::move(piece));
+  std::vector<Buffer> packet = reply_packet(unique, error, std::move(pieces));
   auto* const other_thread = bulk ? dynamic_cast<runtime::PatientDevice*>(device_.get()) : nullptr;
   auto write = other_thread != nullptr ? other_thread->write_patiently(std::move(packet))
                                        : device_->write(std::move(packet));

@@ -5,13 +5,16 @@
 #include <memory>
 
 #include "access/fuse/detail/context.h"
+#include "client/loans.h"
 #include "runtime/backoff.h"
 #include "runtime/scope.h"
 #include "runtime/sync.h"
 
 namespace claudefs::access::fuse::detail {
 
-class Session final : public FuseSession, public client::KernelCaches {
+class SpreadDevice;
+
+class Session final : public FuseSession, public client::KernelCaches, public client::LoanUser {
  public:
   Session(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device, client::FileSystem& file_system,
           SessionOptions options);
@@ -23,7 +26,7 @@ class Session final : public FuseSession, public client::KernelCaches {
   SessionStats stats() const override;
   // Serves a request that is parsed already. Only a handover needs its `packet`.
   void submit(Request request, const Buffer& packet = {});
-  ~Session() override { context_.fs.set_kernel(nullptr); }
+  ~Session() override;
 
   // notices.cpp
   void forget_attributes(InodeId inode) override;
@@ -32,6 +35,13 @@ class Session final : public FuseSession, public client::KernelCaches {
   Task<void> extend(InodeId inode, u64 size) override;
   Task<client::Refresh> refresh(InodeId inode, u32 generation) override;
   Task<void> forget_name(InodeId parent, std::string name) override;
+  Task<void> catch_up() override;
+
+  // loans.cpp
+  bool allows_loans() const override;
+  bool kernel_has(InodeId inode) const override;
+  bool may_lend_name(InodeId parent, const std::string& name, InodeId inode) const override;
+  void on_use(const client::LoanUse& use) override;
 
  private:
   // A request that has not been answered yet. Lives in the frame of serve().
@@ -47,6 +57,10 @@ class Session final : public FuseSession, public client::KernelCaches {
   void take(Buffer packet);
   Task<void> serve(Request request, Buffer packet);
   void start_reading();
+  void start_spreading();
+  void lend_after(const Request& request, const Reply& reply);
+  void report_operation(const Request& request, std::optional<client::OperationSample> sample);
+  void pass_on_lock_waits();
   Task<void> initialise(Request request);
   Result<void> prepare_queues(const fuse_init_in& in);
   Task<void> open_queues(Result<void> prepared);
@@ -76,6 +90,8 @@ class Session final : public FuseSession, public client::KernelCaches {
 
   runtime::Env& env_;
   std::unique_ptr<runtime::PacketDevice> device_;
+  SpreadDevice* spread_;  // `device_`, or null
+  bool lends_ = false;
   Context context_;
   std::map<u64, Pending*> pending_;
   // Exists until the kernel has dropped the old name of the directory.

@@ -2,14 +2,13 @@
 #include <linux/falloc.h>
 #include <unistd.h>
 
+#include "access/fuse/detail/spread_device.h"
 #include "access/fuse/verbs/verbs.h"
 
 namespace claudefs::access::fuse::verbs {
 namespace {
 
 constexpr u64 kOffsetMax = static_cast<u64>(INT64_MAX);
-// One writev takes at most 1024 pieces.
-constexpr std::size_t kPiecesMax = 512;
 constexpr u64 kBulkRead = 128_KiB;
 
 enum class RootKeepsSetId : bool { no, yes };
@@ -33,16 +32,14 @@ Task<Result<Reply>> read(Context& context, Request request) {
   if (in.offset > kOffsetMax) co_return fail(Errc::invalid_argument, "read: offset beyond every file");
   const u64 length = std::min(in.size, context.options.io_bytes_max);
   const client::HandleId handle{in.fh};
-  const bool is_direct = (in.read_flags & FUSE_READ_LOCKOWNER) != 0;  // reads into pages have no owner
+  const bool is_direct = !detail::fills_pages(in);
+  if (!is_direct) context.lookups.note_cached_read(request.node(), request.header.unique);
   client::ReadResult got = co_await (is_direct ? context.fs.read_past_cache(handle, in.offset, length)
                                                : context.fs.read(handle, in.offset, length));
   Reply reply;
   // A full read says nothing about the size, and its pages stay locked until the reply.
-  reply.bulk = got.size() == length && length >= kBulkRead && runtime::offloads_copies(context.env.network());
-  if (got.pieces.size() > kPiecesMax)
-    reply.pieces.push_back(Buffer::join(got.pieces));
-  else
-    reply.pieces = std::move(got.pieces);
+  reply.bulk = got.size() == length && length >= kBulkRead && detail::spreads_requests(context.env);
+  reply.pieces = std::move(got.pieces);
   co_return reply;
 }
 
@@ -68,7 +65,11 @@ Task<Result<Reply>> write(Context& context, Request request) {
     const client::Inode now = co_await context.fs.get_attributes(request.node());
     turn.emplace(co_await context.direct_appends.turn(request.node(), in.offset, in.size, now.size));
   }
+  // The client notices only the reads that reach it after this write: PendingWrites.
+  const bool is_overtaken = !is_direct_io && !of_pages && detail::spreads_requests(context.env) &&
+                            context.lookups.is_overtaken_by_read(request.node(), request.header.unique);
   co_await context.fs.write(client::HandleId{in.fh}, in.offset, std::move(data), append, of_pages);
+  if (is_overtaken) context.fs.changed_past_kernel(request.node());
   // After a write past its pages (files.cpp) the kernel leaves it to us to make the bytes durable.
   const bool is_direct = context.passthrough && context.passthrough->is_retired(request.header.nodeid);
   if ((in.flags & O_DSYNC) != 0 && (is_direct || context.fs.is_past_cache(client::HandleId{in.fh})))

@@ -70,12 +70,14 @@ struct OpenFile {
   bool in_trash = false;         // the file may get a name again, so its bytes must be written
   bool told_open = false;        // a HoldOpen has told the shard's leader that it is open, and is repeated
   bool was_open_before = false;  // at its last open, the kernel may have had pages of it
+  bool was_locked = false;       // or given a share mode; then only the main reactor can close its handles
   // Made here, under a write lease that nobody has recalled since: no other client has it open.
   bool only_ours = false;
   // Until then we answer that the file has no capability. The kernel asks for it before each write.
   runtime::Instant no_capability_until{};
 
   PendingWrites pending_writes;
+  bool has_cached_reads = false;  // they must see the writes that are under way, so those are not lent
   DirtySet dirty;
   DirtySet flushing;      // being committed now; older than `dirty`
   u64 counted_dirty = 0;  // its share of OpenFiles::dirty_bytes()

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/delegation/delegations.h"
+#include "client/detail/loans/lender.h"
 
 namespace claudefs::client {
 
@@ -41,6 +42,7 @@ FilePtr OpenFiles::find(InodeId inode) const {
 }
 
 HandleId OpenFiles::add_handle(const Inode& inode, OpenFlags flags) {
+  common_.end_loan(inode.id);
   const HandleId handle = next_handle();
   adopt_handle(handle, inode, flags);
   return handle;
@@ -88,7 +90,10 @@ Result<FilePtr> OpenFiles::file_of(HandleId handle) {
 
 void OpenFiles::remove_handle(HandleId handle) {
   const FilePtr file = handles_.at(handle).file;
-  if (handles_.at(handle).flags.write) --file->writers;
+  if (handles_.at(handle).flags.write) {
+    common_.end_loan(file->id());
+    --file->writers;
+  }
   const bool had_lost_locks = handles_.at(handle).locks_lost;
   handles_.erase(handle);
   const auto has_lost_locks = [&](const auto& other) {
@@ -97,6 +102,10 @@ void OpenFiles::remove_handle(HandleId handle) {
   if (had_lost_locks && std::ranges::none_of(handles_, has_lost_locks)) held_.unblock_companions(file->id());
   if (--file->handles == 0) file->told_open = false;
   drop_if_idle(file);
+}
+
+void OpenFiles::note_lock(OpenFile& file) {
+  if (!std::exchange(file.was_locked, true)) common_.end_loan(file.id());
 }
 
 void OpenFiles::drop_if_idle(const FilePtr& file) {
@@ -131,6 +140,7 @@ void OpenFiles::keep_extents(const Inode& inode, std::vector<meta::Extent> exten
   all.reset(inode.data_version);
   all.learn(0, inode.size, std::move(extents));
   keep_closed(inode.id, std::move(all));
+  if (common_.lender != nullptr) common_.lender->note_extents(inode.id);
 }
 
 const ExtentCache* OpenFiles::closed_extents(const Inode& inode) const {
@@ -193,6 +203,7 @@ std::vector<meta::RangeLease> OpenFiles::range_leases_in(ShardId shard) const {
 }
 
 void OpenFiles::fail_file(OpenFile& file, const Error& error) {
+  common_.end_loan(file.id());
   file.failures.add(error);
   held_.loss_is_known(file.id());
   // What the servers say of the file is older than what is known here, and is right all the same.

@@ -42,6 +42,7 @@ class OpenFiles {
   std::map<HandleId, Handle>& handles() { return handles_; }
   const std::map<HandleId, Handle>& handles() const { return handles_; }
   void remove_handle(HandleId handle);
+  void note_lock(OpenFile& file);  // before a handle takes a lock or a share mode
   void drop_if_idle(const FilePtr& file);
   // All extents of a file that may be opened soon.
   void keep_extents(const Inode& inode, std::vector<meta::Extent> extents);

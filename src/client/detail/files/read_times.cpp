@@ -1,5 +1,6 @@
 #include "base/mutant.h"
 #include "client/detail/files/open_files.h"
+#include "client/detail/loans/lender.h"
 #include "meta/session_volume.h"
 
 namespace claudefs::client {
@@ -26,6 +27,7 @@ void ReadTimes::note(const Inode& inode) {
   if (now == inode.modified || now == inode.changed)
     now.nanoseconds = std::min(now.nanoseconds + 1, 999'999'999u);
   noted_[inode.id] = now;
+  if (common_.lender != nullptr) common_.lender->note_access_time(inode.id);
 }
 
 Inode ReadTimes::shown(Inode inode) const {

@@ -29,6 +29,7 @@ void KernelFiles::give_pages(InodeId inode) {
 }
 
 void KernelFiles::mark_stale(InodeId inode, std::optional<u64> version) {
+  common_.end_loan(inode);
   File* const file = find(inode);
   if (file == nullptr || !file->has_pages || CFS_MUTANT(client_trusts_unleased_pages)) return;
   file->stale_version = !file->is_stale || file->stale_version == version ? version : std::nullopt;
@@ -99,6 +100,7 @@ void KernelFiles::first_opened(const Inode& inode) {
 }
 
 void KernelFiles::doubt_size(InodeId inode) {
+  common_.end_loan(inode);
   if (File* const file = find(inode)) file->has_size = false;
 }
 
@@ -119,6 +121,18 @@ bool KernelFiles::lags(const Inode& current) const {
          (file != nullptr && file->is_stale && file->stale_version != current.data_version) ||
          lacks_size(file != nullptr ? *file : kUnknown, current.size) ||
          (file != nullptr && exceeds_size(*file, current.size));
+}
+
+bool KernelFiles::is_current(const Inode& current, bool has_readers) const {
+  const File& file = *find(current.id);
+  const bool has_permissions = file.permissions == Permissions{current.uid, current.gid, current.mode} &&
+                               !may_have_old_permissions(current.id);
+  return !lags(current) && !file.is_stale && !file.retained_version && (has_permissions || !has_readers);
+}
+
+bool KernelFiles::writers_know_size(InodeId inode, u64 size) const {
+  const File* const file = find(inode);
+  return kernel_ == nullptr || (file != nullptr && file->writers_size >= size);
 }
 
 bool KernelFiles::needs_refresh(const Inode& current) const {
@@ -156,6 +170,7 @@ void KernelFiles::note_notification(File& file) {
 
 Task<KernelFiles::Lock> KernelFiles::lock(InodeId inode) {
   while (!locked_.insert(inode).second) co_await idle_.wait();
+  common_.end_loan(inode);
   co_return Lock(*this, inode);
 }
 
@@ -222,6 +237,7 @@ std::vector<InodeId> KernelFiles::with_pages() const {
 }
 
 Task<void> KernelFiles::invalidate(InodeId inode) {
+  common_.end_loan(inode);
   if (File* const file = find(inode); file != nullptr && file->has_pages) {
     file->is_stale = true;  // for a reply that gets between two holders of the lock
     file->stale_version.reset();

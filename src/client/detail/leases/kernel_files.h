@@ -53,6 +53,10 @@ class KernelFiles {
   void all_leases_ended();
   void kernel_forgot(InodeId inode) { files_.erase(inode); }
 
+  bool is_tracked(InodeId inode) const { return files_.contains(inode); }
+  // True if neither an open nor a reply with these attributes needs a notification.
+  bool is_current(const Inode& current, bool has_readers) const;
+  bool writers_know_size(InodeId inode, u64 size) const;  // then no write leaves a gap
   // True if a read could now be shorter or older than `current`.
   bool lags(const Inode& current) const;
   // True if the kernel may have a larger size than `current`, or an old mode or owner.

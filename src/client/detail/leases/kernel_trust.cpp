@@ -47,25 +47,41 @@ runtime::Duration KernelTrust::give_name(const LeaseCache& leases, InodeId paren
   // Give only a name that our own cache confirms now. The answer may have waited, and this lease may be newer
   // than it.
   if (!leases.confirms(place, name, inode) && !CFS_MUTANT(client_gives_old_name)) return runtime::Duration(0);
+  if (is_contended(place)) return runtime::Duration(0);
+  contended_.erase(place);
+  const runtime::Duration valid = std::min(*left, kNameTrusted);
+  note_name(place, parent, name, valid);
+  return valid;
+}
+
+bool KernelTrust::is_contended(InodeId place) const {
+  const auto contended = contended_.find(place);
+  return contended != contended_.end() && contended->second > common_.env.now();
+}
+
+void KernelTrust::note_attributes(InodeId inode, runtime::Duration valid) {
+  runtime::Instant& until = given_[inode].attributes_until;
+  until = std::max(until, common_.env.now() + valid);
+}
+
+void KernelTrust::note_name(InodeId place, InodeId parent, const std::string& name, runtime::Duration valid) {
   const runtime::Instant now = common_.env.now();
-  if (const auto contended = contended_.find(place); contended != contended_.end()) {
-    if (contended->second > now) return runtime::Duration(0);
-    contended_.erase(contended);
-  }
   Given& given = given_[place];
   if (place != parent) given.fragment_of = parent;
-  const runtime::Duration valid = std::min(*left, kNameTrusted);
   if (given.names.size() >= kKernelNamesMax && now >= given.next_tidy) {
     std::erase_if(given.names, [&](const auto& known) { return known.second <= now; });
     given.next_tidy = now + kTidyNamesEvery;
   }
   if (given.names.size() < kKernelNamesMax) {
     given.names[name] = now + valid;
-    return valid;
+    return;
   }
   given.names_until = std::max(given.names_until, now + valid);
   if (!more_names_.add(place, name, now, valid)) given.unlisted_until = given.names_until;
-  return valid;
+}
+
+Task<void> KernelTrust::catch_up() {
+  if (kernel_ != nullptr) co_await kernel_->catch_up();
 }
 
 runtime::Instant KernelTrust::name_given_until(InodeId parent, const std::string& name) const {
@@ -185,6 +201,7 @@ Task<void> KernelTrust::forget_name(InodeId parent, std::string name) {
 // The kernel drops a name only under the lock of its directory. The holder of that lock may be a request that
 // waits for us, so do not wait longer than the kernel trusts the name.
 Task<void> KernelTrust::forget_names(InodeId place, bool was_used) {
+  common_.end_loan(place);
   if (kernel_ == nullptr) co_return;
   const auto at = given_.find(place);
   static const Given kNothing;
@@ -216,6 +233,7 @@ Task<void> KernelTrust::let_names_run_out(InodeId fragment) {
   if (given == given_.end() || given->second.fragment_of == InodeId{}) co_return;
   std::vector<InodeId> places{given->second.fragment_of};
   for (const meta::Fragment& each : fragments_.of(places.front())) places.push_back(each.inode);
+  for (const InodeId place : places) common_.end_loan(place);
   if (std::ranges::none_of(places, [this](InodeId place) { return has_names(place); })) co_return;
   const runtime::Instant end = common_.env.now() + kNameTrusted;
   for (const InodeId place : places) contended_[place] = std::max(contended_[place], end + kNameTrusted);

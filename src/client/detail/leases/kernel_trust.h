@@ -37,6 +37,10 @@ class KernelTrust {
   // `inode` 0 says that there is no such name.
   runtime::Duration give_name(const LeaseCache& leases, InodeId parent, const std::string& name,
                               InodeId inode);
+  // The books of these two, for what another reactor has given from a loan.
+  void note_attributes(InodeId inode, runtime::Duration valid);
+  void note_name(InodeId place, InodeId parent, const std::string& name, runtime::Duration valid);
+  bool is_contended(InodeId place) const;  // then the kernel gets none of its names
   runtime::Instant name_given_until(InodeId parent, const std::string& name) const;
   // After a rename the kernel trusts the new name as long as it trusted the old one. Records the name for a
   // recall or, if no lease covers it, starts to invalidate it.
@@ -53,6 +57,7 @@ class KernelTrust {
   Task<void> forget_names(InodeId place, bool was_used);
   // Gives the kernel no more names of this fragment's directory, and waits until it trusts none.
   Task<void> let_names_run_out(InodeId fragment);
+  Task<void> catch_up();
   void forget_everything();  // the leases have ended with their session
 
   // When a mount goes to another process, the kernel keeps what it has. The leaders still count on the leases

@@ -48,6 +48,14 @@ class KnownNames {
     names_.clear();
     has_all_ = true;
   }
+  // Visits up to `count` entries after `cursor`, which it advances and wraps around.
+  template <class Visit>  // (name, inode)
+  void visit(std::string& cursor, std::size_t count, Visit each) const {
+    auto at = names_.upper_bound(cursor);
+    for (; at != names_.end() && count != 0; ++at, --count)
+      if (at->second.value_or(InodeId{}) != InodeId{}) each(at->first, *at->second);
+    cursor = at == names_.end() ? std::string() : std::prev(at)->first;
+  }
   bool knows_any() const { return has_all_ || !names_.empty(); }
 
  private:

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "client/detail/loans/lender.h"
 
 namespace claudefs::client {
 
@@ -47,6 +48,7 @@ void LeaseCache::end_request(u64 started, const cluster::LeaseGrants& grants) {
       }
     }
     if (!is_new && entry.term != grants.term) {  // the old lease is over, and what it covered is unknown
+      common_.end_loan(lease.inode);
       entry.last_change = std::max(entry.last_change, started);
       entry.sequence = entry.write_since = entry.version = 0;
       entry.attributes.reset();
@@ -100,10 +102,12 @@ void LeaseCache::trim() {
     if (at == entries_.end()) at = entries_.begin();
     trimmed_ = at->first;
     const Entry& entry = at->second;
-    const bool idle = entry.uses == 0 && !entry.leaving && entry.own_changes == 0 &&
-                      !kernel_.has_attributes(at->first) && !kernel_.has_names(at->first) &&
-                      !is_open_(at->first);
-    if (!idle) {
+    const auto is_idle = [&] {
+      return entry.uses == 0 && !entry.leaving && entry.own_changes == 0 &&
+             !kernel_.has_attributes(at->first) && !kernel_.has_names(at->first) && !is_open_(at->first);
+    };
+    if (is_idle()) common_.end_loan(at->first);  // its last uses may say otherwise
+    if (!is_idle()) {
       ++at;
       continue;
     }
@@ -228,6 +232,7 @@ bool LeaseCache::knows_no_set_id(InodeId inode) const {
 }
 
 void LeaseCache::mode_changes(InodeId inode) {
+  common_.end_loan(inode);
   if (Entry* entry = find(inode)) entry->no_set_id = false;
 }
 
@@ -261,6 +266,7 @@ bool LeaseCache::is_time_to_list(InodeId directory, u64 enough) {
 void LeaseCache::learn_access_time(u64 started, InodeId inode, meta::Time accessed) {
   Entry* entry = find(inode);
   if (entry == nullptr || !entry->attributes) return;
+  if (!may_learn(*entry, started)) common_.end_loan(inode);
   if (may_learn(*entry, started))
     entry->attributes->accessed = std::max(entry->attributes->accessed, accessed);
   else
@@ -283,6 +289,7 @@ void LeaseCache::learn_xattrs(u64 started, InodeId inode, const meta::KnownXattr
 
 LeaseCache::OwnChange::OwnChange(LeaseCache& leases, InodeId inode, Of of)
     : leases_(leases), inode_(inode), of_(of) {
+  leases_.common_.end_loan(inode_);
   leases_.clock_.tick();
   if (Entry* entry = leases_.find(inode_))
     entry->crossed = ++entry->own_changes > 1;
@@ -305,6 +312,7 @@ LeaseCache::OwnChange::~OwnChange() {
 }
 
 void LeaseCache::touched(InodeId inode, Of of) {
+  common_.end_loan(inode);
   clock_.tick();
   if (Entry* entry = find(inode)) {
     entry->last_change = clock_.now;
@@ -323,11 +331,13 @@ void LeaseCache::now_is(const meta::Inode& inode) {
   // A name that was moved here may be decided and not be counted yet: the answer to a change does not wait
   // for that, as a question for the attributes does.
   if (inode.type == FileType::directory) return;
+  common_.end_loan(inode.id);
   Entry* entry = find(inode.id);
   if (entry != nullptr && entry->own_changes == 0 && !entry->crossed) entry->learn(inode);
 }
 
 void LeaseCache::now_named(InodeId parent, const std::string& name, InodeId inode) {
+  common_.end_loan(parent);
   Entry* entry = find(parent);
   if (entry == nullptr) return;
   if (const auto index = entry->case_index.lock()) index->add(name);
@@ -338,6 +348,7 @@ void LeaseCache::now_named(InodeId parent, const std::string& name, InodeId inod
 }
 
 void LeaseCache::now_unknown(InodeId parent, const std::string& name) {
+  common_.end_loan(parent);
   Entry* entry = find(parent);
   if (entry == nullptr) return;
   entry->names.forget(name);
@@ -386,7 +397,10 @@ void LeaseCache::void_older_grants(const meta::Recall& recall) {
   void_older_grants(recall.inode, {recall.term, recall.sequence, left, false, clock_.tick()});
 }
 
-void LeaseCache::begin_leaving(InodeId inode) { find(inode)->leaving = true; }
+void LeaseCache::begin_leaving(InodeId inode) {
+  common_.end_loan(inode);
+  find(inode)->leaving = true;
+}
 
 Task<void> LeaseCache::end_uses(InodeId inode) {
   find(inode)->recalling = true;
@@ -402,6 +416,7 @@ void LeaseCache::keep(InodeId inode, LeaseMode mode) {
 }
 
 void LeaseCache::drop(InodeId inode) {
+  common_.end_loan(inode);
   const auto at = entries_.find(inode);
   if (at == entries_.end()) return;
   if (at->second.own_changes != 0) changing_[inode] += at->second.own_changes;
@@ -440,6 +455,7 @@ void LeaseCache::reclaimed(const std::vector<cluster::LeaseGrant>& told, Term ol
 }
 
 void LeaseCache::forget_who_pays(ShardId shard) {
+  if (common_.lender != nullptr) common_.lender->end_all_loans();
   for (auto& [inode, entry] : entries_)
     if (inode.shard() == shard) entry.attributes.reset();
 }

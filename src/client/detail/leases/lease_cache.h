@@ -60,6 +60,7 @@ class LeaseCache {
   const meta::Inode* own_attributes(InodeId inode) const;  // of a split directory: without its fragments
   // The inode that the name leads to, 0 if there is no such name. None if that is not known.
   std::optional<InodeId> name(InodeId parent, const std::string& name) const;
+  const KnownNames& names_in(InodeId place) const { return find(place)->names; }  // if name() knows one
   bool knows_no_capability(InodeId inode) const;
   const meta::AccessLists* lists(InodeId inode) const;
   bool knows_no_other_xattrs(InodeId inode) const;  // than lists()

@@ -52,9 +52,14 @@ Task<Result<net::Reply>> Recalls::on_recall(net::Request request) {
   // The session is about to end, and its leases end with it.
   if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
   const auto done = std::make_shared<runtime::Event>(common_.env.executor());
-  common_.scope.spawn(runtime::set_after(obey(recall), done));
+  common_.scope.spawn(runtime::set_after(obey_and_catch_up(recall), done));
   co_await done->wait();
   co_return net::Reply{wire::encode(net::Empty{}), {}};
+}
+
+Task<void> Recalls::obey_and_catch_up(meta::Recall recall) {
+  co_await obey(recall);
+  co_await kernel_.catch_up();
 }
 
 Task<void> Recalls::obey(meta::Recall recall) {

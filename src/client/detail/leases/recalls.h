@@ -20,6 +20,7 @@ class Recalls {
 
  private:
   Task<Result<net::Reply>> on_recall(net::Request request);
+  Task<void> obey_and_catch_up(meta::Recall recall);
   Task<void> obey(meta::Recall recall);
   Task<void> return_ranges(FilePtr file);
   Task<void> give_back(meta::Recall recall);

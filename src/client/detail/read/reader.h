@@ -25,7 +25,8 @@ class Reader {
   Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);
   // Notes a read. If it is part of a stream, fetches what follows, and returns true.
   bool read_ahead(const FilePtr& file, u64 offset, u64 end);
-  void fetch_ahead(const meta::Extent& extent);  // its chunk, in the background
+  void fetch_ahead(const meta::Extent& extent);                // its chunk, in the background
+  void note_read_elsewhere(u64 bytes) { all_read_ += bytes; }  // from a loan
   AheadBudget budget() const;
 
  private:

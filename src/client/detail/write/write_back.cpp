@@ -55,12 +55,20 @@ Task<Result<void>> WriteBack::wait_for_room(FilePtr file, u64 bytes) {
 }
 
 void WriteBack::buffer(const FilePtr& file, u64 offset, Buffer data, bool append) {
-  file->write_back.behind = false;
+  add_to_buffer(*file, offset, std::move(data), append);
+  schedule(file);
+}
+
+void WriteBack::add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append) {
+  file.write_back.behind = false;
   window_.note(data.size());
-  file->dirty.write(offset, std::move(data), append);
-  file->written_at = session_.stamp();
-  files_.recount(*file);
-  file->write_back.moved.notify_all();
+  file.dirty.write(offset, std::move(data), append);
+  file.written_at = session_.stamp();
+  files_.recount(file);
+  file.write_back.moved.notify_all();
+}
+
+void WriteBack::schedule(const FilePtr& file) {
   if (file->dirty.bytes() >= common_.options.flush_run_bytes)
     flush_now(file);
   else

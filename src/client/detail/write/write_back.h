@@ -28,6 +28,10 @@ class WriteBack {
   // through then.
   Task<Result<bool>> make_room(FilePtr file, u64 bytes);
   void buffer(const FilePtr& file, u64 offset, Buffer data, bool append);
+  // The two halves of buffer(). The first starts no work.
+  void add_to_buffer(OpenFile& file, u64 offset, Buffer data, bool append);
+  void schedule(const FilePtr& file);
+  bool has_no_quota(const OpenFile& file) { return quota_.is_enough(file, meta::kFileSizeMax / 2); }
   // Commits `data` alone before it returns. For files that several clients write, and where no quota is left
   // to reserve: there the shard decides.
   Task<Result<void>> write_through(HandleId handle, u64 offset, Buffer data, bool append, bool mapped);

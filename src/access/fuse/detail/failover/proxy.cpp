@@ -1,6 +1,7 @@
 #include "access/fuse/detail/failover/proxy.h"
 
 #include "access/fuse/detail/packet_reader.h"
+#include "access/fuse/detail/spread_device.h"
 #include "runtime/patient_device.h"
 #include "runtime/queued_device.h"
 
@@ -45,7 +46,7 @@ constexpr std::size_t kMaxCarriedAtOnce = 64;
 Proxy::Proxy(runtime::Env& env, std::unique_ptr<runtime::PacketDevice> device, unsigned site,
              client::FileSystem& files, SessionOptions options)
     : env_(env),
-      device_(std::move(device)),
+      device_(SpreadDevice::wrap(env, std::move(device))),
       options_(std::move(options)),
       closed_(env.executor()),
       changed_(env.executor()),
@@ -79,6 +80,8 @@ Task<void> Proxy::run_site(Site* site) {
 }
 
 Task<Result<void>> Proxy::run() {
+  if (auto* const spread = dynamic_cast<SpreadDevice*>(device_.get()))
+    spread->start(options_.io_bytes_max, nullptr, [this](const Buffer& packet) { take(packet); });
   for (unsigned i = 0; i < options_.readers; ++i) scope_.spawn(read_requests());
   scope_.spawn(watch_idle_writers());
   if (options_.is_being_killed) scope_.spawn(watch_killed_callers());

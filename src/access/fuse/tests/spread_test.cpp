@@ -1,0 +1,177 @@
+// Goal: further reactors serve concurrent readers, and the kernel sees the order of one reactor.
+// Method: a device in memory that every reactor can open, over a cluster with a second client.
+#include <fcntl.h>
+
+#include "access/fuse/session.h"
+#include "access/fuse/tests/session_fixture.h"
+#include "client/tests/leases_fixture.h"
+#include "runtime/shared_device.h"
+
+namespace claudefs::access::fuse {
+namespace {
+
+// It polls, because a Condition belongs to one reactor.
+class SharedFakeDevice final : public testing::FakeDevice, public runtime::SharedDevice {
+ public:
+  SharedFakeDevice(testing::Wire& wire, runtime::Env& env) : FakeDevice(wire), wire_(wire), env_(env) {}
+  runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override {
+    while (!wire_.closed && !paused_) {
+      if (const std::size_t size = read_now(into)) co_return size;
+      co_await env_.executor().sleep(1ms);
+    }
+    co_return fail(wire_.closed ? Errc::connection_lost : Errc::cancelled);
+  }
+  std::size_t read_now(MutableByteSpan into) override {
+    if (wire_.requests.empty() || paused_) return 0;
+    const std::size_t size = wire_.requests.front().copy(reinterpret_cast<char*>(into.data()), into.size());
+    wire_.requests.pop_front();
+    return size;
+  }
+  void pause() override { paused_ = true; }
+  void resume() override { paused_ = false; }
+  Opener opener() override {
+    return [wire = &wire_](runtime::Env& env) { return std::make_unique<SharedFakeDevice>(*wire, env); };
+  }
+  void choose_queues(std::vector<unsigned>, unsigned) override {}
+  void submit_answers() override {}
+
+ private:
+  testing::Wire& wire_;
+  runtime::Env& env_;
+  bool paused_ = false;
+};
+
+class Spread : public client::testing::LeasesTest {
+ protected:
+  static constexpr u32 kFiles = 8;
+  void SetUp() override {
+    a.node.set_reactors(4);
+    for (u32 i = 0; i < kFiles; ++i) {
+      const client::Opened made = create(b, std::to_string(i));
+      ASSERT_TRUE(write(b, made.handle, 0, "content " + std::to_string(i)));
+      ASSERT_TRUE(cluster.run(b, b.fs->release(made.handle)));
+      nodes.push_back(made.inode.id.value);
+    }
+    session = FuseSession::create(a.node, std::make_unique<SharedFakeDevice>(wire, a.node), *a.fs,
+                                  {.kernel_checks_permissions = true});
+    scope.spawn(serve());
+    ASSERT_EQ(ask(FUSE_INIT, 0, bytes_of(fuse_init_in{.major = 7, .minor = 38})).error, 0);
+  }
+  void TearDown() override {
+    wire.unmount();
+    EXPECT_TRUE(cluster.world.run_until([&] { return scope.running() == 0; }, 1min));
+    session.reset();
+    cluster.world.run_for(1s);
+  }
+  runtime::Task<void> serve() { EXPECT_TRUE(co_await session->run()); }
+
+  u64 post(u32 opcode, u64 node, const std::string& body) {
+    const fuse_in_header header{.len = static_cast<u32>(sizeof header + body.size()),
+                                .opcode = opcode,
+                                .unique = last_unique += 2,
+                                .nodeid = node,
+                                .pid = takes_turns ? ++thread : thread};
+    wire.post(bytes_of(header) + body);
+    return header.unique;
+  }
+  Answer ask(u32 opcode, u64 node, const std::string& body) {
+    const u64 unique = post(opcode, node, body);
+    EXPECT_TRUE(cluster.world.run_until([&] { return wire.answers.contains(unique); }, 1min));
+    return wire.answers[unique];
+  }
+  u64 open_node(u64 node) { return ask(FUSE_OPEN, node, bytes_of(fuse_open_in{})).as<fuse_open_out>().fh; }
+  std::string cat(u32 file) {
+    const u64 node = ask(FUSE_LOOKUP, FUSE_ROOT_ID, name(std::to_string(file))).as<fuse_entry_out>().nodeid;
+    const u64 handle = open_node(node);
+    std::string text = ask(FUSE_READ, node, bytes_of(fuse_read_in{.fh = handle, .size = 4096})).body;
+    EXPECT_EQ(ask(FUSE_FLUSH, node, bytes_of(fuse_flush_in{.fh = handle})).error, 0);
+    EXPECT_EQ(ask(FUSE_RELEASE, node, bytes_of(fuse_release_in{.fh = handle})).error, 0);
+    return text;
+  }
+  // Returns how many of the requests were answered from loans.
+  u64 read_all(u32 times) {
+    const u64 before = session->stats().lent;
+    for (u32 i = 0; i < times * kFiles; ++i)
+      EXPECT_EQ(cat(i % kFiles), "content " + std::to_string(i % kFiles));
+    cluster.world.run_for(10ms);
+    return session->stats().lent - before;
+  }
+
+  testing::Wire wire{a.node.executor()};
+  std::unique_ptr<FuseSession> session;
+  runtime::Scope scope{a.node.executor()};
+  std::vector<u64> nodes;
+  u64 last_unique = 0;
+  u32 thread = 100;
+  bool takes_turns = true;
+};
+
+TEST_F(Spread, OneThreadIsServedByTheMainReactor) {
+  takes_turns = false;
+  EXPECT_EQ(read_all(16), 0u);
+}
+
+TEST_F(Spread, ManyThreadsAreServedByTheOthersUntilLoansDoNotHelp) {
+  read_all(10);
+  EXPECT_EQ(read_all(2), 2 * kFiles * 5);
+  EXPECT_EQ(a.fs->open_files(), 0u);
+  ASSERT_TRUE(write(b, open(b, InodeId{nodes[3]}, client::testing::writing()), 0, "changed"));
+  EXPECT_EQ(cat(3), "changed 3");
+  ASSERT_TRUE(write(b, open(b, InodeId{nodes[3]}, client::testing::writing()), 0, "content"));
+  for (int i = 0; i < 520; ++i) ask(FUSE_STATFS, FUSE_ROOT_ID, "");
+  EXPECT_EQ(read_all(1), 0u);
+}
+
+TEST_F(Spread, AHandoverHasTheLookupsAndOpensOfAllReactors) {
+  read_all(12);
+  const u64 handle = open_node(nodes[0]);
+  const Result<KernelState> kernel = cluster.run(a, session->hand_over());
+  ASSERT_TRUE(kernel);
+  ASSERT_EQ(kernel->known.size(), kFiles);
+  for (const KernelState::Known& known : kernel->known) EXPECT_EQ(known.count, 12u);
+  EXPECT_EQ(cluster.run(a, a.fs->hand_over())->files.at(0).handle.value, handle);
+  post(FUSE_STATFS, FUSE_ROOT_ID, "");
+  cluster.world.run_for(1s);
+  EXPECT_EQ(wire.requests.size(), 1u);
+  a.fs->take_back();
+  session->take_back();
+  read_all(10);
+  EXPECT_GT(read_all(1), 0u);
+}
+
+TEST_F(Spread, ARenameThatLostRestartsAlthoughAnotherThreadFoundItsTarget) {
+  read_all(10);
+  takes_turns = false;
+  thread = 1;
+  ASSERT_EQ(ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("0")).error, 0);
+  ASSERT_TRUE(cluster.run(a, a.fs->rename({meta::kRootInode, "0", meta::kRootInode, "moved"})));
+  cluster.world.run_for(2s);
+  thread = 2;
+  ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("0"));
+  for (int i = 0; i < 3; ++i) ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("moved"));
+  cluster.world.run_for(10ms);
+  const u64 lent = session->stats().lent;
+  thread = 1;
+  ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("moved"));
+  cluster.world.run_for(10ms);
+  EXPECT_EQ(session->stats().lent, lent);
+}
+
+TEST_F(Spread, ARecallAndItsNoticesWaitForAReplyOnAnotherReactor) {
+  const client::HandleId writer = open(b, InodeId{nodes[0]}, client::testing::writing());
+  ASSERT_TRUE(write(b, writer, 128_KiB, "end"));
+  ask(FUSE_LOOKUP, FUSE_ROOT_ID, name("0"));
+  const u64 handle = open_node(nodes[0]);
+  cluster.world.run_for(1s);
+  wire.notices.clear();
+  for (unsigned reactor = 1; reactor < 4; ++reactor) a.node.block_reactor(reactor, 2s);
+  const u64 read = post(FUSE_READ, nodes[0], bytes_of(fuse_read_in{.fh = handle, .size = 128_KiB}));
+  cluster.world.run_for(100ms);
+  ASSERT_FALSE(wire.answers.contains(read));
+  ASSERT_TRUE(write(b, writer, 0, "new"));
+  EXPECT_TRUE(wire.answers.contains(read));
+  EXPECT_FALSE(wire.notices.empty());
+}
+
+}  // namespace
+}  // namespace claudefs::access::fuse

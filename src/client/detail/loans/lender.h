@@ -1,0 +1,107 @@
+// The main reactor's side of loans: grants them, ends them, and applies their uses to the client's state.
+#pragma once
+
+#include <list>
+#include <map>
+#include <set>
+
+#include "base/id_map.h"
+#include "base/lru.h"
+#include "client/detail/files/open_file.h"
+#include "client/loans.h"
+#include "runtime/sync.h"
+
+namespace claudefs::cluster {
+class Links;
+}
+
+namespace claudefs::client {
+
+class State;
+class WriteSpace;
+struct FileLoan;
+struct LentContent;
+struct Loan;
+struct LoanTerms;
+struct LoggedUse;
+struct NameLoan;
+
+class Lender final : public Lending {
+ public:
+  Lender(runtime::Env& env, State& state, std::shared_ptr<cluster::Links> links);
+  ~Lender();
+
+  std::shared_ptr<LoanTable> begin(LoanUser& user) override;
+  void end() override;
+  void lend(InodeId file) override { (void)lend_file(file); }
+  void lend_names(InodeId directory, const std::string& name) override;
+  void lend_for_writing(HandleId handle) override;
+  void settle() override;
+
+  // The parts of the client call these before they change what a loan relies on. Applying the uses may open
+  // and close files, and adds the writes of that inode to its buffer. It starts no other work.
+  void end_loan(InodeId inode) override;
+  void end_write_loan(InodeId inode);
+  void end_write_loans();
+  void end_all_loans();
+  void abandon();  // the client is being destroyed
+
+  void note_size(InodeId inode, u64 size);  // that a reply gives to the kernel
+  void note_access_time(InodeId inode);     // it has changed
+  void note_extents(InodeId inode);         // more are known
+
+ private:
+  struct Lent {
+    Lent();
+    ~Lent();
+    std::shared_ptr<Loan> place;  // either this
+    std::string cursor;           // the last name that was considered
+    std::size_t batch = 0;
+    std::shared_ptr<FileLoan> file;  // or this
+    std::shared_ptr<const NameLoan> name;
+    FilePtr written;
+    std::list<WriteSpace> space;
+    u64 credit = 0;  // that has not become dirty bytes yet
+  };
+
+  bool is_lending() const;
+  bool may_lend() const;
+  bool may_lend_writes() const;
+  std::shared_ptr<const LoanTerms> terms_of(InodeId inode);
+  Lent* find_current(InodeId inode, const std::shared_ptr<const LoanTerms>& terms);
+  bool is_plain(const Inode& inode) const;
+  Lent* lend_file(InodeId inode);
+  bool lend_name(InodeId directory, const std::string& name, InodeId inode, const Lent& place, bool replaces);
+  bool may_lend_for_writing(HandleId id, const Handle& handle) const;
+  void keep_content(FileLoan& loan, std::shared_ptr<LentContent> content);
+  void publish_access_time(FileLoan& loan);
+
+  bool apply_log();  // false: it was empty
+  void apply(const LoggedUse& use);
+  void apply_open(const LoggedUse& use);
+  void apply_read(const LoggedUse& use);
+  void apply_writes(Lent& lent);
+  void extend_trust();
+  runtime::Task<void> watch();
+
+  runtime::Env& env_;
+  runtime::Owner owner_;
+  State& state_;
+  std::shared_ptr<cluster::Links> links_;
+  LoanUser* user_ = nullptr;
+  std::shared_ptr<LoanTable> table_;
+  std::shared_ptr<runtime::Condition> woken_;
+  IdMap<InodeId, Lent> lent_;
+  std::set<InodeId> lent_for_writing_;
+  std::map<ShardId, std::shared_ptr<LoanTerms>> terms_;
+  std::optional<Lru<InodeId, std::shared_ptr<LentContent>>> contents_;
+  u64 credit_ = 0;  // of all loans
+  bool is_applying_ = false;
+  bool must_apply_again_ = false;
+  bool was_used_ = false;  // since extend_trust()
+  // Left by uses for the next settle().
+  std::vector<InodeId> with_writes_;
+  std::vector<FilePtr> first_reads_, buffered_;
+};
+
+}  // namespace claudefs::client

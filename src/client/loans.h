@@ -1,0 +1,98 @@
+// The main reactor lends files and names to the other reactors, which then answer requests about them without
+// a message. It ends a loan before anything changes that the loan relies on, and applies the uses afterwards:
+// docs/architecture/mount-reactors.md.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "client/types.h"
+#include "runtime/owner.h"
+#include "runtime/scope.h"
+
+namespace claudefs::client {
+
+class LoanTable;
+
+// What the access protocol wants to know of a request when its use of a loan is applied.
+struct Requester {
+  u32 operation = 0, thread = 0, uid = 0;
+  runtime::Instant began{};
+};
+
+// A request that was answered from a loan. Its pointers are valid during LoanUser::on_use().
+struct LoanUse {
+  Requester by;
+  runtime::Instant answered{};
+  InodeId inode{};
+  const Inode* attributes = nullptr;  // if the answer had them
+  InodeId parent{};                   // these three: of a lookup
+  const std::string* name = nullptr;
+  runtime::Duration name_valid{};
+  u64 bytes = 0;  // read or written
+};
+
+// The access protocol, on the main reactor.
+class LoanUser {
+ public:
+  virtual ~LoanUser() = default;
+  virtual bool allows_loans() const = 0;  // if it turns false, all loans end within a moment
+  virtual bool kernel_has(InodeId inode) const = 0;
+  virtual bool may_lend_name(InodeId parent, const std::string& name, InodeId inode) const = 0;
+  // In the order of the uses. It may be called from within any verb, so it must only keep books.
+  virtual void on_use(const LoanUse& use) = 0;
+};
+
+// FileSystem::lending(). The lend functions do nothing where a loan is not possible.
+class Lending {
+ public:
+  // `user` must stay until end(), or until the file system is destroyed.
+  virtual std::shared_ptr<LoanTable> begin(LoanUser& user) = 0;
+  virtual void end() = 0;
+
+  virtual void lend(InodeId file) = 0;
+  virtual void lend_names(InodeId directory, const std::string& name) = 0;  // this one, and some others
+  virtual void lend_for_writing(HandleId handle) = 0;
+  virtual void end_loan(InodeId inode) = 0;
+  // Applies all uses so far. Call it before each verb that a program may have called after one of them.
+  virtual void settle() = 0;
+
+ protected:
+  ~Lending() = default;
+};
+
+// The verbs of a further reactor, like their namesakes in FileSystem. They check no permissions. If one
+// returns nothing or false, it has had no effect, and the main reactor must serve the request.
+class Borrower {
+ public:
+  Borrower(runtime::Env& env, std::shared_ptr<LoanTable> table);
+  ~Borrower();
+
+  struct Found {
+    Inode inode;
+    runtime::Duration attributes_valid{}, name_valid{};  // for a kernel
+  };
+  std::optional<Found> lookup(const Requester& by, InodeId parent, const std::string& name);
+  std::optional<Found> get_attributes(const Requester& by, InodeId inode);
+  bool lacks_flag(const Requester& by, InodeId inode, u32 flag);  // a meta::InodeFlag
+  std::optional<Opened> open(const Requester& by, InodeId inode, const OpenFlags& flags);
+  struct Read {
+    HandleId handle;
+    u64 offset = 0, length = 0;
+    bool fills_pages = true;
+  };
+  // Waits for the cluster at most a second.
+  runtime::Task<std::optional<ReadResult>> read(Requester by, InodeId inode, Read read);
+  bool write(const Requester& by, InodeId inode, HandleId handle, u64 offset, const Buffer& data);
+  bool flush(const Requester& by, InodeId inode);  // and unlock_all()
+  bool release(const Requester& by, InodeId inode, HandleId handle);
+
+ private:
+  runtime::Env& env_;
+  runtime::Owner owner_;
+  std::shared_ptr<LoanTable> table_;
+  runtime::Scope scope_;
+};
+
+}  // namespace claudefs::client
