@@ -82,15 +82,6 @@ struct Options {
 // Makes the ChunkIo when the session is open.
 using ChunkIoFactory =
     std::function<std::shared_ptr<data::ChunkIo>(SessionId session, codec::DomainKey domain_key)>;
-// The ChunkIoFactory for real clusters. `env`, `client` and `router` must outlive what it makes.
-inline ChunkIoFactory chunk_io_over(runtime::Env& env, net::Client& client, cluster::Router& router,
-                                    data::ChunkIo::Options options = {}) {
-  return [&env, &client, &router, options](SessionId session, codec::DomainKey key) {
-    return std::shared_ptr<data::ChunkIo>(
-        data::ChunkIo::create(data::ChunkIo::Parts{env, client, router, session, key}, options));
-  };
-}
-
 class FileSystem {
  public:
   template <class T>

@@ -54,7 +54,7 @@ runtime::Task<Result<void>> ClusterMount::start() {
     chunks_ = data::create_spread_chunk_io({env_, *rpc_, *router_, session, key}, settings_.chunks, links_);
     return chunks_;
   };
-  FileSystem::Parts parts{env_, *router_, keep, rpc_.get(), &pushes_};
+  FileSystem::Parts parts{env_, *router_, keep, rpc_.get(), &pushes_, links_};
   files_ = FileSystem::create(parts, settings_.files);
   co_await (settings_.goes_on ? files_->take_over(*settings_.goes_on) : files_->start());
   set_patience(settings_.patience);

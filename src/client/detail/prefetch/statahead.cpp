@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "client/detail/loans/lender.h"
 
 namespace claudefs::client {
 namespace {
@@ -12,6 +13,8 @@ constexpr u64 kMaxPagedListing = 150'000;  // a range is split before it has so 
 // A listing brings a lease on each file, which a writer has to ask back. So a client gets at most so many
 // times the leases that it has asked for.
 constexpr u64 kEntriesPerLookup = 8;
+// Many programs read at once, and only the main reactor can serve the lookups before the listing.
+constexpr u64 kEntriesPerLookupWhileLending = 32;
 constexpr u64 kMinLookups = 2;  // a path leads through a directory with one
 }  // namespace
 
@@ -24,7 +27,9 @@ void Prefetcher::on_lookup_miss(InodeId directory, InodeId place, bool found, co
   if (!at_once && !found) return;  // pages do not tell that a name is absent
   const u64 estimated_entries = known->size * (fragments_.of(directory).size() + 1);
   if (!scans_.counts_lookup(directory, place, estimated_entries)) return;
-  if (!leases_.is_time_to_list(place, std::max(kMinLookups, known->size / kEntriesPerLookup))) return;
+  const u64 entries_per_lookup =
+      common_.lender->is_busy() ? kEntriesPerLookupWhileLending : kEntriesPerLookup;
+  if (!leases_.is_time_to_list(place, std::max(kMinLookups, known->size / entries_per_lookup))) return;
   meta::ReadDirectory read;
   read.directory = place;
   read.with_inodes = true;
