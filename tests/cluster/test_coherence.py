@@ -4,7 +4,9 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import multiprocessing
 import os
+import random
 import signal
 import struct
 import subprocess
@@ -12,10 +14,10 @@ import sys
 import time
 
 from bad_cluster import one_line
-from lib import Playground, call, check, claudefs, mount_metrics, must, wait_for
+from lib import Playground, call, check, claudefs, clean_environment, mount_metrics, must, wait_for
 
 SCENARIO = {"area": "client", "limit": 600,
-            "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks"]}
+            "gate": ["swap", "names", "mapped", "shared_writers", "times", "locks", "many_processes"]}
 
 
 def swap(rounds, mounts):
@@ -571,6 +573,73 @@ def stands_still(mounts, pids, third, third_pid):
     return "the other mount waited %.1f s; a killed mount's locks were free after %.1f s" % (took, freed)
 
 
+def many_processes(pg, where, rounds):
+    """Further reactors answer many readers and writers from loans, while another mount changes their files."""
+    def lent():
+        return mount_metrics(os.path.join(pg.directory, "reactors.log"))["claudefs_fuse_lent_requests_total"]
+
+    def content(file, version):
+        return b"%08d" % version * (1 + file * 100)
+
+    def together(work):
+        processes = [fork.Process(target=work, args=(number,)) for number in range(6)]
+        for process in processes:
+            process.start()
+        return processes
+
+    def succeed(processes):
+        for process in processes:
+            process.join()
+        check(all(process.exitcode == 0 for process in processes), "a process has failed; see its output")
+
+    def read(seed):
+        choose = random.Random(seed)
+        while not done.value:
+            file = choose.randrange(len(names))
+            least = versions[file]
+            with open(os.path.join(where, names[file]), "rb") as f:
+                data = f.read()
+            check(len(data) == len(content(file, 0)), "%s has %d bytes" % (names[file], len(data)))
+            check(min(int(data[:8]), int(data[-8:])) >= least, "%s is older than version %d" % (names[file], least))
+
+    def write(number):
+        fd = os.open(os.path.join(where, "written-%d" % (number // 2)), os.O_WRONLY | os.O_CREAT)
+        for block in range(number % 2, 600, 2):
+            os.pwrite(fd, b"%08d" % block * 512, block * 4096)
+        os.close(fd)
+
+    fork = multiprocessing.get_context("fork")
+    names = ["%s/%d" % ("replaced" if file % 8 == 0 else "overwritten", file) for file in range(32)]
+    versions, done = fork.Array("i", len(names), lock=False), fork.Value("b", 0, lock=False)
+    for file, name in enumerate(names):
+        os.makedirs(os.path.dirname(os.path.join(pg.mount, name)), exist_ok=True)
+        with open(os.path.join(pg.mount, name), "wb") as f:
+            f.write(content(file, 0))
+    readers = together(read)
+    try:
+        wait_for(lambda: lent() > 500, 60, "requests that loans answer", 0.1)
+        for version in range(1, rounds + 1):
+            file = version % len(names)
+            path = os.path.join(pg.mount, names[file])
+            with open(path + ".new", "wb") if file % 8 == 0 else open(path, "r+b") as f:
+                f.write(content(file, version))
+            if file % 8 == 0:
+                os.rename(path + ".new", path)
+            versions[file] = version
+        if mount_metrics(os.path.join(pg.directory, "reactors.log"))["claudefs_fuse_over_io_uring"] == 0:
+            must([claudefs(), "mount", "--replace", where], 60, env=clean_environment(pg.work))
+            wait_for(lambda: lent() > 500, 60, "requests that the next process's loans answer", 0.1)
+    finally:
+        done.value = 1
+    succeed(readers)
+    before = lent()
+    succeed(together(write))
+    for file in range(3):
+        with open(os.path.join(pg.mount, "written-%d" % file), "rb") as f:
+            check(f.read() == b"".join(b"%08d" % block * 512 for block in range(600)), "a write is missing")
+    return "%d requests of writers were lent" % (lent() - before)
+
+
 def run(context):
     pg = Playground(context.work).up()
     second = pg.mount_again("second", node=2)
@@ -596,6 +665,10 @@ def run(context):
     step("appends", appends, mounts, 200, context.pick(8, 30, 200))
     step("shared_writers", shared_writers, mounts, context.pick(40, 100, 1000))
     step("times", times, mounts)
+    if not only or "many_processes" in only:
+        spread = pg.mount_again("reactors", options="reactors=4")
+        step("many_processes", many_processes, pg, spread, context.pick(64, 300, 2000), limit=300)
+        pg.umount(spread)
     step("signals", signals, mounts[0], pg)
     step("cached", cached, second, os.path.join(pg.directory, "second.log"))
     step("links", links, mounts, context.pick(200, 2000, 65000), limit=600)
