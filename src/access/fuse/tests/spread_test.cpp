@@ -2,18 +2,41 @@
 // Method: a device in memory that every reactor can open, over a cluster with a second client.
 #include <fcntl.h>
 
+#include "access/fuse/detail/newer.h"
 #include "access/fuse/session.h"
 #include "access/fuse/tests/session_fixture.h"
 #include "client/tests/leases_fixture.h"
+#include "runtime/queued_device.h"
 #include "runtime/shared_device.h"
 
 namespace claudefs::access::fuse {
 namespace {
 
+struct SharedQueues {
+  unsigned refusing = 0;                                 // this reactor has no room for queues
+  std::map<unsigned, std::function<void(Buffer)>> take;  // by the reactor that serves them
+  std::map<u64, unsigned> answered_by;
+};
+
 // It polls, because a Condition belongs to one reactor.
-class SharedFakeDevice final : public testing::FakeDevice, public runtime::SharedDevice {
+class SharedFakeDevice final : public testing::FakeDevice,
+                               public runtime::SharedDevice,
+                               public runtime::QueuedDevice {
  public:
-  SharedFakeDevice(testing::Wire& wire, runtime::Env& env) : FakeDevice(wire), wire_(wire), env_(env) {}
+  SharedFakeDevice(testing::Wire& wire, SharedQueues& queues, runtime::Env& env)
+      : FakeDevice(wire), wire_(wire), queues_(queues), env_(env) {}
+  runtime::Task<Result<void>> write(std::vector<Buffer> pieces) override {
+    queues_.answered_by[Answer{0, std::string(pieces[0].text())}.as<fuse_out_header>().unique] = reactor();
+    return FakeDevice::write(std::move(pieces));
+  }
+  Result<void> prepare_queues(std::size_t) override {
+    if (reactor() != 0 && reactor() == queues_.refusing) return fail(Errc::unsupported, "no room");
+    return {};
+  }
+  runtime::Task<Result<void>> open_queues(std::function<void(Buffer)> take) override {
+    queues_.take[reactor()] = std::move(take);
+    co_return Result<void>();
+  }
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override {
     while (!wire_.closed && !paused_) {
       if (const std::size_t size = read_now(into)) co_return size;
@@ -30,13 +53,17 @@ class SharedFakeDevice final : public testing::FakeDevice, public runtime::Share
   void pause() override { paused_ = true; }
   void resume() override { paused_ = false; }
   Opener opener() override {
-    return [wire = &wire_](runtime::Env& env) { return std::make_unique<SharedFakeDevice>(*wire, env); };
+    return [wire = &wire_, queues = &queues_](runtime::Env& env) {
+      return std::make_unique<SharedFakeDevice>(*wire, *queues, env);
+    };
   }
   void choose_queues(std::vector<unsigned>, unsigned) override {}
   void submit_answers() override {}
 
  private:
+  unsigned reactor() const { return runtime::reactors_of(env_).own_index(); }
   testing::Wire& wire_;
+  SharedQueues& queues_;
   runtime::Env& env_;
   bool paused_ = false;
 };
@@ -52,10 +79,12 @@ class Spread : public client::testing::LeasesTest {
       ASSERT_TRUE(cluster.run(b, b.fs->release(made.handle)));
       nodes.push_back(made.inode.id.value);
     }
-    session = FuseSession::create(a.node, std::make_unique<SharedFakeDevice>(wire, a.node), *a.fs,
+    session = FuseSession::create(a.node, std::make_unique<SharedFakeDevice>(wire, queues, a.node), *a.fs,
                                   {.kernel_checks_permissions = true});
     scope.spawn(serve());
-    ASSERT_EQ(ask(FUSE_INIT, 0, bytes_of(fuse_init_in{.major = 7, .minor = 38})).error, 0);
+    const fuse_init_in init{.major = 7, .minor = 45, .flags = detail::kInitExtended, .flags2 = offered};
+    ASSERT_EQ(ask(FUSE_INIT, 0, bytes_of(init)).error, 0);
+    cluster.world.run_for(10ms);
   }
   void TearDown() override {
     wire.unmount();
@@ -71,7 +100,11 @@ class Spread : public client::testing::LeasesTest {
                                 .unique = last_unique += 2,
                                 .nodeid = node,
                                 .pid = takes_turns ? ++thread : thread};
-    wire.post(bytes_of(header) + body);
+    if (queue)
+      runtime::reactors_of(a.node).at(*queue)->executor().post_remote(
+          [take = queues.take.at(*queue), packet = Buffer::adopt(bytes_of(header) + body)] { take(packet); });
+    else
+      wire.post(bytes_of(header) + body);
     return header.unique;
   }
   Answer ask(u32 opcode, u64 node, const std::string& body) {
@@ -98,6 +131,9 @@ class Spread : public client::testing::LeasesTest {
   }
 
   testing::Wire wire{a.node.executor()};
+  SharedQueues queues;
+  u32 offered = 0;
+  std::optional<unsigned> queue;  // the reactor whose queue gets the requests
   std::unique_ptr<FuseSession> session;
   runtime::Scope scope{a.node.executor()};
   std::vector<u64> nodes;
@@ -171,6 +207,26 @@ TEST_F(Spread, ARecallAndItsNoticesWaitForAReplyOnAnotherReactor) {
   ASSERT_TRUE(write(b, writer, 0, "new"));
   EXPECT_TRUE(wire.answers.contains(read));
   EXPECT_FALSE(wire.notices.empty());
+}
+
+class SpreadQueues : public Spread {
+ protected:
+  SpreadQueues() {
+    offered = detail::kOverUring;
+    queues.refusing = 3;
+  }
+};
+
+TEST_F(SpreadQueues, EachReactorAnswersItsOwnAndTheMainOneThoseWithoutAnother) {
+  EXPECT_TRUE(session->stats().over_uring);
+  EXPECT_FALSE(queues.take.contains(3));
+  for (const unsigned reactor : {0u, 1u, 2u}) {
+    queue = reactor;
+    queues.answered_by.clear();
+    EXPECT_EQ(read_all(1) != 0, reactor != 0);
+    EXPECT_EQ(ask(FUSE_STATFS, FUSE_ROOT_ID, "").error, 0);
+    for (const auto& [request, by] : queues.answered_by) EXPECT_EQ(by, reactor);
+  }
 }
 
 }  // namespace
