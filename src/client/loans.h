@@ -26,7 +26,7 @@ struct LoanUse {
   Requester by;
   runtime::Instant answered{};
   InodeId inode{};
-  const Inode* attributes = nullptr;  // if the answer had them
+  const Inode* attributes = nullptr;  // in the loan's first answer with them; they do not change
   InodeId parent{};                   // these three: of a lookup
   const std::string* name = nullptr;
   runtime::Duration name_valid{};

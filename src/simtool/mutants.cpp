@@ -302,6 +302,7 @@ constexpr UnitTest kUnitTests[] = {
      "FuseSessionTest.ANoticeAboutAnInodeThatTheKernelDoesNotKnowYetComesAgain", true},
     {"fuse_directory_in_two_places", "test_access_fuse",
      "FuseSessionTest.ADirectoryThatAnotherHasMovedIsDroppedWhereItWas", true},
+    {"fuse_notice_overtakes_lane", "test_access_fuse", "Spread.ARecall*", true},
     {"fuse_copy_mixes_versions", "test_access_fuse", "PassthroughTest.*", true},
     {"fuse_reader_overtakes_retry", "test_access_fuse", "PassthroughTest.*", true},
     {"fuse_trusts_cached_file", "test_access_fuse", "PassthroughTest.*", true},

@@ -1,5 +1,6 @@
 // Goal: what another reactor answers from a loan is what the main one would have answered, and counts alike.
 #include "client/loans.h"
+#include "base/tests/with_mutant.h"
 
 #include "client/tests/leases_fixture.h"
 
@@ -61,6 +62,7 @@ TEST_F(Loans, AFileIsFoundOpenedReadAndClosedWithoutARequest) {
   EXPECT_EQ(borrower.lookup({}, meta::kRootInode, "f")->inode.size, 7u);
   const HandleId handle = borrower.open({}, inode, testing::reading())->handle;
   EXPECT_EQ(read_lent(inode, handle), "content");
+  lending.settle();
   EXPECT_EQ(a.fs->open_files(), 1u);
   EXPECT_EQ(read(a, handle), "content");
   EXPECT_TRUE(borrower.release({}, inode, handle));

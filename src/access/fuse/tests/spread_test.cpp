@@ -5,8 +5,10 @@
 #include "access/fuse/detail/newer.h"
 #include "access/fuse/session.h"
 #include "access/fuse/tests/session_fixture.h"
+#include "base/tests/with_mutant.h"
 #include "client/tests/leases_fixture.h"
 #include "runtime/queued_device.h"
+#include "runtime/reactors.h"
 #include "runtime/shared_device.h"
 
 namespace claudefs::access::fuse {

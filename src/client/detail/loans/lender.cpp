@@ -13,7 +13,7 @@ namespace claudefs::client {
 
 namespace {
 
-constexpr runtime::Duration kSettleEvery = std::chrono::milliseconds(1);
+constexpr runtime::Duration kSettleEvery = std::chrono::milliseconds(4);
 constexpr runtime::Duration kExtendTrustEvery = std::chrono::milliseconds(250);
 // Each lent open also advances the ordinary count, so a process that takes the mount over repeats no handle.
 constexpr u64 kFirstLentHandle = u64{1} << 62;
@@ -98,6 +98,7 @@ std::shared_ptr<const LoanTerms> Lender::terms_of(InodeId inode) {
                                               std::max(io->pieces_bytes(), ExtentCache::kMemoryMost)});
   }
   if (terms->trusted_until < leader.trusted_until) {
+    woken_->notify_all();  // watch() may wait without a timeout
     const std::lock_guard lock(table_->lock);
     terms->trusted_until = leader.trusted_until;
   }
@@ -362,7 +363,7 @@ void Lender::apply(const LoggedUse& use) {
     state_.kernel.note_attributes(inode, use.attributes_valid);
     state_.scans.on_cached(ScanKind::stat, inode);
     ++state_.leases.counts().answered_here;
-    told.attributes = &use.file->attributes;
+    if (!std::exchange(use.file->was_told, true)) told.attributes = &use.file->attributes;
   }
   if (use.kind == Kind::open) apply_open(use);
   if (use.kind == Kind::read) apply_read(use);

@@ -55,6 +55,7 @@ struct LentWrite {
 struct FileLoan : Loan {
   Inode attributes;  // as the lease cache has them
   bool is_for_writing = false;
+  bool was_told = false;  // LoanUse::attributes; only for the main reactor
 
   // Guarded.
   meta::Time accessed;
