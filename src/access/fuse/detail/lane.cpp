@@ -1,6 +1,6 @@
 #include "access/fuse/detail/lane.h"
 
-#include <mutex>
+#include <cstring>
 
 #include "access/fuse/detail/spread_policy.h"
 #include "runtime/pausable_device.h"

@@ -7,7 +7,6 @@
 
 #include <array>
 #include <functional>
-#include <mutex>
 #include <unordered_map>
 #include <vector>
 
