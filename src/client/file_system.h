@@ -29,8 +29,13 @@
 #include "qos/gate.h"
 #include "runtime/env.h"
 
+namespace claudefs::cluster {
+class Links;
+}
+
 namespace claudefs::client {
 
+class Lending;
 class State;
 struct NameWatch;
 
@@ -77,15 +82,6 @@ struct Options {
 // Makes the ChunkIo when the session is open.
 using ChunkIoFactory =
     std::function<std::shared_ptr<data::ChunkIo>(SessionId session, codec::DomainKey domain_key)>;
-// The ChunkIoFactory for real clusters. `env`, `client` and `router` must outlive what it makes.
-inline ChunkIoFactory chunk_io_over(runtime::Env& env, net::Client& client, cluster::Router& router,
-                                    data::ChunkIo::Options options = {}) {
-  return [&env, &client, &router, options](SessionId session, codec::DomainKey key) {
-    return std::shared_ptr<data::ChunkIo>(
-        data::ChunkIo::create(data::ChunkIo::Parts{env, client, router, session, key}, options));
-  };
-}
-
 class FileSystem {
  public:
   template <class T>
@@ -99,6 +95,7 @@ class FileSystem {
     // it.
     net::Client* rpc = nullptr;
     net::MethodTable* pushes = nullptr;
+    std::shared_ptr<cluster::Links> links = nullptr;  // without them, lent reads fetch no extents
   };
   static std::unique_ptr<FileSystem> create(Parts parts, Options options = {});
   ~FileSystem();
@@ -305,7 +302,8 @@ class FileSystem {
 
   const Options& options() const;
   PrefetchStats prefetch_stats() const;
-  qos::Gate& gate();  // for work that bypasses these verbs
+  Lending& lending();  // to serve requests on other reactors: loans.h
+  qos::Gate& gate();   // for work that bypasses these verbs
   u64 dirty_bytes() const;
   std::size_t open_files() const;
 
