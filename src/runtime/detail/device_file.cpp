@@ -230,9 +230,9 @@ Task<void> try_nvme_commands(DevicePtr device) {
                                   : "it lists no placement handles (" + listed.error().text + ")");
 }
 
-class SharedDevice final : public SharedFile {
+class SharedDeviceFile final : public SharedFile {
  public:
-  explicit SharedDevice(const OpenDevice& device)
+  explicit SharedDeviceFile(const OpenDevice& device)
       : file_(device.file.opened()), common_(device.common), counted_(device.ring.shared_bytes) {}
   Task<Result<std::size_t>> read_at(Env& env, u64 offset, MutableByteSpan into) const override {
     return read_device(here(env, into.size()), offset, into);
@@ -278,7 +278,7 @@ class DeviceFile final : public File, public DirectFile, public BlockDevice, pub
     return discard_on_device(device_, offset, length);
   }
 
-  SharedFilePtr share() override { return std::make_shared<SharedDevice>(*device_); }
+  SharedFilePtr share() override { return std::make_shared<SharedDeviceFile>(*device_); }
 
   Limits limits() const override {
     Limits limits = device_->probe.limits;
