@@ -75,7 +75,9 @@ endif()
 
 # Only these catch exceptions, themselves or in CLI11, Beast or cpp-jwt. The others need no unwinding code.
 set(catching "(cfs|test)_(base|runtime|sim|http|web|search|libclaudefs|simtool|app)|test_access_fuse|claudefs.*")
-claudefs_options_except(${catching} -fignore-exceptions)
+# A cold read unwinds the metadata operations, which these define: docs/decisions/0002-kv-on-the-reactor.md.
+set(operations "cfs_(meta|data|events|qos|node)")
+claudefs_options_except("${catching}|${operations}" -fignore-exceptions)
 if(NOT CLAUDEFS_MUTANTS)
   claudefs_options(".*" -DFMT_CONSTEVAL=)  # the gate's build checks the format strings
 endif()
