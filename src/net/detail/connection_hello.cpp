@@ -210,7 +210,10 @@ Task<Result<void>> Connection::begin_tls(Buffer received) {
   TlsStream& begun = *tls;
   stream_ = std::move(tls);
   terms_.uses_tls = true;
-  CertificateFacts peer = co_await begun.shake_hands(context_->env.wall_now());
+  // A handshake takes milliseconds, and the main reactor makes all those of a node.
+  runtime::Env& env = context_->env;
+  runtime::Offload* const workers = runtime::offloads_copies(env.network()) ? &env.offload() : nullptr;
+  CertificateFacts peer = co_await begun.shake_hands(env.wall_now(), workers);
   terms_.subject = std::make_shared<const Subject>(std::move(peer.subject));
   terms_.certificate_ends = peer.validity.until;
   if (begun.supports_bypass()) terms_.bypass = &begun;

@@ -23,6 +23,8 @@ constexpr Duration kPatience = 1s;
 constexpr Duration kDialLimit = 2s;
 constexpr Duration kIdleLimit = 60s;
 constexpr Duration kCrowdedFor = 60s;
+// A handshake costs about as much CPU time as forwarding so many requests.
+constexpr unsigned kDetoursPerHandshake = 256;
 
 bool is_usable(const std::shared_ptr<Connection>& connection) {
   return connection && connection->is_open() && connection->check_welcome();
@@ -76,23 +78,47 @@ std::shared_ptr<Connection> Peer::any_open() const {
   return nullptr;
 }
 
+// The main reactor comes last, because it also writes the log.
+std::shared_ptr<Connection> Peer::any_for_calls() const {
+  const auto open = std::find_if(by_reactor_.rbegin(), by_reactor_.rend(), is_usable);
+  return open == by_reactor_.rend() ? nullptr : *open;
+}
+
+void Peer::note_detour(Partition to, unsigned cost) {
+  unsigned& detours = detours_.at(reactor_of(to, reactors()));
+  detours = std::min(detours + cost, kDetoursPerHandshake);
+  if (detours < kDetoursPerHandshake || open_to(to) || is_crowded() || dials_ == nullptr ||
+      for_calls_.attempt || executor_.now() < for_calls_.retry_at)
+    return;
+  detours = 0;
+  start_dial(for_calls_, {.partition = to});
+}
+
 Task<Result<Reply>> Peer::call_until(std::shared_ptr<Peer> self, Destination to, u16 method, Buffer body,
                                      Buffer payload, Instant deadline) {
-  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline);
-  co_return co_await Connection::call_until(std::move(connection), method, std::move(body),
-                                            std::move(payload), deadline);
+  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline, to.has_value());
+  const bool is_detour = to && connection != self->open_to(to);
+  if (is_detour) self->note_detour(*to, 1);
+  Result<Reply> reply = co_await Connection::call_until(std::move(connection), method, std::move(body),
+                                                        std::move(payload), deadline)
+                            .result();
+  // The reactor that forwards may be blocked.
+  if (is_detour && !reply && reply.error().code == Errc::timed_out)
+    self->note_detour(*to, kDetoursPerHandshake);
+  co_return reply;
 }
 
 Task<Result<void>> Peer::send_until(std::shared_ptr<Peer> self, Destination to, u16 method, Buffer body,
                                     Instant deadline) {
-  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline);
+  std::shared_ptr<Connection> connection = co_await self->connected(to, deadline, false);
   co_return co_await Connection::send_until(std::move(connection), method, std::move(body), deadline)
       .result();
 }
 
-Task<Result<std::shared_ptr<Connection>>> Peer::connected(Destination to, Instant deadline) {
+Task<Result<std::shared_ptr<Connection>>> Peer::connected(Destination to, Instant deadline, bool may_detour) {
   for (;;) {
     if (std::shared_ptr<Connection> open = open_to(to)) co_return open;
+    if (std::shared_ptr<Connection> other = may_detour ? any_for_calls() : nullptr) co_return other;
     if (dials_ == nullptr) co_return fail(Errc::cancelled, "this process is shutting down");
     if (!for_calls_.attempt && executor_.now() < for_calls_.retry_at) co_return fail(for_calls_.last_error);
     const std::shared_ptr<Attempt> attempt =
@@ -122,7 +148,10 @@ std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
 }
 
 std::shared_ptr<Connection> Peer::for_small_transfer() {
-  return for_transfer(small_, spreads_partitions(reactors()) && !is_crowded() ? 1 : 0, true);
+  if (!spreads_partitions(reactors()) || is_crowded()) return for_transfer(small_, 0, true);
+  if (small_.empty() && ++small_detours_ < kDetoursPerHandshake) return any_for_calls();
+  if (!small_.empty()) small_detours_ = 0;
+  return for_transfer(small_, 1, true);
 }
 
 std::shared_ptr<Connection> Peer::for_fabric() {

@@ -1,8 +1,11 @@
-// The connections to an address: at most one for calls to each of its reactors, and some for transfers. Each
-// is opened when the first caller needs it, and again after a loss, with back-off while the address refuses.
+// The connections to an address: at most one for calls to each of its reactors, and some for transfers. The
+// first is opened when a caller needs it, and again after a loss, with back-off while the address refuses.
+// Calls for other reactors share it until they are worth a handshake of their own.
 //
 // The Client and the frames of its callers share it, so they may be destroyed in any order.
 #pragma once
+
+#include <array>
 
 #include "net/detail/connection.h"
 #include "runtime/backoff.h"
@@ -64,7 +67,10 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   Connections all() const;
   std::shared_ptr<Connection> any_open() const;
   std::shared_ptr<Connection> for_transfer(Connections& pool, std::size_t max, bool small);
-  runtime::Task<Result<std::shared_ptr<Connection>>> connected(Destination to, runtime::Instant deadline);
+  runtime::Task<Result<std::shared_ptr<Connection>>> connected(Destination to, runtime::Instant deadline,
+                                                               bool may_detour);
+  std::shared_ptr<Connection> any_for_calls() const;
+  void note_detour(Partition to, unsigned cost);
   std::shared_ptr<Attempt> start_dial(Dialler& dialler, Connection::Dialled how);
   static runtime::Task<void> dial(std::shared_ptr<Peer> self, Dialler* dialler);
   runtime::Task<Result<void>> dial_once(Attempt* attempt);
@@ -81,6 +87,8 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   runtime::Scope* handlers_;
   Connections by_reactor_ = Connections(1);  // null or closed where none is open
   Connections large_, small_;
+  std::array<unsigned, kPartitions + 1> detours_{};  // by reactor: calls that it had to get from another
+  unsigned small_detours_ = 0;
   std::size_t turn_ = 0;
   runtime::Instant crowded_until_{INT64_MIN};
   Dialler for_calls_, for_transfers_;

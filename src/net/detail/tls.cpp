@@ -284,15 +284,24 @@ Task<Result<std::size_t>> TlsStream::receive_records() {
   co_return got;
 }
 
-Task<Result<CertificateFacts>> TlsStream::shake_hands(WallTime now) {
+Task<Result<CertificateFacts>> TlsStream::shake_hands(WallTime now, runtime::Offload* workers) {
   X509_VERIFY_PARAM_set_time(SSL_get0_param(tls_.get()), static_cast<std::time_t>(now.ns / 1'000'000'000));
   bool heard = records_.received_end != 0;
   for (;;) {
-    ERR_clear_error();
-    const int status = SSL_do_handshake(tls_.get());
+    int status = 0;
+    bool waits = false;
+    Error why;
+    const std::function<void()> step = [&] {  // OpenSSL keeps its errors for each thread
+      ERR_clear_error();
+      status = SSL_do_handshake(tls_.get());
+      waits = status != 1 && SSL_get_error(tls_.get(), status) == SSL_ERROR_WANT_READ;
+      if (status != 1 && !waits) why = why_failed(now);
+    };
+    if (workers != nullptr)
+      co_await workers->run(step);
+    else
+      step();
     if (status == 1) break;
-    const bool waits = SSL_get_error(tls_.get(), status) == SSL_ERROR_WANT_READ;
-    const Error why = waits ? Error{} : why_failed(now);
     // Also when it failed: the peer is told why.
     const Result<void> sent = co_await send_records().result();
     if (!waits && side_ == Side::server) co_await let_peer_read();

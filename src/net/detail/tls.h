@@ -50,7 +50,7 @@ class TlsStream final : public runtime::Stream {
 
   // Returns who the peer is. Errors: access_denied (one side refuses the other's certificate), unsupported
   // (the peer answers nothing, or something else than TLS), connection_lost, corrupt.
-  runtime::Task<Result<CertificateFacts>> shake_hands(WallTime now);
+  runtime::Task<Result<CertificateFacts>> shake_hands(WallTime now, runtime::Offload* workers = nullptr);
   bool uses_next_authority() const { return settings_->is_signed_by_next(SSL_get_certificate(tls_.get())); }
 
   runtime::Task<Result<std::size_t>> read(MutableByteSpan into) override;

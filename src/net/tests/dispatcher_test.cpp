@@ -24,6 +24,17 @@ Task<std::string> visit_partitions(Client* client, std::string address, u16 meth
   co_return out;
 }
 
+// The same, once calls have made each reactor worth a connection, or after a minute of them.
+Task<std::string> visit_when_busy(runtime::Env* env, Client* client, std::string address,
+                                  std::string wanted) {
+  std::string seen;
+  for (const runtime::Instant end = env->now() + 60s; seen != wanted && env->now() < end;) {
+    seen = co_await visit_partitions(client, address, kEverywhere);
+    co_await env->executor().sleep(1ms);
+  }
+  co_return seen;
+}
+
 Task<Result<std::string>> call_back(ReactorServers::Part* part) {
   const std::shared_ptr<Channel> channel = part->caller.lock();
   if (!channel) co_return "no channel";
@@ -33,7 +44,8 @@ Task<Result<std::string>> call_back(ReactorServers::Part* part) {
 
 Task<void> check_delivery(ReactorServers* servers, Client* client) {
   const std::string& address = servers->address;
-  EXPECT_EQ(co_await visit_partitions(client, address, kEverywhere), "01231");
+  EXPECT_EQ(co_await visit_when_busy(&servers->env, client, address, "01231"), "01231");
+  servers->parts[2]->served.clear();
   EXPECT_EQ(reactors_at(*client, address), 4U);
   EXPECT_EQ(co_await visit_partitions(client, address, kOnlyMain), "00000");
   EXPECT_EQ(co_await ask_where(*client, address, kEverywhere), "0");
@@ -43,7 +55,7 @@ Task<void> check_delivery(ReactorServers* servers, Client* client) {
   for (int sequence = 1; sequence <= 100; ++sequence)
     EXPECT_TRUE(co_await client->send(address, kRouted, where_body(2, sequence), 30s));
   EXPECT_EQ(co_await reactor_in(client->call(address, kRouted, where_body(2, 101), {}, 30s)), "2");
-  EXPECT_EQ(servers->parts[2]->served.size(), 102U);
+  EXPECT_EQ(servers->parts[2]->served.size(), 101U);
   EXPECT_TRUE(std::ranges::is_sorted(servers->parts[2]->served));
   EXPECT_EQ(co_await servers->on(2, call_back(servers->parts[2].get())), "back");
 }
@@ -83,6 +95,9 @@ struct SimulatedDispatch : ::testing::Test {
   T run(Task<T> task) {
     return sim::run(world, near, std::move(task)).value();
   }
+  std::string when_busy(std::string wanted) {
+    return run(visit_when_busy(&near, client.get(), "far:1", wanted));
+  }
   std::size_t connections() const { return servers->parts[0]->server->connections(); }
 
   sim::World world{1};
@@ -116,16 +131,18 @@ TEST_F(SimulatedDispatch, AForwardedChannelLastsAsLongAsItsConnection) {
 TEST_F(SimulatedDispatch, ConnectionsOpenLazilyAndCloseWhenIdle) {
   EXPECT_EQ(run(ask_where(to_partition(*client, {2}), "far:1", kEverywhere)), "2");
   EXPECT_EQ(connections(), 1U);
-  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), "01231");
+  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
+  EXPECT_EQ(connections(), 1U) << "a few calls are not worth a handshake";
+  EXPECT_EQ(when_busy("01231"), "01231");
   EXPECT_EQ(connections(), 4U);
   world.run_for(130s);
   EXPECT_EQ(connections(), 1U);
-  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), "01231");
+  EXPECT_EQ(when_busy("01231"), "01231");
 }
 
 TEST_F(SimulatedDispatch, ACrowdedServerGetsFewConnections) {
   servers->group->crowded_from = 1;
-  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
+  for (int i = 0; i < 600; ++i) ASSERT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
   EXPECT_EQ(connections(), 2U);
 }
 
@@ -138,12 +155,12 @@ TEST_F(SimulatedDispatch, ARestartWithAnotherCountIsFollowed) {
     start(count);
     world.run_for(30s);
     (void)run(visit_partitions(client.get(), "far:1", kRouted));  // finds the old connections dead
-    EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kEverywhere)), expected);
+    EXPECT_EQ(when_busy(expected), expected);
   }
 }
 
 TEST_F(SimulatedDispatch, ABlockedReactorDelaysNoOther) {
-  EXPECT_EQ(run(visit_partitions(client.get(), "far:1", kRouted)), "01231");
+  EXPECT_EQ(when_busy("01231"), "01231");
   far.block_reactor(0, 60s);
   far.block_reactor(2, 60s);
   const runtime::Instant began = world.now();
@@ -151,11 +168,22 @@ TEST_F(SimulatedDispatch, ABlockedReactorDelaysNoOther) {
   EXPECT_LT(world.now() - began, 1s);
 }
 
+TEST_F(SimulatedDispatch, ACallThatABlockedReactorDoesNotForwardSucceedsWhenRepeated) {
+  EXPECT_EQ(run(ask_where(to_partition(*client, {2}), "far:1", kRouted, 2)), "2");
+  far.block_reactor(2, 60s);
+  const auto ask = [this] {
+    return run(reactor_in(to_partition(*client, {3}).call("far:1", kRouted, where_body(3), {}, 1s)));
+  };
+  EXPECT_TRUE(ask().contains("timed_out"));
+  world.run_for(100ms);
+  EXPECT_EQ(ask(), "3");
+}
+
 TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
   for (const std::size_t bytes : {std::size_t{4_KiB}, std::size_t{kBulkBytes}}) {
     std::vector<std::unique_ptr<Client>> clients;
     while (clients.size() < 3) clients.push_back(Client::create(near, identity(0)));
-    for (int round = 0; round < 12; ++round) {
+    for (int round = bytes < kBulkBytes ? -256 : 0; round < 12; ++round) {
       if (round == 2)
         for (const auto& part : servers->parts) part->service.begun = 0;
       for (const auto& each : clients)
