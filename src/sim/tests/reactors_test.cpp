@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "runtime/owner.h"
 #include "runtime/reactor.h"
 #include "sim/run.h"
