@@ -32,7 +32,8 @@ runtime::Task<void> Machine::on_worker(std::function<void(const StoredState&)> w
 
 runtime::Task<void> Machine::warm(Reads reads) {
   CFS_PROBE(meta_cold_read, "a worker reads the cold rows of a request");
-  return on_worker(std::move(reads));
+  const std::shared_ptr<char> reader = readers_;
+  co_await on_worker(std::move(reads));
 }
 
 runtime::Task<void> Machine::prepare(const std::vector<raft::Committed>& entries) {

@@ -68,6 +68,7 @@ class Machine final : public ShardMachine {
   LogIndex durable_{};
   runtime::Offload* workers_ = nullptr;
   std::shared_ptr<const OperationTable> workers_table_;  // a copy, because a worker may outlive the node
+  const std::shared_ptr<char> readers_ = std::make_shared<char>();  // each warm() holds a copy
   bool preparing_ = false;
   std::optional<BatchEffect> prepared_;  // of the entries that follow `head_`
   std::optional<std::pair<CutOrder, Cut>> cut_;

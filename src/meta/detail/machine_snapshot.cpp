@@ -124,7 +124,11 @@ Result<std::unique_ptr<raft::SnapshotSource>> Machine::snapshot() {
   return make_snapshot_source(stored_, head_.applied.index);
 }
 
-Result<void> Machine::begin_install() { return drop_state(); }
+// A request that waits for a worker has passed its read barrier, and would take the dropped rows for absent.
+Result<void> Machine::begin_install() {
+  if (readers_.use_count() > 1) return fail(Errc::busy, "a request still reads the shard");
+  return drop_state();
+}
 
 Result<void> Machine::install(const Buffer& piece) {
   TRY_ASSIGN(const store::KvBatch batch, decode_snapshot_piece(stored_.shard(), piece));

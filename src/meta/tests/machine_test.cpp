@@ -239,6 +239,27 @@ TEST(Machine, a_cut_off_installation_leaves_nothing) {
   EXPECT_TRUE(contents(target.kv).empty());
 }
 
+runtime::Task<bool> finds_cold_root(ShardMachine* machine) {
+  co_await machine->warm([](const ReadContext&) {});
+  co_return machine->reader().get(inode_key(kRootInode)).has_value();
+}
+
+runtime::Task<bool> begins_install(ShardMachine* machine) { co_return machine->begin_install().has_value(); }
+
+// A node deletes the strips of segments that their shard does not find.
+TEST(Machine, the_state_stays_while_a_request_waits_for_a_cold_read) {
+  sim::World world(1);
+  sim::Node& node = world.add_node("node");
+  OneShard shard;
+  shard.machine->use_workers(node.offload());
+  std::vector<runtime::Task<bool>> tasks;
+  tasks.push_back(finds_cold_root(shard.machine.get()));
+  tasks.push_back(begins_install(shard.machine.get()));
+  EXPECT_EQ(sim::run(world, node, runtime::join_all(node.executor(), std::move(tasks))),
+            (std::vector{true, false}));
+  EXPECT_TRUE(shard.machine->begin_install());
+}
+
 TEST(Machine, a_crash_leaves_a_prefix_that_the_log_completes) {
   std::map<std::string, std::string> expected;
   const auto log = walk_log(4, expected);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "cluster/formats.h"
 #include "codec/naming_key.h"
 #include "data/space_reservation.h"
 #include "meta/hlc.h"
@@ -52,6 +53,8 @@ Task<void> Replica::open() {
 
 Task<void> Replica::follow_policy() {
   volume.policy = (co_await router.call(ShardId{0}, meta::FindVolume(settings.name))).policy;
+  // Only the main reactor's shards are at hand, and the host may have none of them. The map tells it later.
+  level = std::max(level, cluster::formats_of(node.map()).level);
   for (ShardId shard{}; shard.value < shard_count; ++shard)
     if (const meta::ShardMachine* machine = node.shards.machine(shard))
       level = std::max(level, meta::level_of(machine->reader()));
