@@ -1,4 +1,4 @@
-"""Replication and recovery points with three sites, an earlier release, the tier, and a restore from backup."""
+"""Replication and recovery points with three sites, a drained node, an earlier release, the tier, and a restore from backup."""
 import json
 import os
 import time
@@ -45,6 +45,25 @@ def three_sites(work):
     refused(b, "several pairs", "site", "promote", "--from-recovery-point")
     for pg in sites:
         pg.fsck()
+        pg.destroy()
+
+
+def host_without_shards(work):
+    """The node that runs the agents stays their host, whichever shards it has."""
+    a, b = Playground(work, "one", nodes=1, size="1GiB").up(), Playground(work, "four", nodes=4, size="1GiB").up()
+    b.wait_level()
+    pair(a, b)
+    wait_for_sync(a, b)
+    logs = {node: Path(b.node_directory(node), "log") for node in range(1, 5)}
+    host = next(node for node, log in logs.items() if 'site "connected"' in log.read_text())
+    admin(b, "node", "drain", str(host), limit=300)
+    wait_for(lambda: logs[host].read_text().count("a shard has moved to other nodes") == sum(
+        name.startswith("claudefs_raft_commit_index_total") for name in b.node_metrics(host)), 60, "no shards")
+    admin(a, "volume", "create", "later")
+    pair(a, b, "later")
+    admin(b, "site", "set", "--recovery-interval", "2s", "--volume", "later")
+    wait_for(lambda: pair_status(b, "later")["recovery_point"].get("snapshot"), 60, "a recovery point", 1)
+    for pg in (a, b):
         pg.destroy()
 
 
@@ -131,6 +150,6 @@ def tiered_and_restored(work):
 
 
 def run(context):
-    for step in (three_sites, one_site_upgraded, tiered_and_restored):
+    for step in (three_sites, host_without_shards, one_site_upgraded, tiered_and_restored):
         if not context.only or step.__name__ in context.only:
             context.steps.run(step.__name__, step, context.work, limit=600)
