@@ -55,7 +55,7 @@ def host_without_shards(work):
     pair(a, b)
     wait_for_sync(a, b)
     logs = {node: Path(b.node_directory(node), "log") for node in range(1, 5)}
-    host = next(node for node, log in logs.items() if 'site "connected"' in log.read_text())
+    host = next(node for node, log in logs.items() if "site connected" in log.read_text())
     admin(b, "node", "drain", str(host), limit=300)
     wait_for(lambda: logs[host].read_text().count("a shard has moved to other nodes") == sum(
         name.startswith("claudefs_raft_commit_index_total") for name in b.node_metrics(host)), 60, "no shards")
