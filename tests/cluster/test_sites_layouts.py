@@ -1,4 +1,4 @@
-"""Replication and recovery points with three sites, a drained node, an earlier release, the tier, and a restore from backup."""
+"""Replication and recovery points with three sites, a drained node, an earlier release, the tier, and a restore."""
 import json
 import os
 import time
