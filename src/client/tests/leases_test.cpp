@@ -487,5 +487,30 @@ TEST_F(LeasesTest, an_open_that_meets_the_unlink_of_another_fails_or_reads) {
   EXPECT_GT(opened, 10);
 }
 
+// The request has left when the file is opened, so it does not say that the file is open.
+TEST_F(LeasesTest, what_is_opened_during_an_own_removal_lives_until_it_is_closed) {
+  cluster.world.run_for(40s);
+  for (const bool by_rename : {false, true}) {
+    const Opened file = create(a, "f");
+    ASSERT_TRUE(write(a, file.handle, 0, "text").has_value());
+    ASSERT_TRUE(cluster.run(a, a.fs->release(file.handle)).has_value());
+    ASSERT_TRUE(cluster.run(a, a.fs->release(create(a, "g").handle)).has_value());
+    EXPECT_EQ(size_of(b, file.inode.id), 4u);  // gives b a lease
+    ASSERT_TRUE(cluster.run(b, b.fs->lookup(meta::kRootInode, "f")).has_value());
+    cluster.world.run_for(1s);
+    runtime::Scope scope(b.node.executor());
+    scope.spawn([](Task<Result<void>> removal) -> Task<void> {
+      EXPECT_TRUE((co_await std::move(removal)).has_value());
+    }(by_rename ? b.fs->rename({meta::kRootInode, "g", meta::kRootInode, "f"})
+                : b.fs->unlink(meta::kRootInode, "f", {})));
+    const HandleId handle = open(b, file.inode.id, reading());
+    ASSERT_EQ(scope.running(), 1u);
+    cluster.world.run_for(9s);  // so that no periodic report follows the next open soon
+    EXPECT_EQ(read(b, handle), "text") << by_rename;
+    ASSERT_TRUE(cluster.run(b, b.fs->release(handle)).has_value());
+    (void)cluster.run(a, a.fs->unlink(meta::kRootInode, "g", {}));
+  }
+}
+
 }  // namespace
 }  // namespace claudefs::client::testing

@@ -85,7 +85,10 @@ Task<Result<void>> FileSystem::rename(RenameRequest request) {
     co_return Result<void>();
   }
   state_->names.remember(request.new_parent, request.new_name, reply.moved);
-  if (reply.replaced.value != 0) state_->files.note_nlink(reply.replaced, reply.replaced_nlink);
+  if (reply.replaced.value == 0) co_return Result<void>();
+  state_->files.note_nlink(reply.replaced, reply.replaced_nlink);
+  // A program may have opened the file while the request was under way.
+  if (rename.replaced_held_open_by == SessionId{}) co_await state_->purge_guard.tell(reply.replaced);
   co_return Result<void>();
 }
 

@@ -23,6 +23,8 @@ Task<Result<void>> FileSystem::unlink(InodeId parent, std::string name, Caller c
   state_->leases.touched(reply.inode, reply.nlink == 0 ? LeaseCache::Of::names : LeaseCache::Of::inode);
   state_->leases.now_named(done.place, name, InodeId{});
   state_->files.note_nlink(reply.inode, reply.nlink, reply.in_trash);
+  // A program may have opened the file while the request was under way.
+  if (unlink.held_open_by == SessionId{}) co_await state_->purge_guard.tell(reply.inode);
   co_await state_->promises.take_back(reply.inode);
   co_return Result<void>();
 }
