@@ -124,6 +124,28 @@ TEST_F(ChunkReactors, reads_of_further_reactors_end_when_the_mount_is_destroyed)
   EXPECT_EQ(on(many, read_on(1, source, refs[0])).error().code, Errc::cancelled);
 }
 
+runtime::Task<Result<u64>> nodes_epoch_of_link(runtime::Env* env, std::shared_ptr<cluster::Links> links) {
+  co_return links->here(*env)->router().map().nodes_epoch;
+}
+
+// With its old map, it would choose layouts and racks for a cluster that has grown since.
+TEST_F(ChunkReactors, a_reactor_that_was_idle_writes_by_the_map_of_the_main_one) {
+  cluster::ClusterMap map = many.mount->router().map();
+  map.strips_bypass_tls = false;  // else it fetches a map while it writes
+  ++map.nodes_epoch;
+  many.mount->router().learn(map);
+  open();
+  store(1, 1, 8000);
+  cluster.world().run_for(10s);
+  ++map.nodes_epoch;
+  many.mount->router().learn(map);
+  ASSERT_TRUE(
+      on(many, io->store(noise(1, 8000), data::Source::other)));  // a home would fetch a map afterwards
+  runtime::IoReactor& writer = *runtime::reactors_of(*many.node).at(1);
+  EXPECT_EQ(on(many, writer.run(nodes_epoch_of_link(&writer.env(), many.mount->links()))).value(),
+            map.nodes_epoch);
+}
+
 runtime::Task<Result<Buffer>> read_traced(runtime::Env* env, data::ChunkIo* io, meta::ChunkRef ref,
                                           runtime::TraceRecord* to) {
   const auto keep = [to](runtime::TraceRecord record) { *to = std::move(record); };

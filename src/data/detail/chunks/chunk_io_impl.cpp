@@ -73,10 +73,21 @@ void ChunkIoImpl::set_codec(codec::ChunkCodecOptions how) {
   shared_->codec = how;
 }
 
+static Task<Result<cluster::ClusterMap>> current_map_of(const cluster::Router* router) {
+  co_return router->map();
+}
+
 Task<Result<void>> ChunkIoImpl::begin_call() {
   owner_.check();
   ++calls_;
-  if (router_.shard_count() == 0) co_await router_.refresh();
+  if (router_.shard_count() == 0) {
+    co_await router_.refresh();
+  } else if (index_ != 0 && !watching_) {
+    // While this reactor was idle, keep-alives have told only the main one of new nodes, racks and settings.
+    const auto ask = [](ChunkIoImpl& main) { return current_map_of(&main.router_); };
+    if (Result<cluster::ClusterMap> map = co_await on<cluster::ClusterMap>(0, ask).result())
+      router_.learn(std::move(*map));
+  }
   if (!watching_) {
     watching_ = true;
     scope_.spawn(watch_map(this));
