@@ -11,12 +11,15 @@ namespace claudefs::access::path {
 // ended.
 class File {
  public:
-  File(client::FileSystem& files, client::Opened opened, int flags, Caller caller, bool created)
-      : files_(&files),
+  File(client::Reads files, client::Opened opened, int flags, Caller caller, bool created)
+      : reads_(files),
         opened_(std::move(opened)),
         flags_(flags),
         caller_(std::move(caller)),
         created_(created) {}
+
+  // The same handle for another reactor. A proxy allows read(), write(), stat(), and close() of a reader.
+  File through(client::Reads files) const { return {files, opened_, flags_, caller_, created_}; }
 
   client::HandleId handle() const { return opened_.handle; }  // for locks, seek and the like
   const Inode& inode() const { return opened_.inode; }        // as of the open
@@ -39,10 +42,11 @@ class File {
   Task<Result<void>> close() const;
 
  private:
+  Task<Result<void>> write_by_proxy(u64 offset, Buffer data) const;
   Task<Result<void>> begin_change() const;
   Task<Result<void>> end_change() const;
 
-  client::FileSystem* files_;
+  client::Reads reads_;
   client::Opened opened_;
   int flags_;
   Caller caller_;

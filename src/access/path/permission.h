@@ -2,7 +2,7 @@
 // whenever it answers from its cache: docs/architecture/permissions.md.
 #pragma once
 
-#include "client/file_system.h"
+#include "client/reads.h"
 
 namespace claudefs::access::path {
 
@@ -12,10 +12,10 @@ using client::Inode;
 using runtime::Task;
 
 // The caller as the servers see them: with root squash, root is nobody.
-Caller effective_caller(const client::FileSystem& files, Caller caller);
+Caller effective_caller(client::Reads files, Caller caller);
 
 // Checks mode bits, the ACL and supplementary groups. Errors: access_denied.
-Task<Result<void>> check_access(client::FileSystem& files, Inode inode, Caller caller, meta::Access want);
+Task<Result<void>> check_access(client::Reads files, Inode inode, Caller caller, meta::Access want);
 
 // Call before each change of an open file's content. Root keeps the bits.
 Task<Result<void>> clear_set_id(client::FileSystem& files, InodeId inode, Caller caller);

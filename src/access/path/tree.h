@@ -47,8 +47,9 @@ class Tree {
  public:
   // `files` has started, and outlives the tree. The tree outlives its calls, but need not outlive its files.
   // Keep it for long: its end drops the cached attributes of the files that it has opened.
-  Tree(client::FileSystem& files, InodeId root, TreeOptions options = {})
-      : files_(files), root_(root), options_(options) {}
+  // A proxy allows resolve(), lookup(), stat(), access(), and open() of an existing file for reading.
+  Tree(client::Reads files, InodeId root, TreeOptions options = {})
+      : reads_(files), root_(root), options_(options) {}
   ~Tree();
   Tree(const Tree&) = delete;
   Tree& operator=(const Tree&) = delete;
@@ -56,7 +57,8 @@ class Tree {
   // Finds the root for a tree at `path` in the volume of `files`, with root's permissions.
   static Task<Result<InodeId>> find_root(client::FileSystem& files, std::string path);
 
-  client::FileSystem& files() const { return files_; }
+  client::FileSystem& files() const { return reads_.files(); }
+  client::Reads reads() const { return reads_; }
   InodeId root() const { return root_; }
 
   // Only the last component may be missing.
@@ -107,7 +109,7 @@ class Tree {
   Task<Result<File>> open_unnamed(std::string directory, Caller caller, int flags, u16 mode);
   void note_opened(InodeId inode);
 
-  client::FileSystem& files_;
+  client::Reads reads_;
   InodeId root_;
   TreeOptions options_;
   std::deque<InodeId> opened_;  // oldest first

@@ -103,13 +103,46 @@ Result<void> Client::start(Options options) {
   });
 }
 
-int Client::post(std::function<void(Session&)> work) {
+int Client::with_session(const std::function<void(Session&)>& work) {
   if (is_inherited())
     return report(ENOTCONN, "the client belongs to the parent process; connect again after fork()");
   const std::shared_lock lock(posting_);
   if (!accepting_) return report(ENOTCONN, "the client is shut down");
-  loop_->post([this, work = std::move(work)] { work(*session_); });
+  work(*session_);
   return 0;
+}
+
+void Client::post_within(std::function<void(Session&)> work) {
+  loop_->post([this, work = std::move(work)] {
+    session_->settle();
+    work(*session_);
+  });
+}
+
+int Client::post(std::function<void(Session&)> work) {
+  return with_session([&](Session&) { post_within(std::move(work)); });
+}
+
+i64 Client::call_anywhere(OperationClass operation, const std::function<Task<Outcome>(Lane&)>& work) {
+  Reply reply;
+  const auto start = [&](Lane& lane) {
+    lane.calls.spawn(reply_with(lane.measured(operation, work(lane)), &reply));
+  };
+  bool is_further = calls_anywhere_++ != 0;
+  const int refused = with_session([&](Session& session) {
+    is_further = is_further && session.further_lanes() != 0;
+    if (is_further)
+      session.post_to_further_lane(next_turn(), start);
+    else
+      post_within(start);
+  });
+  const Outcome outcome = refused != 0 ? Outcome() : reply.wait();
+  --calls_anywhere_;
+  if (refused != 0) return refused;
+  const bool only_looks = operation == OperationClass::stat || operation == OperationClass::open;
+  if (is_further && only_looks && !outcome && outcome.error().code == client::kNeedsMain)
+    return call(operation, std::cref(work));
+  return report(outcome);
 }
 
 i64 Client::call(OperationClass operation, const std::function<Task<Outcome>(Session&)>& work) {
@@ -139,9 +172,23 @@ i64 call(claudefs_client* client, std::initializer_list<const void*> pointers, O
 }
 
 i64 call_on_file(claudefs_client* client, claudefs_fd file, Needs needs, OperationClass operation,
-                 const Session::FileWork& work) {
-  return call(client, {}, operation,
-              [&](Session& session) { return session.with_file(file, needs, std::cref(work)); });
+                 const std::function<Task<Outcome>(Session&, OpenFile&)>& work) {
+  return call(client, {}, operation, [&](Session& session) {
+    return session.with_file(file, needs, [&](OpenFile& open) { return work(session, open); });
+  });
+}
+
+i64 call_anywhere(claudefs_client* client, std::initializer_list<const void*> pointers,
+                  OperationClass operation, const std::function<Task<Outcome>(Lane&)>& work) {
+  if (client == nullptr || std::ranges::count(pointers, nullptr) != 0) return invalid("an argument is NULL");
+  return client->client->call_anywhere(operation, work);
+}
+
+i64 call_on_file_anywhere(claudefs_client* client, claudefs_fd file, Needs needs, OperationClass operation,
+                          const std::function<Task<Outcome>(Lane&, OpenFile&)>& work) {
+  return call_anywhere(client, {}, operation, [&](Lane& lane) {
+    return lane.with_file(file, needs, [&](OpenFile& open) { return work(lane, open); });
+  });
 }
 
 }  // namespace claudefs::libclaudefs

@@ -23,13 +23,20 @@ class Client {
   int post(std::function<void(Session&)> work);
   // Returns what the C function returns.
   i64 call(OperationClass operation, const std::function<Task<Outcome>(Session&)>& work);
+  // The same on a further reactor, if other calls are under way. A single one is faster on the main reactor.
+  i64 call_anywhere(OperationClass operation, const std::function<Task<Outcome>(Lane&)>& work);
+  // Runs `work` on the calling thread, while the session cannot end. Returns like post().
+  int with_session(const std::function<void(Session&)>& work);
+  void post_within(std::function<void(Session&)> work);  // for that work
+  std::size_t next_turn() { return turn_.fetch_add(1, std::memory_order_relaxed); }
   Result<void> shutdown();
 
  private:
   Result<void> start(Options options);
 
   std::unique_ptr<LoopThread> loop_;
-  std::unique_ptr<Session> session_;  // only on the thread
+  std::unique_ptr<Session> session_;
+  std::atomic<std::size_t> turn_ = 0, calls_anywhere_ = 0;
   std::shared_mutex posting_;
   bool accepting_ = true;
   std::once_flag shutdown_once_;
@@ -48,6 +55,10 @@ namespace claudefs::libclaudefs {
 i64 call(claudefs_client* client, std::initializer_list<const void*> pointers, OperationClass operation,
          const std::function<Task<Outcome>(Session&)>& work);
 i64 call_on_file(claudefs_client* client, claudefs_fd file, Needs needs, OperationClass operation,
-                 const Session::FileWork& work);
+                 const std::function<Task<Outcome>(Session&, OpenFile&)>& work);
+i64 call_anywhere(claudefs_client* client, std::initializer_list<const void*> pointers,
+                  OperationClass operation, const std::function<Task<Outcome>(Lane&)>& work);
+i64 call_on_file_anywhere(claudefs_client* client, claudefs_fd file, Needs needs, OperationClass operation,
+                          const std::function<Task<Outcome>(Lane&, OpenFile&)>& work);
 
 }  // namespace claudefs::libclaudefs

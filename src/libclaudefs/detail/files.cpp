@@ -75,28 +75,32 @@ int64_t claudefs_readdir(claudefs_client* client, claudefs_fd directory, claudef
 
 claudefs_fd claudefs_open(claudefs_client* client, const char* path, int flags, uint32_t mode) {
   const bool creates = (flags & O_CREAT) != 0 || (flags & O_TMPFILE) == O_TMPFILE;
-  return call(client, {path}, creates ? OperationClass::create : OperationClass::open,
-              [&](Session& s) { return s.open(path, flags, mode); });
+  const auto open = [&](Lane& lane) { return lane.open(path, flags, mode); };
+  if (!creates && (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY)
+    return call_anywhere(client, {path}, OperationClass::open, open);
+  return call(client, {path}, creates ? OperationClass::create : OperationClass::open, open);
 }
 
 int claudefs_close(claudefs_client* client, claudefs_fd file) {
-  return call(client, {}, OperationClass::other, [&](Session& s) { return s.close(file); });
+  return call_anywhere(client, {}, OperationClass::other, [&](Lane& lane) { return lane.close(file); });
 }
 
 int64_t claudefs_pread(claudefs_client* client, claudefs_fd file, void* buffer, size_t length,
                        uint64_t offset) {
   if (buffer == nullptr && length != 0) return invalid("the buffer is NULL");
-  return call_on_file(client, file, Needs::reading, OperationClass::read, [&](Session& s, OpenFile& open) {
-    return read_into(s, open, {static_cast<std::byte*>(buffer), length}, offset);
-  });
+  return call_on_file_anywhere(
+      client, file, Needs::reading, OperationClass::read, [&](Lane& lane, OpenFile& open) {
+        return read_into(lane, open, {static_cast<std::byte*>(buffer), length}, offset);
+      });
 }
 
 int64_t claudefs_pwrite(claudefs_client* client, claudefs_fd file, const void* buffer, size_t length,
                         uint64_t offset) {
   if (buffer == nullptr && length != 0) return invalid("the buffer is NULL");
-  return call_on_file(client, file, Needs::writing, OperationClass::write, [&](Session& s, OpenFile& open) {
-    return write_from(s, open, {static_cast<const std::byte*>(buffer), length}, offset);
-  });
+  return call_on_file_anywhere(
+      client, file, Needs::writing, OperationClass::write, [&](Lane& lane, OpenFile& open) {
+        return write_from(lane, open, {static_cast<const std::byte*>(buffer), length}, offset);
+      });
 }
 
 int claudefs_fsync(claudefs_client* client, claudefs_fd file) {
@@ -106,8 +110,9 @@ int claudefs_fsync(claudefs_client* client, claudefs_fd file) {
 
 int claudefs_fstat(claudefs_client* client, claudefs_fd file, struct claudefs_stat* out) {
   if (out == nullptr) return invalid("an argument is NULL");
-  return call_on_file(client, file, Needs::file, OperationClass::stat,
-                      [&](Session&, OpenFile& open) { return store_stat(open.file->stat(), out); });
+  return call_on_file_anywhere(
+      client, file, Needs::file, OperationClass::stat,
+      [&](Lane& lane, OpenFile& open) { return store_stat(lane.file_of(open).stat(), out); });
 }
 
 int claudefs_fchmod(claudefs_client* client, claudefs_fd file, uint32_t mode) {
@@ -133,7 +138,7 @@ int64_t claudefs_copy_range(claudefs_client* client, claudefs_fd from, uint64_t 
                             uint64_t to_offset, uint64_t length) {
   if (from_offset > INT64_MAX || to_offset > INT64_MAX) return invalid("an offset is negative");
   return call_on_file(client, from, Needs::reading, OperationClass::other, [&](Session& s, OpenFile& source) {
-    return s.with_file(to, Needs::writing, [&](Session&, OpenFile& target) {
+    return s.with_file(to, Needs::writing, [&](OpenFile& target) {
       return copy_between(source, from_offset, target, to_offset, length);
     });
   });

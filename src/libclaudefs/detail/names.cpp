@@ -79,15 +79,16 @@ int claudefs_statfs(claudefs_client* client, const char* path, struct claudefs_s
 
 int claudefs_stat(claudefs_client* client, const char* path, struct claudefs_stat* out, unsigned flags) {
   if ((flags & ~CLAUDEFS_NOFOLLOW) != 0) return invalid(kUnknownFlags);
-  return call(client, {path, out}, OperationClass::stat,
-              [&](Session& s) { return store_stat(s.tree->stat(path, s.caller(), follow_of(flags)), out); });
+  return call_anywhere(client, {path, out}, OperationClass::stat, [&](Lane& s) {
+    return store_stat(s.tree->stat(path, s.caller(), follow_of(flags)), out);
+  });
 }
 
 int claudefs_access(claudefs_client* client, const char* path, int mode) {
   static_assert(R_OK == meta::kMayRead && W_OK == meta::kMayWrite && X_OK == meta::kMayExecute);
   if ((mode & ~(R_OK | W_OK | X_OK)) != 0) return invalid(kUnknownFlags);
-  return call(client, {path}, OperationClass::stat,
-              [&](Session& s) { return as_status(s.tree->access(path, s.caller(), mode)); });
+  return call_anywhere(client, {path}, OperationClass::stat,
+                       [&](Lane& s) { return as_status(s.tree->access(path, s.caller(), mode)); });
 }
 
 int claudefs_mkdir(claudefs_client* client, const char* path, uint32_t mode) {

@@ -1,4 +1,4 @@
-// Batches of asynchronous requests. A batch costs one wake-up of the client's thread.
+// Batches of asynchronous requests. A batch costs at most one wake-up of each reactor.
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -30,22 +30,53 @@ void complete(claudefs_queue& queue, claudefs_completion completion) {
   queue.progress.notify_all();
 }
 
-Task<Outcome> perform(Session& session, OpenFile& open, const claudefs_request& request) {
+Task<Outcome> perform(Lane& lane, OpenFile& open, const claudefs_request& request) {
   const MutableByteSpan buffer(static_cast<std::byte*>(request.buffer), request.length);
   if (request.opcode == CLAUDEFS_READ)
-    return session.measured(OperationClass::read, read_into(session, open, buffer, request.offset));
+    return lane.measured(OperationClass::read, read_into(lane, open, buffer, request.offset));
   if (request.opcode == CLAUDEFS_WRITE)
-    return session.measured(OperationClass::write, write_from(session, open, buffer, request.offset));
-  return session.measured(OperationClass::sync, as_status(open.file->sync()));
+    return lane.measured(OperationClass::write, write_from(lane, open, buffer, request.offset));
+  return lane.measured(OperationClass::sync, as_status(open.file->sync()));
 }
 
-Task<void> run_request(Session& session, claudefs_queue* queue, claudefs_request request) {
-  Needs needs = Needs::file;
-  if (request.opcode != CLAUDEFS_FSYNC)
-    needs = request.opcode == CLAUDEFS_READ ? Needs::reading : Needs::writing;
-  const Outcome outcome = co_await session.with_file(
-      request.file, needs, [&request](Session& s, OpenFile& open) { return perform(s, open, request); });
-  complete(*queue, {request.user_data, value_of(outcome)});
+// The file is in use from the submission, so a later close waits even if another reactor serves it.
+struct Submitted {
+  claudefs_request request;
+  FileTable::Use open;
+};
+
+Task<void> run_request(Lane& lane, claudefs_queue* queue, Submitted each) {
+  Outcome outcome = -EBADF;
+  if (each.open != nullptr) outcome = co_await perform(lane, *each.open, each.request);
+  each.open = nullptr;
+  complete(*queue, {each.request.user_data, value_of(outcome)});
+}
+
+std::function<void(Lane&)> starter_of(Session& session, claudefs_queue* queue,
+                                      std::span<const claudefs_request> requests) {
+  std::vector<Submitted> batch;
+  for (const claudefs_request& request : requests) {
+    Needs needs = Needs::file;
+    if (request.opcode != CLAUDEFS_FSYNC)
+      needs = request.opcode == CLAUDEFS_READ ? Needs::reading : Needs::writing;
+    batch.push_back({request, session.files.use(request.file, needs)});
+  }
+  return [queue, batch = std::move(batch)](Lane& lane) mutable {
+    for (Submitted& each : batch) lane.calls.spawn(run_request(lane, queue, std::move(each)));
+  };
+}
+
+// Only reads are spread, in runs of neighbours. Writes that arrive in order make longer extents.
+void start_batch(Session& session, claudefs_queue* queue, std::span<const claudefs_request> requests) {
+  constexpr std::size_t kMinRun = 4;
+  const auto is_read = [](const claudefs_request& request) { return request.opcode == CLAUDEFS_READ; };
+  const std::size_t lanes = std::ranges::all_of(requests, is_read) ? session.further_lanes() : 0;
+  if (lanes == 0) return queue->client->post_within(starter_of(session, queue, requests));
+  const std::size_t run = std::max(kMinRun, (requests.size() + lanes - 1) / lanes);
+  for (std::size_t from = 0; from < requests.size(); from += run)
+    session.post_to_further_lane(
+        queue->client->next_turn(),
+        starter_of(session, queue, requests.subspan(from, std::min(run, requests.size() - from))));
 }
 
 bool is_valid(const claudefs_request& request) {
@@ -84,13 +115,11 @@ int claudefs_submit(claudefs_queue* queue, const claudefs_request* requests, siz
   if (count > queue->depth) return invalid("the batch is larger than the queue's depth");
   if (count != 0 && (requests == nullptr || !std::all_of(requests, requests + count, is_valid)))
     return invalid("a request has an unknown opcode, unknown flags or no buffer");
-  std::vector<claudefs_request> batch(requests, requests + count);
   const std::lock_guard lock(queue->lock);
   if (queue->running + queue->completed.size() + count > queue->depth)
     return report(EAGAIN, "the queue is full; reap completions first");
-  const int refused = queue->client->post([queue, batch = std::move(batch)](Session& session) {
-    for (const claudefs_request& request : batch) session.calls.spawn(run_request(session, queue, request));
-  });
+  const int refused =
+      queue->client->with_session([&](Session& session) { start_batch(session, queue, {requests, count}); });
   if (refused == 0) queue->running += count;
   return refused;
 }

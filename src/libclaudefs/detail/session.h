@@ -1,11 +1,11 @@
-// What one client has on its thread: the connection and the open files.
+// What one client has on its reactors: the connection on the main one, and a lane on each.
 #pragma once
 
 #include <functional>
-#include <map>
 
+#include "client/proxy.h"
 #include "kv/cache.h"
-#include "libclaudefs/claudefs.h"
+#include "libclaudefs/detail/file_table.h"
 #include "libclaudefs/detail/options.h"
 
 namespace claudefs::libclaudefs {
@@ -17,58 +17,70 @@ using runtime::Task;
 // What a C function returns. A negative value is an errno for which there is no Errc.
 using Outcome = Result<i64>;
 
-struct OpenFile final : client::LockWait {
-  explicit OpenFile(runtime::Executor& executor) : idle(executor), listing(executor) {}
-  bool cancelled() const override { return closing; }
+// The calls that any reactor can serve. A further one's tree allows only what a proxy does.
+class Lane {
+ public:
+  Lane(runtime::Env& its_env, FileTable& table) : env(its_env), files(table), calls(env.executor()) {}
+  virtual ~Lane() = default;
 
-  std::optional<path::File> file;  // either this...
-  std::optional<path::Directory> directory;
-  std::deque<client::DirectoryEntry> entries;  // read from the directory, and not returned yet
-  u64 running = 0;
-  bool closing = false;
-  runtime::Condition idle;
-  runtime::Mutex listing;
+  const client::Caller& caller() const { return caller_; }
+  bool is_main() const { return tree->reads().proxy() == nullptr; }
+  path::File file_of(const OpenFile& open) const { return open.file->through(tree->reads()); }
+  Task<Outcome> open(std::string name, int flags, u16 mode);
+  virtual Task<Outcome> close(claudefs_fd number) = 0;
+  // The file stays open until `work` has ended.
+  Task<Outcome> with_file(claudefs_fd number, Needs needs, std::function<Task<Outcome>(OpenFile&)> work);
+  // Counts the operation for `claudefs top`.
+  Task<Outcome> measured(OperationClass operation, Task<Outcome> work);
+  virtual void record(OperationClass operation, runtime::Duration latency, u64 bytes) = 0;
+
+  runtime::Env& env;
+  FileTable& files;
+  std::optional<path::Tree> tree;
+  runtime::Scope calls;
+
+ protected:
+  client::Caller caller_;
 };
 
-enum class Needs : u8 { file, reading, writing, directory };
-
-class Session {
+// The main reactor's lane.
+class Session final : public Lane {
  public:
-  Session(runtime::Env& env, Options options)
-      : env(env), connection(env, options.connect), calls(env.executor()), options_(std::move(options)) {}
+  Session(runtime::Env& main, Options options)
+      : Lane(main, table_),
+        connection(main, options.connect),
+        options_(std::move(options)),
+        table_(main.executor()) {}
   Task<Result<void>> start();
   // Call it also after start() has failed.
   Task<Result<void>> stop();
 
   const Options& options() const { return options_; }
-  const client::Caller& caller() const { return connection.caller(); }
-  Task<Outcome> open(std::string name, int flags, u16 mode);
   Task<Outcome> open_directory(std::string name);
-  Task<Outcome> close(claudefs_fd number);
-  // The file stays open until `work` has ended.
-  using FileWork = std::function<Task<Outcome>(Session&, OpenFile&)>;
-  Task<Outcome> with_file(claudefs_fd number, Needs needs, FileWork work);
-  // Counts the operation for `claudefs top`.
-  Task<Outcome> measured(OperationClass operation, Task<Outcome> work);
+  Task<Outcome> close(claudefs_fd number) override;
+  void record(OperationClass operation, runtime::Duration latency, u64 bytes) override;
+  // Call it before each call, so that the call sees what further reactors have done.
+  void settle();
 
-  runtime::Env& env;
+  // Any thread may call these two. Zero further lanes: the main reactor should serve all calls now.
+  std::size_t further_lanes() const;
+  void post_to_further_lane(std::size_t turn, std::function<void(Lane&)> work) const;
+
   bootstrap::Connection connection;
-  std::optional<path::Tree> tree;
   std::unique_ptr<kv::Cache> cache;  // from the first claudefs_kv_open() on
-  runtime::Scope calls;
 
  private:
-  claudefs_fd add(std::unique_ptr<OpenFile> opened);
+  Task<void> join_further_lanes();
 
   Options options_;
-  std::map<claudefs_fd, std::unique_ptr<OpenFile>> open_;
-  claudefs_fd next_number_ = 1;
-  bool stopping_ = false;
+  FileTable table_;
+  std::unique_ptr<client::ProxyHost> proxies_;  // these two: from three reactors
+  runtime::PerReactor<Lane> lanes_;
 };
 
 // Between a file and the caller's memory.
-Task<Outcome> read_into(Session& session, OpenFile& open, MutableByteSpan buffer, u64 offset);
-Task<Outcome> write_from(Session& session, OpenFile& open, ByteSpan buffer, u64 offset);
+Task<Outcome> read_into(Lane& lane, OpenFile& open, MutableByteSpan buffer, u64 offset);
+Task<Outcome> write_from(Lane& lane, OpenFile& open, ByteSpan buffer, u64 offset);
 
 struct claudefs_stat stat_of(const client::Inode& inode);
 

@@ -11,7 +11,8 @@ Result<void> Tree::check_writable() const {
 
 Task<Result<void>> Tree::check_may_change(Inode directory, Caller caller) {
   co_await check_writable();
-  co_await check_access(files_, std::move(directory), std::move(caller), meta::kMayWrite | meta::kMayExecute);
+  co_await check_access(files(), std::move(directory), std::move(caller),
+                        meta::kMayWrite | meta::kMayExecute);
   co_return Result<void>();
 }
 
@@ -50,7 +51,7 @@ client::NewNode Tree::new_node(const Resolved& at, Caller caller, FileType type,
 
 Task<Result<Inode>> Tree::make_directory(std::string path, Caller caller, u16 mode) {
   const Resolved at = co_await resolve_new(std::move(path), caller, true);
-  co_return co_await files_.make_directory(new_node(at, caller, FileType::directory, mode & 01777)).result();
+  co_return co_await files().make_directory(new_node(at, caller, FileType::directory, mode & 01777)).result();
 }
 
 Task<Result<Inode>> Tree::make_directories(std::string path, Caller caller, u16 mode) {
@@ -89,27 +90,28 @@ Task<Result<Inode>> Tree::make_symlink(std::string target, std::string path, Cal
   const Resolved at = co_await resolve_new(std::move(path), caller, false);
   client::NewNode node = new_node(at, caller, FileType::symlink, 0777);
   node.target = std::move(target);
-  co_return co_await files_.make_node(std::move(node)).result();
+  co_return co_await files().make_node(std::move(node)).result();
 }
 
 Task<Result<Inode>> Tree::link(std::string existing, std::string path, Caller caller) {
   const Inode source = co_await stat(std::move(existing), caller, Follow::no);
   const Resolved at = co_await resolve_new(std::move(path), caller, false);
-  co_await check_link_source(files_, source, caller);
-  co_return co_await files_.link(source.id, at.directory.id, at.name, caller).result();
+  co_await check_link_source(files(), source, caller);
+  co_return co_await files().link(source.id, at.directory.id, at.name, caller).result();
 }
 
 Task<Result<void>> Tree::unlink(std::string path, Caller caller, ExpectedFile expected) {
   const Resolved at = co_await resolve_entry(std::move(path), caller);
-  co_return co_await files_.unlink(at.directory.id, at.name, caller, expected.inode, expected.data_version)
+  co_return co_await files()
+      .unlink(at.directory.id, at.name, caller, expected.inode, expected.data_version)
       .result();
 }
 
 Task<Result<void>> Tree::remove_directory(std::string path, Caller caller,
                                           std::optional<meta::Time> if_unchanged_since) {
   const Resolved at = co_await resolve_entry(std::move(path), caller);
-  co_await files_.remove_directory(at.directory.id, at.name, caller, if_unchanged_since);
-  files_.forget(at.inode->id);
+  co_await files().remove_directory(at.directory.id, at.name, caller, if_unchanged_since);
+  files().forget(at.inode->id);
   co_return Result<void>();
 }
 
@@ -123,30 +125,30 @@ Task<Result<void>> Tree::rename(std::string from, std::string to, Caller caller,
   co_await check_may_change(target.directory, caller);
   const client::RenameRequest request{
       source.directory.id, source.name, target.directory.id, target.name, mode, false, caller};
-  co_return co_await files_.rename(request).result();
+  co_return co_await files().rename(request).result();
 }
 
 Task<Result<Inode>> Tree::set_attributes(std::string path, client::AttributeChange change, Follow follow) {
   const Inode inode = co_await stat(std::move(path), change.caller, follow);
   co_await check_writable();
   if (change.size) {
-    co_await check_access(files_, inode, change.caller, meta::kMayWrite);
-    change.clear_set_id = effective_caller(files_, change.caller).uid != 0;
+    co_await check_access(files(), inode, change.caller, meta::kMayWrite);
+    change.clear_set_id = effective_caller(files(), change.caller).uid != 0;
   }
-  co_return co_await files_.set_attributes(inode.id, std::move(change)).result();
+  co_return co_await files().set_attributes(inode.id, std::move(change)).result();
 }
 
 Task<Result<void>> Tree::set_xattr(std::string path, Caller caller, std::string name, Buffer value,
                                    meta::XattrMode mode) {
   const Inode inode = co_await stat(std::move(path), caller);
   co_await check_writable();
-  co_return co_await files_.set_xattr(inode.id, std::move(name), std::move(value), mode, caller).result();
+  co_return co_await files().set_xattr(inode.id, std::move(name), std::move(value), mode, caller).result();
 }
 
 Task<Result<void>> Tree::remove_xattr(std::string path, Caller caller, std::string name) {
   const Inode inode = co_await stat(std::move(path), caller);
   co_await check_writable();
-  co_return co_await files_.remove_xattr(inode.id, std::move(name), caller).result();
+  co_return co_await files().remove_xattr(inode.id, std::move(name), caller).result();
 }
 
 }  // namespace claudefs::access::path

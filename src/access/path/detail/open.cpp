@@ -21,14 +21,15 @@ client::OpenFlags client_flags(int flags, const Caller& caller) {
 }  // namespace
 
 Tree::~Tree() {
-  for (const InodeId inode : opened_) files_.forget(inode);
+  for (const InodeId inode : opened_) files().forget(inode);
 }
 
 void Tree::note_opened(InodeId inode) {
+  if (reads_.proxy() != nullptr) return;  // its host does this
   if (!opened_.empty() && opened_.back() == inode) return;
   opened_.push_back(inode);
   if (opened_.size() <= kCachedFilesMax) return;
-  files_.forget(opened_.front());
+  files().forget(opened_.front());
   opened_.pop_front();
 }
 
@@ -41,22 +42,22 @@ Task<Result<File>> Tree::open_existing(Inode inode, Caller caller, int flags) {
   wanted.clear_set_id = wanted.truncate && caller.uid != 0;
   const bool changes = wanted.write || wanted.truncate;
   if (changes) co_await check_writable();
-  co_await check_access(files_, inode, caller,
+  co_await check_access(reads_, inode, caller,
                         (wanted.read ? meta::kMayRead : 0) | (changes ? meta::kMayWrite : 0));
   if (wanted.keep_access_time && caller.uid != 0 && caller.uid != inode.uid)
     co_return fail(Errc::not_permitted, "O_NOATIME is for the file's owner");
-  client::Opened opened = co_await files_.open(inode.id, std::move(wanted));
+  client::Opened opened = co_await reads_.open(inode.id, std::move(wanted));
   note_opened(inode.id);
-  co_return File(files_, std::move(opened), flags, std::move(caller), false);
+  co_return File(reads_, std::move(opened), flags, std::move(caller), false);
 }
 
 Task<Result<File>> Tree::open_new(Resolved at, Caller caller, int flags, u16 mode) {
   if (at.trailing_slash) co_return fail(Errc::is_directory, "a file's path cannot end with a slash");
   co_await check_may_change(at.directory, caller);
-  client::Opened opened =
-      co_await files_.create_file(new_node(at, caller, FileType::regular, mode), client_flags(flags, caller));
+  client::Opened opened = co_await files().create_file(new_node(at, caller, FileType::regular, mode),
+                                                       client_flags(flags, caller));
   note_opened(opened.inode.id);
-  co_return File(files_, std::move(opened), flags, std::move(caller), true);
+  co_return File(files(), std::move(opened), flags, std::move(caller), true);
 }
 
 Task<Result<File>> Tree::open_unnamed(std::string directory, Caller caller, int flags, u16 mode) {
@@ -65,15 +66,15 @@ Task<Result<File>> Tree::open_unnamed(std::string directory, Caller caller, int 
   at.directory = co_await stat(std::move(directory), caller);
   if (at.directory.type != FileType::directory) co_return fail(Errc::not_directory, "not a directory");
   co_await check_may_change(at.directory, caller);
-  client::Opened opened = co_await files_.create_unnamed(new_node(at, caller, FileType::regular, mode),
-                                                         client_flags(flags, caller), (flags & O_EXCL) == 0);
+  client::Opened opened = co_await files().create_unnamed(new_node(at, caller, FileType::regular, mode),
+                                                          client_flags(flags, caller), (flags & O_EXCL) == 0);
   note_opened(opened.inode.id);
-  co_return File(files_, std::move(opened), flags, std::move(caller), true);
+  co_return File(files(), std::move(opened), flags, std::move(caller), true);
 }
 
 Task<Result<File>> Tree::open(std::string path, Caller caller, int flags, u16 mode) {
   if ((flags & O_ACCMODE) == O_ACCMODE) co_return fail(Errc::invalid_argument, "invalid access mode");
-  caller = effective_caller(files_, std::move(caller));
+  caller = effective_caller(reads_, std::move(caller));
   if ((flags & O_TMPFILE) == O_TMPFILE) co_return co_await open_unnamed(path, caller, flags, mode).result();
   const bool creates = (flags & O_CREAT) != 0, exclusive = creates && (flags & O_EXCL) != 0;
   const Follow follow = exclusive || (flags & O_NOFOLLOW) != 0 ? Follow::no : Follow::yes;
@@ -101,12 +102,12 @@ Task<Result<void>> Tree::publish(File file, std::string path, Caller caller, Rep
   const InodeId inode = file.inode().id, directory = at.directory.id;
   Result<Inode> linked = fail(Errc::exists);
   if (!at.inode && expected.inode == InodeId{})
-    linked = co_await files_.link(inode, directory, at.name, caller).result();
+    linked = co_await files().link(inode, directory, at.name, caller).result();
   if (!linked) {
     if (linked.error().code != Errc::exists || replace == Replace::no) co_return fail(linked.error());
     // A link cannot replace a name; a rename can.
     const std::string temporary = fmt::format("{}{:x}", kTemporaryPrefix, inode.value);
-    co_await files_.link(inode, directory, temporary, caller);
+    co_await files().link(inode, directory, temporary, caller);
     const client::RenameRequest request{directory,
                                         temporary,
                                         directory,
@@ -116,18 +117,18 @@ Task<Result<void>> Tree::publish(File file, std::string path, Caller caller, Rep
                                         caller,
                                         expected.inode,
                                         expected.data_version};
-    const Result<void> renamed = co_await files_.rename(request).result();
+    const Result<void> renamed = co_await files().rename(request).result();
     if (!renamed) {
-      (void)co_await files_.unlink(directory, temporary, caller).result();
+      (void)co_await files().unlink(directory, temporary, caller).result();
       co_return renamed;
     }
   }
-  co_return co_await sync_directory(files_, directory).result();
+  co_return co_await sync_directory(files(), directory).result();
 }
 
 Task<Result<Directory>> Tree::open_directory(std::string path, Caller caller) {
   Inode directory = co_await stat(std::move(path), caller);
-  co_return co_await Directory::open(files_, std::move(directory), std::move(caller)).result();
+  co_return co_await Directory::open(files(), std::move(directory), std::move(caller)).result();
 }
 
 }  // namespace claudefs::access::path

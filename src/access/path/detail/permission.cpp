@@ -5,12 +5,12 @@
 
 namespace claudefs::access::path {
 
-Caller effective_caller(const client::FileSystem& files, Caller caller) {
-  if (files.options().squash_root) meta::squash(caller);
+Caller effective_caller(client::Reads files, Caller caller) {
+  if (files.squashes_root()) meta::squash(caller);
   return caller;
 }
 
-Task<Result<void>> check_access(client::FileSystem& files, Inode inode, Caller caller, meta::Access want) {
+Task<Result<void>> check_access(client::Reads files, Inode inode, Caller caller, meta::Access want) {
   caller = effective_caller(files, std::move(caller));
   std::optional<std::string> acl;
   if ((inode.flags & meta::kHasAccessAcl) != 0 && caller.uid != 0) {

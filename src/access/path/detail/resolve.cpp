@@ -45,8 +45,8 @@ Task<Result<InodeId>> Tree::find_root(client::FileSystem& files, std::string pat
 
 Task<Result<Inode>> Tree::lookup(Inode directory, std::string name, Caller caller) {
   if (directory.type != FileType::directory) co_return fail(Errc::not_directory, "not a directory");
-  co_await check_access(files_, directory, caller, meta::kMayExecute);
-  Result<Inode> found = co_await files_.lookup(directory.id, name, std::move(caller)).result();
+  co_await check_access(reads_, directory, caller, meta::kMayExecute);
+  Result<Inode> found = co_await reads_.lookup(directory.id, name, std::move(caller)).result();
   // stale: the directory was removed meanwhile.
   if (!found && (found.error().code == Errc::not_found || found.error().code == Errc::stale))
     co_return fail(Errc::not_found, fmt::format("'{}' does not exist", name));
@@ -55,18 +55,18 @@ Task<Result<Inode>> Tree::lookup(Inode directory, std::string name, Caller calle
 
 Task<Result<Resolved>> Tree::resolve(std::string path, Caller caller, Follow follow) {
   co_await check_path(path);
-  caller = effective_caller(files_, std::move(caller));
+  caller = effective_caller(reads_, std::move(caller));
   std::vector<std::string> pending;
   push_components(path, pending);
   bool trailing_slash = path.ends_with('/');
   // ".." returns along this list, so that not even a concurrent rename leads out of the tree.
   std::vector<Inode> walked;
-  walked.push_back(co_await files_.get_attributes(root_));
+  walked.push_back(co_await reads_.get_attributes(root_));
   for (int followed = 0; !pending.empty();) {
     std::string name = std::move(pending.back());
     pending.pop_back();
     if (name == "." || name == "..") {
-      co_await check_access(files_, walked.back(), caller, meta::kMayExecute);
+      co_await check_access(reads_, walked.back(), caller, meta::kMayExecute);
       if (name == "..") walked.pop_back();
       if (walked.empty()) co_return fail(Errc::cross_device, "'..' leaves the tree");
       continue;
@@ -101,12 +101,12 @@ Task<Result<Inode>> Tree::stat(std::string path, Caller caller, Follow follow) {
 Task<Result<void>> Tree::access(std::string path, Caller caller, meta::Access want) {
   Inode inode = co_await stat(std::move(path), caller);
   if ((want & meta::kMayWrite) != 0) co_await check_writable();
-  co_return co_await check_access(files_, std::move(inode), std::move(caller), want).result();
+  co_return co_await check_access(reads_, std::move(inode), std::move(caller), want).result();
 }
 
 Task<Result<std::string>> Tree::read_link(std::string path, Caller caller) {
   const Inode link = co_await stat(std::move(path), std::move(caller), Follow::no);
-  co_return co_await files_.read_link(link.id).result();
+  co_return co_await files().read_link(link.id).result();
 }
 
 }  // namespace claudefs::access::path

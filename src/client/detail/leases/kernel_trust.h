@@ -24,6 +24,7 @@ class KernelTrust {
  public:
   KernelTrust(Common common, LeaseClock& clock, const Fragments& fragments)
       : common_(common), clock_(clock), fragments_(fragments), files_(common) {}
+  bool has_kernel() const { return kernel_ != nullptr; }
   void set_kernel(KernelCaches* kernel) {
     kernel_ = kernel;
     files_.set_kernel(kernel);

@@ -238,7 +238,10 @@ void LeaseCache::mode_changes(InodeId inode) {
 
 void LeaseCache::learn_attributes(u64 started, const meta::Inode& inode) {
   Entry* entry = find(inode.id);
-  if (entry != nullptr && may_learn(*entry, started)) entry->learn(inode);
+  if (entry == nullptr || !may_learn(*entry, started)) return;
+  const bool differs = inode.type == FileType::directory && entry->attributes && *entry->attributes != inode;
+  entry->learn(inode);
+  if (differs) common_.end_loan(inode.id);
 }
 
 void LeaseCache::learn_name(u64 started, InodeId parent, const std::string& name, InodeId inode) {

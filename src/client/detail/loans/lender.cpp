@@ -167,14 +167,8 @@ bool Lender::lend_name(InodeId directory, const std::string& name, InodeId inode
 void Lender::lend_names(InodeId directory, const std::string& name) {
   const InodeId place = state_.fragments.place_of(directory, name);
   const std::optional<InodeId> inode = state_.leases.name(place, name);
-  if (!inode || !may_lend() || state_.kernel.is_contended(place)) return;
-  const std::shared_ptr<const LoanTerms> terms = terms_of(place);
-  if (terms == nullptr) return;
-  Lent* lent = find_current(place, terms);
-  if (lent == nullptr) {
-    lent = &lent_[place];
-    lent->place = std::make_shared<Loan>(Loan{place, terms});
-  }
+  if (!inode || state_.kernel.is_contended(place) || lend_place(place) == nullptr) return;
+  Lent* const lent = &lent_[place];
   (void)lend_name(directory, name, *inode, *lent, true);
   std::size_t added = 0;
   state_.leases.names_in(place).visit(lent->cursor, std::max(lent->batch, kMinNamesLent),
@@ -288,7 +282,11 @@ void Lender::note_size(InodeId inode, u64 size) {
 
 void Lender::note_access_time(InodeId inode) {
   const auto at = lent_.find(inode);
-  if (at != lent_.end() && at->second.file && !at->second.written) publish_access_time(*at->second.file);
+  if (at == lent_.end() || at->second.written) return;
+  if (at->second.file)
+    publish_access_time(*at->second.file);
+  else
+    end_loan(inode);
 }
 
 void Lender::publish_access_time(FileLoan& loan) {
@@ -352,7 +350,8 @@ void Lender::apply(const LoggedUse& use) {
   LoanUse told{.by = use.by, .answered = use.at, .inode = inode, .bytes = use.bytes};
   if (use.kind == Kind::lookup) {
     const NameLoan& name = *use.name;
-    state_.kernel.note_name(name.place->id, name.parent, name.name, use.name_valid);
+    if (state_.kernel.has_kernel())
+      state_.kernel.note_name(name.place->id, name.parent, name.name, use.name_valid);
     state_.scans.budget().use(ScanKind::lookup, inode);
     state_.names.note_link(inode, {name.parent, name.name});
     told.parent = name.parent;
@@ -360,7 +359,7 @@ void Lender::apply(const LoggedUse& use) {
     told.name_valid = use.name_valid;
   }
   if (use.kind == Kind::lookup || use.kind == Kind::attributes) {
-    state_.kernel.note_attributes(inode, use.attributes_valid);
+    if (state_.kernel.has_kernel()) state_.kernel.note_attributes(inode, use.attributes_valid);
     state_.scans.on_cached(ScanKind::stat, inode);
     ++state_.leases.counts().answered_here;
     if (!std::exchange(use.file->was_told, true)) told.attributes = &use.file->attributes;

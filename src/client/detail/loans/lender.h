@@ -20,6 +20,7 @@ namespace claudefs::client {
 class State;
 class WriteSpace;
 struct FileLoan;
+struct LentAnswer;
 struct LentContent;
 struct Loan;
 struct LoanTerms;
@@ -51,6 +52,12 @@ class Lender final : public Lending {
   void note_access_time(InodeId inode);                      // it has changed
   void note_extents(InodeId inode);                          // more are known
 
+  // For proxies. The last two fill in the answer's attributes and basis.
+  bool may_lend() const;
+  std::shared_ptr<const Loan> loan_of(InodeId inode);  // of a file or directory; may be null
+  bool lend_directory(InodeId directory, LentAnswer& answer);
+  bool lend_subdirectory(LentAnswer& answer);
+
  private:
   struct Lent {
     Lent();
@@ -66,12 +73,12 @@ class Lender final : public Lending {
   };
 
   bool is_lending() const;
-  bool may_lend() const;
   bool may_lend_writes() const;
   std::shared_ptr<const LoanTerms> terms_of(InodeId inode);
   Lent* find_current(InodeId inode, const std::shared_ptr<const LoanTerms>& terms);
   bool is_plain(const Inode& inode) const;
   Lent* lend_file(InodeId inode);
+  std::shared_ptr<const Loan> lend_place(InodeId place);
   bool lend_name(InodeId directory, const std::string& name, InodeId inode, const Lent& place, bool replaces);
   bool may_lend_for_writing(HandleId id, const Handle& handle) const;
   void keep_content(FileLoan& loan, std::shared_ptr<LentContent> content);
