@@ -34,11 +34,16 @@ struct ServerOptions {
 };
 
 using Handler = std::function<runtime::Task<Response>(Request)>;
+// Runs first, on a further reactor, and is copied to each. If it returns nothing, the Handler gets the
+// request.
+using FurtherHandler = std::function<runtime::Task<std::optional<Response>>(runtime::Env&, const Request&)>;
 
 class Server {
  public:
   // Errors: those of runtime::Network::listen.
   static Result<std::unique_ptr<Server>> start(runtime::Env& env, ServerOptions options, Handler handler);
+  static Result<std::unique_ptr<Server>> start(runtime::Env& env, ServerOptions options, Handler handler,
+                                               FurtherHandler further);
   virtual ~Server() = default;
   // Connections that were made with other settings take no further request.
   virtual void set_tls(std::shared_ptr<const net::TlsServer> tls) = 0;

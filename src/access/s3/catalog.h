@@ -148,7 +148,10 @@ class Catalog {
   using Lock = std::shared_ptr<void>;  // held while a copy lives
 
   // `files` is bound to kCatalogVolume, with names=sync. Records are sealed with the cluster's `secret`.
-  Catalog(runtime::Env& env, client::FileSystem& files, std::string secret);
+  // A proxy allows only find_bucket() and find_key().
+  Catalog(runtime::Env& env, client::Reads files, std::string secret);
+  client::FileSystem& files() const { return tree_.files(); }
+  const std::string& secret() const { return secret_; }
   Task<Result<void>> start();  // creates what a new volume lacks
   Task<void> stop();           // waits until locks are released
 
@@ -189,7 +192,6 @@ class Catalog {
   Task<Result<path::File>> open_lock_file(u64 number);
 
   runtime::Env& env_;
-  client::FileSystem& files_;
   const std::string secret_;
   path::Tree tree_;
   Lru<std::pair<InodeId, u64>, Buffer> unsealed_{16_MiB};  // by inode and data version

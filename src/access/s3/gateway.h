@@ -21,7 +21,7 @@ inline constexpr http::Limits kHttpLimits{.connections = 4096,
                                           .min_body_rate = 1_KiB};
 
 // Errors: NoSuchBucket, if the directory is gone, or another has taken the path of a bound bucket.
-Task<Result<client::Inode>> find_bucket_directory(client::FileSystem& files, const Bucket& bucket);
+Task<Result<client::Inode>> find_bucket_directory(client::Reads files, const Bucket& bucket);
 // For a bucket that is about to be added. Also keeps an enclosing bucket from removing the directory.
 Task<Result<DirectoryIdentity>> claim_directory(client::FileSystem& files, Place place);
 // After a bucket has been removed, lets root delete its kS3StateDirectory, unless it has Object Lock.
@@ -38,6 +38,7 @@ class Volumes {
   virtual Task<Result<bool>> is_paired(client::FileSystem& files) = 0;
   // Called for each completed operation, with a client that open() has returned.
   virtual void record(const client::FileSystem&, const client::OperationSample&) {}
+  virtual Task<Result<client::Reads>> open_for_reading(std::string name, VolumeId id);  // by default, open()
 };
 
 struct GatewayOptions {
@@ -55,6 +56,8 @@ class Gateway {
   virtual void collect(admin::MetricSet& set) const = 0;
   // Waits for background work. Call it after all handlers and their streams have ended.
   virtual Task<void> stop() = 0;
+  // Serves GetObject and HeadObject on further reactors. Empty with fewer than three reactors.
+  virtual http::FurtherHandler further_handler() const = 0;
 };
 
 }  // namespace claudefs::access::s3

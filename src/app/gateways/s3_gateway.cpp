@@ -163,8 +163,8 @@ runtime::Task<Result<void>> listen_for_s3(runtime::Reactor& reactor, const S3Opt
   http::ServerOptions http_options{options.address, co_await load_s3_tls(options), access::s3::kHttpLimits};
   http_options.uses_all_reactors = true;
   co_await metrics.apply(options.metrics);
-  const auto server = co_await http::Server::start(env, http_options,
-                                                   std::bind_front(&access::s3::Gateway::handle, &gateway));
+  const auto server = co_await http::Server::start(
+      env, http_options, std::bind_front(&access::s3::Gateway::handle, &gateway), gateway.further_handler());
   runtime::Event stopping(env.executor());
   reactor.on_signal([&stopping](int) { stopping.set(); });
   log::info("s3", "serving",

@@ -15,11 +15,11 @@ using detail::Worker;
 class ServerImpl final : public Server {
  public:
   ServerImpl(runtime::Env& env, std::unique_ptr<runtime::Listener> listener, ServerOptions options,
-             Handler handler)
+             Handler handler, FurtherHandler further)
       : env_(env),
         listener_(std::move(listener)),
         options_(std::move(options)),
-        main_(env, options_, std::move(handler)),
+        main_(env, options_, std::move(handler), std::move(further)),
         scope_(env.executor()) {
     scope_.spawn(accept_loop());
   }
@@ -68,9 +68,14 @@ class ServerImpl final : public Server {
 }  // namespace
 
 Result<std::unique_ptr<Server>> Server::start(runtime::Env& env, ServerOptions options, Handler handler) {
+  return start(env, std::move(options), std::move(handler), nullptr);
+}
+
+Result<std::unique_ptr<Server>> Server::start(runtime::Env& env, ServerOptions options, Handler handler,
+                                              FurtherHandler further) {
   TRY_ASSIGN(std::unique_ptr<runtime::Listener> listener, env.network().listen(options.address));
-  return std::unique_ptr<Server>(
-      std::make_unique<ServerImpl>(env, std::move(listener), std::move(options), std::move(handler)));
+  return std::unique_ptr<Server>(std::make_unique<ServerImpl>(env, std::move(listener), std::move(options),
+                                                              std::move(handler), std::move(further)));
 }
 
 }  // namespace claudefs::http

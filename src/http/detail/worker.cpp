@@ -5,16 +5,17 @@ namespace claudefs::http::detail {
 using runtime::Task;
 using Workers = runtime::PerReactor<Worker>;
 
-Worker::Worker(runtime::Env& env, const ServerOptions& options, Handler handler)
+Worker::Worker(runtime::Env& env, const ServerOptions& options, Handler handler, FurtherHandler further)
     : env_(env), is_main_(true), options_(options), handler_(std::move(handler)) {
   if (!options.uses_all_reactors) return;
-  all_ = Workers::create(env, this, [limits = options.limits](runtime::Env& its, Workers all) {
-    return std::make_shared<Worker>(its, limits, std::move(all));
-  });
+  all_ = Workers::create(
+      env, this, [limits = options.limits, further = std::move(further)](runtime::Env& its, Workers all) {
+        return std::make_shared<Worker>(its, limits, further, std::move(all));
+      });
 }
 
-Worker::Worker(runtime::Env& env, Limits limits, Workers all)
-    : env_(env), is_main_(false), all_(std::move(all)) {
+Worker::Worker(runtime::Env& env, Limits limits, FurtherHandler further, Workers all)
+    : env_(env), is_main_(false), further_(std::move(further)), all_(std::move(all)) {
   options_.limits = limits;
   options_.on_read_error = [this](const std::string& peer, const Error& error) {
     all_.post(0, [peer, error](Worker& main) {
@@ -72,6 +73,8 @@ Task<Result<void>> Worker::serve(TicketPtr ticket, std::unique_ptr<runtime::Stre
 }
 
 Task<Response> Worker::ask_main(TicketPtr ticket, Request request) {
+  if (further_)
+    if (std::optional<Response> response = co_await further_(env_, request)) co_return std::move(*response);
   Open& open = open_.at(ticket);
   open.body = std::exchange(request.body, nullptr);
   auto handle = [ticket, request = std::move(request)](Worker& main) mutable {

@@ -1,4 +1,4 @@
-// Runs the connections of one reactor: sockets, TLS and framing. The handler and the streams of its responses
+// Runs the connections of one reactor: sockets, TLS and framing. The Handler and the streams of its responses
 // stay on the main reactor.
 #pragma once
 
@@ -22,8 +22,8 @@ using TicketPtr = std::shared_ptr<Ticket>;
 class Worker {
  public:
   // The main reactor's.
-  Worker(runtime::Env& env, const ServerOptions& options, Handler handler);
-  Worker(runtime::Env& env, Limits limits, runtime::PerReactor<Worker> all);
+  Worker(runtime::Env& env, const ServerOptions& options, Handler handler, FurtherHandler further);
+  Worker(runtime::Env& env, Limits limits, FurtherHandler further, runtime::PerReactor<Worker> all);
   Worker(const Worker&) = delete;
   ~Worker();
 
@@ -53,6 +53,7 @@ class Worker {
   const bool is_main_;
   ServerOptions options_;
   const Handler handler_;
+  const FurtherHandler further_;
   std::map<TicketPtr, Open> open_;
   std::map<TicketPtr, BodyStream> responses_;
   runtime::PerReactor<Worker> all_;

@@ -48,18 +48,17 @@ Result<void> check_bucket_name(std::string_view name) {
               "a bucket name is a host name of 3 to 63 characters from a-z 0-9 . - and not an IP address");
 }
 
-Catalog::Catalog(runtime::Env& env, client::FileSystem& files, std::string secret)
+Catalog::Catalog(runtime::Env& env, client::Reads files, std::string secret)
     : env_(env),
-      files_(files),
       secret_(std::move(secret)),
-      tree_(files, files.volume().root, {.umask = 077, .follow_symlinks = false}),
+      tree_(files, files.root(), {.umask = 077, .follow_symlinks = false}),
       releasing_(env.executor()) {}
 
 Task<Result<void>> Catalog::start() {
-  if ((co_await files_.get_attributes(tree_.root())).mode != 0700) {
+  if ((co_await files().get_attributes(tree_.root())).mode != 0700) {
     client::AttributeChange change;
     change.mode = 0700;
-    co_await files_.set_attributes(tree_.root(), std::move(change));
+    co_await files().set_attributes(tree_.root(), std::move(change));
   }
   co_await tree_.make_directories("buckets", Caller());
   co_await tree_.make_directories("keys", Caller());

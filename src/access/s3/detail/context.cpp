@@ -24,6 +24,11 @@ Result<void> check_private(const Inode& directory) {
 
 }  // namespace
 
+Task<Result<client::Reads>> Volumes::open_for_reading(std::string name, VolumeId id) {
+  client::FileSystem* const files = co_await open(std::move(name), id);
+  co_return client::Reads(*files);
+}
+
 FilePtr Context::hold(path::File file) {
   return {new path::File(std::move(file)), [this](const path::File* unused) {
             background.spawn(close_held_file(*unused));
@@ -31,9 +36,9 @@ FilePtr Context::hold(path::File file) {
           }};
 }
 
-void Context::note_cached(client::FileSystem& files, InodeId inode) {
-  if (!cached.insert(inode).second) return;
-  cached_order.emplace_back(&files, inode);
+void Context::note_cached(client::Reads files, InodeId inode) {
+  if (files.proxy() != nullptr || !cached.insert(inode).second) return;
+  cached_order.emplace_back(&files.files(), inode);
   if (cached.size() <= kMaxCachedInodes) return;
   const auto [owner, oldest] = cached_order.front();
   owner->forget(oldest);
@@ -45,13 +50,13 @@ OpenBucket OpenBucket::on_behalf_of(Caller author) const {
   const std::pair place(record.place.volume_id, tree.root());
   const path::TreeOptions options{.follow_symlinks = false};
   path::Tree& strict =
-      context.trees_without_links.try_emplace(place, files(), tree.root(), options).first->second;
+      context.trees_without_links.try_emplace(place, reads(), tree.root(), options).first->second;
   return {context, record, strict, std::move(author)};
 }
 
 Task<Result<void>> OpenBucket::check_access(Inode inode, meta::Access want) const {
   const bool is_opened = guest != Guest::none && inode.id == tree.root() && (want & meta::kMayWrite) == 0;
-  return path::check_access(files(), std::move(inode), is_opened ? Caller() : caller, want);
+  return path::check_access(reads(), std::move(inode), is_opened ? Caller() : caller, want);
 }
 
 Task<Result<bool>> OpenBucket::may(Inode inode, meta::Access want) const {
@@ -61,10 +66,10 @@ Task<Result<bool>> OpenBucket::may(Inode inode, meta::Access want) const {
 }
 
 Task<Result<std::optional<Inode>>> OpenBucket::lookup(InodeId directory, std::string name) const {
-  Result<Inode> found = co_await files().lookup(directory, std::move(name)).result();
+  Result<Inode> found = co_await reads().lookup(directory, std::move(name)).result();
   co_await ignoring(found, Errc::not_found, Errc::stale);
   if (!found) co_return std::nullopt;
-  context.note_cached(files(), found->id);
+  context.note_cached(reads(), found->id);
   co_return std::move(*found);
 }
 
@@ -106,20 +111,20 @@ Task<Result<Catalog::Lock>> OpenBucket::lock(std::string_view name) const {
   return context.catalog.lock(fmt::format("{}/{}", tree.root(), name));
 }
 
-Task<Result<Inode>> find_place(client::FileSystem& files, Place place) {
-  path::Tree volume(files, files.volume().root, {.follow_symlinks = false});
+Task<Result<Inode>> find_place(client::Reads files, Place place) {
+  path::Tree volume(files, files.root(), {.follow_symlinks = false});
   Result<Inode> found = co_await volume.stat(place.directory + "/", Caller()).result();
   if (failed_with(found, Errc::not_found, Errc::stale, Errc::not_directory, Errc::symlink_loop))
     co_return refuse(404, "NoSuchBucket", fmt::format("the directory {} does not exist", place.to_string()));
   co_return found;
 }
 
-DirectoryIdentity identity_of(client::FileSystem& files, const Inode& directory) {
+DirectoryIdentity identity_of(client::Reads files, const Inode& directory) {
   const std::optional<client::SnapshotInode> original = files.snapshot_inode(directory.id);
   return {original ? original->inode : directory.id, directory.born};
 }
 
-Task<Result<Inode>> find_bucket_directory(client::FileSystem& files, const Bucket& bucket) {
+Task<Result<Inode>> find_bucket_directory(client::Reads files, const Bucket& bucket) {
   Inode found = co_await find_place(files, bucket.place);
   if (bucket.is_bound() && bucket.directory && *bucket.directory != identity_of(files, found))
     co_return refuse(
@@ -162,11 +167,11 @@ Task<Result<OpenBucket>> open_bucket(Context& context, std::string name, const A
   std::optional<Bucket> record = co_await context.catalog.find_bucket(std::move(name));
   if (!record) co_return no_such_bucket();
   const Place& place = record->place;
-  const Result<client::FileSystem*> opened =
-      co_await context.volumes.open(place.volume, place.volume_id).result();
+  const Result<client::Reads> opened =
+      co_await context.volumes.open_for_reading(place.volume, place.volume_id).result();
   if (failed_with(opened, Errc::not_found))
     co_return refuse(404, "NoSuchBucket", "the bucket's volume has been deleted");
-  client::FileSystem& files = *co_await opened;
+  const client::Reads files = co_await opened;
   const InodeId root = (co_await find_bucket_directory(files, *record)).id;
   path::Tree& tree = context.trees.try_emplace({place.volume_id, root}, files, root).first->second;
   co_return OpenBucket{context, std::move(*record), tree, key.caller};

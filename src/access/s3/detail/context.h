@@ -1,4 +1,4 @@
-// What the requests of one gateway share, and a bucket as one request sees it.
+// What the requests on one reactor share, and a bucket as one request sees it.
 #pragma once
 
 #include <deque>
@@ -27,7 +27,7 @@ struct Context {
   // The file is closed in the background when the last copy goes. Call sync() to learn of failed writes.
   FilePtr hold(path::File file);
   // The client caches an inode, and holds its lease, until it is told to forget it. This does so eventually.
-  void note_cached(client::FileSystem& files, InodeId inode);
+  void note_cached(client::Reads files, InodeId inode);
 
   runtime::Env& env;
   Catalog& catalog;
@@ -59,8 +59,9 @@ struct OpenBucket {
   }
   // Follows no symbolic links, with which others could lead it out of the keys that `author` has selected.
   OpenBucket on_behalf_of(Caller author) const;
-  client::FileSystem& files() const { return tree.files(); }
-  Task<Result<Inode>> root() const { return files().get_attributes(tree.root()); }
+  client::FileSystem& files() const { return tree.files(); }  // only on the main reactor
+  client::Reads reads() const { return tree.reads(); }
+  Task<Result<Inode>> root() const { return reads().get_attributes(tree.root()); }
   Task<Result<void>> check_access(Inode inode, meta::Access want) const;
   Task<Result<bool>> may(Inode inode, meta::Access want) const;
   // Without a permission check. Empty: there is no such entry.
@@ -78,8 +79,8 @@ struct OpenBucket {
 inline constexpr std::string_view kReservedPrefix = ".claudefs-";
 
 // Follows no symbolic links, or whoever may write a parent could redirect the bucket. Errors: NoSuchBucket.
-Task<Result<Inode>> find_place(client::FileSystem& files, Place place);
-DirectoryIdentity identity_of(client::FileSystem& files, const Inode& directory);
+Task<Result<Inode>> find_place(client::Reads files, Place place);
+DirectoryIdentity identity_of(client::Reads files, const Inode& directory);
 // Errors: NoSuchBucket, AccessDenied (the key is for other buckets).
 Task<Result<OpenBucket>> open_bucket(Context& context, std::string name, const AccessKey& key);
 Result<void> check_key_allows(const AccessKey& key, const std::string& bucket);

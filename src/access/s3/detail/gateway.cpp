@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "access/s3/detail/further_volumes.h"
 #include "access/s3/detail/housekeeping.h"
 #include "access/s3/detail/routes.h"
 #include "access/s3/detail/text.h"
 #include "admin/histogram.h"
 #include "base/log.h"
+#include "runtime/batched_posts.h"
 
 namespace claudefs::access::s3 {
 namespace {
@@ -26,6 +28,7 @@ struct Exchange {
   runtime::Instant began;
   runtime::Event answered;
   std::optional<http::Response> response;
+  bool needs_main = false;  // then the response is not sent
 };
 using ExchangePtr = std::shared_ptr<Exchange>;
 
@@ -131,7 +134,7 @@ Task<Result<Buffer>> next_recorded_block(Context* context, const client::FileSys
 void record_load(const Exchange& exchange, http::Response& response) {
   const Call& call = exchange.call;
   if (!call.bucket) return;
-  const client::FileSystem* const files = &call.bucket->files();
+  const client::FileSystem* const files = call.bucket->reads().identity();
   client::OperationSample sample{class_of(*exchange.route, call.request.is_head), call.bucket->caller.uid, 0,
                                  call.context.env.now() - exchange.began};
   if (response.status < 300 && sample.operation == client::OperationClass::write) {
@@ -149,17 +152,87 @@ void record_load(const Exchange& exchange, http::Response& response) {
   call.context.volumes.record(*files, sample);
 }
 
+// Only these reach nothing of a FileSystem but its Reads, or else fail with kNeedsMain.
+bool suits_further_reactor(const http::Request& request, const std::vector<std::string>& domains) {
+  const std::string_view length = request.header("content-length");
+  if (request.method != "GET" || (!length.empty() && length != "0") ||
+      request.headers.contains("transfer-encoding") || request.query.contains("versionId"))
+    return false;
+  const Result<const Route*> route = find_route(request, address_of(request, domains));
+  return route && (*route)->run == get_object;
+}
+
+// From three reactors there is one on each. The main reactor's has the metrics.
 class GatewayImpl final : public Gateway {
+  using All = runtime::PerReactor<GatewayImpl>;
+
+  struct FurtherParts {
+    FurtherParts(runtime::Env& env, std::shared_ptr<client::Proxy> proxy, std::string secret, const All& all)
+        : catalog_proxy(std::move(proxy)),
+          catalog(env, client::Reads(*catalog_proxy), std::move(secret)),
+          volumes(
+              env,
+              [&env, all](std::string name, VolumeId id) {
+                return all.call<client::ProxySource>(
+                    env, 0, [name, id](GatewayImpl& main) { return main.proxies_of(name, id); });
+              },
+              [this](const client::FileSystem* files, const client::OperationSample& sample) {
+                books.add([files, sample](GatewayImpl& main) {
+                  main.context_.sent_bytes += sample.bytes;
+                  main.context_.volumes.record(*files, sample);
+                });
+              }),
+          books(env, all) {}
+    const std::shared_ptr<client::Proxy> catalog_proxy;
+    Catalog catalog;
+    FurtherVolumes volumes;
+    runtime::BatchedPosts<GatewayImpl> books;
+  };
+
  public:
   GatewayImpl(runtime::Env& env, Catalog& catalog, Volumes& volumes, GatewayOptions options)
-      : context_(env, catalog, volumes), domains_(std::move(options.domains)), stopping_(env.executor()) {
+      : context_(env, catalog, volumes),
+        domains_(std::move(options.domains)),
+        stopping_(env.executor()),
+        hosts_(env) {
     for (std::string& domain : domains_) domain = lower_case(domain);
     context_.blocks_public_access = options.blocks_public_access;
     context_.background.spawn(run_housekeeping(context_, options.upload_expiry, stopping_));
+    if (runtime::reactors_of(env).count() < 3) return;
+    const auto make = [source = hosts_.source_of(catalog.files()), secret = catalog.secret(),
+                       domains = domains_](runtime::Env& its,
+                                           const All& all) -> std::shared_ptr<GatewayImpl> {
+      std::shared_ptr<client::Proxy> proxy = source.here(its);
+      if (proxy == nullptr) return nullptr;
+      return std::make_shared<GatewayImpl>(
+          its, std::make_unique<FurtherParts>(its, std::move(proxy), secret, all), domains);
+    };
+    all_ = All::create(env, this, make);
+  }
+
+  GatewayImpl(runtime::Env& env, std::unique_ptr<FurtherParts> parts, std::vector<std::string> domains)
+      : further_(std::move(parts)),
+        context_(env, further_->catalog, further_->volumes),
+        domains_(std::move(domains)),
+        stopping_(env.executor()),
+        hosts_(env) {}
+
+  ~GatewayImpl() override {
+    if (all_) all_.close();
   }
 
   Task<http::Response> handle(http::Request request) override {
-    const auto exchange = std::make_shared<Exchange>(context_, std::move(request));
+    return respond(std::make_shared<Exchange>(context_, std::move(request)));
+  }
+
+  http::FurtherHandler further_handler() const override {
+    if (!all_) return nullptr;
+    return [all = all_](runtime::Env& env, const http::Request& request) {
+      return try_handle(all.here(env), request);
+    };
+  }
+
+  Task<http::Response> respond(ExchangePtr exchange) {
     exchange->id = fmt::format("{:016X}", context_.env.random().next());
     const Result<void> accepted = co_await accept(*exchange);
     if (!accepted) conclude(*exchange, fail(accepted.error()));
@@ -203,14 +276,49 @@ class GatewayImpl final : public Gateway {
             "Keys and buckets to which lifecycle rules could not be applied.", context_.expiry_failures);
     counter("claudefs_s3_sorted_names_total", "Directory entries read and sorted for listings.",
             context_.names.entries_read());
+    counter("claudefs_s3_loan_uses_total", "File operations that further reactors answered from loans.",
+            hosts_.stats().loan_uses);
+    counter("claudefs_s3_main_calls_total", "File operations that further reactors passed to the main one.",
+            hosts_.stats().main_calls);
   }
 
   Task<void> stop() override {
     stopping_.set();
-    return context_.background.join();
+    co_await context_.background.join();
+    if (!all_) co_return;
+    for (const unsigned index : all_.further())
+      (void)co_await all_.call<void>(context_.env, index, join_further);
+    all_.close();
+    co_await hosts_.stop();
   }
 
  private:
+  static Task<Result<void>> join_further(GatewayImpl& further) {
+    co_await further.stop();
+    co_return Result<void>();
+  }
+
+  static Task<std::optional<http::Response>> try_handle(std::shared_ptr<GatewayImpl> further,
+                                                        const http::Request& request) {
+    if (further == nullptr || !suits_further_reactor(request, further->domains_)) co_return std::nullopt;
+    const auto exchange = std::make_shared<Exchange>(further->context_, request);
+    http::Response response = co_await further->respond(exchange);
+    if (exchange->needs_main) co_return std::nullopt;
+    co_return response;
+  }
+
+  Task<Result<client::ProxySource>> proxies_of(std::string name, VolumeId id) {
+    client::FileSystem* const files = co_await context_.volumes.open(std::move(name), id);
+    co_return hosts_.source_of(*files);
+  }
+
+  void count(const char* operation, unsigned status, runtime::Duration latency) {
+    if (further_)
+      return further_->books.add([=](GatewayImpl& main) { main.count(operation, status, latency); });
+    ++requests_[{operation, status}];
+    latencies_[operation].record(latency);
+  }
+
   Task<Result<void>> accept(Exchange& exchange) {
     Call& call = exchange.call;
     const Address address = address_of(call.request, domains_);
@@ -261,6 +369,11 @@ class GatewayImpl final : public Gateway {
   void conclude(Exchange& exchange, Result<http::Response> outcome) {
     const Call& call = exchange.call;
     const char* operation = exchange.route != nullptr ? exchange.route->name : "Other";
+    exchange.needs_main = further_ && failed_with(outcome, client::kNeedsMain);
+    if (exchange.needs_main) {
+      exchange.response.emplace();
+      return exchange.answered.set();
+    }
     Fault fault;
     if (!outcome) {
       fault = fault_of(outcome.error());
@@ -269,19 +382,21 @@ class GatewayImpl final : public Gateway {
       outcome = xml.add("RequestId", exchange.id).finish(fault.status);
     }
     const unsigned status = outcome->status;
-    ++requests_[{operation, status}];
-    latencies_[operation].record(context_.env.now() - exchange.began);
+    count(operation, status, context_.env.now() - exchange.began);
     record_load(exchange, *outcome);
     log_request(exchange, operation, status, fault.message);
     exchange.response = std::move(*outcome);
     exchange.answered.set();
   }
 
+  const std::unique_ptr<FurtherParts> further_;  // null on the main reactor
   Context context_;
   std::vector<std::string> domains_;
   runtime::Event stopping_;
   std::map<std::pair<std::string, unsigned>, u64> requests_;
   std::map<std::string, admin::Histogram> latencies_;
+  client::ProxyHosts hosts_;  // these two: on the main reactor
+  All all_;
 };
 
 }  // namespace

@@ -53,7 +53,7 @@ Task<Result<Catalog::Lock>> Catalog::lock(std::string name) {
   held->file = co_await open_lock_file(hash % kLockFiles);
   const client::Lock range{.owner = ++lock_owners_, .exclusive = true, .start = hash >> 2, .end = hash >> 2};
   LockDeadline wait(env_);
-  if (co_await files_.wait_for_lock(held->file->handle(), range, wait) != client::LockOutcome::held)
+  if (co_await files().wait_for_lock(held->file->handle(), range, wait) != client::LockOutcome::held)
     co_return fail(Errc::busy, "another gateway is changing the same object; try again");
   co_return Lock(held);
 }

@@ -29,7 +29,7 @@ Task<Result<std::optional<Inode>>> follow_link(const OpenBucket& bucket, std::st
   co_await ignoring(target, Errc::not_found, Errc::not_directory, Errc::cross_device, Errc::symlink_loop,
                     Errc::name_too_long);
   if (!target) co_return std::nullopt;
-  bucket.context.note_cached(bucket.files(), target->id);
+  bucket.context.note_cached(bucket.reads(), target->id);
   co_return std::move(*target);
 }
 
@@ -101,7 +101,7 @@ std::string synthetic_etag(const Inode& inode) {
   return to_hex(digest_of(Algorithm::md5, identity)) + "-1";
 }
 
-Object object_of(client::FileSystem& files, Inode inode, Buffer stored) {
+Object object_of(client::Reads files, Inode inode, Buffer stored) {
   Object object{.inode = std::move(inode), .stored = std::move(stored)};
   if (!object.stored.empty())
     object.record = wire::decode<ObjectRecord>(object.stored).value_or(ObjectRecord());
@@ -121,7 +121,7 @@ Object object_of(client::FileSystem& files, Inode inode, Buffer stored) {
   return object;
 }
 
-Task<Result<Object>> load_object(client::FileSystem& files, Inode inode) {
+Task<Result<Object>> load_object(client::Reads files, Inode inode) {
   const Result<Buffer> stored = co_await files.get_xattr(inode.id, kRecordXattr).result();
   co_await ignoring(stored, Errc::no_data);
   co_return object_of(files, std::move(inode), stored.value_or(Buffer()));
@@ -140,21 +140,20 @@ Task<Result<void>> replace_record(client::FileSystem& files, Object object, Obje
 
 Task<Result<std::optional<Object>>> current_object(const OpenBucket& bucket, const Location& at) {
   if (at.name.empty() && at.has_parents()) {
-    Object directory = co_await load_object(bucket.files(), at.directories.back());
+    Object directory = co_await load_object(bucket.reads(), at.directories.back());
     if (directory.is_listed()) co_return directory;
   }
   std::optional<Inode> file = at.entry;
   if (file && file->type == FileType::symlink) file = co_await follow_link(bucket, at.key);
   if (!file || file->type != FileType::regular) co_return std::nullopt;
-  Object object = co_await load_object(bucket.files(), std::move(*file));
+  Object object = co_await load_object(bucket.reads(), std::move(*file));
   if (!at.has_file()) object.record.version.clear();  // that of the link's target
   co_return object;
 }
 
 Task<Result<FilePtr>> open_content(const OpenBucket& bucket, const Object& object) {
-  co_await bucket.files().audit_open(object.inode.id, bucket.caller, false);
-  client::Opened opened = co_await bucket.files().open_unaudited(object.inode.id, client::OpenFlags());
-  FilePtr file = bucket.context.hold({bucket.files(), std::move(opened), O_RDONLY, Caller(), false});
+  client::Opened opened = co_await bucket.reads().open_for(object.inode.id, bucket.caller);
+  FilePtr file = bucket.context.hold({bucket.reads(), std::move(opened), O_RDONLY, Caller(), false});
   if (file->inode().data_version != object.inode.data_version)
     co_return fail(Errc::stale, "the file is being written through a mount; try again");
   co_return file;

@@ -46,8 +46,8 @@ Task<Result<Location>> locate(const OpenBucket& bucket, std::string key, const L
 
 // An ETag that does not come from the content. Its dash tells clients that it is no MD5.
 std::string synthetic_etag(const Inode& inode);
-Object object_of(client::FileSystem& files, Inode inode, Buffer stored);  // `stored` may be empty
-Task<Result<Object>> load_object(client::FileSystem& files, Inode inode);
+Object object_of(client::Reads files, Inode inode, Buffer stored);  // `stored` may be empty
+Task<Result<Object>> load_object(client::Reads files, Inode inode);
 Task<Result<void>> store_record(client::FileSystem& files, InodeId inode, ObjectRecord record,
                                 meta::XattrMode mode = meta::XattrMode::set);
 // Errors: busy, if the record has changed since `object` was loaded.

@@ -13,6 +13,7 @@ Task<Result<std::optional<Object>>> find_version(const OpenBucket& bucket, std::
   std::optional<Object> current = co_await current_object(bucket, at);
   if (current && (version.empty() || version == current->version())) co_return current;
   if (bucket.record.versioning == Versioning::off) co_return std::nullopt;
+  if (bucket.reads().proxy() != nullptr) co_return client::needs_main();
   const History history = co_await History::load(bucket, at, std::move(current));
   std::optional<ArchivedVersion> found = history.find(version);
   if (version.empty() && !history.versions().empty() && history.versions().front().is_delete_marker)
@@ -119,7 +120,10 @@ Reply get_object(Call& call) {
       co_await find_readable(*call.bucket, call.key, call.parameter("versionId"), call.headers);
   call.add_object_headers(object);
   http::Response response{.headers = object_headers(call, object)};
-  co_await add_lock_headers(call.bucket->files(), object.inode, response.headers);
+  if (meta::is_retained(object.inode)) {
+    if (call.bucket->reads().proxy() != nullptr) co_return client::needs_main();
+    co_await add_lock_headers(call.bucket->files(), object.inode, response.headers);
+  }
   if (!co_await check_read_conditions(call.request, "", object)) {
     response.status = 304;
     co_return response;
