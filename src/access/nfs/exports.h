@@ -1,6 +1,7 @@
 // What is exported, as a gateway sees it, and which clients may use it.
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,6 +13,7 @@
 #include "client/operation_sample.h"
 #include "meta/exports.h"
 #include "meta/gateways.h"
+#include "runtime/thread_lock.h"
 
 namespace claudefs::access::nfs {
 
@@ -73,6 +75,16 @@ class Exports {
   const std::vector<SharePtr>& all() const { return shares_; }
   u64 version() const { return version_; }  // grows when they change
 
+  // The outcome of the last refresh, for the copies on further reactors. These call follow() before each use.
+  struct Published {
+    runtime::ThreadLock lock;
+    std::atomic<u64> turn = 0;
+    std::vector<SharePtr> shares;
+    bool complete = false;
+  };
+  const std::shared_ptr<Published>& published() const { return published_; }
+  void follow(Published& main);
+
  private:
   runtime::Task<Result<SharePtr>> find_root(meta::Export rule, meta::Securities security,
                                             meta::ExportOptions options);
@@ -84,6 +96,7 @@ class Exports {
   u64 shown_ = 0;                               // the one that shares_ are from
   bool complete_ = false;                       // false: there may be more than shares_
   std::map<std::string, std::string> missing_;  // by path: why it was left out last time
+  std::shared_ptr<Published> published_ = std::make_shared<Published>();
 };
 
 }  // namespace claudefs::access::nfs

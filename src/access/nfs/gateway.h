@@ -21,6 +21,7 @@ struct GatewayStats {
   u64 delegations = 0;  // held now
   u64 delegations_recalled = 0;
   u64 reclaims_refused = 0;
+  u64 loan_uses = 0, main_calls = 0;  // as in client::ProxyStats
 };
 
 class Gateway {

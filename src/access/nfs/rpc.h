@@ -1,13 +1,15 @@
 // ONC RPC version 2 (RFC 5531) over TCP: what a program gets, and what it answers.
 #pragma once
 
+#include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "access/nfs/xdr.h"
 #include "meta/exports.h"
-#include "runtime/executor.h"
+#include "runtime/env.h"
 #include "runtime/task.h"
 
 namespace claudefs::access::nfs {
@@ -82,5 +84,9 @@ class Program {
   virtual u32 version() const = 0;
   virtual runtime::Task<Answer> answer(Call call) = 0;
 };
+
+// Runs on the further reactor that has the call's connection, and is copied to each. If it returns no task,
+// the main reactor's programs get the call.
+using FurtherProgram = std::function<std::optional<runtime::Task<Answer>>(runtime::Env&, Call)>;
 
 }  // namespace claudefs::access::nfs

@@ -36,6 +36,7 @@ struct RpcServerOptions {
   runtime::Duration answer_within = std::chrono::minutes(1);  // then its connection is ended
   const runtime::Kerberos* kerberos = nullptr;                // for clients that use it; outlives the server
   ConnectionWatch* watch = nullptr;                           // outlives the server
+  FurtherProgram further = nullptr;  // gets no calls with Kerberos; its calls are not in the stats
 };
 struct RpcServerStats {
   u64 calls = 0;

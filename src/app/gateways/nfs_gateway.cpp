@@ -165,6 +165,10 @@ void collect(const access::nfs::GatewayStats& stats, admin::MetricSet& set) {
           stats.delegations_recalled);
   counter("claudefs_nfs_reclaims_refused_total", "Locks and share reservations lost before a reclaim.",
           stats.reclaims_refused);
+  counter("claudefs_nfs_loan_uses_total", "File operations that further reactors answered from loans.",
+          stats.loan_uses);
+  counter("claudefs_nfs_main_calls_total", "File operations that further reactors passed to the main one.",
+          stats.main_calls);
 }
 
 Result<net::Credentials> issue_for_page(const NfsOptions& options) {

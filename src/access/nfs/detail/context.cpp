@@ -14,8 +14,11 @@ Task<Result<Target>> Context::find(Buffer handle, const Call& call) const {
   if (!out.share->takes(call.who.by) && !CFS_MUTANT(nfs_weak_call_gets_in))
     co_return fail(Errc::access_denied, "the export needs other security");
   co_await check_port(*out.share, call);
+  if (proxy_of && read->in_snapshot) co_return client::needs_main();
+  if (proxy_of) out.proxy = co_await proxy_of(out.share->files);
   const InodeId inode = read->in_snapshot ? out.files().id_in_snapshot(*read->in_snapshot) : read->inode;
-  out.inode = co_await out.files().get_attributes(inode);
+  out.inode = co_await out.reads().get_attributes(inode);
+  if (proxy_of && out.inode.nlink == 0) co_return client::needs_main();
   // A file that was removed can be used while it is open.
   const bool is_removed = out.inode.nlink == 0 && !open.has(out.files(), inode);
   if (generation_of(out.inode) != read->generation || is_removed)
@@ -49,6 +52,7 @@ Task<Result<bool>> Context::shares_allow(const Target& target, u8 access) const 
 }
 
 Task<Result<void>> Context::check_shares(const Target& target, const Call& call, u8 access) const {
+  if (target.proxy != nullptr && meta::may_deny(target.inode, access)) co_return client::needs_main();
   if (!meta::may_deny(target.inode, access) ||
       nlm_shares.contains({&target.files(), target.inode.id, call.peer}))
     co_return Result<void>();
@@ -71,7 +75,9 @@ Task<Result<void>> Context::check(const Target& target, meta::Access want) const
   std::optional<std::string> list;
   if ((target.inode.flags & meta::kHasAccessAcl) != 0) {
     const Result<Buffer> stored =
-        co_await target.files().get_xattr(target.inode.id, std::string(meta::kAccessAcl)).result();
+        co_await target.reads().get_xattr(target.inode.id, std::string(meta::kAccessAcl)).result();
+    // With an ACL the group bits are its mask, so the mode alone could allow too much.
+    if (!stored && stored.error().code != Errc::no_data) co_return fail(stored.error());
     if (stored) list = std::string(stored->text());
   }
   if (meta::allows(target.inode, list, target.caller, want)) co_return Result<void>();

@@ -10,6 +10,7 @@
 #include "access/nfs/exports.h"
 #include "access/nfs/rpc.h"
 #include "base/mutant.h"
+#include "client/reads.h"
 #include "meta/nfs_locks.h"
 
 namespace claudefs::access::nfs::detail {
@@ -21,7 +22,9 @@ struct Target {
   SharePtr share;
   client::Inode inode;
   client::Caller caller;
-  client::FileSystem& files() const { return *share->files; }
+  client::Proxy* proxy = nullptr;  // on a further reactor, which may use only reads()
+  client::Reads reads() const { return proxy != nullptr ? client::Reads(*proxy) : *share->files; }
+  client::FileSystem& files() const { return reads().files(); }
   bool is_top() const { return inode.id == share->root.id; }
 };
 
@@ -50,6 +53,7 @@ struct Context {
   // NFSv3 I/O names no owner, so machines with an NLM share reservation on a file are exempt from the check.
   std::multiset<std::tuple<const client::FileSystem*, InodeId, std::string>> nlm_shares;
   u64 reclaims_refused = 0;
+  std::function<Task<Result<client::Proxy*>>(client::FileSystem*)> proxy_of;  // only on a further reactor
 
   DirectoryChange change_of(const Target& directory) {
     return {directory_changes, directory.files(), directory.inode.id};
@@ -70,8 +74,8 @@ struct Context {
   // Whether access is denied only because the client must say better who calls.
   bool is_too_weak(const Buffer& handle, const Call& call) const;
   Buffer handle_of(const Share& share, const client::Inode& inode) const {
-    return handles.make(
-        {share.volume, share.root.id, inode.id, generation_of(inode), share.files->snapshot_inode(inode.id)});
+    return handles.make({share.volume, share.root.id, inode.id, generation_of(inode),
+                         client::Reads(*share.files).snapshot_inode(inode.id)});
   }
   // The client library answers many questions without asking a shard, which would judge the caller.
   Task<Result<void>> check(const Target& target, meta::Access want) const;

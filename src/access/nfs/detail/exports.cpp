@@ -96,7 +96,19 @@ Task<Result<void>> Exports::refresh() {
   shares_ = std::move(now);
   missing_ = std::move(missing);
   complete_ = complete;
+  const std::lock_guard lock(published_->lock);
+  published_->shares = shares_;
+  published_->complete = complete_;
+  published_->turn = shown_;
   co_return Result<void>();
+}
+
+void Exports::follow(Published& main) {
+  if (main.turn == shown_) return;
+  const std::lock_guard lock(main.lock);
+  shares_ = main.shares;
+  complete_ = main.complete;
+  shown_ = main.turn;
 }
 
 Task<Result<SharePtr>> Exports::find_root(meta::Export rule, meta::Securities security,

@@ -8,6 +8,7 @@
 #include "access/nfs/detail/port_program.h"
 #include "access/nfs/nlm/program.h"
 #include "access/nfs/v3/acl_program.h"
+#include "access/nfs/v3/further_reactors.h"
 #include "access/nfs/v3/program.h"
 #include "access/nfs/v4/program.h"
 #include "base/log.h"
@@ -32,8 +33,10 @@ class GatewayImpl final : public Gateway {
         locks_(context_, nfs4_.opens()),
         status_monitor_(locks_.locks()),
         heard_nfs3_(nfs3_, locks_.locks()),
+        further_(context_, std::string(secret), nfs3_,
+                 [this](const std::string& client) { locks_.locks().hear(client); }),
         server_(env, {&mount_, &heard_nfs3_, &acl3_, &nfs4_, &locks_, &status_monitor_},
-                {.kerberos = &kerberos, .watch = &context_.addresses}),
+                {.kerberos = &kerberos, .watch = &context_.addresses, .further = further_.program()}),
         stopping_(env.executor()),
         scope_(env.executor()) {
     scope_.spawn(look_after());
@@ -74,6 +77,7 @@ class GatewayImpl final : public Gateway {
     stopping_.set();
     co_await nfs4_.take_delegations_back();
     co_await server_.stop();
+    co_await further_.stop();
     if (port_server_ != nullptr) co_await port_server_->stop();
     co_await scope_.join();
     co_await context_.addresses.stop();
@@ -87,7 +91,9 @@ class GatewayImpl final : public Gateway {
   GatewayStats stats() const override {
     const v4::Server& server = nfs4_.server();
     const detail::OpenFiles& open = context_.open;
-    return {.rpc = server_.stats(),
+    RpcServerStats rpc = server_.stats();
+    rpc.calls += further_.calls();
+    return {.rpc = rpc,
             .exports = context_.exports.all().size(),
             .open_files = open.size(),
             .read_bytes = open.traffic.read,
@@ -97,7 +103,9 @@ class GatewayImpl final : public Gateway {
             .layout_errors = server.layout_errors,
             .delegations = server.clients.delegations().size(),
             .delegations_recalled = server.delegations_recalled,
-            .reclaims_refused = context_.reclaims_refused};
+            .reclaims_refused = context_.reclaims_refused,
+            .loan_uses = further_.stats().loan_uses,
+            .main_calls = further_.stats().main_calls};
   }
 
  private:
@@ -138,6 +146,7 @@ class GatewayImpl final : public Gateway {
   nlm::LockManager locks_;
   nlm::StatusMonitor status_monitor_;
   nlm::Heard heard_nfs3_;
+  v3::FurtherReactors further_;
   RpcServer server_;
   std::list<detail::PortProgram> ports_;
   std::unique_ptr<RpcServer> port_server_;

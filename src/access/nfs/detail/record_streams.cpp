@@ -34,11 +34,20 @@ class Deadline final : public runtime::TimerNode {
 }  // namespace
 
 struct RecordStreams::Open {
-  Open(runtime::Executor& executor, std::unique_ptr<runtime::Stream> accepted, std::size_t record_most)
-      : stream(std::move(accepted)), records(*stream, record_most), sending(executor) {}
+  Open(runtime::Executor& executor, std::unique_ptr<runtime::Stream> accepted, const Limits& limits)
+      : stream(std::move(accepted)),
+        records(*stream, limits.record_most),
+        sending(executor),
+        calls(executor, limits.calls_at_once),
+        sent(executor) {}
   std::unique_ptr<runtime::Stream> stream;
   RecordReader records;
   runtime::Mutex sending;
+  bool is_closed = false;
+  Intercept intercept;
+  runtime::Semaphore calls;
+  std::size_t waiting = 0;  // bytes of its replies that are not sent yet
+  runtime::Condition sent;
 };
 
 RecordStreams::RecordStreams(runtime::Env& env, Limits limits) : env_(env), limits_(limits) {
@@ -52,10 +61,13 @@ RecordStreams::~RecordStreams() {
   if (all_) all_.close();
 }
 
-auto RecordStreams::add(std::unique_ptr<runtime::Stream> stream) -> Task<Id> {
+auto RecordStreams::add(std::unique_ptr<runtime::Stream> stream, Intercept intercept) -> Task<Id> {
   const Id id{all_.move_in_turn(*stream), ++last_number_};
   const auto moved = std::make_shared<std::unique_ptr<runtime::Stream>>(std::move(stream));
-  const auto add = [id, moved](RecordStreams& its) { return its.add_here(id.number, std::move(*moved)); };
+  if (id.reactor == 0) intercept = nullptr;
+  const auto add = [id, moved, intercept](RecordStreams& its) {
+    return its.add_here(id.number, std::move(*moved), intercept);
+  };
   (void)co_await (id.reactor == 0 ? add(*this) : all_.call<void>(env_, id.reactor, add));
   co_return id;
 }
@@ -78,15 +90,23 @@ void RecordStreams::close(Id id) {
   all_.post(id.reactor, [id](RecordStreams& its) { its.close_here(id.number); });
 }
 
+Task<Result<void>> RecordStreams::remove(Id id) {
+  if (id.reactor == 0) return remove_here(id.number);
+  return all_.call<void>(env_, id.reactor, [id](RecordStreams& its) { return its.remove_here(id.number); });
+}
+
 auto RecordStreams::find(u64 number) const -> Result<std::shared_ptr<Open>> {
   owner_.check();
   const auto found = open_.find(number);
-  if (found == open_.end()) return fail(Errc::connection_lost, "the connection is closed");
+  if (found == open_.end() || found->second->is_closed)
+    return fail(Errc::connection_lost, "the connection is closed");
   return found->second;
 }
 
-Task<Result<void>> RecordStreams::add_here(u64 number, std::unique_ptr<runtime::Stream> stream) {
-  open_[number] = std::make_shared<Open>(env_.executor(), std::move(stream), limits_.record_most);
+Task<Result<void>> RecordStreams::add_here(u64 number, std::unique_ptr<runtime::Stream> stream,
+                                           Intercept intercept) {
+  open_[number] = std::make_shared<Open>(env_.executor(), std::move(stream), limits_);
+  open_[number]->intercept = std::move(intercept);
   co_return Result<void>();
 }
 
@@ -96,9 +116,29 @@ Task<Result<std::vector<Buffer>>> RecordStreams::read_here(u64 number) {
   do {
     Buffer record = co_await open->records.next();
     if (record.empty()) break;
-    records.push_back(std::move(record));
-  } while (open->records.has_next());
+    auto reply = open->intercept ? open->intercept(env_, record) : std::nullopt;
+    if (!reply) {
+      records.push_back(std::move(record));
+      continue;
+    }
+    runtime::Semaphore::Permit permit = co_await open->calls.acquire();
+    while (open->waiting > limits_.answers_most) co_await open->sent.wait();
+    if (open->is_closed) break;
+    replies_.spawn(reply_here(open, number, std::move(*reply), std::move(permit)));
+  } while (records.empty() || open->records.has_next());
   co_return records;
+}
+
+Task<void> RecordStreams::reply_here(std::shared_ptr<Open> open, u64 number, Task<std::vector<Buffer>> reply,
+                                     runtime::Semaphore::Permit permit) {
+  const runtime::Semaphore::Permit held = std::move(permit);  // a parameter might outlive `open`
+  std::vector<Buffer> record = co_await std::move(reply);
+  std::size_t size = 0;
+  for (const Buffer& piece : record) size += piece.size();
+  open->waiting += size;
+  (void)co_await send_here(number, std::move(record));
+  open->waiting -= size;
+  open->sent.notify_all();
 }
 
 Task<Result<void>> RecordStreams::send_here(u64 number, std::vector<Buffer> record) {
@@ -111,7 +151,17 @@ Task<Result<void>> RecordStreams::send_here(u64 number, std::vector<Buffer> reco
 }
 
 void RecordStreams::close_here(u64 number) {
-  if (const auto open = open_.extract(number)) open.mapped()->stream->close();
+  const Result<std::shared_ptr<Open>> open = find(number);
+  if (!open) return;
+  (*open)->is_closed = true;
+  (*open)->stream->close();
+}
+
+Task<Result<void>> RecordStreams::remove_here(u64 number) {
+  const std::shared_ptr<Open> open = open_.at(number);
+  (void)co_await open->calls.acquire(limits_.calls_at_once);
+  open_.erase(number);
+  co_return Result<void>();
 }
 
 }  // namespace claudefs::access::nfs::detail

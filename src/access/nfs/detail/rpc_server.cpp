@@ -40,12 +40,47 @@ bool has_reserved_port(const std::string& address) {
   return std::from_chars(text.data(), text.data() + text.size(), port).ec == std::errc() && port < 1024;
 }
 
+void set_origin(Call& call, const Call& origin) {
+  call.peer = origin.peer;
+  call.at = origin.at;
+  call.reserved_port = origin.reserved_port;
+}
+
+Call origin_of(const std::string& client, const std::string& at) {
+  Call origin;
+  origin.peer = split_address(client).host;
+  origin.at = at;
+  origin.reserved_port = has_reserved_port(client);
+  return origin;
+}
+
+Task<std::vector<Buffer>> record_of_answer(u32 id, Task<Answer> answering) {
+  Answer answer = co_await std::move(answering);
+  co_return detail::as_record(detail::reply_to(id, std::move(answer)));
+}
+
+detail::RecordStreams::Intercept intercept_for(FurtherProgram program, Call origin) {
+  if (!program) return nullptr;
+  return [program = std::move(program), origin = std::move(origin)](
+             runtime::Env& env, const Buffer& record) -> std::optional<Task<std::vector<Buffer>>> {
+    auto message = detail::read_call(record);
+    Call* const call = std::get_if<Call>(&message);
+    if (call == nullptr) return std::nullopt;
+    set_origin(*call, origin);
+    const u32 id = call->id;
+    std::optional<Task<Answer>> answering = program(env, std::move(*call));
+    if (!answering) return std::nullopt;
+    return record_of_answer(id, std::move(*answering));
+  };
+}
+
 }  // namespace
 
 RpcServer::RpcServer(runtime::Env& env, std::vector<Program*> programs, RpcServerOptions options)
     : env_(env), programs_(std::move(programs)), options_(options), scope_(env.executor()) {
   streams_ = std::make_unique<detail::RecordStreams>(
-      env, detail::RecordStreams::Limits{options.record_most, options.answer_within});
+      env, detail::RecordStreams::Limits{options.record_most, options.answer_within, options.calls_at_once,
+                                         options.answers_most});
   if (options.kerberos != nullptr) secured_ = std::make_unique<detail::GssCalls>(env, *options.kerberos);
 }
 RpcServer::~RpcServer() = default;
@@ -107,21 +142,21 @@ Task<void> RpcServer::serve_connection(std::shared_ptr<Connection> connection,
                                        std::unique_ptr<runtime::Stream> stream) {
   ++stats_.connections;
   if (options_.watch != nullptr) options_.watch->connected(connection->at, connection->client);
-  connection->stream = co_await streams_->add(std::move(stream));
+  auto intercept = intercept_for(options_.further, origin_of(connection->client, connection->at));
+  connection->stream = co_await streams_->add(std::move(stream), std::move(intercept));
   if (scope_.accepting()) co_await read(connection);
   if (options_.watch != nullptr) options_.watch->disconnected(connection->at, connection->client);
   connection->back->end();
   streams_->close(*connection->stream);
   // Its calls still need memory, so it counts until they have ended.
   (void)co_await connection->calls.acquire(options_.calls_at_once);
+  (void)co_await streams_->remove(*connection->stream);
   connections_.erase(connection->number);
   --stats_.connections;
 }
 
 Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
-  const std::string peer = split_address(connection->client).host;
-  const std::string& at = connection->at;
-  const bool reserved_port = has_reserved_port(connection->client);
+  const Call origin = origin_of(connection->client, connection->at);
   std::vector<Buffer> records;  // the next one is the last
   for (;;) {
     runtime::Semaphore::Permit permit = co_await connection->calls.acquire();
@@ -130,7 +165,7 @@ Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
       Result<std::vector<Buffer>> arrived = co_await streams_->read(*connection->stream);
       if (!arrived && arrived.error().code == Errc::too_big)
         log::warn("nfs", "a connection is closed: the client sends what is no call",
-                  {log::kv("client", peer), log::kv("error", arrived.error().text)});
+                  {log::kv("client", origin.peer), log::kv("error", arrived.error().text)});
       if (arrived) records.assign(arrived->rbegin(), arrived->rend());
     }
     if (records.empty() || !scope_.accepting()) break;
@@ -139,16 +174,14 @@ Task<void> RpcServer::read(std::shared_ptr<Connection> connection) {
     if (connection->back->take(record)) continue;
     auto message = detail::read_call(record);
     if (auto* call = std::get_if<Call>(&message)) {
-      call->peer = peer;
-      call->at = at;
-      call->reserved_port = reserved_port;
+      set_origin(*call, origin);
       call->connection = connection->back;
       scope_.spawn(answer(connection, std::move(*call), std::move(permit)));
       continue;
     }
     if (auto* secured = std::get_if<detail::GssCall>(&message)) {
-      secured->call.peer = peer;
-      secured->call.at = at;
+      secured->call.peer = origin.peer;
+      secured->call.at = origin.at;
       secured->call.connection = connection->back;
       scope_.spawn(answer_secured(connection, std::move(*secured), std::move(permit)));
       continue;

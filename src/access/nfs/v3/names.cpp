@@ -52,10 +52,10 @@ Told lookup(Context& context, Asked<OfPlace> asked) {
   if (name == "." || (name == ".." && directory.is_top()))  // nothing above an export can be reached
     found = directory.inode;
   else if (name == "..")
-    found = co_await directory.files().get_attributes(
-        directory.inode.parent == InodeId{} ? directory.files().volume().root : directory.inode.parent);
+    found = co_await directory.reads().get_attributes(
+        directory.inode.parent == InodeId{} ? directory.reads().root() : directory.inode.parent);
   else
-    found = co_await directory.files().lookup(directory.inode.id, name, directory.caller);
+    found = co_await directory.reads().lookup(directory.inode.id, name, directory.caller);
   XdrWriter out = success();
   out.put(context.handle_of(*directory.share, found));
   out.put(attributes_of(Target{directory.share, std::move(found), {}}));

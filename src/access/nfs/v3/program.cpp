@@ -76,15 +76,20 @@ u64 bytes_of(const Args& args, u64 file_size) {
   return 0;
 }
 
+bool is_for_main(const Context& context, const Result<XdrWriter>& done) {
+  return context.proxy_of && !done && done.error().code == client::kNeedsMain;
+}
+
 template <class Args, Told (*verb)(Context&, Asked<Args>)>
 Task<Result<XdrWriter>> run(Context* context, Args args, Call call) {
   const runtime::Instant began = context->env.now();
   Target target = co_await context->find(first_handle(args), call);
-  const client::FileSystem* const files = &target.files();
+  const client::FileSystem* const files = target.reads().identity();
   const u32 uid = target.caller.uid;
   const u64 bytes = bytes_of(args, target.inode.size);
   Result<XdrWriter> done =
       co_await verb(*context, {std::move(args), std::move(target), std::move(call)}).result();
+  if (is_for_main(*context, done)) co_return done;
   context->volumes.record(*files,
                           {class_of<Args, verb>(), uid, done ? bytes : 0, context->env.now() - began});
   co_return done;
@@ -98,6 +103,7 @@ Task<Answer> procedure(Context* context, Call call) {
   const Mentions mentions = mentions_of(*args, tells);
   const Buffer handle = first_handle(*args);
   Result<XdrWriter> done = co_await run<Args, verb>(context, std::move(*args), call).result();
+  if (is_for_main(*context, done)) co_return Answer{Accepted::no_procedure, {}};
   if (!done && done.error().code == Errc::access_denied && context->is_too_weak(handle, call))
     co_return Answer{Accepted::too_weak, {}};
   if (!done) done = co_await tell_failure(context, &call, done.error().code, mentions);
@@ -108,17 +114,18 @@ Task<Answer> nothing(Context*, Call) { co_return Answer{}; }
 
 struct Row {
   Task<Answer> (*run)(Context*, Call);
-  bool once = false;  // it must not happen again when the call comes again
+  bool once = false;      // it must not happen again when the call comes again
+  bool anywhere = false;  // on any reactor
 };
-constexpr bool kOnce = true;
+constexpr bool kOnce = true, kAnywhere = true;
 constexpr std::array kProcedures = {
     Row{nothing},
-    Row{procedure<OfFile, get_attributes, Tells::nothing>},
+    Row{procedure<OfFile, get_attributes, Tells::nothing>, !kOnce, kAnywhere},
     Row{procedure<SetAttributes, set_attributes, Tells::changes>, kOnce},
-    Row{procedure<OfPlace, lookup, Tells::attributes>},
-    Row{procedure<Access, access, Tells::attributes>},
+    Row{procedure<OfPlace, lookup, Tells::attributes>, !kOnce, kAnywhere},
+    Row{procedure<Access, access, Tells::attributes>, !kOnce, kAnywhere},
     Row{procedure<OfFile, read_link, Tells::attributes>},
-    Row{procedure<Read, read, Tells::attributes>},
+    Row{procedure<Read, read, Tells::attributes>, !kOnce, kAnywhere},
     Row{procedure<Write, write, Tells::changes>},
     Row{procedure<Create, create, Tells::changes>, kOnce},
     Row{procedure<MakeDirectory, make_directory, Tells::changes>, kOnce},
@@ -137,6 +144,11 @@ constexpr std::array kProcedures = {
 };
 
 }  // namespace
+
+bool Nfs3::suits_further_reactor(const Call& call) {
+  return call.program == kNumber && call.version == 3 && call.procedure < kProcedures.size() &&
+         kProcedures[call.procedure].anywhere;
+}
 
 Task<Answer> Nfs3::answer(Call call) {
   if (call.procedure >= kProcedures.size()) co_return Answer{Accepted::no_procedure, {}};
