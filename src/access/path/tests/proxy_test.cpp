@@ -125,6 +125,23 @@ TEST_F(ProxyTree, AclsAreLentAndTheirChangesSeen) {
   }
 }
 
+TEST_F(ProxyTree, ASquashedRootGetsNoLoansAndNoRights) {
+  auto& squashed = cluster.add_client("squashed", {.squash_root = true});
+  squashed.node.set_reactors(3);
+  client::ProxyHost its(squashed.node, *squashed.fs);
+  const auto reads = [&] {
+    return client::testing::run_on_further_reactor<std::string>(
+        cluster.world, squashed.node,
+        [&](runtime::Env& env) { return read_whole(its.source().here(env), "d/e/f", {}); });
+  };
+  EXPECT_TRUE(reads() && reads());
+  chmod("d/e/f", 0600);
+  EXPECT_EQ(reads().error().code, Errc::access_denied);
+  EXPECT_TRUE(sim::run(cluster.world, squashed.node, its.stop()));
+  EXPECT_FALSE(its.source().is_lending());
+  EXPECT_EQ(its.stats().loan_uses, 0u);
+}
+
 TEST_F(ProxyTree, PlainWritesUseALoan) { EXPECT_EQ(write_thrice(0), 1u); }
 TEST_F(ProxyTree, AppendsDoNot) { EXPECT_EQ(write_thrice(O_APPEND), 3u); }
 

@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "base/mutant.h"
 #include "base/probe.h"
+#include "client/detail/loans/lender.h"
 #include "client/detail/session/session.h"
 #include "meta/operation_table.h"
 #include "meta/session_volume.h"
@@ -199,6 +200,7 @@ Task<void> ClusterSession::follow_volume() {
   if (!now || now->id != volume_.id || now->version <= volume_.version) co_return;
   CFS_PROBE(client_policy_followed, "a mount follows a change of its volume's policy");
   volume_ = *now;
+  if (volume_.audits_opens && common_.lender != nullptr) common_.lender->end_all_loans();
   chunk_io_->set_codec(codec_of(volume_.policy));
 }
 
