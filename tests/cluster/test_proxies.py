@@ -84,7 +84,8 @@ def library(pg: Playground) -> str:
 
 
 def signed(gateway: S3Gateway, key: dict[str, str], name: str, method: str = "GET") -> tuple[int, bytes]:
-    host, path, now = gateway.url.removeprefix("http://"), "/data/" + name, time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    host, path = gateway.url.removeprefix("http://"), "/data/" + name
+    now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     headers = {"host": host, "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
     lines, scope = "".join(f"{each}:{value}\n" for each, value in headers.items()), now[:8] + "/r/s3/aws4_request"
     canonical = hashlib.sha256("\n".join([method, path, "", lines, ";".join(headers), "UNSIGNED-PAYLOAD"]).encode())
