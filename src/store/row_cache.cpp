@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "base/ordered_key.h"
+#include "store/detail/uncached_view.h"
 #include "store/kv_caches.h"
 
 namespace claudefs::store {
@@ -12,6 +13,21 @@ using CachedRow = std::optional<std::string>;  // nullopt: there is no such row
 using DirtyRows = KeyMap<CachedRow>;
 
 std::size_t value_bytes(const CachedRow& row) { return row ? row->size() : 0; }
+
+bool removes_range(const KvBatch& batch) {
+  return std::ranges::count(batch.ops(), KvBatch::Op::Kind::remove_range, &KvBatch::Op::kind) != 0;
+}
+
+KvBatch batch_of_dirty(const DirtyRows& dirty) {
+  KvBatch batch;
+  for (const auto& [key, row] : dirty) {
+    if (row)
+      batch.put(key.text, *row);
+    else
+      batch.remove(key.text);
+  }
+  return batch;
+}
 
 // Shows the dirty rows on top of the store's.
 class DirtyRowIterator final : public KvIterator {
@@ -79,7 +95,7 @@ class RowCache final : public KvWrapper {
   }
 
   Result<void> write(const KvBatch& batch) override {
-    if (std::ranges::count(batch.ops(), Kind::remove_range, &KvBatch::Op::kind) != 0) {
+    if (removes_range(batch)) {
       TRY(write_back());
       young_.clear();
       old_.clear();
@@ -190,14 +206,7 @@ class RowCache final : public KvWrapper {
   Result<void> write_back() {
     skipped_ = 0;
     if (dirty_->empty()) return {};
-    KvBatch batch;
-    for (const auto& [key, row] : *dirty_) {
-      if (row)
-        batch.put(key.text, *row);
-      else
-        batch.remove(key.text);
-    }
-    TRY(below().write(batch));
+    TRY(below().write(batch_of_dirty(*dirty_)));
     dirty_ = std::make_shared<DirtyRows>();
     dirty_bytes_ = 0;
     reserve_room();
@@ -215,7 +224,136 @@ class RowCache final : public KvWrapper {
   bool disk_full_ = false;
 };
 
+class ColdRowsIterator final : public KvIterator {
+ public:
+  void seek(std::string_view, std::string_view) override {}
+  bool valid() const override { return false; }
+  void next() override {}
+  std::string_view key() const override { return {}; }
+  std::string_view value() const override { return {}; }
+  Result<void> status() const override { return fail(kColdRead); }
+};
+
+// It tests `is_behind` before it reads, so it sees every write that had returned by then, or fails.
+class UncachedReader final : public KvWrapper {
+ public:
+  UncachedReader(std::unique_ptr<Kv> store, std::shared_ptr<const std::atomic<bool>> is_behind)
+      : KvWrapper(std::move(store)), is_behind_(std::move(is_behind)) {}
+
+  Result<CachedRow> get(std::string_view key) const override {
+    if (*is_behind_) return fail(kColdRead);
+    return below().get(key);
+  }
+  std::unique_ptr<KvIterator> iterate() const override {
+    if (*is_behind_) return std::make_unique<ColdRowsIterator>();
+    return below().iterate();
+  }
+  std::unique_ptr<Kv> snapshot() override { return *is_behind_ ? nullptr : below().snapshot(); }
+  Result<void> write(const KvBatch&) override { return fail(Errc::unsupported, "this view is read-only"); }
+  std::unique_ptr<Kv> add_partition(runtime::Env&) override { return nullptr; }
+
+ private:
+  const std::shared_ptr<const std::atomic<bool>> is_behind_;
+};
+
+class UncachedView final : public KvWrapper {
+ public:
+  UncachedView(std::unique_ptr<Kv> store, detail::DiskFull disk_full,
+               std::shared_ptr<std::atomic<u64>> reserved)
+      : KvWrapper(std::move(store)), disk_full_(std::move(disk_full)), reserved_(std::move(reserved)) {}
+  ~UncachedView() override { *reserved_ -= dirty_bytes_; }
+  UncachedView(const UncachedView&) = delete;
+  UncachedView& operator=(const UncachedView&) = delete;
+
+  Result<CachedRow> get(std::string_view key) const override {
+    TRY(write_back_unless_full());  // the other reactors need not wait for the next write
+    if (const auto hit = dirty_->find(SearchedKey(key)); hit != dirty_->end()) return hit->second;
+    return below().get(key);
+  }
+
+  Result<void> write(const KvBatch& batch) override {
+    if (removes_range(batch)) {
+      TRY(write_back());
+      return below().write(batch);
+    }
+    TRY(write_back_unless_full());
+    if (dirty_->empty() && !*disk_full_) {
+      Result<void> written = below().write(batch);
+      if (!finds_disk_full(written)) return written;
+    }
+    keep(batch);
+    return {};
+  }
+
+  std::unique_ptr<KvIterator> iterate() const override {
+    if (dirty_->empty()) return below().iterate();
+    return std::make_unique<DirtyRowIterator>(dirty_, below().iterate(), skipped_);
+  }
+  std::unique_ptr<Kv> snapshot() override { return dirty_->empty() ? below().snapshot() : nullptr; }
+
+  runtime::Task<Result<void>> flush() override {
+    co_await below().check_space(*reserved_);
+    co_await write_back();
+    co_return co_await below().flush().result();
+  }
+
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override {
+    std::unique_ptr<Kv> store = below().add_partition(env);
+    return store ? std::make_unique<UncachedReader>(std::move(store), has_dirty_rows_) : nullptr;
+  }
+
+ private:
+  void keep(const KvBatch& batch) {
+    *has_dirty_rows_ = true;
+    if (dirty_.use_count() > 1) dirty_ = std::make_shared<DirtyRows>(*dirty_);
+    const u64 before = dirty_bytes_;
+    for (const KvBatch::Op& op : batch.ops()) {
+      auto at = dirty_->find(SearchedKey(op.key));
+      if (at == dirty_->end()) {
+        at = dirty_->emplace(op.key, std::nullopt).first;
+        dirty_bytes_ += op.key.size();
+      }
+      dirty_bytes_ = dirty_bytes_ - value_bytes(at->second) + op.value.size();
+      at->second = op.kind == KvBatch::Op::Kind::put ? CachedRow(op.value) : std::nullopt;
+    }
+    *reserved_ += dirty_bytes_ - before;
+  }
+
+  bool finds_disk_full(const Result<void>& written) const {
+    if (written || written.error().code != Errc::no_space) return false;
+    *disk_full_ = true;
+    return true;
+  }
+
+  Result<void> write_back_unless_full() const {
+    if (*disk_full_) return {};
+    Result<void> written = write_back();
+    return finds_disk_full(written) ? Result<void>() : written;
+  }
+
+  Result<void> write_back() const {
+    if (!*has_dirty_rows_) return {};
+    TRY(below().write(batch_of_dirty(*dirty_)));
+    dirty_ = std::make_shared<DirtyRows>();
+    *reserved_ -= std::exchange(dirty_bytes_, 0);
+    *has_dirty_rows_ = false;
+    return {};
+  }
+
+  const detail::DiskFull disk_full_;
+  const std::shared_ptr<std::atomic<u64>> reserved_;
+  const std::shared_ptr<std::atomic<bool>> has_dirty_rows_ = std::make_shared<std::atomic<bool>>(false);
+  mutable std::shared_ptr<DirtyRows> dirty_ = std::make_shared<DirtyRows>();  // as in RowCache
+  mutable u64 dirty_bytes_ = 0;
+  mutable u64 skipped_ = 0;
+};
+
 }  // namespace
+
+std::unique_ptr<Kv> detail::make_uncached_view(std::unique_ptr<Kv> below, DiskFull disk_full,
+                                               std::shared_ptr<std::atomic<u64>> reserved) {
+  return std::make_unique<UncachedView>(std::move(below), std::move(disk_full), std::move(reserved));
+}
 
 std::unique_ptr<Kv> with_row_cache(std::unique_ptr<Kv> below, RowCacheOptions options) {
   return std::make_unique<RowCache>(std::move(below), std::move(options));

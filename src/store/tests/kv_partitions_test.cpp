@@ -1,7 +1,8 @@
 // Goal: reactors use one RocksDB through views of their own, and a view can tell that a read needs the disk.
 // Method: real threads and real files. A store that has just been opened has nothing cached.
 #include "runtime/reactors.h"
-#include "store/kv.h"
+#include "store/kv_uncached.h"
+#include "store/memory_kv.h"
 #include "store/tests/support.h"
 
 namespace claudefs::store {
@@ -81,6 +82,92 @@ TEST(RocksKv, AColdReadFailsUntilASnapshotHasMadeIt) {
   dirty.put("new", "row");
   ASSERT_TRUE(kv->write(dirty));
   EXPECT_EQ(kv->snapshot()->get("new").value(), "row");
+}
+
+struct FillableDisk {
+  MemoryKv rows;
+  bool is_full = false;
+  bool refuses_writes = false;
+  u64 bytes_checked = 0;
+};
+
+class KvOnFillableDisk final : public KvWrapper {
+ public:
+  KvOnFillableDisk(runtime::Env& env, FillableDisk& disk)
+      : KvWrapper(disk.rows.add_partition(env)), disk_(disk) {}
+  std::unique_ptr<Kv> add_partition(runtime::Env& env) override {
+    return std::make_unique<KvOnFillableDisk>(env, disk_);
+  }
+  Result<void> write(const KvBatch& batch) override {
+    if (disk_.refuses_writes) return fail(Errc::no_space);
+    return below().write(batch);
+  }
+  runtime::Task<Result<void>> check_space(u64 bytes) override {
+    disk_.bytes_checked = bytes;
+    if (disk_.is_full) co_return fail(Errc::no_space);
+    co_return Result<void>();
+  }
+
+ private:
+  FillableDisk& disk_;
+};
+
+struct UncachedRowsOnAFullDisk : ::testing::Test {
+  Result<void> put(const std::string& key, const std::string& value) const {
+    KvBatch batch;
+    batch.put(key, value);
+    return index->write(batch);
+  }
+
+  const std::unique_ptr<runtime::Reactor> reactor = runtime::Reactor::create({}).value();
+  FillableDisk disk;
+  const std::unique_ptr<Kv> kv = with_caches(std::make_unique<KvOnFillableDisk>(reactor->env(), disk));
+  const std::unique_ptr<Kv> shards = kv->add_partition(reactor->env());
+  const std::unique_ptr<Kv> index = add_uncached(*kv, reactor->env());
+  const std::unique_ptr<Kv> reader = index->add_partition(reactor->env());
+};
+
+TEST_F(UncachedRowsOnAFullDisk, StayInMemoryAndNoReaderSeesTheOldOnes) {
+  ASSERT_TRUE(put("k1", "removed"));
+  ASSERT_TRUE(put("k2", "old"));
+  EXPECT_EQ(reader->get("k2").value(), "old");
+  disk.is_full = true;
+  ASSERT_FALSE(run(*reactor, shards->flush()));
+  const u64 reserved = disk.bytes_checked;
+
+  const std::size_t batches = disk.rows.unflushed();
+  KvBatch batch;
+  batch.remove("k1");
+  batch.put("k2", "new");
+  ASSERT_TRUE(index->write(batch));
+  ASSERT_TRUE(put("k3", std::string(1000, 'x')));
+  ASSERT_EQ(disk.rows.unflushed(), batches);
+  EXPECT_EQ(index->get("k1").value(), std::nullopt);
+  EXPECT_EQ(index->get("k2").value(), "new");
+  EXPECT_EQ(window_of(*index, "k"), (std::vector<std::string>{"k2", "k3"}));
+  EXPECT_FALSE(reader->get("k1"));
+  EXPECT_FALSE(reader->iterate()->status());
+  EXPECT_EQ(reader->snapshot(), nullptr);
+
+  disk.is_full = false;
+  ASSERT_TRUE(run(*reactor, shards->flush()));
+  EXPECT_GT(disk.bytes_checked, reserved + 1000);
+  EXPECT_EQ(index->get("k2").value(), "new");
+  EXPECT_EQ(reader->get("k2").value(), "new");
+  EXPECT_EQ(window_of(*reader, "k"), (std::vector<std::string>{"k2", "k3"}));
+  ASSERT_TRUE(run(*reactor, shards->flush()));
+  EXPECT_EQ(disk.bytes_checked, reserved);
+}
+
+TEST_F(UncachedRowsOnAFullDisk, StayInMemoryIfTheStoreRefusesThem) {
+  disk.refuses_writes = true;
+  ASSERT_TRUE(put("k1", "kept"));
+  EXPECT_EQ(index->get("k1").value(), "kept");
+  EXPECT_FALSE(reader->get("k1"));
+  disk.refuses_writes = false;
+  ASSERT_TRUE(run(*reactor, kv->flush()));
+  ASSERT_TRUE(put("k2", "written"));
+  EXPECT_EQ(window_of(*reader, "k"), (std::vector<std::string>{"k1", "k2"}));
 }
 
 }  // namespace
