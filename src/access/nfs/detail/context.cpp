@@ -71,17 +71,22 @@ bool Context::is_too_weak(const Buffer& handle, const Call& call) const {
   return share && !(*share)->takes(call.who.by);
 }
 
+// With an ACL the group bits are its mask, so the mode alone could allow too much.
+Task<Result<bool>> Context::may(const Target& target, meta::Access want) const {
+  if ((target.inode.flags & meta::kHasAccessAcl) == 0)
+    co_return meta::allows(target.inode, std::nullopt, target.caller, want);
+  const Result<Buffer> list =
+      co_await target.reads().get_xattr(target.inode.id, std::string(meta::kAccessAcl)).result();
+  if (list) co_return meta::allows(target.inode, std::string(list->text()), target.caller, want);
+  if (list.error().code != Errc::no_data) co_return fail(list.error());
+  const client::Inode without_list = co_await target.reads().get_attributes(target.inode.id);
+  co_return meta::allows(without_list, std::nullopt, target.caller, want);
+}
+
 Task<Result<void>> Context::check(const Target& target, meta::Access want) const {
-  std::optional<std::string> list;
-  if ((target.inode.flags & meta::kHasAccessAcl) != 0) {
-    const Result<Buffer> stored =
-        co_await target.reads().get_xattr(target.inode.id, std::string(meta::kAccessAcl)).result();
-    // With an ACL the group bits are its mask, so the mode alone could allow too much.
-    if (!stored && stored.error().code != Errc::no_data) co_return fail(stored.error());
-    if (stored) list = std::string(stored->text());
-  }
-  if (meta::allows(target.inode, list, target.caller, want)) co_return Result<void>();
-  co_return fail(Errc::access_denied);
+  const bool allowed = co_await may(target, want);
+  if (!allowed) co_return fail(Errc::access_denied);
+  co_return Result<void>();
 }
 
 Task<Result<void>> Context::check_content(const Target& target, meta::Access want) const {
@@ -91,7 +96,7 @@ Task<Result<void>> Context::check_content(const Target& target, meta::Access wan
   if (target.caller.uid == target.inode.uid) co_return Result<void>();
   const Result<void> allowed = co_await check(target, want).result();
   // A program is read by who may run it.
-  if (allowed || want != meta::kMayRead) co_return allowed;
+  if (allowed || allowed.error().code != Errc::access_denied || want != meta::kMayRead) co_return allowed;
   co_return co_await check(target, meta::kMayExecute).result();
 }
 

@@ -79,6 +79,8 @@ struct Context {
   }
   // The client library answers many questions without asking a shard, which would judge the caller.
   Task<Result<void>> check(const Target& target, meta::Access want) const;
+  // The same as a question. An ACL that cannot be read is an error, because clients would cache a refusal.
+  Task<Result<bool>> may(const Target& target, meta::Access want) const;
   // For reading and writing: the owner could have opened the file before its mode was changed.
   Task<Result<void>> check_content(const Target& target, meta::Access want) const;
   // Errors: read_only

@@ -4,6 +4,7 @@
 #include "access/nfs/tests/nfs_server.h"
 #include "access/nfs/v3/types.h"
 #include "client/tests/on_reactor.h"
+#include "meta/acl.h"
 
 namespace claudefs::access::nfs {
 namespace further_reactors_test {
@@ -65,6 +66,18 @@ class NfsFurtherReactor : public testing::NfsServer {
     return {ask(kLookup, root_handle(), std::string("f")), ask(kGetAttributes, file),
             ask(kAccess, file, u32{63}), ask(kRead, file, u64{0}, u32{100})};
   }
+  // Only the user 1000 may read `f`. The mask makes its mode say that the group may.
+  void set_acl() {
+    using meta::Acl;
+    const auto acl = Acl::of(
+        {{Acl::kOwner, 6}, {Acl::kUser, 4, 1000}, {Acl::kOwnerGroup, 0}, {Acl::kMask, 4}, {Acl::kOther, 0}});
+    ok(fs->set_xattr(inode, std::string(meta::kAccessAcl), Buffer::adopt(acl->format()),
+                     meta::XattrMode::set));
+  }
+  detail::Target target() { return ok(context.find(file, call(kRead, {}))); }
+  Result<void> check_reading(const detail::Target& found) {
+    return sim::run(world, node, context.check_content(found, meta::kMayRead)).value();
+  }
   Buffer root_handle() {
     if (top.empty()) top = root();
     return top;
@@ -97,6 +110,28 @@ TEST_F(NfsFurtherReactor, ChecksModesAndSeesRemovals) {
   wait(context.open.close_idle(true));
   ok(fs->unlink(meta::kRootInode, "f", {}));
   EXPECT_EQ(all(), "dsss");
+}
+
+TEST_F(NfsFurtherReactor, AnUnreadableAclIsNeitherPermissionNorRefusal) {
+  set_acl();
+  who = {true, 2000, 0, {}};
+  cluster.router.fail_kind[meta::GetXattr::kKind] = {Errc::io_error, 100};
+  EXPECT_EQ(all(), "00??");
+  who = {true, 1000, 1000, {}};
+  cluster.router.fail_kind[meta::GetXattr::kKind].count = 1;
+  EXPECT_EQ(check_reading(target()).error().code, Errc::io_error);
+  EXPECT_EQ(all(), "0000");
+  who = {true, 2000, 0, {}};
+  EXPECT_EQ(all(), "000d");
+}
+
+TEST_F(NfsFurtherReactor, TheMaskOfARemovedAclAllowsNothing) {
+  set_acl();
+  who = {true, 2000, 0, {}};
+  const detail::Target before = target();
+  ok(fs->set_attributes(inode, {.mode = 0600}));
+  ok(fs->remove_xattr(inode, std::string(meta::kAccessAcl)));
+  EXPECT_FALSE(check_reading(before));
 }
 
 TEST_F(NfsFurtherReactor, FollowsTheExports) {

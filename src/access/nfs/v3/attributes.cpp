@@ -61,10 +61,9 @@ Told set_attributes(Context& context, Asked<SetAttributes> asked) {
 Told access(Context& context, Asked<Access> asked) {
   const bool directory = asked.target.inode.type == client::FileType::directory;
   const bool writable = !asked.target.share->rule.read_only;
-  const bool may_read = (co_await context.check(asked.target, meta::kMayRead).result()).has_value();
-  const bool may_write =
-      writable && (co_await context.check(asked.target, meta::kMayWrite).result()).has_value();
-  const bool may_run = (co_await context.check(asked.target, meta::kMayExecute).result()).has_value();
+  const bool may_read = co_await context.may(asked.target, meta::kMayRead);
+  const bool may_write = writable && co_await context.may(asked.target, meta::kMayWrite);
+  const bool may_run = co_await context.may(asked.target, meta::kMayExecute);
   u32 may = 0;
   if (may_read) may |= kRead;
   if (may_write) may |= kModify | kExtend;

@@ -106,10 +106,9 @@ Done access(Compound& c) {
   } else {
     const Target target = co_await c.target();
     const bool directory = target.inode.type == client::FileType::directory;
-    if (co_await c.context.check(target, meta::kMayRead).result())
-      may |= kMayReadIt | kMayReadXattrs | kMayListXattrs;
-    if (co_await c.context.check(target, meta::kMayExecute).result()) may |= directory ? kMayLookUp : kMayRun;
-    if (!target.share->rule.read_only && co_await c.context.check(target, meta::kMayWrite).result())
+    if (co_await c.context.may(target, meta::kMayRead)) may |= kMayReadIt | kMayReadXattrs | kMayListXattrs;
+    if (co_await c.context.may(target, meta::kMayExecute)) may |= directory ? kMayLookUp : kMayRun;
+    if (!target.share->rule.read_only && co_await c.context.may(target, meta::kMayWrite))
       may |= kMayModify | kMayExtend | kMayWriteXattrs | (directory ? kMayDelete : 0);
   }
   c.out.put(wanted & kAll);

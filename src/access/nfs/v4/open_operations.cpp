@@ -63,7 +63,7 @@ Task<Result<void>> check_rights(Compound* c, const Target* file, u32 access) {
   if (file->inode.type == client::FileType::directory) co_return c->refuse(Status::is_directory);
   if (file->inode.type == client::FileType::symlink) co_return c->refuse(Status::is_symlink);
   if (file->inode.type != client::FileType::regular) co_return c->refuse(Status::wrong_type);
-  if ((access & kRead) != 0 && !co_await c->context.check(*file, meta::kMayRead).result())
+  if ((access & kRead) != 0 && !co_await c->context.may(*file, meta::kMayRead))
     co_await c->context.check(*file, meta::kMayExecute);
   if ((access & kWrite) != 0) co_await c->context.check(*file, meta::kMayWrite);
   co_return Result<void>();

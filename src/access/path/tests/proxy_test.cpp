@@ -6,6 +6,8 @@
 #include "access/path/tree.h"
 #include "client/tests/leases_fixture.h"
 #include "client/tests/on_reactor.h"
+#include "meta/audit_log.h"
+#include "meta/open_audit.h"
 
 namespace claudefs::access::path {
 namespace {
@@ -140,6 +142,34 @@ TEST_F(ProxyTree, ASquashedRootGetsNoLoansAndNoRights) {
   EXPECT_TRUE(sim::run(cluster.world, squashed.node, its.stop()));
   EXPECT_FALSE(its.source().is_lending());
   EXPECT_EQ(its.stats().loan_uses, 0u);
+}
+
+TEST_F(ProxyTree, LoansEndOnceOpensAreAudited) {
+  auto& audited = cluster.add_client("audited", {.volume = "default"});
+  audited.node.set_reactors(3);
+  client::ProxyHost its(audited.node, *audited.fs);
+  const auto reads = [&] {
+    return client::testing::run_on_further_reactor<std::string>(
+        cluster.world, audited.node,
+        [&](runtime::Env& env) { return read_whole(its.source().here(env), "d/e/f", {}); });
+  };
+  cluster::Router& admin = *cluster.servers[0]->router;
+  sim::Node& server = cluster.servers[0]->node;
+  EXPECT_TRUE(
+      sim::run(cluster.world, server, admin.call(ShardId{0}, meta::SetLevel{meta::kAuditLevel})).value());
+  for (int round = 0; round < 3; ++round) {
+    EXPECT_TRUE(reads());
+    cluster.world.run_for(100ms);
+  }
+  const u64 calls = its.stats().main_calls;
+  EXPECT_TRUE(reads());
+  EXPECT_EQ(its.stats().main_calls, calls);
+  const meta::SetOpenAudit audit{audited.fs->volume().id, true};
+  EXPECT_TRUE(sim::run(cluster.world, server, admin.call(ShardId{0}, audit)).value());
+  for (int step = 0; step < 60'000 && !audited.fs->audits_opens(); ++step) cluster.world.run_for(1ms);
+  EXPECT_TRUE(reads() && reads());
+  EXPECT_EQ(cluster.requests_of[meta::RecordOpen::kKind], 2u);
+  EXPECT_TRUE(sim::run(cluster.world, audited.node, its.stop()));
 }
 
 TEST_F(ProxyTree, PlainWritesUseALoan) { EXPECT_EQ(write_thrice(0), 1u); }
