@@ -38,6 +38,7 @@ struct Account {
   bool is_low(Instant now) const { return limited && balance < static_cast<i64>(unpaid) + recent(now) / 2; }
 
   bool limited = false, refilling = false;
+  u64 answered_version = 0;  // of the rules
   i64 balance = 0;
   u64 unpaid = 0;  // by all that wait
   double spent = 0;
@@ -109,10 +110,17 @@ struct Gate::State {
     if (!stopped && !account.refilling && account.is_low(executor.now())) scope.spawn(refill(resource));
   }
 
-  Task<void> refill(Resource resource) {
+  // Any new rule marks all resources as limited, and only a request for credit shows which ones are not.
+  void ask_if_unknown(Resource resource) {
+    Account& account = account_of(resource);
+    if (!stopped && !account.refilling && account.limited && account.answered_version < version)
+      scope.spawn(refill(resource, true));
+  }
+
+  Task<void> refill(Resource resource, bool must_ask = false) {
     Account& account = account_of(resource);
     account.refilling = true;
-    while (!stopped && account.is_low(executor.now())) {
+    while (!stopped && (std::exchange(must_ask, false) || account.is_low(executor.now()))) {
       const i64 wanted = static_cast<i64>(account.unpaid) + account.recent(executor.now()) - account.balance;
       const AcquireCredit request{resource, static_cast<u64>(std::max<i64>(wanted, 1)),
                                   std::exchange(latency, {})};
@@ -128,6 +136,7 @@ struct Gate::State {
         break;
       }
       unreachable = false;
+      account.answered_version = reply->version;
       account.balance += static_cast<i64>(reply->granted);
       target = std::chrono::microseconds(reply->target_us);
       if (reply->unlimited && reply->version >= version) account.limited = false;
@@ -177,6 +186,7 @@ Task<Gate::Timer> Gate::admit(Resource resource, u64 amount) {
 Gate::Timer Gate::timer() const { return state_->target == Duration() ? Timer() : Timer(state_); }
 
 bool Gate::is_free(Resource resource) const {
+  state_->ask_if_unknown(resource);
   return state_->target == Duration() && !state_->account_of(resource).limited;
 }
 

@@ -23,6 +23,23 @@ TEST(Qos, a_cap_and_a_minimum_hold_for_1_and_for_100_clients) {
   EXPECT_RATE(rates["a1"] + rates["a2"], 100'000);
 }
 
+// Loans need this, and their uses never ask for credit.
+TEST(Qos, a_client_that_needs_no_credit_learns_which_resources_are_free) {
+  QosRig rig;
+  rig.mount("a1");
+  const auto is_free = [&rig](Resource resource) {
+    rig.world.run_for(std::chrono::seconds(5));
+    (void)rig.files().gate().is_free(resource);
+    rig.world.run_for(std::chrono::seconds(1));
+    return rig.files().gate().is_free(resource);
+  };
+  rig.set(tenant, "b", {{max_ops, 100}});
+  EXPECT_TRUE(is_free(Resource::ops));
+  rig.set(tenant, "a", {{max_ops, 100}});
+  EXPECT_FALSE(is_free(Resource::ops));
+  EXPECT_TRUE(is_free(Resource::read));
+}
+
 TEST(Qos, a_minimum_of_operations_holds_beside_unpacking_and_is_lent_when_unused) {
   QosRig rig;
   rig.set(total, "", {{max_ops, 200}});
