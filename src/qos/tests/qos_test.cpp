@@ -101,7 +101,7 @@ TEST(Qos, a_rebuild_and_clients_get_their_shares) {
   const auto rebuilt = [&] {
     return lost.serves() ? static_cast<double>(lost.node->shards().used_bytes()) : 0;
   };
-  rig.world.run_until([&] { return rebuilt() > 2_MiB; }, 120s);
+  rig.world.run_until([&] { return rebuilt() > 6_MiB; }, 120s);  // the rate is steady by then
   const double before = rebuilt();
   rig.done["a1"] = 0;
   rig.world.run_for(15s);
