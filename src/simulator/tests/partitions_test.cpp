@@ -87,7 +87,8 @@ TEST_F(PartitionedNode, requests_that_name_no_partition_reach_their_shard) {
 
 TEST_F(PartitionedNode, queries_need_no_main_reactor) {
   const InodeId file = write_without_sync().inode.id;
-  ASSERT_TRUE(rig.call(file.shard(), meta::GetAttributes{file}));
+  for (int i = 0; i < 400; ++i)  // enough for a connection to that reactor
+    ASSERT_TRUE(rig.call(file.shard(), meta::GetAttributes{file}));
   server().machine->block_reactor(0, 2s);
   const runtime::Instant began = rig.world.now();
   EXPECT_TRUE(rig.call(file.shard(), meta::GetAttributes{file}));

@@ -85,9 +85,12 @@ struct TwoSites : ::testing::Test {
     const auto count = std::make_shared<u64>();
     const meta::OperationTable& table = site.cluster.servers()[0]->node->operations();
     auto& query = const_cast<meta::OperationTable::Query&>(*table.find_query(meta::ReadInodeStates::kKind));
-    query = [count, read = query](const meta::ReadContext& state, const Buffer& body) {
+    // A request that meets a cold row runs twice. Keeping the bodies keeps their addresses distinct.
+    const auto requests = std::make_shared<std::map<const std::byte*, Buffer>>();
+    query = [count, requests, read = query](const meta::ReadContext& state, const Buffer& body) {
       Result<Buffer> reply = read(state, body);
-      if (reply) *count += wire::decode<meta::ReadInodeStates::Reply>(*reply).value().values.size();
+      if (reply && requests->emplace(body.data(), body).second)
+        *count += wire::decode<meta::ReadInodeStates::Reply>(*reply).value().values.size();
       return reply;
     };
     return count;

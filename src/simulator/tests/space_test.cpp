@@ -162,7 +162,14 @@ TEST_F(Space, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
   const u64 promised = run(files().usage()).value().free_bytes;
   EXPECT_FALSE(alerts_full());
   const Names saved = fill();
-  EXPECT_GE(saved.size() * kFileBytes, promised);
+  // The promise is in bytes, so what is left of it must fit in a smaller file.
+  if (const u64 left = promised - std::min(promised, saved.size() * kFileBytes); left != 0) {
+    ASSERT_LT(left, kFileBytes);
+    const client::NewNode node{.parent = meta::kRootInode, .name = "rest", .mode = 0644};
+    const HandleId rest = run(files().create_file(node, {.write = true})).value().handle;
+    EXPECT_TRUE(run(files().write(rest, 0, content_of("rest").slice(0, left))));
+    EXPECT_TRUE(run(files().fsync(rest)));
+  }
   cluster.world().run_for(10s);
   add_mount();
   for (const std::string& name : saved) EXPECT_TRUE(is_complete(open(name), name)) << name;
