@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/check.h"
 #include "base/heap.h"
 #include "runtime/detail/cpu_mask.h"
 
