@@ -23,12 +23,15 @@ def figure(pg: Playground, mount: str, name: str) -> float:
 
 
 def connect(pg: Playground, mount: str, links: int) -> None:
-    """Links open on demand, one from each reactor that moves strips."""
+    """Links open on demand, one from each reactor that moves strips. Up to two reactors, only the main one does."""
+    reactors = int(os.environ.get("CLAUDEFS_REACTORS") or len(os.sched_getaffinity(0)))
+    max_links = links * (reactors if reactors > 2 else 1)
+
     def linked() -> bool:
         with open(f"{mount}/warm", "wb") as file:
             file.write(os.urandom(3 * MIB))
             os.fsync(file.fileno())
-        return figure(pg, mount, "links") >= links
+        return links <= figure(pg, mount, "links") <= max_links
 
     wait_for(linked, 90, f"{links} RDMA links", 0.5)
 
