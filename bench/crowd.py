@@ -33,7 +33,9 @@ def add_options(parser: argparse.ArgumentParser, mebibytes: int, files: int, sma
 
 def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
     options = parser.parse_args()
-    if min(options.mounts, options.processes, options.mebibytes, options.files, options.small_files) < 1:
+    if options.mounts < 2:
+        stop("--mounts is at least 2, because each reads what another wrote")
+    if min(options.processes, options.mebibytes, options.files, options.small_files) < 1:
         stop("counts and sizes must be positive")
     if not all(1 <= count <= 256 for count in options.reactors):
         stop("--reactors is from 1 to 256")
@@ -51,28 +53,29 @@ def amounts(options: argparse.Namespace) -> dict[str, float]:
 
 
 def playground(work: str, reactors: int, options: argparse.Namespace) -> lib.Playground:
-    mebibytes = options.mounts * options.processes * (options.mebibytes + options.small_files // 4)
+    mebibytes = 2 * options.mounts * options.processes * (options.mebibytes + options.small_files // 4)
     pg = lib.Playground(work, mount=False, size=f"{4096 + mebibytes}MiB")
     pg.variables["CLAUDEFS_REACTORS"] = str(reactors)
     pg.up().wait_level()
     return pg
 
 
-def perform(workload: str, place: str, options: argparse.Namespace) -> tuple[float, float]:
-    """One process's part. Returns when it began and ended."""
-    os.makedirs(f"{place}/{workload}", exist_ok=True)
+def perform(workload: str, place: str, neighbour: str, options: argparse.Namespace) -> tuple[float, float]:
+    """One process's part. It reads the stream that another mount wrote. Returns when it began and ended."""
     content = os.urandom(options.mebibytes * streams.BLOCK if workload == "write" else 0)
     small_files = [f"{place}/fill/{number}" for number in range(options.small_files)]
+    if workload in ("create", "fill"):
+        os.makedirs(f"{place}/{workload}")
     ready.wait(600)
     began = time.monotonic()
     if workload == "write":
         streams.write(f"{place}/stream", content)
     elif workload == "read":
-        with open(f"{place}/stream", "rb", buffering=0) as file:
+        with open(f"{neighbour}/stream", "rb", buffering=0) as file:
             block, size = bytearray(streams.BLOCK), 0
             while got := file.readinto(block):
                 size += got
-        lib.check(size == options.mebibytes * streams.BLOCK, f"{place}/stream has {size} bytes")
+        lib.check(size == options.mebibytes * streams.BLOCK, f"{neighbour}/stream has {size} bytes")
     elif workload == "create":
         for number in range(options.files):
             os.mknod(f"{place}/create/{number}")
@@ -108,29 +111,37 @@ class Crowd:
                 stack.callback(lib.must, [lib.claudefs(), "umount", where], 600, env=environment)
             yield mounts
 
-    def seconds(self, workload: str, tops: list[str]) -> float:
+    def places(self, mounts: list[str], turn: str, shift: int = 0) -> list[str]:
+        """Each process's directory, or that of its neighbour `shift` mounts further, as seen from its own mount."""
+        return [f"{where}/{Path(self.work).name}/{turn}/{(n + shift) % len(mounts)}.{process}"
+                for n, where in enumerate(mounts) for process in range(self.options.processes)]
+
+    def seconds(self, workload: str, mounts: list[str], turn: str) -> float:
         global ready
-        places = [f"{top}/{n}.{process}" for n, top in enumerate(tops) for process in range(self.options.processes)]
+        places, neighbours = self.places(mounts, turn), self.places(mounts, turn, 1)
+        count = len(places)
         fork = multiprocessing.get_context("fork")
-        ready = fork.Barrier(len(places))
-        with ProcessPoolExecutor(len(places), fork) as pool:
-            times = list(pool.map(perform, [workload] * len(places), places, [self.options] * len(places)))
+        ready = fork.Barrier(count)
+        with ProcessPoolExecutor(count, fork) as pool:
+            times = list(pool.map(perform, [workload] * count, places, neighbours, [self.options] * count))
         return max(end for _, end in times) - min(began for began, _ in times)
 
     def rates(self, observe: Observer = lambda *_: contextlib.nullcontext()) -> dict[str, float]:
-        """UNITS per second. The files stay, in a directory with the name of `work`."""
+        """UNITS per second. The files stay, in a directory with the name of `work`.
+
+        Each workload runs on other files first, so that the mounts have opened their connections and mapped their
+        memory, as those of a long job have. No mount reads what it has written or read before."""
+        with self.mounted() as mounts:
+            for turn in ("warm-up", "measured"):
+                self.seconds("fill", mounts, turn)
         rates = {}
-        for workloads in (["write"], ["read", "create", "fill"], ["small files"]):
-            with self.mounted() as mounts:
-                tops = [f"{where}/{Path(self.work).name}" for where in mounts]
-                pids = [lib.living(f"{where}.pid") for where in mounts]
-                for workload in workloads:
-                    if workload not in UNITS:
-                        self.seconds(workload, tops)
-                        continue
-                    with observe(workload, pids):
-                        rates[workload] = amounts(self.options)[workload] / self.seconds(workload, tops)
-        return {workload: rates[workload] for workload in UNITS}
+        with self.mounted() as mounts:
+            pids = [lib.living(f"{where}.pid") for where in mounts]
+            for workload, amount in amounts(self.options).items():
+                self.seconds(workload, mounts, "warm-up")
+                with observe(workload, pids):
+                    rates[workload] = amount / self.seconds(workload, mounts, "measured")
+        return rates
 
     def remove_files(self) -> None:
         with self.mounted() as mounts:

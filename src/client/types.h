@@ -65,6 +65,7 @@ struct NewNode {
   u64 rdev = 0;
   std::string target;  // of a symbolic link
   Caller caller;
+  u32 thread = 0;  // that asks for a directory, as a hint for its placement; 0: not known
 };
 
 struct RenameRequest {

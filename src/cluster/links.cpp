@@ -1,11 +1,15 @@
 #include "cluster/links.h"
 
+#include <set>
+
 #include "net/client_reactors.h"
 #include "runtime/per_reactor.h"
 #include "runtime/thread_lock.h"
 
 namespace claudefs::cluster {
 namespace {
+
+constexpr runtime::Duration kMapSharedFor = std::chrono::seconds(1);
 
 struct LinkSettings {
   std::shared_ptr<net::ClientFactory> clients;
@@ -56,16 +60,25 @@ class LinkImpl final : public Link {
   // The first map may be old, so that a reactor can begin to work during an outage.
   runtime::Task<Result<ClusterMap>> fetch_map() {
     const bool is_first = router_->shard_count() == 0;
-    return all_.call<ClusterMap>(env_, 0, [is_first](LinkImpl& main) { return main.give_map(is_first); });
+    return all_.call<ClusterMap>(
+        env_, 0, [is_first, index = index_](LinkImpl& main) { return main.give_map(index, is_first); });
   }
-  runtime::Task<Result<ClusterMap>> give_map(bool may_be_old) {
-    if (!may_be_old) co_await main_router_->refresh();
+  // One request to a node serves all reactors that ask within kMapSharedFor, each of them once.
+  runtime::Task<Result<ClusterMap>> give_map(unsigned reactor, bool may_be_old) {
+    if (!may_be_old && (env_.now() >= map_shared_until_ || !have_map_.insert(reactor).second)) {
+      const runtime::Instant began = env_.now();
+      co_await main_router_->refresh();
+      map_shared_until_ = began + kMapSharedFor;
+      have_map_ = {reactor};
+    }
     co_return main_router_->map();
   }
 
   runtime::Env& env_;
   const unsigned index_ = runtime::reactors_of(env_).own_index();
   Router* main_router_ = nullptr;
+  runtime::Instant map_shared_until_{};
+  std::set<unsigned> have_map_;  // reactors
   runtime::PerReactor<LinkImpl> all_;
   std::shared_ptr<LinksShared> shared_;
   std::unique_ptr<net::Client> rpc_;

@@ -17,6 +17,7 @@ Task<Result<Inode>> FileSystem::make_directory(NewNode node) {
   while (state_->directories.removed.contains(
       meta::directory_id(make.parent, make.name, make.first_attempt, state_->session.router().shard_count())))
     ++make.first_attempt;
+  state_->held.before_mkdir(node.parent, node.thread);
   auto done = co_await state_->names.change(std::move(make), &meta::MakeDirectory::parent, node.name);
   state_->leases.now_named(done.place, node.name, done.reply->inode.id);
   co_return std::move(done.reply->inode);

@@ -32,6 +32,12 @@ class ClientFamily final : public ClientFactory, public std::enable_shared_from_
   void expect(const ClientImpl* from, const std::string& address, NodeId node);
   void renew(const ClientImpl* from, std::shared_ptr<const detail::TlsSettings> tls);
   Result<std::shared_ptr<const detail::TlsSettings>> tls();
+  // Neighbouring reactors get neighbouring partitions, and each process begins at another.
+  Partition home_of(runtime::Env& env) {
+    const std::lock_guard lock(lock_);
+    if (!first_home_) first_home_ = static_cast<unsigned>(env.random().next() % (kPartitions - 1));
+    return {static_cast<u8>(1 + (*first_home_ + runtime::reactors_of(env).own_index()) % (kPartitions - 1))};
+  }
 
  private:
   struct Member {
@@ -48,6 +54,7 @@ class ClientFamily final : public ClientFactory, public std::enable_shared_from_
   std::map<std::string, NodeId> expected_;
   std::vector<Member> members_;
   bool has_first_ = false;
+  std::optional<unsigned> first_home_;
 };
 
 class PartitionView final : public Client {
@@ -133,8 +140,10 @@ class ClientImpl final : public Client {
     detail::Peer& peer = *peer_of(address);
     if (is_self(peer)) return own_->call(method, std::move(body), std::move(payload), timeout);
     std::shared_ptr<detail::Connection> connection =
-        is_large ? peer.for_large_transfer(bulk_connections(peer)) : peer.for_small_transfer();
-    if (!connection) return call_to({}, address, method, std::move(body), std::move(payload), timeout);
+        is_large ? peer.for_large_transfer(bulk_connections(peer)) : for_small_transfer(peer);
+    if (!connection)
+      return call_to(is_first_ ? Destination() : home(), address, method, std::move(body), std::move(payload),
+                     timeout);
     if (protection == Protection::tls || runtime::is_traced())
       return connection->call(method, std::move(body), std::move(payload), timeout);
     return detail::Connection::exchange(std::move(connection), method, std::move(body), std::move(payload),
@@ -199,6 +208,14 @@ class ClientImpl final : public Client {
   bool is_self(const detail::Peer& peer) const {
     return own_ != nullptr && peer.expected() != NodeId{} && peer.expected() == context_->self.node;
   }
+  // Where this reactor's first connection for transfers leads, so that they spare the peer's main reactor.
+  Partition home() {
+    if (!home_) home_ = family_->home_of(context_->env);
+    return *home_;
+  }
+  std::shared_ptr<detail::Connection> for_small_transfer(detail::Peer& peer) {
+    return spreads_partitions(peer.reactors()) ? peer.for_small_transfer(home()) : peer.open_to({});
+  }
   unsigned own_reactor_for(Destination to) const { return to ? reactor_of(*to, own_->reactors()) : 0; }
   // Together, the clients of this process's reactors can keep all reactors of the peer busy.
   std::size_t bulk_connections(const detail::Peer& peer) const {
@@ -213,6 +230,7 @@ class ClientImpl final : public Client {
   const bool is_first_;
   const runtime::Owner owner_;
   const unsigned own_reactors_;
+  std::optional<Partition> home_;
   std::vector<PartitionView> views_;
   std::shared_ptr<detail::OwnChannel> own_;
   std::map<std::string, std::shared_ptr<detail::Peer>> peers_;

@@ -65,7 +65,6 @@ struct Terms {
   unsigned peer_reactors = 1;
   bool peer_is_crowded = false;
   bool bulk = false;
-  bool small = false;
   std::optional<Partition> partition;
   std::string local_address;  // on the server's side
 };
@@ -96,7 +95,6 @@ class Connection final : public ProxiedChannel, public std::enable_shared_from_t
     NodeId expected{};  // the only node that it will talk to; 0: any node
     bool tls = false;
     bool bulk = false;
-    bool small = false;
     std::optional<Partition> partition = {};
   };
   // Exchanges hellos, then starts to read and write. On an error the connection is closed. Errors: those of

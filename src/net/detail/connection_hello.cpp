@@ -28,7 +28,6 @@ struct DivertedStream final : runtime::Stream {
 Task<Result<void>> Connection::exchange_hellos(Dialled dialled) {
   if (side_ == Side::server) terms_.local_address = stream_->local();
   terms_.bulk = dialled.bulk || side_ == Side::server;  // until the peer's hello
-  terms_.small = dialled.small;
   terms_.partition = dialled.partition;
   arm_watch(kHelloLimit);
   reader_.set_limit(kHelloBytesMax);
@@ -151,7 +150,6 @@ Hello Connection::make_hello() {
             .bypass = terms_.bypass != nullptr,
             .client_level = self.client_level};
   if (side_ == Side::client) {
-    out.small = terms_.small;
     if (terms_.partition) out.partition = terms_.partition->value;
   } else if (context_->dispatcher) {
     const ServerGroup& group = *context_->dispatcher->group();
@@ -252,9 +250,8 @@ Task<Result<void>> Connection::check_peer(Hello theirs) {
   if (side_ == Side::client) {
     terms_.peer_reactors = std::clamp<unsigned>(theirs.reactors, 1, kMaxPeerReactors);
     terms_.peer_is_crowded = theirs.crowded;
-  } else {
-    terms_.small = theirs.small;
-    if (theirs.partition) terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
+  } else if (theirs.partition) {
+    terms_.partition = Partition{static_cast<u8>(*theirs.partition % kPartitions)};
   }
   if (!terms_.subject)
     terms_.subject = std::make_shared<const Subject>(

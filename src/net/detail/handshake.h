@@ -30,11 +30,10 @@ struct Hello {
   u16 reactors = 1;               // from the server: how many it has
   bool crowded = false;           // from the server: it has many connections, so open as few as possible
   std::optional<u8> partition{};  // from the client: the connection is for the reactor that runs this one
-  bool small = false;             // from the client: this bulk connection is for small transfers
   static auto fields(auto& self) {
     return field_list(self.newest, self.oldest, self.cluster, self.node, self.challenge, self.proof,
                       self.reads, self.tls, self.birth, self.release, self.traces, self.bulk, self.bypass,
-                      self.client_level, self.reactors, self.crowded, self.partition, self.small);
+                      self.client_level, self.reactors, self.crowded, self.partition);
   }
 };
 struct ClientProof {

@@ -66,14 +66,14 @@ std::shared_ptr<Connection> Peer::open_to(Destination to) const {
 
 Peer::Connections Peer::all() const {
   Connections out;
-  for (const Connections* each : {&by_reactor_, &large_, &small_})
+  for (const Connections* each : {&by_reactor_, &bulk_})
     for (const std::shared_ptr<Connection>& connection : *each)
       if (connection) out.push_back(connection);
   return out;
 }
 
 std::shared_ptr<Connection> Peer::any_open() const {
-  for (const Connections* each : {&by_reactor_, &large_, &small_})
+  for (const Connections* each : {&by_reactor_, &bulk_})
     if (const auto open = std::ranges::find_if(*each, is_usable); open != each->end()) return *open;
   return nullptr;
 }
@@ -143,20 +143,18 @@ std::shared_ptr<Peer::Attempt> Peer::start_dial(Dialler& dialler, Connection::Di
   return attempt;
 }
 
-std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
-  return for_transfer(large_, is_crowded() ? std::min<std::size_t>(max, 1) : max, false);
-}
-
-std::shared_ptr<Connection> Peer::for_small_transfer() {
-  if (!spreads_partitions(reactors()) || is_crowded()) return for_transfer(small_, 0, true);
-  if (small_.empty() && ++small_detours_ < kDetoursPerHandshake) return any_for_calls();
-  if (!small_.empty()) small_detours_ = 0;
-  return for_transfer(small_, 1, true);
+std::shared_ptr<Connection> Peer::for_small_transfer(Partition home) {
+  for (unsigned step = 1; step < reactors(); ++step) {
+    small_turn_ = 1 + small_turn_ % (reactors() - 1);
+    if (is_usable(by_reactor_[small_turn_])) return by_reactor_[small_turn_];
+  }
+  if (open_to({})) note_detour(home, 1);
+  return open_to({});
 }
 
 std::shared_ptr<Connection> Peer::for_fabric() {
   if (reactors() > 1) {
-    if (const auto first = std::ranges::find_if(large_, is_usable); first != large_.end()) return *first;
+    if (const auto first = std::ranges::find_if(bulk_, is_usable); first != bulk_.end()) return *first;
     (void)for_large_transfer(1);
     return nullptr;
   }
@@ -166,12 +164,13 @@ std::shared_ptr<Connection> Peer::for_fabric() {
   return main;
 }
 
-std::shared_ptr<Connection> Peer::for_transfer(Connections& pool, std::size_t max, bool small) {
+std::shared_ptr<Connection> Peer::for_large_transfer(std::size_t max) {
+  if (is_crowded()) max = std::min<std::size_t>(max, 1);
   std::shared_ptr<Connection> best;
   std::size_t open = 0;
   ++turn_;  // equally busy ones take turns, which spreads the load over the peer's reactors
-  for (std::size_t i = 0; i < pool.size(); ++i) {
-    const std::shared_ptr<Connection>& each = pool[(turn_ + i) % pool.size()];
+  for (std::size_t i = 0; i < bulk_.size(); ++i) {
+    const std::shared_ptr<Connection>& each = bulk_[(turn_ + i) % bulk_.size()];
     if (!is_usable(each)) continue;
     ++open;
     if (!best || each->calls_in_flight() < best->calls_in_flight()) best = each;
@@ -180,7 +179,7 @@ std::shared_ptr<Connection> Peer::for_transfer(Connections& pool, std::size_t ma
   if (!best) best = max == 0 ? open_to({}) : any_open();
   if (best && open < max && best->terms().peer_knows_bulk && !for_transfers_.attempt &&
       executor_.now() >= for_transfers_.retry_at)
-    start_dial(for_transfers_, {.bulk = true, .small = small});
+    start_dial(for_transfers_, {.bulk = true});
   return best;
 }
 
@@ -213,7 +212,7 @@ void Peer::keep(Attempt& attempt) {
     disconnect({Errc::connection_lost, address_ + ": it has restarted with another number of reactors"});
     by_reactor_.assign(terms.peer_reactors, nullptr);
   }
-  if (how.bulk) return (how.small ? small_ : large_).push_back(connection);
+  if (how.bulk) return bulk_.push_back(connection);
   attempt.reactor = how.partition ? reactor_of(*how.partition, reactors()) : 0;
   std::shared_ptr<Connection>& place = by_reactor_[attempt.reactor];
   if (place) place->close({Errc::connection_lost, address_ + ": a newer connection replaces this one"});
@@ -226,9 +225,10 @@ Task<void> Peer::follow(std::shared_ptr<Connection> connection, bool is_main) {
   bool was_idle = false;
   if (!stays) was_idle = co_await connection->close_when_idle(kIdleLimit);
   co_await connection->ended();
-  for (Connections* each : {&by_reactor_, &large_, &small_}) std::ranges::replace(*each, connection, nullptr);
-  for (Connections* each : {&large_, &small_}) std::erase(*each, nullptr);
-  if (was_idle || !is_main) co_return;
+  std::ranges::replace(by_reactor_, connection, nullptr);
+  std::erase(bulk_, connection);
+  const bool replaces_main = !connection->is_bulk() && !by_reactor_[0];
+  if (was_idle || !(is_main || replaces_main)) co_return;
   // Idle ones would notice only by a timeout that the peer has restarted.
   for (const std::shared_ptr<Connection>& each : all())
     if (each != by_reactor_[0] && (each->is_bulk() || each->is_quiet()))

@@ -29,8 +29,9 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   // The least busy of up to `max` bulk connections. Opens another in the background if all are busy, and
   // returns any other connection until one is open. Null: there is none at all.
   std::shared_ptr<Connection> for_large_transfer(std::size_t max);
-  // The same with one connection, on which nothing large delays them.
-  std::shared_ptr<Connection> for_small_transfer();
+  // The connections for calls to further reactors take turns, since nothing large delays them there. Without
+  // one, many transfers open that to `home`. The peer must have partitions on further reactors.
+  std::shared_ptr<Connection> for_small_transfer(Partition home);
   // The one that RDMA links belong to: a bulk connection if the peer has further reactors, otherwise the main
   // one. Null while it opens in the background.
   std::shared_ptr<Connection> for_fabric();
@@ -66,7 +67,6 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   unsigned reactor_for(Destination to) const;
   Connections all() const;
   std::shared_ptr<Connection> any_open() const;
-  std::shared_ptr<Connection> for_transfer(Connections& pool, std::size_t max, bool small);
   runtime::Task<Result<std::shared_ptr<Connection>>> connected(Destination to, runtime::Instant deadline,
                                                                bool may_detour);
   std::shared_ptr<Connection> any_for_calls() const;
@@ -86,10 +86,10 @@ class Peer final : public std::enable_shared_from_this<Peer> {
   runtime::Scope* dials_;  // null after stop()
   runtime::Scope* handlers_;
   Connections by_reactor_ = Connections(1);  // null or closed where none is open
-  Connections large_, small_;
+  Connections bulk_;
   std::array<unsigned, kPartitions + 1> detours_{};  // by reactor: calls that it had to get from another
-  unsigned small_detours_ = 0;
   std::size_t turn_ = 0;
+  unsigned small_turn_ = 0;  // a reactor
   runtime::Instant crowded_until_{INT64_MIN};
   Dialler for_calls_, for_transfers_;
   runtime::Condition dialled_;  // notified when an attempt to connect has ended, whether it succeeded or not

@@ -72,12 +72,11 @@ class ServerImpl final : public Server {
 
   // Hands the connection to the reactor that will serve it from now on.
   void place(detail::Greeted greeted) {
-    using Use = ServerGroup::Use;
     const detail::Terms& terms = greeted.terms;
     ServerGroup::Entry entry;
     if (terms.bulk) {
-      entry.use = terms.small ? Use::small_transfers : Use::large_transfers;
-      entry.reactor = group().least_used(entry.use);
+      entry.is_bulk = true;
+      entry.reactor = group().reactor_for_bulk();
     } else if (terms.partition) {
       entry.reactor = reactor_of(*terms.partition, group().count());
     }
@@ -155,7 +154,7 @@ Result<std::unique_ptr<Server>> Server::start(runtime::Env& env, std::string add
 std::vector<ConnectionInfo> connections_of(const Server& server) {
   std::vector<ConnectionInfo> out;
   for (ServerGroup::Entry& entry : group_of(server).connections())
-    if (entry.use == ServerGroup::Use::calls) out.push_back(std::move(entry.info));
+    if (!entry.is_bulk) out.push_back(std::move(entry.info));
   return out;
 }
 

@@ -58,7 +58,7 @@ Result<std::shared_ptr<ServerGroup>> make_server_group(runtime::Env& env) {
 }
 
 ServerGroup::ServerGroup(std::vector<runtime::Executor*> executors)
-    : executors_(std::move(executors)), dispatchers_(count()), loads_(count()) {}
+    : executors_(std::move(executors)), dispatchers_(count()), bulk_counts_(count()) {}
 
 void ServerGroup::post(unsigned reactor, std::function<void(detail::ReactorDispatcher*)> work) {
   CFS_CHECK(reactor < count());
@@ -86,14 +86,14 @@ runtime::Task<Result<Reply>> ServerGroup::run(runtime::Executor& caller, unsigne
 ServerGroup::Listing::Listing(std::shared_ptr<ServerGroup> group, Entry entry) : group_(std::move(group)) {
   const std::lock_guard lock(group_->lock_);
   id_ = ++group_->last_id_;
-  ++group_->load(entry.use, entry.reactor);
+  if (entry.is_bulk) ++group_->bulk_counts_[entry.reactor];
   group_->connections_.emplace(id_, std::move(entry));
 }
 
 ServerGroup::Listing::~Listing() {
   const std::lock_guard lock(group_->lock_);
   const auto listed = group_->connections_.extract(id_);
-  --group_->load(listed.mapped().use, listed.mapped().reactor);
+  if (listed.mapped().is_bulk) --group_->bulk_counts_[listed.mapped().reactor];
 }
 
 std::vector<ServerGroup::Entry> ServerGroup::connections() const {
@@ -109,12 +109,12 @@ std::size_t ServerGroup::connection_count() const {
   return connections_.size();
 }
 
-unsigned ServerGroup::least_used(Use use) {
+unsigned ServerGroup::reactor_for_bulk() {
   const std::lock_guard lock(lock_);
   unsigned best = 0;
   for (unsigned step = 0; step + 1 < count(); ++step) {
     const unsigned each = 1 + (last_chosen_ + step) % (count() - 1);
-    if (best == 0 || load(use, each) < load(use, best)) best = each;
+    if (best == 0 || bulk_counts_[each] < bulk_counts_[best]) best = each;
   }
   return last_chosen_ = best;
 }

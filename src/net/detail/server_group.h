@@ -29,9 +29,8 @@ class ServerGroup final : public std::enable_shared_from_this<ServerGroup> {
   runtime::Task<Result<Reply>> run(runtime::Executor& caller, unsigned reactor, Work work,
                                    runtime::Instant deadline);
 
-  enum class Use : u8 { calls, small_transfers, large_transfers };
   struct Entry {
-    Use use = Use::calls;
+    bool is_bulk = false;
     unsigned reactor = 0;
     ConnectionInfo info;
     std::string outdated_peer;  // its name, unless it uses the next authority
@@ -50,17 +49,15 @@ class ServerGroup final : public std::enable_shared_from_this<ServerGroup> {
   };
   std::vector<Entry> connections() const;  // in the order in which they came
   std::size_t connection_count() const;
-  // The further reactor with the fewest connections of that use; equal ones take turns.
-  unsigned least_used(Use use);
+  // The further reactor with the fewest bulk connections; equal ones take turns.
+  unsigned reactor_for_bulk();
 
  private:
-  unsigned& load(Use use, unsigned reactor) { return loads_[reactor][std::to_underlying(use)]; }
-
   const std::vector<runtime::Executor*> executors_;
   std::vector<detail::ReactorDispatcher*> dispatchers_;  // each element belongs to its reactor
   mutable runtime::ThreadLock lock_;                     // for the rest
   std::map<u64, Entry> connections_;
-  std::vector<std::array<unsigned, 3>> loads_;
+  std::vector<unsigned> bulk_counts_;  // by reactor
   u64 last_id_ = 0;
   unsigned last_chosen_ = 0;
 };

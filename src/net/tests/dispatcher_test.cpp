@@ -179,20 +179,41 @@ TEST_F(SimulatedDispatch, ACallThatABlockedReactorDoesNotForwardSucceedsWhenRepe
   EXPECT_EQ(ask(), "3");
 }
 
-TEST_F(SimulatedDispatch, TransfersSpreadOverTheFurtherReactors) {
-  for (const std::size_t bytes : {std::size_t{4_KiB}, std::size_t{kBulkBytes}}) {
-    std::vector<std::unique_ptr<Client>> clients;
-    while (clients.size() < 3) clients.push_back(Client::create(near, identity(0)));
-    for (int round = bytes < kBulkBytes ? -256 : 0; round < 12; ++round) {
-      if (round == 2)
-        for (const auto& part : servers->parts) part->service.begun = 0;
-      for (const auto& each : clients)
-        EXPECT_TRUE(run(transfer(*each, "far:1", EchoTransfer(), 5s, pattern(bytes))));
-      world.run_for(100ms);
-    }
-    for (unsigned index = 0; index < 4; ++index)
-      EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+Task<Result<void>> echo_transfer(Client* caller, std::size_t bytes) {
+  co_await transfer(*caller, "far:1", EchoTransfer(), 5s, pattern(bytes));
+  co_return Result<void>();
+}
+
+TEST_F(SimulatedDispatch, LargeTransfersSpreadOverTheFurtherReactors) {
+  std::vector<std::unique_ptr<Client>> clients;
+  while (clients.size() < 3) clients.push_back(Client::create(near, identity(0)));
+  for (int round = 0; round < 12; ++round, world.run_for(100ms)) {
+    if (round == 2)
+      for (const auto& part : servers->parts) part->service.begun = 0;
+    for (const auto& each : clients) EXPECT_TRUE(run(echo_transfer(each.get(), kBulkBytes)));
   }
+  for (unsigned index = 0; index < 4; ++index)
+    EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+}
+
+TEST_F(SimulatedDispatch, SmallTransfersShareTheConnectionsForCalls) {
+  for (int round = 0; round < 300; ++round) EXPECT_TRUE(run(echo_transfer(client.get(), 4_KiB)));
+  EXPECT_EQ(connections(), 2U);
+  EXPECT_EQ(when_busy("01231"), "01231");
+  for (const auto& part : servers->parts) part->service.begun = 0;
+  for (int round = 0; round < 30; ++round) EXPECT_TRUE(run(echo_transfer(client.get(), 4_KiB)));
+  for (unsigned index = 0; index < 4; ++index)
+    EXPECT_EQ(servers->parts[index]->service.begun, index == 0 ? 0U : 10U);
+  EXPECT_EQ(connections(), 4U);
+}
+
+TEST_F(SimulatedDispatch, AFurtherReactorNeedsOneConnectionForSmallTransfers) {
+  near.set_reactors(2);
+  runtime::IoReactor& second = *runtime::reactors_of(near).at(1);
+  const auto sibling = factory_of(*client)->create(second.env());
+  for (int round = 0; round < 300; ++round) EXPECT_TRUE(run(second.run(echo_transfer(sibling.get(), 4_KiB))));
+  EXPECT_EQ(connections(), 1U);
+  EXPECT_EQ(servers->parts[0]->service.begun, 0U);
 }
 
 TEST_F(SimulatedDispatch, RdmaRunsBetweenFurtherReactors) {

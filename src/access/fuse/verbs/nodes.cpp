@@ -49,6 +49,7 @@ Task<Result<Reply>> mkdir(Context& context, Request request) {
   const auto in = request.as<fuse_mkdir_in>();
   client::NewNode node = new_node_of(context, request, in.mode, in.umask);
   node.type = client::FileType::directory;
+  node.thread = request.header.pid;
   co_return co_await create_node(context, request, std::move(node), in.mode);
 }
 

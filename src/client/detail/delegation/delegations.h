@@ -33,6 +33,7 @@ class Delegations final : public RequestFilter {
   bool has_place(InodeId file) const { return steps_.has_place(file); }
   bool has_last_place(InodeId file) const { return steps_.has_last_place(file); }
   Task<void> gather(InodeId file) { return steps_.gather(file); }
+  void before_mkdir(InodeId parent, u32 thread) { policy_->before_mkdir(parent, thread); }
   void hurry() { steps_.hurry(); }
   // An acknowledged change of the inode has failed. So do its next fsync, the next change of a name in it,
   // and the next take_loss().

@@ -1,6 +1,7 @@
 #include "client/detail/delegation/policy.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace claudefs::client {
 namespace {
@@ -15,6 +16,7 @@ constexpr u32 kInodesPerShard = 16'384;  // created within kSpreadInterval; then
 constexpr runtime::Duration kSpreadInterval = 10min;
 // A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
 constexpr u32 kInodesPerSpread = 256;
+constexpr u32 kThreadsOfJob = 3;
 
 ScanKind scan_kind_of(const Operation& op) {
   return op.is<meta::Unlink>() ? ScanKind::remove : ScanKind::modify;
@@ -64,7 +66,20 @@ void DelegationPolicy::on_local(const Operation& op, InodeId target) {
   spread_credit_ = std::min(spread_credit_ + 1, kInodesPerShard);
 }
 
+// The processes of a parallel job each make a directory side by side, and fill them at once. In one shard,
+// one core would serve them all. A thread pays for this only once.
+void DelegationPolicy::before_mkdir(InodeId parent, u32 thread) {
+  is_job_directory_ = false;
+  if (thread == 0 || made_directory_.find(thread) != nullptr) return;
+  made_directory_.put(thread, true, 1);
+  const u32* const before = new_threads_.find(parent);
+  const u32 threads = before == nullptr ? 1 : *before + 1;
+  new_threads_.put(parent, threads, 1);
+  is_job_directory_ = threads >= kThreadsOfJob;
+}
+
 bool DelegationPolicy::should_spread(ShardId shard) {
+  if (std::exchange(is_job_directory_, false)) return true;
   Created& created = created_[shard];
   if (env_.now() - created.since >= kSpreadInterval) created = {0, env_.now()};
   if (created.inodes < kInodesPerShard || spread_credit_ < kInodesPerSpread) return false;

@@ -53,6 +53,7 @@ class DelegationPolicy {
   // --- Observations.
   void on_local(const Operation& op, InodeId target);
   void on_synchronous(InodeId inode, u32 changes = 1);
+  void before_mkdir(InodeId parent, u32 thread);  // 0: the thread is not known
   void on_new_directory(InodeId directory);
   void on_refused(InodeId inode);
   void on_batch(const Operation& op, const std::vector<InodeId>& files);
@@ -88,7 +89,10 @@ class DelegationPolicy {
   Lru<InodeId, History> history_{4096};
   u64 listing_credit_ = 0;  // entries that may be listed in any directory
   std::map<ShardId, Created> created_;
-  u32 spread_credit_ = 0;  // inodes created here, less the cost of directories in other shards
+  Lru<u32, bool> made_directory_{4096};  // threads
+  Lru<InodeId, u32> new_threads_{256};   // by directory: how many threads made their first mkdir there
+  bool is_job_directory_ = false;        // the next one
+  u32 spread_credit_ = 0;                // inodes created here, less the cost of directories in other shards
 };
 
 // For Options::random_delegation.
