@@ -19,4 +19,9 @@ ChunkIoSource source_of(ChunkIo& io);  // empty if `io` has no links
 // Runs work on `bytes` that `io` will store: on one of its reactors, else in the worker pool of `env`.
 runtime::Task<void> compute_for(ChunkIo& io, runtime::Env& env, u64 bytes, std::function<void()> work);
 
+// ChunkIo::keep() for each. Many bytes are copied on a further reactor, so they reach the cache a little
+// later.
+using PlainChunks = std::vector<std::pair<codec::ChunkHash, Buffer>>;
+void keep_all(ChunkIo& io, PlainChunks chunks);
+
 }  // namespace claudefs::data

@@ -143,8 +143,8 @@ class PlacedShards final : public ShardStore {
     while (in_use_->writing.contains(key)) co_await in_use_->changed.wait();
     const ShardInfo info{key, static_cast<u32>(length)};
     if (has_failed()) co_return index_status();
-    const bool replaces = contains(key) || !checked_;
-    if (contains(key)) {
+    const bool exists = contains(key), replaces = exists || !checked_;
+    if (exists) {
       if (!CFS_MUTANT(store_index_trusted_unchecked)) co_await index_status();
       const auto same = co_await holds_same(info, data).result();
       if (same && *same) co_return Result<void>();

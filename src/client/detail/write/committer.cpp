@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/write/chunk_store.h"
+#include "data/chunk_reactors.h"
 
 namespace claudefs::client {
 
@@ -52,9 +53,11 @@ void cache_if_small(data::ChunkIo& io, u64 file_size, const CommitPart& part,
   if (file_size > io.cache_bytes() / kCachePartOfFile) return;
   std::vector<Buffer> chunks = chunks_of(part);
   if (CFS_MUTANT(client_caches_wrong_chunk)) std::ranges::reverse(chunks);
+  data::PlainChunks kept;
   for (std::size_t i = 0; i < chunks.size(); ++i)
     if (stored.chunks[i].ref.chunk_length == chunks[i].size())  // with dedupe=off it has a suffix
-      io.keep(stored.chunks[i].ref.hash, chunks[i]);
+      kept.emplace_back(stored.chunks[i].ref.hash, chunks[i]);
+  data::keep_all(io, std::move(kept));
 }
 
 struct KeptCommit {

@@ -30,6 +30,7 @@ class ChunkIoImpl final : public ChunkIo {
   void spread(SessionId session, std::shared_ptr<cluster::Links> links);
 
   ChunkIoSource source() const;
+  void keep_anywhere(PlainChunks chunks);
   runtime::Task<void> compute(runtime::Env& env, u64 bytes, std::function<void()> work);
   runtime::Task<Result<StoredChunks>> store(std::vector<Buffer> plain, Source source) override {
     return store_anywhere(std::move(plain), source, true);
@@ -79,6 +80,7 @@ class ChunkIoImpl final : public ChunkIo {
   runtime::Task<std::optional<Buffer>> get_from_main(
       std::function<runtime::Task<std::optional<Buffer>>(ChunkIoImpl&)> get);
   void tell_main(std::function<void(ChunkIoImpl&)> work);
+  runtime::Task<void> keep_on(unsigned reactor, PlainChunks chunks);
   void publish_stats() const;
 
   struct Batch;  // one store()

@@ -157,6 +157,32 @@ Task<void> ChunkIoImpl::compute(runtime::Env& env, u64 bytes, std::function<void
   if (!co_await on<void>(reactor, std::move(run))) co_await env.offload().run(std::move(work));
 }
 
+static void keep_each(ChunkIo& io, const PlainChunks& chunks) {
+  for (const auto& [hash, plain] : chunks) io.keep(hash, plain);
+}
+
+static Task<Result<void>> keep_as_task(ChunkIo* io, PlainChunks chunks) {
+  keep_each(*io, chunks);
+  co_return Result<void>();
+}
+
+void ChunkIoImpl::keep_anywhere(PlainChunks chunks) {
+  u64 bytes = 0;
+  for (const auto& [hash, plain] : chunks) bytes += plain.size();
+  if (!peers_ || bytes < kDirectBytes) return keep_each(*this, chunks);
+  if (scope_.accepting()) scope_.spawn(keep_on(least_busy(bytes), std::move(chunks)));
+}
+
+Task<void> ChunkIoImpl::keep_on(unsigned reactor, PlainChunks chunks) {
+  auto copy = [chunks = std::move(chunks)](ChunkIoImpl& io) { return keep_as_task(&io, chunks); };
+  (void)co_await on<void>(reactor, std::move(copy));
+}
+
+void keep_all(ChunkIo& io, PlainChunks chunks) {
+  auto* const real = dynamic_cast<ChunkIoImpl*>(&io);
+  real != nullptr ? real->keep_anywhere(std::move(chunks)) : keep_each(io, chunks);
+}
+
 // One writer for all reactors, so that small files share segments.
 Task<Result<Appended>> ChunkIoImpl::append_to_journals(std::vector<Buffer> pieces) {
   return on<Appended>(shared_->data_reactors.front(), [pieces = std::move(pieces)](ChunkIoImpl& io) mutable {
