@@ -12,7 +12,10 @@ struct Partition {
   auto operator<=>(const Partition&) const = default;
 };
 
-constexpr Partition partition_of(ShardId shard) { return {static_cast<u8>(shard.value % kPartitions)}; }
+// Shard 0 is alone in partition 0, whose reactor has the node's own work too.
+constexpr Partition partition_of(ShardId shard) {
+  return {static_cast<u8>(shard.value == 0 ? 0 : 1 + (shard.value - 1U) % (kPartitions - 1))};
+}
 
 // With fewer reactors, the main one runs all partitions.
 constexpr bool spreads_partitions(unsigned reactors) { return reactors >= 3; }

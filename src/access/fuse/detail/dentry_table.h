@@ -3,6 +3,7 @@
 
 #include <map>
 #include <optional>
+#include <unordered_map>
 
 #include "access/fuse/detail/directory_places.h"
 #include "runtime/env.h"
@@ -30,11 +31,14 @@ class DentryTable {
 
  private:
   using ByInode = std::multimap<InodeId, const Place*>;
+  struct HashOfPlace {
+    std::size_t operator()(const Place& place) const { return hash_of(place); }
+  };
   struct Row {
     Dentry dentry;
     ByInode::iterator index;
   };
-  std::map<Place, Row> rows_;
+  std::unordered_map<Place, Row, HashOfPlace> rows_;
   ByInode by_inode_;
 };
 

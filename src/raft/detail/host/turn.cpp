@@ -46,7 +46,8 @@ runtime::Task<void> ReactorHost::run_ticks() {
 
 runtime::Instant ReactorHost::next_tick(runtime::Instant now) const {
   // Ticks are aligned to multiples of the interval, as heartbeats are, so that these leave at once.
-  const i64 step = std::max<i64>(1, options_.heartbeat.count() / (all_silent() ? 1 : 2));
+  // Only the main reactor, which watches the peers, also ticks between them.
+  const i64 step = std::max<i64>(1, options_.heartbeat.count() / (index_ != 0 || all_silent() ? 1 : 2));
   runtime::Instant due{(now.ns / step + 1) * step};
   if (takes_part_)
     for (const auto& [id, group] : groups_)
