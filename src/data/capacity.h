@@ -5,7 +5,8 @@
 
 namespace claudefs::data {
 
-// A node with less free space counts as full: it may refuse the reservation for a single write.
+// With less free space a node counts as full in `df` and alerts. Clients may still use it: it covers the
+// reservation of the last write, and what strips take beyond their content.
 inline constexpr u64 kFullBelow = 4_MiB;
 
 // What clients may still write to a node that can hold `capacity` bytes of shards.

@@ -63,9 +63,10 @@ struct ShardWrite {  // payload: the shard
   static auto fields(auto& self) { return field_list(self.key, self.writer); }
 };
 struct ReserveSpaceReply {
-  u64 bytes = 0;         // the whole reservation; less than `min_bytes` is a refusal
-  bool is_full = false;  // even without any reservations
-  static auto fields(auto& self) { return field_list(self.bytes, self.is_full); }
+  u64 bytes = 0;              // the whole reservation; less than `min_bytes` is a refusal
+  bool is_full = false;       // `min_bytes` would not fit even without any reservations
+  bool is_contended = false;  // a writer waits for space that others have reserved
+  static auto fields(auto& self) { return field_list(self.bytes, self.is_full, self.is_contended); }
 };
 // Replaces the writer's reservation on this node: docs/data-path.md#free-space. `max_bytes` 0 ends it.
 struct ReserveSpace {

@@ -48,6 +48,7 @@ class SpaceReservation {
     bool is_held = false;  // the node may have a reservation
     bool in_flight = false;
     bool is_full = false;
+    bool is_contended = false;
     u64 asked_in = 0, refused_in = 0;  // values of `round_`
   };
   struct Demand {
@@ -59,6 +60,7 @@ class SpaceReservation {
   runtime::Task<void> ask_all(std::vector<NodeId> nodes, Demand demand, Buffered buffered,
                               runtime::Instant deadline);
   Outcome failure() const;
+  void return_surplus(u64 buffered);
   void renew(u64 buffered);
   void release_except(const std::vector<NodeId>& kept);
   void ask(NodeId node, Demand demand);

@@ -57,6 +57,18 @@ TEST_F(SpaceLedgerTest, ASilentWriterYieldsToABlockedOne) {
   EXPECT_EQ(ledger.reserved_bytes(), 10_MiB);
 }
 
+TEST_F(SpaceLedgerTest, ANodeIsFullOnlyIfNoReservationIsInTheWay) {
+  const auto ask = [this](u64 bytes) { return ledger.reserve(kTwo, {kTwo.second, bytes, bytes}); };
+  const SpaceLedger::InFlight written(ledger, 12_MiB);
+  ASSERT_EQ(reserve(kOne, 2_MiB), 2_MiB);
+  EXPECT_TRUE(ask(4_MiB).is_full);
+  EXPECT_FALSE(ask(0).is_contended);
+  EXPECT_FALSE(ask(2_MiB).is_full);
+  EXPECT_TRUE(ask(0).is_contended);
+  world.run_for(3s);
+  EXPECT_FALSE(ask(0).is_contended);
+}
+
 TEST(Capacity, SpaceOnOneNodeAloneDoesNotCount) {
   cluster::ClusterMap map;
   for (u16 i = 1; i <= 3; ++i)

@@ -56,10 +56,8 @@ Task<void> save_until_full(client::FileSystem* files, std::string prefix, Names*
 }
 
 struct Space : ::testing::Test {
-  explicit Space(u64 seed = 0) : cluster(options(seed)) {}
-  static ClusterOptions options(u64 seed) {
+  static ClusterOptions options() {
     ClusterOptions out;
-    out.seed = seed;
     out.shards = 2;
     out.clients = 0;
     out.trash = out.tls = true;
@@ -155,16 +153,11 @@ struct Space : ::testing::Test {
                               &cluster::Alert::kind) != 0;
   }
 
-  Cluster cluster;
+  Cluster cluster{options()};
   std::deque<ExtraMachine> machines;
 };
 
-// The result depends on the schedule: other seeds save 37 to 42 files where `df` promises 38.01.
-struct CrowdedSpace : Space {
-  CrowdedSpace() : Space(4) {}
-};
-
-TEST_F(CrowdedSpace, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
+TEST_F(Space, many_clients_fill_the_cluster_and_no_accepted_write_is_lost) {
   while (machines.size() < 12) add_mount();
   const u64 promised = run(files().usage()).value().free_bytes;
   EXPECT_FALSE(alerts_full());
@@ -175,6 +168,45 @@ TEST_F(CrowdedSpace, many_clients_fill_the_cluster_and_no_accepted_write_is_lost
   for (const std::string& name : saved) EXPECT_TRUE(is_complete(open(name), name)) << name;
   EXPECT_EQ(run(files().usage()).value().free_bytes, 0u);
   EXPECT_TRUE(alerts_full());
+}
+
+// Logs into a new file until the mount crashes or the cluster is full.
+Task<void> trickle(client::FileSystem* files, runtime::Env* env, std::string name) {
+  const client::NewNode node{.parent = meta::kRootInode, .name = name, .mode = 0644};
+  const HandleId handle = (co_await files->create_file(node, {.write = true}).result()).value().handle;
+  for (u64 offset = 0; co_await files->write(handle, offset, Buffer::copy_of("x")).result(); ++offset)
+    co_await env->executor().sleep(400ms);
+}
+
+// The margins of such writers add up to nearly all of the empty cluster.
+struct ReservedSpace : Space {
+  void start_loggers() {
+    while (machines.size() < 25) {
+      ExtraMachine& machine = add_mount();
+      machine.scope->spawn(trickle(&files(), machine.node, machine.node->name()));
+    }
+    cluster.world().run_for(2s);
+    add_mount();
+  }
+  Errc try_large_write() {
+    const client::NewNode node{.parent = meta::kRootInode, .name = "large", .mode = 0644};
+    const HandleId handle = run(files().create_file(node, {.write = true})).value().handle;
+    const Result<void> done = run(files().write(handle, 0, Buffer::copy_of(std::string(2_MiB, 'x'))));
+    return done ? Errc::ok : done.error().code;
+  }
+};
+
+TEST_F(ReservedSpace, slow_writers_give_up_their_margins) {
+  start_loggers();
+  const runtime::Instant began = cluster.world().now();
+  EXPECT_EQ(try_large_write(), Errc::ok);
+  EXPECT_LT((cluster.world().now() - began) / 1ms, 5000);
+}
+
+TEST_F(ReservedSpace, a_write_outwaits_the_reservations_of_dead_clients) {
+  start_loggers();
+  for (; machines.size() > 1; machines.pop_front()) machines.front().crash();
+  EXPECT_EQ(try_large_write(), Errc::ok);
 }
 
 TEST_F(Space, buffered_bytes_keep_their_space_while_their_client_is_paused) {

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/probe.h"
+#include "data/capacity.h"
 #include "data/space_reservation.h"
 
 namespace claudefs::client {
@@ -13,6 +14,8 @@ using namespace std::chrono_literals;
 
 // Writers give back within two seconds what they have reserved and do not use.
 constexpr runtime::Duration kSpaceReturnsWithin = 5s;
+// While `df` shows space. A dead client's reservation yields to a blocked writer well within this time.
+constexpr runtime::Duration kPromisedSpaceReturnsWithin = 60s;
 constexpr runtime::Duration kAskForSpaceEvery = 200ms;
 
 // It keeps `io` alive. A new session has another one, and the old reservation is then released.
@@ -30,6 +33,11 @@ Task<void> store_buffered(State* state) {
   for (const FilePtr& file : dirty) flushes.push_back(state->write_back.flush(file));
   (void)co_await runtime::join_all(state->env.executor(), std::move(flushes));
   for (const FilePtr& file : dirty) state->files.drop_if_idle(file);
+}
+
+bool awaits_promised_space(State& state, const data::SpaceReservation& reservation) {
+  return data::capacity_of(state.session.router().map()).free_bytes != 0 &&
+         reservation.refused_for() < kPromisedSpaceReturnsWithin && !state.stopping.is_set();
 }
 
 }  // namespace
@@ -74,10 +82,12 @@ Task<Result<void>> WriteSpace::reserve(InodeId inode) {
       refused_at = state_.env.now();
     }
     // A dead client's reservation outlasts this wait, so successive writes share one wait.
-    const bool may_be_released =
-        outcome == Outcome::contended && io->reservation()->refused_for() < kSpaceReturnsWithin;
+    const bool is_contended = outcome == Outcome::contended;
+    const bool may_be_released = is_contended && io->reservation()->refused_for() < kSpaceReturnsWithin;
     if (state_.env.now() - *refused_at < kSpaceReturnsWithin && (had_buffered || may_be_released)) {
       if (!had_buffered) co_await state_.env.executor().sleep(kAskForSpaceEvery);
+    } else if (is_blocked && is_contended && awaits_promised_space(state_, *io->reservation())) {
+      co_await state_.env.executor().sleep(kAskForSpaceEvery);
     } else if (std::exchange(is_blocked, true) && !co_await wait.next_attempt()) {
       co_return fail(Errc::no_space, "the cluster is full; delete files or add a node");
     }

@@ -9,6 +9,7 @@ namespace claudefs::data {
 namespace {
 
 constexpr runtime::Duration kDemandLasts = std::chrono::seconds(5);
+constexpr runtime::Duration kContentionLasts = std::chrono::seconds(2);  // longer than between two renewals
 // Longer than a session's timeout. A writer that returns after that stores its pending data inline.
 constexpr runtime::Duration kReservationYieldsAfter = std::chrono::seconds(15);
 constexpr u64 kAheadShare = 8;  // a writer gets this part of the unreserved space beyond its need
@@ -56,7 +57,9 @@ ReserveSpaceReply SpaceLedger::reserve(Writer writer, const ReserveSpace& reques
   reserved_ += bytes;
   if (request.min_bytes != 0) writers_until_ = env_.now() + kDemandLasts;
   if (request.is_blocked && bytes < request.min_bytes) blocked_until_ = env_.now() + kDemandLasts;
-  return {bytes, free_bytes() <= kFullBelow};
+  const bool is_full = free_bytes() < request.min_bytes;
+  if (bytes < request.min_bytes && !is_full) contended_until_ = env_.now() + kContentionLasts;
+  return {bytes, is_full, env_.now() < contended_until_};
 }
 
 // Unreserved space goes first, so that attempts that fail on another node do not use up the reservation.

@@ -58,7 +58,7 @@ class SpaceLedger {
   std::map<Writer, Reservation> reservations_;
   u64 reserved_ = 0;
   std::shared_ptr<u64> in_flight_ = std::make_shared<u64>(0);
-  runtime::Instant next_expiry_{}, writers_until_{}, blocked_until_{};
+  runtime::Instant next_expiry_{}, writers_until_{}, blocked_until_{}, contended_until_{};
 };
 
 }  // namespace claudefs::data

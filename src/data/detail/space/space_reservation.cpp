@@ -86,8 +86,17 @@ Task<SpaceReservation::Outcome> SpaceReservation::extend(u64 more, Buffered buff
   last_refusal_ = env_.now();
   scope_.spawn(nodes_.refresh());  // a node may have been added
   const Outcome outcome = failure();
-  if (outcome == Outcome::unknown) unknown_until_ = env_.now() + kReserveRetryAfter;
+  if (outcome == Outcome::unknown)
+    unknown_until_ = env_.now() + kReserveRetryAfter;
+  else
+    return_surplus(buffered());
   co_return outcome;
+}
+
+// Refused writers that kept grants too small for their next write would block each other.
+void SpaceReservation::return_surplus(u64 buffered) {
+  for (const auto& [node, grant] : grants_)
+    if (grant.limit > accepted_ && !grant.in_flight) ask(node, {.buffered = buffered});
 }
 
 // Ends as soon as enough nodes have granted the demand.
@@ -128,8 +137,10 @@ void SpaceReservation::begin_write(u64 bytes, u64 buffered) {
 void SpaceReservation::renew(u64 buffered) {
   if (!extending_.try_lock()) return;
   const std::vector<NodeId> preferred = preferred_nodes();
-  for (const NodeId node : preferred)
-    if (!grants_[node].in_flight) ask(node, {.buffered = buffered, .ahead = ahead_});
+  for (const NodeId node : preferred) {
+    const Grant& grant = grants_[node];
+    if (!grant.in_flight) ask(node, {.buffered = buffered, .ahead = grant.is_contended ? 0 : ahead_});
+  }
   release_except(preferred);
 }
 
@@ -150,7 +161,7 @@ void SpaceReservation::ask(NodeId node, Demand demand) {
   // The node drops what exceeds this request before its reply arrives.
   grant.limit = std::min(grant.limit, accepted_ + static_cast<i64>(demand.more + demand.ahead));
   grant.in_flight = grant.is_held = true;
-  renew_at_ = accepted_ + static_cast<i64>(demand.more + demand.ahead / 2);
+  if (demand.ahead != 0) renew_at_ = accepted_ + static_cast<i64>(demand.more + demand.ahead / 2);
   scope_.spawn(send(node, request, accepted_ - static_cast<i64>(unstored), grant.asked_in));
 }
 
@@ -159,6 +170,7 @@ Task<void> SpaceReservation::send(NodeId node, ReserveSpace request, i64 stored,
   const auto reply = co_await nodes_.call(node, request, kReserveTimeout).result();
   Grant& grant = grants_[node];
   grant.in_flight = false;
+  grant.is_contended = reply && reply->message.is_contended;
   if (reply && request.max_bytes != 0) {
     grant.limit = stored + static_cast<i64>(reply->message.bytes / kReservedPerByte);
     grant.valid_until = sent + ReserveSpace::kLifetime / 2;
