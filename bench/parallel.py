@@ -1,7 +1,8 @@
 """A parallel job with one process per mount, in the four access patterns of IO500's IOR and mdtest runs.
 
-Data is random, so that it cannot be reduced. Each process reads and verifies what its neighbour wrote. A phase ends
-with its work or after PHASE_SECONDS; its time includes the final fsync.
+Data is random, so that it cannot be reduced. Each process reads and verifies what another wrote. As with `mdtest -N 1`,
+four different mounts create, stat, read and delete a file. A phase ends with its work or after PHASE_SECONDS; its time
+includes the final fsync.
 """
 import multiprocessing
 import os
@@ -11,6 +12,8 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
 
 PHASE_SECONDS = 2
+Rows = dict[str, float]
+Counters = Callable[[], dict[str, float]]  # what the file system has done so far, by name
 
 
 @dataclass
@@ -36,8 +39,8 @@ class Job:
     def offset(self, owner: int, n: int) -> int:
         return self.size * (n * len(self.counts) + owner if self.shared else n)
 
-    def neighbour(self, rank: int) -> int:
-        return (rank + 1) % len(self.counts)
+    def neighbour(self, rank: int, distance: int = 1) -> int:
+        return (rank + distance) % len(self.counts)
 
     def numbers(self, owner: int) -> Iterator[int]:
         deadline = time.monotonic() + PHASE_SECONDS
@@ -55,6 +58,25 @@ def sync(path: str) -> None:
     fd = os.open(path, os.O_RDONLY)
     os.fsync(fd)
     os.close(fd)
+
+
+def write_file(path: str, content: bytes) -> None:
+    """Only the system calls of mdtest. Python's open() would add fstat and ioctl."""
+    fd = os.open(path, os.O_CREAT | os.O_RDWR, 0o664)
+    try:
+        if content and os.write(fd, content) != len(content):
+            raise OSError(f"{path}: short write")
+    finally:
+        os.close(fd)
+
+
+def verify_file(path: str, content: bytes) -> None:
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        if content and os.read(fd, len(content)) != content:
+            raise OSError(f"{path}: wrong data")
+    finally:
+        os.close(fd)
 
 
 def write(job: Job, rank: int) -> Iterator[None]:
@@ -78,8 +100,7 @@ def read(job: Job, rank: int) -> Iterator[None]:
 def create(job: Job, rank: int) -> Iterator[None]:
     os.makedirs(job.path(rank, rank), exist_ok=True)
     for n in job.numbers(rank):
-        with open(job.file(rank, rank, n), "xb") as file:
-            file.write(job.record(rank, n))
+        write_file(job.file(rank, rank, n), job.record(rank, n))
         yield None
     sync(job.path(rank, rank))
 
@@ -92,8 +113,15 @@ def stat(job: Job, rank: int) -> Iterator[None]:
         yield None
 
 
+def read_files(job: Job, rank: int) -> Iterator[None]:
+    owner = job.neighbour(rank, 2)
+    for n in job.numbers(owner):
+        verify_file(job.file(rank, owner, n), job.record(owner, n))
+        yield None
+
+
 def delete(job: Job, rank: int) -> Iterator[None]:
-    owner = job.neighbour(rank)
+    owner = job.neighbour(rank, 3)
     for n in job.numbers(owner):
         os.unlink(job.file(rank, owner, n))
         yield None
@@ -104,29 +132,38 @@ def run_rank(phase: Phase, rank: int) -> tuple[float, int, float]:
     return time.monotonic(), sum(1 for _ in phase(current, rank)), time.monotonic()
 
 
-def rates(job: Job, phases: list[Phase]) -> Iterator[tuple[str, float]]:
-    """Operations per second of all processes together, for each phase."""
+def costs(row: str, before: dict[str, float], after: dict[str, float], operations: int) -> Rows:
+    return {f"{row}: {name}": (after[name] - before[name]) / operations for name in before}
+
+
+def run_job(job: Job, phases: dict[str, Phase], scale: float, counters: Counters) -> Rows:
+    """For each phase, `scale` times the operations per second of all processes together, and an operation's costs."""
     global current
     current, ranks = job, len(job.counts)
     os.mkdir(job.directories[0])
-    if job.shared and phases[0] is write:
+    if job.shared and write in phases.values():
         open(job.path(0, 0), "x").close()
-    for phase in phases:
+    out: Rows = {}
+    before = counters()
+    for row, phase in phases.items():
         with ProcessPoolExecutor(ranks, multiprocessing.get_context("fork")) as pool:
             starts, counts, ends = zip(*pool.map(run_rank, [phase] * ranks, range(ranks)), strict=True)
-        if phase is phases[0]:
+        if phase in (write, create):
             job.counts = list(counts)
-        yield phase.__name__, sum(counts) / (max(ends) - min(starts))
+        after = counters()
+        out |= {row: scale * sum(counts) / (max(ends) - min(starts))} | costs(row, before, after, sum(counts))
+        before = after
+    return out
 
 
-def rows(mounts: list[str], mebibytes: int, files: int) -> dict[str, float]:
+def rows(mounts: list[str], mebibytes: int, files: int, counters: Counters = dict) -> Rows:
     """`mebibytes` and `files` limit the work of each process."""
-    out = {}
+    out: Rows = {}
     for kind, shared, record, content in (("easy", False, 1 << 20, 0), ("hard", True, 47008, 3901)):
         job = Job([f"{m}/data-{kind}" for m in mounts], shared, record, [(mebibytes << 20) // record] * len(mounts))
-        for name, rate in rates(job, [write, read]):
-            out[f"parallel {kind} {name}, MB/s"] = rate * record / 1e6
+        phases: dict[str, Phase] = {"write": write, "read": read}
+        out |= run_job(job, {f"parallel {kind} {name}, MB/s": phases[name] for name in phases}, record / 1e6, counters)
         job = Job([f"{m}/files-{kind}" for m in mounts], shared, content, [files] * len(mounts))
-        for name, rate in rates(job, [create, stat, delete]):
-            out[f"parallel {kind} {name}, files/s"] = rate
+        phases = {"create": create, "stat": stat, "read": read_files, "delete": delete}
+        out |= run_job(job, {f"parallel {kind} {name}, files/s": phases[name] for name in phases}, 1, counters)
     return out

@@ -8,6 +8,7 @@ from typing import Any
 
 Results = dict[str, Any]  # the output of `bench/compare --json`
 PEER = "moosefs+fsync"
+COSTS = ("RPCs", "Raft entries")  # of an operation; their rows are named "ROW: COST"
 HEADLINES = {
     "write a big file, fsync, MB/s, 1 thread": "sequential write",
     "cold read after remount, MB/s": "cold read",
@@ -86,6 +87,30 @@ def streams(results: Results) -> str:
         ["", "ClaudeFS", *titles, *(f"ratio to {title}" for title in titles)],
         [[row, *(number(results["medians"][name].get(row)) for name in ["claudefs", *others]),
           *(number(paired_ratio(results, row, name)) for name in others)] for row in results["medians"]["claudefs"]])])
+
+
+def shared_columns(results: Results) -> dict[str, dict[str, float | None]]:
+    """`results` is the output of `bench/compare --shared --json`."""
+    medians, titles = results["medians"], results["titles"]
+    labels = {row: row.removeprefix("parallel ")
+              for rows in medians.values() for row in rows if not row.endswith(COSTS)}
+    out = {titles[name]: {label: rows.get(row) for row, label in labels.items()} for name, rows in medians.items()}
+    if "claudefs" in medians:
+        for name in medians:
+            if name != "claudefs":
+                out[f"ratio to {titles[name]}"] = {label: paired_ratio(results, row, name)
+                                                   for row, label in labels.items()}
+        for cost in COSTS:
+            values = {label: medians["claudefs"].get(f"{row}: {cost}") for row, label in labels.items()}
+            out[cost] = {label: value and round(value, 3) for label, value in values.items()}
+    return out
+
+
+def shared(results: Results) -> str:
+    columns = shared_columns(results)
+    delay = [f"A round trip took {results['round_trip_ms']:.2f} ms."] if "round_trip_ms" in results else []
+    rows = [[label, *(number(column[label]) for column in columns.values())] for label in columns[COSTS[0]]]
+    return "\n\n".join([*preamble(results), *delay, table(["", *columns], rows)])
 
 
 def counts(columns: dict[str, dict[str, float]]) -> str:
