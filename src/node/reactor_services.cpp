@@ -68,7 +68,8 @@ void ReactorServices::create_services(const ReactorServices* main) {
   split.figures = splits_;
   const std::chrono::hours keep_trash(options.spec.trash_hours);
   meta::register_namespace(*shards_, meta::TrashPolicy{keep_trash, sight_.is_space_short}, split);
-  qos_ = qos::Service::create({reactor_.env, *reactor_.client, *router_, *shards_, parts_.table, parts_.map});
+  qos_ = qos::Service::create({reactor_.env, *reactor_.client, *router_, *shards_, parts_.table, parts_.map,
+                               main != nullptr ? &main->qos() : nullptr});
   if (main == nullptr)
     data_ = data::NodeService::create(data_parts());
   else

@@ -17,6 +17,7 @@ class Service {
     meta::ShardService& shards;  // its tasks use this service, so destroy it first
     meta::OperationTable& table;
     std::function<cluster::ClusterMap()> map;  // only the reactor of shard 0 calls it
+    const Service* main;                       // that of the main reactor; null if this is it
   };
   static std::unique_ptr<Service> create(Parts parts);
   virtual ~Service() = default;

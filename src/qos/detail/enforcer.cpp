@@ -14,7 +14,6 @@ constexpr Duration kReportInterval = 100ms;
 constexpr Duration kReportTimeout = 1s;  // before the router would send it again, and it would count twice
 constexpr Duration kAnnouncementLifetime = 30s;
 constexpr Duration kSuspendAfter = 5s;  // without an announcement; longer than an election
-constexpr Duration kLoanBurst = 8s;
 constexpr u32 kMaxHeldRequests = 1024;  // leaves room for keep-alives among a connection's calls
 
 struct HoldLimits {
@@ -45,34 +44,38 @@ struct Enforcer::Account {
     i64 amount_;
   };
 
-  Account(runtime::Executor& executor, Payer of, Resource in)
-      : payer(std::move(of)), resource(in), turn(executor), changed(executor) {}
+  Account(runtime::Executor& executor, Payer of, Resource in, Floors& of_node)
+      : payer(std::move(of)),
+        resource(in),
+        floors(of_node.of(payer, resource)),
+        turn(executor),
+        changed(executor) {}
 
   const HoldLimits& limits() const { return kHoldLimits.at(std::to_underlying(resource)); }
-  // Lends `amount` if the loans under `tag` stay within `rate`. The debt is bounded, so that it can be
+  // Lends `amount` if the loans under `floor` stay within `rate`. The debt is bounded, so that it can be
   // repaid.
-  bool borrow(Instant& tag, i64 rate, i64 amount, Instant now) {
-    if (tag > now) return false;
-    tag = std::max(tag, now - kLoanBurst) + Duration(1s) * amount / rate;
+  bool borrow(Floor& floor, i64 rate, i64 amount, Instant now) {
+    if (!floor.take(amount, rate, now)) return false;
     if (balance > -overdraft_of(resource)) balance -= amount;
     return true;
   }
   // Full buffers pass at once. The rate matters only if recalls never end, as when it causes them itself.
   bool borrow_for_recall(i64 amount, Instant now) {
     return status.recalled && !CFS_MUTANT(qos_node_blocks_recall) &&
-           borrow(recall_tag, overdraft_of(resource) / (kLoanBurst / 1s), amount, now);
+           borrow(floors->during_recalls, overdraft_of(resource) / (Floor::kBurst / 1s), amount, now);
   }
 
   const Payer payer;
   const Resource resource;
+  const std::shared_ptr<AccountFloors> floors;
   AccountStatus status{.layout = {1, 2}};  // until the first reply, rather charge too little
   u64 unreported = 0;
   bool needs_report = false, refilling = false;
   u64 unlimited_version = 0;
-  i64 balance = 0;  // of the credit that this node has acquired
+  i64 balance = 0;  // of the credit that this reactor has acquired
   i64 held_amount = 0;
   u32 held_requests = 0;
-  Instant used_at, floor_tag, recall_tag;
+  Instant used_at;
   runtime::Mutex turn;
   runtime::Condition changed;
 };
@@ -96,7 +99,7 @@ Task<Result<void>> Enforcer::admit(Payer payer, RequestCost cost, bool has_gate)
   for (const Resource resource : meta::kQosResources) {
     if (cost.of(resource) == 0) continue;
     AccountPtr& account = accounts_[{payer, resource}];
-    if (!account) account = std::make_shared<Account>(env_.executor(), payer, resource);
+    if (!account) account = std::make_shared<Account>(env_.executor(), payer, resource, *floors_);
     account->used_at = env_.now();
     account->needs_report = true;
     const u64 amount = cost.of(resource, account->status.layout);
@@ -119,7 +122,7 @@ Task<bool> Enforcer::wait_for_credit(AccountPtr account, i64 amount) {
     if (!is_limited(*account) || account->borrow_for_recall(amount, env_.now())) co_return true;
     if (!std::exchange(account->refilling, true)) scope_.spawn(refill(account));
     if (env_.now() >= deadline)
-      co_return account->borrow(account->floor_tag, account->limits().floor, amount, env_.now());
+      co_return account->borrow(account->floors->always, account->limits().floor, amount, env_.now());
     co_await account->changed.wait_until(deadline);
   }
   account->balance -= amount;

@@ -2,18 +2,21 @@
 // docs/decisions/0052-qos-enforcement.md
 #pragma once
 
+#include "qos/detail/floors.h"
 #include "qos/detail/request_cost.h"
 
 namespace claudefs::qos {
 
 class Enforcer {
  public:
-  Enforcer(runtime::Env& env, cluster::Router& router, const meta::ShardService& shards)
-      : env_(env), router_(router), shards_(shards), scope_(env.executor()) {}
+  Enforcer(runtime::Env& env, cluster::Router& router, const meta::ShardService& shards,
+           std::shared_ptr<Floors> floors)
+      : env_(env), router_(router), shards_(shards), floors_(std::move(floors)), scope_(env.executor()) {}
 
   void announce(u64 version);  // makes it active for a while
   bool is_active() const { return active_; }
   u64 version() const { return version_; }
+  const std::shared_ptr<Floors>& floors() const { return floors_; }
   // `has_gate`: the client can request credit. Errors: overloaded, after which clients retry.
   runtime::Task<Result<void>> admit(Payer payer, RequestCost cost, bool has_gate);
   void stop();
@@ -31,6 +34,7 @@ class Enforcer {
   runtime::Env& env_;
   cluster::Router& router_;
   const meta::ShardService& shards_;
+  const std::shared_ptr<Floors> floors_;
   std::map<std::pair<Payer, Resource>, AccountPtr> accounts_;
   u64 version_ = 0;
   runtime::Instant announced_at_;

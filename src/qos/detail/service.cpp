@@ -1,5 +1,6 @@
 #include "qos/service.h"
 
+#include "base/mutant.h"
 #include "data/redundancy.h"
 #include "meta/lease_operations.h"
 #include "meta/level.h"
@@ -29,7 +30,7 @@ class ServiceImpl final : public Service {
       : parts_(std::move(parts)),
         background_(parts_.env, parts_.router),
         connections_(parts_.env),
-        enforcer_(parts_.env, parts_.router, parts_.shards),
+        enforcer_(parts_.env, parts_.router, parts_.shards, floors_of_node(parts_.main)),
         reloaded_(parts_.env.executor()) {}
 
   void serve(net::MethodTable& methods) override {
@@ -76,6 +77,11 @@ class ServiceImpl final : public Service {
   }
 
  private:
+  static std::shared_ptr<Floors> floors_of_node(const Service* main) {
+    if (main == nullptr || CFS_MUTANT(qos_node_floor_per_reactor)) return std::make_shared<Floors>();
+    return static_cast<const ServiceImpl*>(main)->enforcer_.floors();
+  }
+
   const meta::ReadContext& state() { return parts_.shards.machine(kRulesShard)->reader(); }
 
   Result<std::shared_ptr<Coordinator>> coordinator_of(ShardId shard) {

@@ -145,6 +145,30 @@ TEST(Enforcement, more_requests_connections_and_sessions_gain_an_enrolled_client
   EXPECT_GT(rig.rates(1)["a"], 5000);
 }
 
+// An error of the shard's own shows as well that the node has served the request.
+Task<Result<void>> count_if_served(client::ClusterMount* mount, ShardId shard, u64* served) {
+  const meta::ReadDirectory list{mount->files().volume().root};
+  const auto reply = co_await mount->router().call(shard, list).result();
+  const Errc code = reply ? Errc::ok : reply.error().code;
+  if (code != Errc::overloaded && code != Errc::timed_out && code != Errc::unavailable) ++*served;
+  co_return Result<void>();
+}
+
+TEST(Enforcement, the_reactors_of_a_node_share_one_floor) {
+  EnforcementRig rig(
+      {.servers = 1, .clients = 0, .shards = 4, .tls = true, .enrolled = true, .server_reactors = 4});
+  rig.set(meta::QosScope::volume, "default", {{max_ops, 1}});  // which pays for requests without a session
+  rig.world.run_for(3s);
+  rig.mount_without_gate("default");
+  for (u16 i = 0; i < 200; ++i)
+    rig.start("a", 0,
+              std::bind_front(count_if_served, &*rig.machines.back().mount, ShardId{static_cast<u16>(i % 4)},
+                              &rig.done["a"]));
+  rig.run_until_done("a", 8200);
+  ASSERT_FALSE(rig.world.run_until([&] { return rig.done["a"] > 40'000; }, 15s));  // the floor's burst ends
+  EXPECT_NEAR(rig.rates(20)["a"], 20, 4);
+}
+
 TEST(Enforcement, a_client_that_requests_too_little_pays_the_rest_at_its_gate) {
   EnforcementRig rig({.servers = 1, .clients = 0, .shards = 1});
   rig.limit({{max_ops, 300}});
