@@ -1,9 +1,15 @@
 #include "http/detail/worker.h"
 
+#include <algorithm>
+
 namespace claudefs::http::detail {
 
 using runtime::Task;
 using Workers = runtime::PerReactor<Worker>;
+
+// A socket yields little at a time, with TLS 16 KiB, and each piece is a call of the main reactor. So the
+// pieces of a long body grow with what the handler has accepted.
+constexpr u64 kGatherBodyFrom = 64u << 10, kGatherBodyUpTo = 1u << 20;
 
 Worker::Worker(runtime::Env& env, const ServerOptions& options, Handler handler, FurtherHandler further)
     : env_(env), is_main_(true), options_(options), handler_(std::move(handler)) {
@@ -77,6 +83,7 @@ Task<Response> Worker::ask_main(TicketPtr ticket, Request request) {
     if (std::optional<Response> response = co_await further_(env_, request)) co_return std::move(*response);
   Open& open = open_.at(ticket);
   open.body = std::exchange(request.body, nullptr);
+  open.body_bytes = 0;
   auto handle = [ticket, request = std::move(request)](Worker& main) mutable {
     return main.handle(ticket, std::move(request));
   };
@@ -98,7 +105,20 @@ Task<Result<Buffer>> Worker::read_body(TicketPtr ticket) {
   const std::shared_ptr<runtime::Mutex> reading = open->second.reading;
   const BodyStream body = open->second.body;
   const auto turn = co_await reading->lock();
-  co_return co_await body().result();
+  Open& state = open->second;  // ask_main() waits for `turn`
+  const u64 wanted = state.body_bytes < kGatherBodyFrom ? 0 : std::min(state.body_bytes, kGatherBodyUpTo);
+  Buffer piece = co_await body();
+  if (!piece.empty() && piece.size() < wanted) {
+    std::string gathered;
+    gathered.reserve(wanted + wanted / 2);
+    for (; !piece.empty(); piece = co_await body()) {
+      gathered += piece.text();
+      if (gathered.size() >= wanted || !state.body) break;
+    }
+    piece = Buffer::adopt(std::move(gathered));
+  }
+  state.body_bytes += piece.size();
+  co_return piece;
 }
 
 Task<Result<Response>> Worker::handle(TicketPtr ticket, Request request) {

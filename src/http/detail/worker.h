@@ -38,6 +38,7 @@ class Worker {
     Connection* connection = nullptr;
     BodyStream body;                          // of the request, while its handler runs
     std::shared_ptr<runtime::Mutex> reading;  // held during a call of `body`
+    u64 body_bytes = 0;                       // that the handler has got
   };
   // On the connection's reactor.
   runtime::Task<Result<void>> serve(TicketPtr ticket, std::unique_ptr<runtime::Stream> stream,

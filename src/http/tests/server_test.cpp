@@ -21,6 +21,12 @@ Task<Response> handle(Request request) {
   if (request.path == "/echo") {
     const Result<std::string> body = co_await read_all(request.body);
     response.body = Buffer::copy_of(body.value_or("failed"));
+  } else if (request.path == "/count") {
+    std::string content;
+    int pieces = 0;
+    for (Buffer piece; !(piece = (co_await request.body()).value_or(Buffer())).empty(); ++pieces)
+      content += piece.text();
+    response.body = Buffer::adopt(std::to_string(pieces) + " " + content);
   } else if (request.path == "/stream" || request.path == "/broken") {
     if (request.query.contains("sized")) response.stream_length = 20;
     response.stream = [index = 0, breaks = request.path == "/broken"]() mutable {
@@ -143,6 +149,22 @@ TEST_P(HttpServer, CutsOffABodyBelowTheMinimumRate) {
     world.run_for(2s);
   }
   EXPECT_TRUE(slow.closed && !fast.closed);
+}
+
+TEST_P(HttpServer, AFurtherReactorHandsALongBodyOverInLargePieces) {
+  ASSERT_TRUE(sim::run(world, machine, server->stop(), 1s));
+  server = start({.body_bytes = 2 << 20});
+  Peer& peer = connect();
+  std::string content;
+  exchange(peer, "PUT /count HTTP/1.1\r\nContent-Length: 1500000\r\n\r\n");
+  for (int i = 0; i < 100; ++i) {
+    const std::string piece(15'000, static_cast<char>('0' + i % 64));
+    content += piece;
+    peer.received = exchange(peer, piece);
+  }
+  world.run_for(5s);
+  ASSERT_TRUE(peer.received.ends_with(" " + content));
+  if (GetParam() > 1) EXPECT_LT(std::stoi(peer.received.substr(peer.received.find("\r\n\r\n"))), 30);
 }
 
 TEST_P(HttpServer, DecodesTheTargetAndKeepsUserTextInsideItsField) {

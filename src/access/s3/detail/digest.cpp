@@ -6,6 +6,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "access/s3/detail/beside_main.h"
 #include "access/s3/detail/fault.h"
 #include "access/s3/detail/text.h"
 #include "base/crc32c.h"
@@ -154,9 +155,15 @@ Hasher::Hasher(runtime::Env& env, std::vector<Algorithm> algorithms) : env_(env)
 
 runtime::Task<void> Hasher::add(Buffer block) {
   co_await running_.join();
-  running_.spawn(
-      runtime::compute(env_, digests_->size(), digests_->size() * block.size(),
-                       [digests = digests_, block](std::size_t i) { (*digests)[i].update(block); }));
+  const std::size_t count = digests_->size();
+  const u64 bytes = count * block.size();
+  const auto update = [digests = digests_, block](std::size_t i) { (*digests)[i].update(block); };
+  const auto update_all = [count, update] {
+    for (std::size_t i = 0; i < count; ++i) update(i);
+  };
+  // compute() would hash a short block on this reactor, even on the main one.
+  running_.spawn(bytes < 32_KiB ? run_beside_main(env_, bytes, update_all)
+                                : runtime::compute(env_, count, bytes, update));
 }
 
 runtime::Task<std::map<Algorithm, std::string>> Hasher::finish() {

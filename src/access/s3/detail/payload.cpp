@@ -94,6 +94,7 @@ Result<void> Payload::check_size(u64 size) const {
 
 // Removes the chunk framing, verifies the chunks' signatures, and joins the rest.
 Task<Result<Buffer>> Payload::decode(std::vector<Buffer> pieces, u64 bytes) {
+  if (decoder_ == nullptr && pieces.size() == 1) co_return std::move(pieces.front());
   const auto block = std::make_shared<Result<Buffer>>();
   std::function<void()> work = [block, bytes, decoder = decoder_, pieces = std::move(pieces)] {
     if (decoder == nullptr) {
