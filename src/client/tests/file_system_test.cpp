@@ -614,6 +614,26 @@ TEST_F(FileSystemTest, AnyPositionOfADirectoryCanBeContinued) {
   ASSERT_TRUE(run(fs->stop()));
 }
 
+TEST_F(FileSystemTest, AReadOfStoredBytesDirtyOnesAndHolesCopiesNothing) {
+  auto fs = mount();
+  const HandleId file = run(fs->create_file(named("f"), kReadWrite)).value().handle;
+  ASSERT_TRUE(run(fs->write(file, 10, Buffer::copy_of("stored bytes"))));
+  ASSERT_TRUE(run(fs->fsync(file)));
+  const Buffer dirty = Buffer::copy_of("new");
+  std::string wanted(3_MiB + 3, '\0');
+  wanted.replace(10, 12, "stored bytes");
+  for (const u64 offset : {u64{8}, u64{14}, u64{3_MiB}}) {
+    ASSERT_TRUE(run(fs->write(file, offset, dirty)));
+    wanted.replace(offset, 3, "new");
+  }
+  for (u64 offset = 0; offset < 24; ++offset)
+    EXPECT_EQ(Buffer::join(run(fs->read(file, offset, 7)).value().pieces).text(), wanted.substr(offset, 7));
+  const ReadResult whole = run(fs->read(file, 0, 4_MiB)).value();
+  EXPECT_TRUE(Buffer::join(whole.pieces).text() == wanted);
+  EXPECT_EQ(whole.pieces.back().data(), dirty.data());
+  ASSERT_TRUE(run(fs->stop()));
+}
+
 TEST_F(FileSystemTest, SeekFindsDataAndHoles) {
   auto fs = mount();
   const Opened opened = run(fs->create_file(named("f"), kReadWrite)).value();

@@ -1,3 +1,6 @@
+#include <algorithm>
+#include <span>
+
 #include "base/mutant.h"
 #include "base/probe.h"
 #include "client/detail/state.h"
@@ -68,18 +71,26 @@ ReadResult as_pieces(std::vector<Segment> segments) {
   return result;
 }
 
-// Puts later layers over earlier ones. Bytes that no layer has are zeros.
-ReadResult merge(const std::vector<const std::vector<Segment>*>& layers, u64 offset, u64 end) {
-  Buffer out = Buffer::zeros(end - offset);
-  for (const std::vector<Segment>* layer : layers)
-    for (const Segment& segment : *layer) {
-      if (segment.offset >= end) continue;
-      const u64 length = std::min<u64>(segment.data.size(), end - segment.offset);
-      std::memcpy(out.data() + (segment.offset - offset), segment.data.data(), length);
-    }
-  ReadResult result;
-  result.pieces.push_back(std::move(out));
-  return result;
+// Adds the range, with later layers over earlier ones. Bytes that no layer has are zeros. It copies nothing,
+// because the main reactor runs it.
+void add_merged(ReadResult& out, std::span<const std::vector<Segment>* const> layers, u64 offset, u64 end) {
+  if (layers.empty()) {
+    static const Buffer zeros = Buffer::zeros(1_MiB);
+    for (; offset < end; offset += zeros.size())
+      out.pieces.push_back(zeros.slice(0, std::min<u64>(zeros.size(), end - offset)));
+    return;
+  }
+  const std::vector<Segment>& top = *layers.back();
+  const auto below = layers.first(layers.size() - 1);
+  const auto end_of = [](const Segment& segment) -> u64 { return segment.offset + segment.data.size(); };
+  for (auto at = std::ranges::upper_bound(top, offset, {}, end_of); at != top.end() && at->offset < end;
+       ++at) {
+    const u64 from = std::max(offset, at->offset), to = std::min(end, end_of(*at));
+    if (offset < from) add_merged(out, below, offset, from);
+    out.pieces.push_back(at->data.slice(from - at->offset, to - from));
+    offset = to;
+  }
+  if (offset < end) add_merged(out, below, offset, end);
 }
 
 // Reads up to the end of the file as this client knows it now.
@@ -108,7 +119,9 @@ Task<Result<ReadResult>> read_known(State& state, FilePtr file, u64 offset, u64 
   if (newest.empty() && older.empty() && cover_all(content, offset, end))
     co_return as_pieces(std::move(content));
   const std::vector<const std::vector<Segment>*> layers{&content, &older, &newest};
-  co_return merge(layers, offset, end);
+  ReadResult merged;
+  add_merged(merged, layers, offset, end);
+  co_return merged;
 }
 
 enum class FillsPages : bool { no, yes };
