@@ -4,6 +4,7 @@ import socket
 from lib import check
 
 LINK, LOOKUP, OPEN, PUTROOTFH, REMOVE, RENAME, SAVEFH, SETATTR, WRITE = 11, 15, 18, 24, 28, 29, 32, 34, 38
+GETFH, PUTFH, READ = 10, 22, 25
 EXCHANGE_ID, CREATE_SESSION, SEQUENCE, RECLAIM_COMPLETE = 42, 43, 53, 58
 ALLOCATE, COPY, DEALLOCATE, CLONE, SETXATTR, REMOVEXATTR = 59, 60, 62, 71, 73, 75
 SIZE, ACL, MODE, OWNER, TIME_MODIFY_SET = 4, 12, 33, 36, 54
@@ -69,6 +70,25 @@ class Session:
         """For reading and writing. Returns the state ID."""
         results = self.must(self.next_sequence(), *self.walk(), (OPEN, 0, 3, 0, u64(0), "first", 0, 0, name))
         return results[68:84]  # SEQUENCE takes 44 bytes, and each further operation's header 8
+
+    def lookup(self, directory: bytes, name: str) -> bytes | None:
+        """Takes and returns an encoded handle."""
+        operations = (PUTFH, directory), (LOOKUP, name)
+        if self.compound(self.next_sequence(), *operations)[0] != 0:
+            return None
+        return self.must(self.next_sequence(), *operations, (GETFH,))[68:]
+
+    def read(self, handle: bytes) -> bytes | None:
+        """The whole file, with the anonymous state ID."""
+        content = bytearray()
+        while True:
+            status, results = self.compound(self.next_sequence(), (PUTFH, handle),
+                                            (READ, bytes(16), u64(len(content)), 90_000))
+            if status != 0:
+                return None
+            content += results[68:68 + int.from_bytes(results[64:68])]
+            if int.from_bytes(results[60:64]):
+                return bytes(content)
 
     def status(self, operation: Operation, current: str = "", saved: str = "") -> int:
         """Sends it with the handles of these names; without a name, that of the export."""

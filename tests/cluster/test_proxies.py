@@ -1,4 +1,5 @@
 """With four reactors, the library and the gateways answer from loans, and follow each change that a mount makes."""
+import base64
 import hashlib
 import hmac
 import http.client
@@ -8,11 +9,13 @@ import re
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lib import ROOT, Playground, Skip, check, claudefs, clean_environment, free_ports, metrics, must, noise, wait_for
+from nfs4_client import GETFH, LOOKUP, Session
 from s3_gateways import S3Gateway
 from test_libraries import environment
 from test_nfs import Gateway, export
@@ -83,7 +86,8 @@ def library(pg: Playground) -> str:
     return f"{uses} uses of loans, {calls} calls of the main reactor"
 
 
-def signed(gateway: S3Gateway, key: dict[str, str], name: str, method: str = "GET") -> tuple[int, bytes]:
+def signed(gateway: S3Gateway, key: dict[str, str], name: str, method: str = "GET",
+           body: bytes = b"") -> tuple[int, bytes]:
     host, path = gateway.url.removeprefix("http://"), "/data/" + name
     now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     headers = {"host": host, "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
@@ -95,7 +99,9 @@ def signed(gateway: S3Gateway, key: dict[str, str], name: str, method: str = "GE
     headers["authorization"] = (f"AWS4-HMAC-SHA256 Credential={key['access_key']}/{scope}, "
                                 f"SignedHeaders={';'.join(headers)}, Signature={digest.hex()}")
     connection = http.client.HTTPConnection(host, timeout=60)
-    connection.request(method, path, headers=headers)
+    if body:
+        headers["content-md5"] = base64.b64encode(hashlib.md5(body).digest()).decode()
+    connection.request(method, path, body or None, headers)
     with connection.getresponse() as response:
         return response.status, response.read()
 
@@ -137,6 +143,11 @@ def s3(pg: Playground) -> str:
         outcome = follows_mount(top, get, lambda: metrics(gateway.metrics)["claudefs_s3_loan_uses_total"])
         check(signed(gateway, key, "large", "HEAD") == (200, b""), "HEAD fails")
         check(signed(gateway, key, ".snapshots/x")[0] == 404, "the main reactor does not take over")
+        (top / "set").chmod(0o777)
+        for size in (100, 20_000, 5 * 2**20 + 1):
+            content = noise("upload", size)
+            check(signed(gateway, key, "set/upload", "PUT", content) == (200, b""), f"a PUT of {size} bytes fails")
+            check((top / "set/upload").read_bytes() == content, f"a PUT of {size} bytes stores others")
         admin("key", "remove", key["access_key"])
         check(all(get(NAMES[3]) is None for _ in range(4)), "a removed key still works")
     finally:
@@ -150,13 +161,27 @@ def nfs(pg: Playground) -> str:
                               check=False)
         return done.stdout if done.returncode == 0 else None
 
+    def get_by_version_4(name: str) -> bytes | None:
+        with turn:
+            handle = root
+            for part in name.split("/"):
+                handle = handle and session.lookup(handle, part)
+            return handle and session.read(handle)
+
+    def uses() -> float:
+        return metrics(page)["claudefs_nfs_loan_uses_total"]
+
     if shutil.which("nfs-cat") is None:
         raise Skip("there is no client library: install libnfs-utils")
     top, page = fill(Path(pg.mount, "nfs")), f"127.0.0.1:{free_ports(1)[0]}"
     export(pg, "add", "default/nfs", "--to", "127.0.0.1")
     gateway = Gateway(pg, options=("--metrics", page)).start()
     try:
-        return follows_mount(top, get, lambda: metrics(page)["claudefs_nfs_loan_uses_total"])
+        session, turn = Session(gateway.port, "default"), threading.Lock()
+        root = session.must(session.next_sequence(), *session.walk(), (LOOKUP, "nfs"), (GETFH,))[76:]
+        version_3, before = follows_mount(top, get, uses), uses()
+        wait_for(lambda: get_by_version_4(NAMES[0]) and uses() > before + 20, 60, "the loan of a new session", 0.2)
+        return f"NFS 3: {version_3}; NFS 4: {follows_mount(top, get_by_version_4, lambda: uses() - before)}"
     finally:
         gateway.stop()
 

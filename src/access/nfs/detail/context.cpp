@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "client/proxy.h"
 #include "meta/acl.h"
 
 namespace claudefs::access::nfs::detail {
@@ -98,6 +99,13 @@ Task<Result<void>> Context::check_content(const Target& target, meta::Access wan
   // A program is read by who may run it.
   if (allowed || allowed.error().code != Errc::access_denied || want != meta::kMayRead) co_return allowed;
   co_return co_await check(target, meta::kMayExecute).result();
+}
+
+Task<Result<client::ReadResult>> Context::read_content(const Target& target, u64 offset, u64 length) {
+  if (target.proxy != nullptr)
+    co_return co_await target.proxy->read_unopened(target.inode.id, offset, length).result();
+  const OpenFiles::Use file = co_await open.get_for(target.caller, target.files(), target.inode.id, false);
+  co_return co_await target.files().read(file.handle(), offset, length).result();
 }
 
 Result<void> Context::check_writable(const Target& target) const {

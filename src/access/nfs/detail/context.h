@@ -83,6 +83,8 @@ struct Context {
   Task<Result<bool>> may(const Target& target, meta::Access want) const;
   // For reading and writing: the owner could have opened the file before its mode was changed.
   Task<Result<void>> check_content(const Target& target, meta::Access want) const;
+  // Looks at no rights. On a further reactor it fails with kNeedsMain unless a loan covers the read.
+  Task<Result<client::ReadResult>> read_content(const Target& target, u64 offset, u64 length);
   // Errors: read_only
   Result<void> check_writable(const Target& target) const;
   // Changes when written content was lost that no client has committed.

@@ -3,12 +3,12 @@
 #include <list>
 
 #include "access/nfs/detail/context.h"
+#include "access/nfs/detail/further_reactors.h"
 #include "access/nfs/detail/mount_program.h"
 #include "access/nfs/detail/neighbours.h"
 #include "access/nfs/detail/port_program.h"
 #include "access/nfs/nlm/program.h"
 #include "access/nfs/v3/acl_program.h"
-#include "access/nfs/v3/further_reactors.h"
 #include "access/nfs/v3/program.h"
 #include "access/nfs/v4/program.h"
 #include "base/log.h"
@@ -33,7 +33,7 @@ class GatewayImpl final : public Gateway {
         locks_(context_, nfs4_.opens()),
         status_monitor_(locks_.locks()),
         heard_nfs3_(nfs3_, locks_.locks()),
-        further_(context_, std::string(secret), nfs3_,
+        further_(context_, std::string(secret), nfs3_, nfs4_,
                  [this](const std::string& client) { locks_.locks().hear(client); }),
         server_(env, {&mount_, &heard_nfs3_, &acl3_, &nfs4_, &locks_, &status_monitor_},
                 {.kerberos = &kerberos, .watch = &context_.addresses, .further = further_.program()}),
@@ -146,7 +146,7 @@ class GatewayImpl final : public Gateway {
   nlm::LockManager locks_;
   nlm::StatusMonitor status_monitor_;
   nlm::Heard heard_nfs3_;
-  v3::FurtherReactors further_;
+  detail::FurtherReactors further_;
   RpcServer server_;
   std::list<detail::PortProgram> ports_;
   std::unique_ptr<RpcServer> port_server_;

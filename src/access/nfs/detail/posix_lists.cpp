@@ -6,7 +6,7 @@ namespace {
 Task<Result<meta::Acl>> read_list(const Target* target, u32 flag, std::string_view name) {
   if ((target->inode.flags & flag) == 0) co_return meta::Acl();
   const Result<Buffer> stored =
-      co_await target->files().get_xattr(target->inode.id, std::string(name)).result();
+      co_await target->reads().get_xattr(target->inode.id, std::string(name)).result();
   if (!stored && stored.error().code == Errc::no_data) co_return meta::Acl();  // it was removed meanwhile
   if (!stored) co_return fail(stored.error());
   co_return meta::Acl::parse(stored->text());

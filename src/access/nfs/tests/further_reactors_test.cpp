@@ -1,5 +1,5 @@
 // Goal: a further reactor answers NFS 3 from loans, byte for byte as the main one does, whoever calls.
-#include "access/nfs/v3/further_reactors.h"
+#include "access/nfs/detail/further_reactors.h"
 
 #include "access/nfs/tests/nfs_server.h"
 #include "access/nfs/v3/types.h"
@@ -17,7 +17,7 @@ class NfsFurtherReactor : public testing::NfsServer {
   void SetUp() override {
     node.set_reactors(3);
     NfsServer::SetUp();
-    further.emplace(context, "secret", nfs3, [this](const std::string& client) { heard = client; });
+    further.emplace(context, "secret", nfs3, nfs4, [this](const std::string& client) { heard = client; });
     const client::NewNode wanted{.parent = meta::kRootInode, .name = "f", .mode = 0640};
     const client::Opened made = ok(fs->create_file(wanted, {.write = true}));
     ok(fs->write(made.handle, 0, Buffer::copy_of("content")));
@@ -83,7 +83,7 @@ class NfsFurtherReactor : public testing::NfsServer {
     return top;
   }
 
-  std::optional<v3::FurtherReactors> further;
+  std::optional<detail::FurtherReactors> further;
   InodeId inode{};
   Buffer file, top;
   std::string heard;

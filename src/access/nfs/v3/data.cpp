@@ -1,20 +1,12 @@
 #include <algorithm>
 
 #include "access/nfs/v3/verbs.h"
-#include "client/proxy.h"
 
 namespace claudefs::access::nfs::v3 {
 namespace {
 
 constexpr u64 kOffsetMost = static_cast<u64>(INT64_MAX);
 constexpr u32 kBytesMost = 1 << 20;
-
-Task<Result<client::ReadResult>> read_on_main(Context& context, const Target& target, u64 offset,
-                                              u64 length) {
-  const detail::OpenFiles::Use open =
-      co_await context.open.get_for(target.caller, target.files(), target.inode.id, false);
-  co_return co_await target.files().read(open.handle(), offset, length).result();
-}
 
 }  // namespace
 
@@ -24,10 +16,7 @@ Told read(Context& context, Asked<Read> asked) {
   co_await context.check_shares(target, asked.call, meta::kShareRead);
   if (asked.args.offset > kOffsetMost) co_return fail(Errc::invalid_argument);
   const u64 length = std::min(asked.args.count, kBytesMost);
-  Task<Result<client::ReadResult>> reading =
-      target.proxy != nullptr ? target.proxy->read_unopened(target.inode.id, asked.args.offset, length)
-                              : read_on_main(context, target, asked.args.offset, length);
-  client::ReadResult got = co_await std::move(reading);
+  client::ReadResult got = co_await context.read_content(target, asked.args.offset, length);
   const Result<client::Inode> inode = co_await target.reads().get_attributes(target.inode.id).result();
   const std::optional<Attributes> now =
       inode ? attributes_of(Target{target.share, *inode, {}}) : std::nullopt;

@@ -18,6 +18,7 @@ Task<Result<Values>> values_now(Compound* c, Bitmap wanted) {
   if (c->handle.empty()) co_return c->refuse(Status::no_file_handle);
   if (const std::optional<std::string> top = Top::path_of(c->handle))
     co_return describe(Described{c->server.top.describe(*top), c->handle, 0, {}}, wanted);
+  if (asks_for_space(wanted) && c->is_further()) co_return client::needs_main();
   const Target target = co_await c->target();
   std::optional<client::FileSystemUsage> usage;
   if (asks_for_space(wanted)) usage = co_await target.files().usage(target.inode.id);

@@ -105,8 +105,8 @@ std::shared_ptr<Session> Clients::make_session(ClientPtr client, ChannelLimits l
   SessionId id{};
   std::memcpy(id.data(), parts, sizeof(parts));
   auto made = std::make_shared<Session>(env_, id);
-  made->slots.resize(limits.requests_most);
-  made->limits = std::move(limits);
+  made->shared = std::make_shared<SharedSession>(limits, client->opens.readable());
+  shared_sessions_->add(id, made->shared);
   client->sessions.insert(made->id);
   made->client = std::move(client);
   sessions_[made->id] = made;
@@ -128,8 +128,14 @@ std::shared_ptr<Session> Clients::find_called(const Client& client) const {
 void Clients::end(const SessionId& id) {
   const auto at = sessions_.find(id);
   if (at == sessions_.end()) return;
+  shared_sessions_->remove(id);
   at->second->client->sessions.erase(id);
   sessions_.erase(at);
+}
+
+void Clients::revoke_delegations(const Client& client) {
+  for (const SessionId& id : client.sessions) find(id)->shared->end_loan();
+  delegations_.revoke_all(client.id);
 }
 
 Task<void> Clients::end(ClientPtr client, detail::LockFate fate) {
@@ -160,17 +166,19 @@ Task<bool> Clients::end_expired() {
   co_return co_await end_silent_for(kLease);
 }
 
-bool Clients::has_request_running(const Client& client) const {
-  return std::ranges::any_of(client.sessions, [this](const SessionId& id) {
-    return std::ranges::any_of(find(id)->slots, &Slot::busy);
-  });
+runtime::Duration Clients::silence_of(const Client& client) const {
+  const runtime::Instant now = env_.now();
+  runtime::Instant heard = client.heard;
+  for (const SessionId& id : client.sessions) heard = std::max(heard, find(id)->shared->last_used(now));
+  return now - heard;
 }
 
 Task<bool> Clients::end_silent_for(runtime::Duration time) {
   // Mounts and other gateways cannot ask us for its locks, so the cluster must know when the lease is over.
   const auto is_due = [this, time](const Client& client) {
-    const runtime::Duration silence = env_.now() - client.heard;
-    if (client.ended || silence < kLease || has_request_running(client)) return false;
+    if (client.ended || env_.now() - client.heard < kLease) return false;
+    const runtime::Duration silence = silence_of(client);
+    if (silence < kLease) return false;
     return !client.confirmed || silence >= time || client.opens.excludes_others();
   };
   std::vector<ClientPtr> silent;
@@ -191,6 +199,7 @@ Task<bool> Clients::end_silent_for(runtime::Duration time) {
 
 void Clients::forget_all() {
   for (const auto& [id, client] : clients_) delegations_.end_all(id);
+  for (const auto& [id, session] : sessions_) shared_sessions_->remove(id);
   sessions_.clear();
   names_.clear();
   unconfirmed_.clear();

@@ -12,36 +12,19 @@
 #include "access/nfs/v4/delegations.h"
 #include "access/nfs/v4/layouts.h"
 #include "access/nfs/v4/opens.h"
+#include "access/nfs/v4/shared_session.h"
 #include "access/nfs/v4/types.h"
 
 namespace claudefs::access::nfs::v4 {
 
-struct ChannelLimits {
-  u32 padding = 0;
-  u32 request_most = 0, answer_most = 0, kept_most = 0;  // bytes
-  u32 operations_most = 0, requests_most = 0;
-  std::optional<u32> rdma;
-  static auto fields(auto& self) {
-    return field_list(self.padding, self.request_most, self.answer_most, self.kept_most, self.operations_most,
-                      self.requests_most, self.rdma);
-  }
-};
-
 struct Client;
 
-// One request at a time. A client that has lost its connection sends the last one again.
-struct Slot {
-  u32 sequence = 0;  // of the last request
-  bool busy = false;
-  std::optional<std::vector<Buffer>> answer;  // to that; nothing: it was not kept
-};
 struct Session {
   Session(runtime::Env& env, const SessionId& id_) : id(id_), back(env, id) {}
   const SessionId id;
   BackChannel back;
   std::shared_ptr<Client> client;
-  ChannelLimits limits;
-  std::vector<Slot> slots;
+  std::shared_ptr<SharedSession> shared;
 };
 
 struct Client {
@@ -57,9 +40,9 @@ struct Client {
   std::vector<Buffer> created;  // the answer to the last one
   bool reclaims = true;         // it may ask for what it had before a restart of this server
   std::set<SessionId> sessions;
-  runtime::Instant heard{};
-  std::string at;      // our own address at which it came last
-  bool ended = false;  // requests may still be under way
+  runtime::Instant heard{};  // by the main reactor
+  std::string at;            // our own address at which it came last
+  bool ended = false;        // requests may still be under way
   Opens opens;
   Layouts layouts;
   runtime::Instant no_delegations_until{};
@@ -90,6 +73,8 @@ class Clients {
   // One over which the client can be called now, if any.
   std::shared_ptr<Session> find_called(const Client& client) const;
   void end(const SessionId& id);
+  std::shared_ptr<const SharedSessions> shared_sessions() const { return shared_sessions_; }
+  void revoke_delegations(const Client& client);
   runtime::Task<void> end(ClientPtr client, detail::LockFate fate = detail::LockFate::release);
   // Ends clients that have been silent for long, or for their lease if they exclude others.
   runtime::Task<void> end_silent();
@@ -124,7 +109,7 @@ class Clients {
   void forget(ClientPtr client);
   runtime::Task<bool> end_silent_for(runtime::Duration time);
   void forgive_own_silence();
-  bool has_request_running(const Client& client) const;
+  runtime::Duration silence_of(const Client& client) const;
   runtime::Env& env_;
   detail::DetachedLocks& detached_;
   std::set<u64> expired_;  // identities
@@ -136,6 +121,7 @@ class Clients {
   std::map<std::string, Named, std::less<>> names_;
   std::set<u64> unconfirmed_;  // the oldest first
   std::map<SessionId, std::shared_ptr<Session>> sessions_;
+  const std::shared_ptr<SharedSessions> shared_sessions_ = std::make_shared<SharedSessions>();
   runtime::Instant looked_{};  // for expired ones
   std::optional<runtime::Instant> seen_running_;
 };

@@ -22,17 +22,25 @@ Task<Result<Target>> Compound::target_of(Buffer file) {
   if (file.empty()) co_return refuse(Status::no_file_handle);
   if (Top::path_of(file))
     co_return refuse(Status::read_only);  // there are exports below it, and nothing else
-  Result<Target> found = co_await context.find(file, call).result();
+  std::optional<Target> known = std::exchange(just_found, std::nullopt);
+  CFS_CHECK(!known || file == handle);
+  Result<Target> found = known ? std::move(*known) : Target();
+  if (!known) found = co_await context.find(file, call).result();
   if (!found && found.error().code == Errc::access_denied && context.is_too_weak(file, call))
     co_return refuse(Status::wrong_security);
   if (found) {
-    sampled = &found->files();
+    sampled = found->reads().identity();
     sample.uid = found->caller.uid;
   }
   co_return found;
 }
 
 Result<Compound::Right> Compound::right_of(const Stateid& id) {
+  if (is_further()) {
+    const std::optional<AllOpens::File> file = shared_session->stateids().find(id);
+    if (!file) return client::needs_main();
+    return Right{*file, kRead};
+  }
   const Opens::Found found = session->client->opens.find(id);
   if (found.status == Status::ok) return Right{found.open->file(), found.open->mode.access};
   if (found.status != Status::bad_stateid) return refuse(found.status);
@@ -83,6 +91,7 @@ Task<Change> change_since(const Target& directory, const detail::DirectoryChange
 
 Task<Result<void>> Compound::check_shares(const Target& file, Stateid id, u8 access) {
   if (!meta::may_deny(file.inode, access) || (id.is_bypass() && access == kRead)) co_return Result<void>();
+  if (is_further()) co_return client::needs_main();
   // The cluster has recorded the access of an open that denies something, and keeps conflicts out.
   const std::shared_ptr<Open> open = session->client->opens.find(id).open;
   if (open != nullptr && open->reserved && open->inode == file.inode.id) co_return Result<void>();

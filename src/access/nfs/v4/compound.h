@@ -48,13 +48,17 @@ class Compound {
   XdrReader in;   // arguments of this operation and the next ones
   XdrWriter out;  // results of this operation
   u32 minor = 1;
-  std::shared_ptr<Session> session;  // after SEQUENCE
+  // After SEQUENCE. A further reactor has only the shared part, and a `server` without clients.
+  std::shared_ptr<Session> session;
+  std::shared_ptr<SharedSession> shared_session;
+  std::optional<Target> just_found;  // by PUTFH on a further reactor, for the next use of the current file
   Buffer handle, saved;              // current and saved file
   Stateid stateid, saved_stateid;    // current
   // Of this operation, if it has used a file.
   const client::FileSystem* sampled = nullptr;
   client::OperationSample sample;
 
+  bool is_further() const { return context.proxy_of != nullptr; }
   // Ends the operation with this status.
   [[nodiscard]] std::unexpected<Error> refuse(Status status) {
     refused_ = status;

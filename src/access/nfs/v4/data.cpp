@@ -11,13 +11,8 @@ constexpr u64 kOffsetMost = static_cast<u64>(std::numeric_limits<i64>::max());
 constexpr u32 kBytesMost = 1 << 20;
 enum Stable : u32 { kUnstable = 0, kFileSync = 2 };
 
-// A file that is open for this operation: under the client's stateid, or with one that stands for none.
-struct Used {
-  Target target;
-  detail::OpenFiles::Use open;
-  client::HandleId handle() const { return open.handle(); }
-};
-Task<Result<Used>> use(Compound* c, Buffer file, Stateid id, bool write) {
+// Checks I/O under the client's stateid, or with one that stands for none.
+Task<Result<Target>> target_of_io(Compound* c, Buffer file, Stateid id, bool write) {
   Target target = co_await c->target_of(std::move(file));
   if (write) co_await c->context.check_writable(target);
   id = c->real(id);
@@ -25,11 +20,22 @@ Task<Result<Used>> use(Compound* c, Buffer file, Stateid id, bool write) {
     co_await c->context.check_content(target, write ? meta::kMayWrite : meta::kMayRead);
   } else {
     const Compound::Right right = co_await c->right_of(id);
-    if (right.file != AllOpens::File{&target.files(), target.inode.id})
+    if (right.file != AllOpens::File{target.reads().identity(), target.inode.id})
       co_return c->refuse(Status::bad_stateid);
     if (write && (right.access & kWrite) == 0) co_return c->refuse(Status::open_mode);
   }
   co_await c->check_shares(target, id, write ? meta::kShareWrite : meta::kShareRead);
+  co_return target;
+}
+
+// A file that is open for this operation.
+struct Used {
+  Target target;
+  detail::OpenFiles::Use open;
+  client::HandleId handle() const { return open.handle(); }
+};
+Task<Result<Used>> use(Compound* c, Buffer file, Stateid id, bool write) {
+  Target target = co_await target_of_io(c, std::move(file), id, write);
   detail::OpenFiles::Use open =
       co_await c->context.open.get_for(target.caller, target.files(), target.inode.id, write);
   co_return Used{std::move(target), std::move(open)};
@@ -93,10 +99,9 @@ Done read(Compound& c) {
   const u64 offset = co_await c.read<u64>();
   const u32 count = co_await c.read<u32>();
   if (offset > kOffsetMost) co_return c.refuse(Status::invalid);
-  const Used file = co_await use(&c, c.handle, id, false);
-  client::ReadResult got =
-      co_await file.target.files().read(file.handle(), offset, std::min(count, kBytesMost));
-  const client::Inode now = co_await file.target.files().get_attributes(file.target.inode.id);
+  const Target file = co_await target_of_io(&c, c.handle, id, false);
+  client::ReadResult got = co_await c.context.read_content(file, offset, std::min(count, kBytesMost));
+  const client::Inode now = co_await file.reads().get_attributes(file.inode.id);
   c.context.open.traffic.read += got.size();
   c.sample.bytes = got.size();
   c.out.put(offset + got.size() >= now.size);

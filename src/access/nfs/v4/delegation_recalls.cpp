@@ -39,15 +39,14 @@ Task<void> recall_delegation(Server* server, DelegationPtr given) {
   const auto unknown = std::make_shared<bool>(false);
   server->scope.spawn(ask_for(server, given, unknown));
   if (co_await given->over.wait_until(now + kGivenBackWithin)) co_return;
-  Delegations& delegations = server->clients.delegations();
   if (*unknown) {
-    delegations.end(given);
+    server->clients.delegations().end(given);
     co_return;
   }
   log::warn("nfs", "a client does not give back what it reads by itself, and has lost its delegations",
             {log::kv("client", given->client->name.text())});
   given->client->no_delegations_until = server->context.env.now() + kNoneFor;
-  delegations.revoke_all(given->client->id);
+  server->clients.revoke_delegations(*given->client);
 }
 
 }  // namespace

@@ -1,5 +1,7 @@
 #include "access/nfs/v4/delegations.h"
 
+#include "access/nfs/v4/clients.h"
+
 namespace claudefs::access::nfs::v4 {
 namespace {
 
@@ -57,10 +59,12 @@ void Delegations::add(const DelegationPtr& made) {
   by_id_[{made->client->id, made->id.other}] = made;
   by_file_[{made->file(), made->client->id}] = made;
   ++of_client_[made->client->id].all;
+  made->client->opens.readable()->add(made->id, made->file());
 }
 
 // Whoever waits for it goes on.
 void Delegations::leave_file(const DelegationPtr& given) {
+  given->client->opens.readable()->remove(given->id);
   if (by_file_.erase({given->file(), given->client->id}) == 0) return;
   if (of(given->file()).empty()) given->share->files->promise_ended(given->inode);
   given->over.set();

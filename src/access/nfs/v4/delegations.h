@@ -50,7 +50,7 @@ class Delegations {
 
   void add(const DelegationPtr& made);
   void end(const DelegationPtr& given);
-  void revoke_all(u64 client);
+  void revoke_all(u64 client);  // only for Clients::revoke_delegations
   void end_all(u64 client);
   std::size_t size() const { return by_file_.size(); }
 

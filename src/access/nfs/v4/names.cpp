@@ -120,8 +120,13 @@ Task<Result<bool>> fill(Compound* c, const Target* directory, client::HandleId h
 Done put_handle(Compound& c) {
   c.handle = co_await c.read<Buffer>();
   c.stateid = {};
+  c.just_found.reset();
+  const bool is_top = Top::path_of(c.handle).has_value();
+  if (is_top && c.is_further()) co_return client::needs_main();
   // A client may ask with any security which one it needs.
-  if (!Top::path_of(c.handle) && !c.context.is_too_weak(c.handle, c.call)) co_await c.target();
+  if (is_top || c.context.is_too_weak(c.handle, c.call)) co_return Result<void>();
+  Target found = co_await c.target();
+  if (c.is_further()) c.just_found = std::move(found);
   co_return Result<void>();
 }
 
@@ -159,7 +164,7 @@ Done lookup(Compound& c) {
   if (directory.inode.type == client::FileType::symlink) co_return c.refuse(Status::is_symlink);
   if (directory.inode.type != client::FileType::directory) co_return c.refuse(Status::not_directory);
   co_await c.context.check(directory, meta::kMayExecute);
-  const client::Inode found = co_await directory.files().lookup(directory.inode.id, name, directory.caller);
+  const client::Inode found = co_await directory.reads().lookup(directory.inode.id, name, directory.caller);
   // An export within another one has rules of its own.
   const SharePtr share = c.context.exports.at(directory.share, found.id, c.call.peer);
   if (!share->takes(c.call.who.by)) co_return c.refuse(Status::wrong_security);

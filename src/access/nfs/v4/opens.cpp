@@ -16,6 +16,7 @@ std::shared_ptr<Open> Opens::add(Open open) {
   opens_[made->id.other] = made;
   by_owner_[{made->file(), made->owner.text()}] = made;
   all_.add(made->file(), made->mode);
+  readable_->add(made->id, made->file());
   return made;
 }
 
@@ -66,6 +67,7 @@ Opens::Found Opens::find(const Stateid& id) const {
 std::vector<std::shared_ptr<Locks>> Opens::forget(std::shared_ptr<Open> open) {
   open->closed = true;
   if (opens_.erase(open->id.other) == 0) return {};
+  readable_->remove(open->id);
   by_owner_.erase({open->file(), open->owner.text()});
   all_.remove(open->file(), open->mode);
   std::vector<std::shared_ptr<Locks>> out;

@@ -11,6 +11,7 @@
 #include "access/nfs/detail/context.h"
 #include "access/nfs/nlm/held_ranges.h"
 #include "access/nfs/v4/all_opens.h"
+#include "access/nfs/v4/shared_session.h"
 #include "access/nfs/v4/types.h"
 
 namespace claudefs::access::nfs::v4 {
@@ -73,6 +74,8 @@ class Opens {
   bool excludes_others() const;  // by a lock or a share reservation
   // Data servers see no stateids, so they could not refuse the writes of a client that has lost its lock.
   bool forbids_layout(const AllOpens::File& file) const;
+  // Without the state IDs of locks: only the main reactor knows whether a lock has ended with its session.
+  const std::shared_ptr<ReadableStateids>& readable() const { return readable_; }
 
  private:
   using Id = std::array<std::byte, 12>;
@@ -88,6 +91,7 @@ class Opens {
   std::map<OfOwner, std::shared_ptr<Open>> by_owner_;
   std::map<Id, std::shared_ptr<Locks>> locks_;
   std::map<Locker, std::shared_ptr<Locks>> lockers_;
+  const std::shared_ptr<ReadableStateids> readable_ = std::make_shared<ReadableStateids>();
 };
 
 }  // namespace claudefs::access::nfs::v4

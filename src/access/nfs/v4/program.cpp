@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/mutant.h"
-
 namespace claudefs::access::nfs::v4 {
 namespace {
 
@@ -18,28 +16,33 @@ struct Row {
   Op op;
   Operation run;
   u32 minor = kFirstMinor;
+  void (*skip)(XdrReader&) = nullptr;  // its arguments; only if any reactor may run it
 };
+template <class... Arguments>
+constexpr Row on_any_reactor(Op op, Operation run) {
+  return {op, run, kFirstMinor, []([[maybe_unused]] XdrReader& in) { ((void)read_xdr<Arguments>(in), ...); }};
+}
 constexpr Row kOperations[] = {
-    {Op::access, access},
+    on_any_reactor<u32>(Op::access, access),
     {Op::close, close},
     {Op::commit, commit},
     {Op::create, create},
-    {Op::get_attributes, get_attributes},
-    {Op::get_handle, get_handle},
+    on_any_reactor<Bitmap>(Op::get_attributes, get_attributes),
+    on_any_reactor<>(Op::get_handle, get_handle),
     {Op::link, link},
     {Op::lock, lock},
     {Op::test_lock, test_lock},
     {Op::unlock, unlock},
     {Op::delegation_return, return_delegation},
-    {Op::lookup, lookup},
+    on_any_reactor<Buffer>(Op::lookup, lookup),
     {Op::lookup_parent, lookup_parent},
     {Op::differs, differs},
     {Op::open, open},
     {Op::downgrade, downgrade},
-    {Op::put_handle, put_handle},
+    on_any_reactor<Buffer>(Op::put_handle, put_handle),
     {Op::put_public, put_root},
     {Op::put_root, put_root},
-    {Op::read, read},
+    on_any_reactor<Stateid, u64, u32>(Op::read, read),
     {Op::read_directory, read_directory},
     {Op::read_link, read_link},
     {Op::remove, remove},
@@ -138,23 +141,22 @@ client::OperationClass class_of(Op op) {
   return Class::other;
 }
 
-void record_operation(Compound& c, Op op, runtime::Instant began) {
-  client::OperationSample sample = std::exchange(c.sample, {});
-  sample.operation = class_of(op);
-  sample.latency = c.context.env.now() - began;
-  if (c.sampled != nullptr) c.context.volumes.record(*std::exchange(c.sampled, nullptr), sample);
-}
-
 bool is_operation(u32 number) { return number >= 3 && number <= 75; }
 
-struct SequenceArgs {
-  SessionId session{};
-  u32 sequence = 0, slot = 0, highest_slot = 0;
-  bool keep = false;  // the answer, although it may be long
-  static auto fields(auto& self) {
-    return field_list(self.session, self.sequence, self.slot, self.highest_slot, self.keep);
-  }
-};
+// The main reactor's part of SEQUENCE: renews the client's lease and the session's loan. Returns the flags.
+u32 renew(const Clients& clients, Session& session, const std::string& at, runtime::Instant now) {
+  constexpr u32 kDelegationsRevoked = 0x40, kBackChannelMissed = 0x200;
+  Client& client = *session.client;
+  client.heard = now;
+  client.at = at;
+  const u32 flags = (session.back.is_missed() ? kBackChannelMissed : u32{0}) |
+                    (clients.delegations().has_revoked(client.id) ? kDelegationsRevoked : u32{0});
+  if (flags == 0 && !clients.relies_on_lost(client))
+    session.shared->lend(at, now);
+  else
+    session.shared->end_loan();
+  return flags;
+}
 
 // The answer of one operation: number, status, result.
 void put_result(XdrWriter& all, u32 op, Status status, XdrWriter result) {
@@ -169,17 +171,18 @@ void put_result(XdrWriter& all, u32 op, Status status, XdrWriter result) {
 
 }  // namespace
 
-// What SEQUENCE has said of the request.
+// What SEQUENCE has said of the request, and what has happened since.
 struct Nfs4::Begun {
-  std::optional<std::vector<Buffer>> again;  // the answer that it got before
-  Slot* slot = nullptr;
-  bool keep = false;        // its answer
+  std::optional<Buffer> again;  // the answer that it got before
+  SequenceArgs args;
   std::size_t request = 0;  // bytes
+  bool needs_main = false;
+  std::vector<std::pair<const client::FileSystem*, client::OperationSample>> samples;
   // Whether an answer of that size can be sent and, if it must be, kept.
-  Status check_size(const Session* session, std::size_t size) const {
+  Status check_size(const SharedSession* session, std::size_t size) const {
     if (session == nullptr) return Status::ok;
-    if (size > session->limits.answer_most) return Status::reply_too_big;
-    return keep && size > session->limits.kept_most ? Status::reply_too_big_to_keep : Status::ok;
+    if (size > session->limits().answer_most) return Status::reply_too_big;
+    return args.keep && size > session->limits().kept_most ? Status::reply_too_big_to_keep : Status::ok;
   }
 };
 
@@ -202,6 +205,22 @@ Task<void> Nfs4::stop() {
   for (client::FileSystem* files : server_.promising) files->set_promises(nullptr);
   server_.clients.forget_all();
   co_await server_.scope.join();
+}
+
+bool Nfs4::suits_further_reactor(const Call& call) const {
+  if (call.program != number() || call.version != version() || call.procedure != kCompound) return false;
+  XdrReader in(call.arguments);
+  const std::optional<Head> head = read_xdr<Head>(in);
+  // SEQUENCE alone asks for the flags.
+  if (!head || head->count < 2 || in.number() != static_cast<u32>(Op::sequence)) return false;
+  const std::optional<SequenceArgs> args = read_xdr<SequenceArgs>(in);
+  for (u32 i = 1; i < head->count; ++i) {
+    const Row* const row = find_operation(in.number(), head->minor);
+    if (row == nullptr || row->skip == nullptr) return false;
+    row->skip(in);
+  }
+  return args && in.ok() &&
+         sessions_of_main_->find_lent(args->session, call.at, server_.context.env.now()) != nullptr;
 }
 
 Task<Answer> Nfs4::answer(Call call) {
@@ -251,46 +270,69 @@ Task<void> Nfs4::follow_lost_sessions() {
 }
 
 // The first operation says which request of which session this is.
-Task<Status> Nfs4::begin(Compound* c, u32 op, u32 count, Begun* out) {
+Status Nfs4::begin(Compound& c, u32 op, u32 count, Begun& out) {
   if (op != static_cast<u32>(Op::sequence)) {
     if (!needs_no_session(static_cast<Op>(op)))
-      co_return is_operation(op) ? Status::not_in_session : Status::illegal_operation;
-    co_return count == 1 ? Status::ok : Status::not_only_operation;
+      return is_operation(op) ? Status::not_in_session : Status::illegal_operation;
+    return count == 1 ? Status::ok : Status::not_only_operation;
   }
-  const Result<SequenceArgs> args = c->read<SequenceArgs>();
-  if (!args) co_return Status::bad_xdr;
-  const std::shared_ptr<Session> session = server_.clients.find(args->session);
-  if (session == nullptr) co_return Status::bad_session;
-  if (args->slot >= session->slots.size()) co_return Status::bad_slot;
-  session->client->heard = server_.context.env.now();
-  session->client->at = c->call.at;
-  Slot& slot = session->slots[args->slot];
-  if (slot.busy) co_return Status::delay;
-  const bool again = args->sequence == slot.sequence && slot.sequence != 0;
-  if (again && !CFS_MUTANT(nfs_request_done_twice)) {
-    if (!slot.answer) co_return Status::retry_uncached;
-    out->again = slot.answer;
-    co_return Status::ok;
+  const Result<SequenceArgs> args = c.read<SequenceArgs>();
+  if (!args) return Status::bad_xdr;
+  const runtime::Instant now = c.context.env.now();
+  std::shared_ptr<Session> session;
+  std::shared_ptr<SharedSession> shared;
+  u32 flags = 0;
+  if (c.is_further()) {
+    shared = sessions_of_main_->find_lent(args->session, c.call.at, now);
+    out.needs_main = shared == nullptr;
+  } else if (session = server_.clients.find(args->session); session != nullptr) {
+    shared = session->shared;
+    flags = renew(server_.clients, *session, c.call.at, now);
   }
-  if (!again && args->sequence != slot.sequence + 1) co_return Status::sequence_misordered;
-  if (count > session->limits.operations_most) co_return Status::too_many_operations;
-  if (out->request > session->limits.request_most) co_return Status::request_too_big;
-  slot.sequence = args->sequence;
-  slot.busy = true;
-  slot.answer.reset();
-  out->slot = &slot;
-  out->keep = args->keep;
-  c->session = session;
-  const u32 highest = static_cast<u32>(session->slots.size()) - 1;
-  c->out.put(args->session);
-  c->out.put(args->sequence);
-  c->out.put(args->slot);
-  c->out.put(highest);
-  c->out.put(highest);
-  constexpr u32 kDelegationsRevoked = 0x40, kBackChannelMissed = 0x200;
-  c->out.put((session->back.is_missed() ? kBackChannelMissed : u32{0}) |
-             (server_.clients.delegations().has_revoked(session->client->id) ? kDelegationsRevoked : u32{0}));
-  co_return Status::ok;
+  if (shared == nullptr) return Status::bad_session;
+  SharedSession::Taken taken = shared->take_slot(*args, count, out.request);
+  out.again = std::move(taken.again);
+  if (taken.status != Status::ok || out.again) return taken.status;
+  out.args = *args;
+  const u32 highest = shared->limits().requests_most - 1;
+  c.session = std::move(session);
+  c.shared_session = std::move(shared);
+  c.out.put(args->session);
+  c.out.put(args->sequence);
+  c.out.put(args->slot);
+  c.out.put(highest);
+  c.out.put(highest);
+  c.out.put(flags);
+  return Status::ok;
+}
+
+// `answered`: the bytes of the results before it.
+Task<Status> Nfs4::run_operation(Compound* c, u32 op, Begun* begun, std::size_t answered) {
+  const Row* const known = find_operation(op, c->minor);
+  if (known == nullptr)
+    co_return is_operation(op) && (c->minor >= 2 || op <= 58) ? Status::unsupported
+                                                              : Status::illegal_operation;
+  if (changes_something(known->op)) {
+    const Status fits = begun->check_size(c->shared_session.get(), kAnswerHead + answered + kShortAnswer);
+    if (fits != Status::ok) co_return fits;
+  }
+  const runtime::Instant began = c->context.env.now();
+  Result<void> done;
+  if (c->is_further() && known->skip == nullptr)
+    done = client::needs_main();
+  else
+    done = co_await known->run(*c).result();
+  const Status status = c->status_of(done);
+  client::OperationSample sample = std::exchange(c->sample, {});
+  sample.operation = class_of(known->op);
+  sample.latency = c->context.env.now() - began;
+  if (c->sampled != nullptr) begun->samples.emplace_back(std::exchange(c->sampled, nullptr), sample);
+  if (c->is_further() && !done)
+    begun->needs_main = done.error().code == client::kNeedsMain || status == Status::io;
+  // It comes again, and hears that it must begin anew.
+  if (status == Status::io && c->session != nullptr && has_lost_locks(*c->session->client))
+    co_return Status::delay;
+  co_return status;
 }
 
 Task<Answer> Nfs4::run(Call call, Head head, Buffer operations_) {
@@ -309,36 +351,29 @@ Task<Answer> Nfs4::run(Call call, Head head, Buffer operations_) {
     }
     const bool is_sequence = op == static_cast<u32>(Op::sequence);
     if (done == 0) {
-      status = co_await begin(&c, op, head.count, &begun);
-      if (begun.again) co_return Answer{Accepted::success, std::move(*begun.again)};
+      status = begin(c, op, head.count, begun);
+      if (begun.again) co_return Answer{Accepted::success, std::vector(1, std::move(*begun.again))};
     } else if (is_sequence) {
       status = Status::sequence_position;
     } else if (needs_no_session(static_cast<Op>(op)) && op != static_cast<u32>(Op::destroy_session) &&
                op != static_cast<u32>(Op::destroy_client) && c.session == nullptr) {
       status = Status::not_only_operation;
     }
-    if (status == Status::ok && !is_sequence) {
-      const Row* known = find_operation(op, head.minor);
-      if (known != nullptr && changes_something(known->op))
-        status = begun.check_size(c.session.get(), kAnswerHead + results.size() + kShortAnswer);
-      if (known != nullptr && status == Status::ok) {
-        const runtime::Instant began = c.context.env.now();
-        status = c.status_of(co_await known->run(c).result());
-        record_operation(c, known->op, began);
-      } else if (known == nullptr) {
-        status = is_operation(op) && (head.minor >= 2 || op <= 58) ? Status::unsupported
-                                                                   : Status::illegal_operation;
-      }
-      // It comes again, and hears that it must begin anew.
-      if (status == Status::io && c.session != nullptr && has_lost_locks(*c.session->client))
-        status = Status::delay;
-    }
+    if (status == Status::ok && !is_sequence) status = co_await run_operation(&c, op, &begun, results.size());
     // What changes something has a short answer, which was seen to fit before.
     const std::size_t size = kAnswerHead + results.size() + c.out.size();
-    if (status == Status::ok) status = begun.check_size(c.session.get(), size);
+    if (status == Status::ok) status = begun.check_size(c.shared_session.get(), size);
     if (status == Status::illegal_operation) op = static_cast<u32>(Op::illegal);
     put_result(results, op, status, std::exchange(c.out, {}));
   }
+  const runtime::Instant now = c.context.env.now();
+  SharedSession* const session = c.shared_session.get();
+  // Only now: the attributes must be from before any revocation.
+  if (begun.needs_main || (c.is_further() && session != nullptr && session->loan_was_ended())) {
+    if (session != nullptr) session->give_back(begun.args, now);
+    co_return Answer{Accepted::no_procedure, {}};
+  }
+  for (const auto& [files, sample] : begun.samples) c.context.volumes.record(*files, sample);
   XdrWriter out;
   out.put(status);
   out.put(head.tag);
@@ -346,13 +381,14 @@ Task<Answer> Nfs4::run(Call call, Head head, Buffer operations_) {
   out.append(std::move(results));
   const std::size_t size = out.size();
   Answer answer{Accepted::success, std::move(out).finish()};
-  if (begun.slot != nullptr) {
-    begun.slot->busy = false;
-    c.session->client->heard = server_.context.env.now();
+  if (c.session != nullptr) c.session->client->heard = now;
+  if (session != nullptr) {
     // A client says which answers it must not miss. The short ones cost little.
     // Copied, because a piece of a chunk holds the memory of all of it.
-    if (size <= (begun.keep ? c.session->limits.kept_most : kShortAnswer))
-      begun.slot->answer = std::vector(1, Buffer::copy_of(Buffer::join(answer.body).span()));
+    std::optional<Buffer> kept;
+    if (size <= (begun.args.keep ? session->limits().kept_most : kShortAnswer))
+      kept = Buffer::copy_of(Buffer::join(answer.body).span());
+    session->finish(begun.args, std::move(kept), now);
   }
   co_return answer;
 }

@@ -8,6 +8,12 @@ namespace claudefs::access::nfs::v4 {
 class Nfs4 final : public Program {
  public:
   explicit Nfs4(Context& context) : server_(context) {}
+  // For a further reactor. There, no_procedure means that the main one must answer.
+  Nfs4(Context& context, std::shared_ptr<const SharedSessions> of_main)
+      : server_(context), sessions_of_main_(std::move(of_main)) {}
+  // Whether it is a compound of a lent session that only reads.
+  bool suits_further_reactor(const Call& call) const;
+
   u32 number() const override { return 100003; }
   u32 version() const override { return 4; }
   Task<Answer> answer(Call call) override;
@@ -35,9 +41,11 @@ class Nfs4 final : public Program {
   Task<Answer> run(Call call, Head head, Buffer operations);
   bool has_lost_locks(const Client& client) const;
   struct Begun;
-  Task<Status> begin(Compound* c, u32 op, u32 count, Begun* out);
+  Status begin(Compound& c, u32 op, u32 count, Begun& out);
+  Task<Status> run_operation(Compound* c, u32 op, Begun* begun, std::size_t answered);
 
   Server server_;
+  const std::shared_ptr<const SharedSessions> sessions_of_main_;  // null on the main reactor
   u64 exports_seen_ = 0;
   std::map<client::FileSystem*, u64> sessions_lost_;  // as many as clients have heard of
 };

@@ -151,7 +151,7 @@ Done create_session(Compound& c) {
   answer.put(session->id);
   answer.put(args.sequence);
   answer.put(session->back.is_up() ? kWithBackChannel : u32{0});
-  answer.put(session->limits);
+  answer.put(session->shared->limits());
   answer.put(within(args.back));
   client->created = std::move(answer).finish();
   for (const Buffer& piece : client->created) c.out.raw(piece.span());

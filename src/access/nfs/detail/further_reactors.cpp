@@ -1,36 +1,42 @@
-#include "access/nfs/v3/further_reactors.h"
+#include "access/nfs/detail/further_reactors.h"
 
 #include "access/nfs/v3/program.h"
 #include "runtime/batched_posts.h"
 
-namespace claudefs::access::nfs::v3 {
-
-using runtime::Task;
+namespace claudefs::access::nfs::detail {
 
 class FurtherReactors::Lane final : public Side, private Volumes {
  public:
   Lane(runtime::Env& env, std::string_view secret, std::shared_ptr<Exports::Published> exports,
-       const runtime::PerReactor<Side>& all)
+       std::shared_ptr<const v4::SharedSessions> sessions, const runtime::PerReactor<Side>& all)
       : exports_(std::move(exports)),
         all_(all),
         context_(env, *this, secret),
         nfs3_(context_),
+        nfs4_(context_, std::move(sessions)),
         books_(env, all) {
     context_.proxy_of = std::bind_front(&Lane::proxy_of, this);
   }
 
+  bool suits(const Call& call) const {
+    return v3::Nfs3::suits_further_reactor(call) || nfs4_.suits_further_reactor(call);
+  }
+
   static Task<Answer> answer(std::shared_ptr<Lane> lane, Call call) {
     lane->context_.exports.follow(*lane->exports_);
-    Answer answer = co_await lane->nfs3_.answer(call);
+    const bool is_nfs3 = call.version == lane->nfs3_.version();
+    Program& program = is_nfs3 ? static_cast<Program&>(lane->nfs3_) : lane->nfs4_;
+    Answer answer = co_await program.answer(call);
     lane->books_.add(
-        [client = call.peer, read = std::exchange(lane->context_.open.traffic.read, 0)](Side& side) {
+        [is_nfs3, client = call.peer, read = std::exchange(lane->context_.open.traffic.read, 0)](Side& side) {
           ++side.main->calls_;
           side.main->context_.open.traffic.read += read;
-          side.main->hear_(client);
+          if (is_nfs3) side.main->hear_(client);
         });
     if (answer.accepted != Accepted::no_procedure) co_return answer;
-    auto work = [call = std::move(call)](Side& side) mutable {
-      return ask(&side.main->on_main_, std::move(call));
+    auto work = [is_nfs3, call = std::move(call)](Side& side) mutable {
+      ++side.main->passed_on_;
+      return ask(is_nfs3 ? &side.main->nfs3_ : &side.main->nfs4_, std::move(call));
     };
     Result<Answer> by_main = co_await lane->all_.call<Answer>(lane->context_.env, 0, std::move(work));
     co_return by_main ? std::move(*by_main) : std::move(answer);
@@ -64,18 +70,21 @@ class FurtherReactors::Lane final : public Side, private Volumes {
   const std::shared_ptr<Exports::Published> exports_;
   const runtime::PerReactor<Side> all_;
   std::map<const client::FileSystem*, std::shared_ptr<client::Proxy>> proxies_;
-  detail::Context context_;
-  Nfs3 nfs3_;
+  Context context_;
+  v3::Nfs3 nfs3_;
+  v4::Nfs4 nfs4_;
   runtime::BatchedPosts<Side> books_;
 };
 
-FurtherReactors::FurtherReactors(detail::Context& context, std::string secret, Program& on_main, Hear hear)
-    : context_(context), on_main_(on_main), hear_(std::move(hear)), hosts_(context.env) {
+FurtherReactors::FurtherReactors(Context& context, std::string secret, Program& nfs3, v4::Nfs4& nfs4,
+                                 Hear hear)
+    : context_(context), nfs3_(nfs3), nfs4_(nfs4), hear_(std::move(hear)), hosts_(context.env) {
   if (runtime::reactors_of(context.env).count() < 3) return;
   using All = runtime::PerReactor<Side>;
-  const auto make = [secret = std::move(secret), exports = context.exports.published()](
+  const auto make = [secret = std::move(secret), exports = context.exports.published(),
+                     sessions = nfs4.server().clients.shared_sessions()](
                         runtime::Env& its, const All& all) -> std::shared_ptr<Side> {
-    return std::make_shared<Lane>(its, secret, exports, all);
+    return std::make_shared<Lane>(its, secret, exports, sessions, all);
   };
   all_ = All::create(context.env, &side_, make);
 }
@@ -87,11 +96,16 @@ FurtherReactors::~FurtherReactors() {
 FurtherProgram FurtherReactors::program() const {
   if (!all_) return nullptr;
   return [all = all_](runtime::Env& env, Call call) -> std::optional<Task<Answer>> {
-    if (!Nfs3::suits_further_reactor(call)) return std::nullopt;
     std::shared_ptr<Lane> lane = std::static_pointer_cast<Lane>(all.here(env));
-    if (lane == nullptr) return std::nullopt;
+    if (lane == nullptr || !lane->suits(call)) return std::nullopt;
     return Lane::answer(std::move(lane), std::move(call));
   };
+}
+
+client::ProxyStats FurtherReactors::stats() const {
+  client::ProxyStats sum = hosts_.stats();
+  sum.main_calls += passed_on_;
+  return sum;
 }
 
 Task<void> FurtherReactors::stop() {
@@ -99,4 +113,4 @@ Task<void> FurtherReactors::stop() {
   return hosts_.stop();
 }
 
-}  // namespace claudefs::access::nfs::v3
+}  // namespace claudefs::access::nfs::detail
