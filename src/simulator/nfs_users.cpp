@@ -85,6 +85,8 @@ void NfsUsers::leave() {
 Task<void> NfsUsers::run_gateway(GroupPtr group) {
   Machine& self = group->gateway;
   group->leaves_locks |= has_level_2(cluster_);
+  if (const u32 most = cluster_.options().max_reactors; most > 1)
+    self.node->set_reactors(static_cast<unsigned>(self.node->random().between(1, most)));
   client::ClusterMount::Settings settings = gateway_settings(cluster_);
   settings.patience = 24h;  // clients wait
   self.mount = co_await mount_at(self.node, std::move(settings));

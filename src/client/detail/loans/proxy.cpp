@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "client/detail/loans/proxy_shared.h"
 
 namespace claudefs::client {
@@ -14,7 +15,9 @@ std::shared_ptr<const LentAnswer> find_lent_answer(runtime::Env& env, ProxyShare
   std::shared_ptr<const LentAnswer> answer = shared.answers.find(LentAnswer::key_of(kind, inode, name));
   if (answer == nullptr || answer->kind != kind || answer->inode != inode || answer->name != name)
     return nullptr;
-  const auto is_valid = [now = env.now()](const auto& loan) { return loan->is_valid(now); };
+  if (CFS_MUTANT(client_proxy_keeps_answers)) return answer;
+  const runtime::Instant now = CFS_MUTANT(client_proxy_ignores_expiry) ? runtime::Instant() : env.now();
+  const auto is_valid = [now](const auto& loan) { return loan->is_valid(now); };
   const std::lock_guard lock(shared.loans->lock);
   return std::ranges::all_of(answer->basis, is_valid) ? answer : nullptr;
 }
