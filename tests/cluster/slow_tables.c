@@ -1,11 +1,13 @@
 // Preloaded into a server. Flushes or reads of RocksDB's tables block while the directory $SLOW_TABLES has a
-// file "flush" or "read". A blocked thread creates the file "blocked" there.
+// file "flush" or "read". With "worker_read", only the reads of the worker pool do. A blocked thread creates
+// the file "blocked" there.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -28,6 +30,9 @@ int fdatasync(int file) {
 }
 
 ssize_t pread(int file, void* into, size_t size, off_t offset) {
+  char thread[16] = "";
+  prctl(PR_GET_NAME, thread);
+  if (strcmp(thread, "worker") == 0) block(file, "worker_read");
   block(file, "read");
   return syscall(SYS_pread64, file, into, size, offset);
 }

@@ -1,5 +1,7 @@
 """One node's RocksDB is slow, which costs no election, or hangs: status says so, and the mount continues."""
+import os
 import shutil
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -31,7 +33,9 @@ def has_alert(pg: Playground) -> bool:
 
 
 def restart(pg: Playground, control: Path) -> None:
-    pg.kill(NODE)
+    # After a crash it would replay its log, and have the newest rows in memory.
+    os.kill(pg.node_pid(NODE), signal.SIGTERM)
+    wait_for(lambda: not pg.node_pid(NODE), 60, "the end of the node")
     pg.variables = {"LD_PRELOAD": str(control / "slow_tables.so"), "SLOW_TABLES": str(control)}
     pg.start(NODE)
     pg.variables = {}
@@ -42,10 +46,12 @@ def restart(pg: Playground, control: Path) -> None:
 
 def write_until_stalled(pg: Playground) -> list[Path]:
     files: list[Path] = []
+    # A mount that batches its changes keeps new directories in one shard, which NODE may not lead.
+    spreading = pg.mount_again(options="names=sync")
     while stall_seconds(pg) == 0:
         check(len(files) < 100_000, "the store does not stall")
         directory = Path(pg.mount, f"d{len(files)}")
-        directory.mkdir()
+        Path(spreading, directory.name).mkdir()
         for _ in range(100):
             files.append(directory / str(len(files)))
             files[-1].write_bytes(noise(files[-1].name, INLINE_BYTES))
@@ -82,7 +88,6 @@ def read_back(files: list[Path]) -> None:
 def slow_read(pg: Playground, control: Path, files: list[Path]) -> None:
     pg.remount()
     led = groups_led(pg)
-    blocked = blocked_seconds(pg)
     (control / "blocked").unlink(missing_ok=True)
     (control / "read").touch()
     with ThreadPoolExecutor() as pool:
@@ -93,21 +98,23 @@ def slow_read(pg: Playground, control: Path, files: list[Path]) -> None:
         time.sleep(0.5)
         check(groups_led(pg) == led, "a slow read caused an election")
         reading.result()
-    check(blocked_seconds(pg) - blocked < 1.4, "a cold read blocked its reactor")
     (control / "blocked").unlink()
 
 
 def hung_read(pg: Playground, control: Path, files: list[Path]) -> float:
     pg.remount()
     prober = Prober(f"{pg.mount}/probe")
-    (control / "read").touch()
+    blocked = blocked_seconds(pg)
+    # Leader tasks read on their reactor. If those reads hung too, either alert could follow.
+    (control / "worker_read").touch()
     read_back(files)
     check((control / "blocked").exists(), "no query read a table")
     time.sleep(SESSION_TIMEOUT + 2)
-    # A leader task may have met a cold row on the reactor too.
-    is_blocked = f"node {NODE} is running but blocked" in str(pg.status()["alerts"])
-    check(is_blocked or has_alert(pg), "status does not name the cause")
-    (control / "read").unlink()
+    check(has_alert(pg), "status does not name the cause")
+    check("running but blocked" not in str(pg.status()["alerts"]), "a cold read counts as a blocked reactor")
+    check(blocked_seconds(pg) - blocked < SESSION_TIMEOUT / 2, "a cold read blocked its reactor")
+    check(groups_led(pg) == 0, "the node keeps its leaders")
+    (control / "worker_read").unlink()
     pg.wait_whole()
     wait_for(lambda: groups_led(pg) > 0, 60, "the return of its leaders")
     return finish(pg, prober)
