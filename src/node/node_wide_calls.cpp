@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "cluster/shard_call.h"
 #include "meta/lease_operations.h"
+#include "meta/node_usage.h"
 #include "meta/session_replies.h"
 #include "qos/messages.h"
 #include "runtime/deadline.h"
@@ -78,6 +79,7 @@ void gather_node_wide_calls(NodeReactor& main) {
   while (with_partitions < all && net::runs_partitions(with_partitions, all)) ++with_partitions;
   gather_method(main, with_partitions, meta::KeepAlive::kMethod, meta::join_keep_alive_replies);
   gather_method(main, with_partitions, meta::AskSessions::kMethod, meta::join_session_lists);
+  gather_method(main, with_partitions, meta::NodeUsage::kMethod, meta::join_node_usage);
   gather_method(main, with_partitions, site::kQueueEndsMethod, site::join_queue_ends);
   gather_method(main, all, qos::AnnounceRules::kMethod, first_reply);
 }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "simulator/import_run.h"
 #include "simulator/scale_run.h"
 
 namespace claudefs::simtool {
@@ -50,6 +51,7 @@ struct DamageOptions {
 int damage_command(const DamageOptions& options);
 
 int scale_command(const simulator::ScaleOptions& options, bool json);
+int imports_command(const simulator::ImportOptions& options, bool json);
 
 struct KillOptions {
   std::vector<std::string> names;

@@ -105,6 +105,16 @@ int main(int argc, char** argv) {
   scale->add_option("--shards", scale_options.shards, "(default 256)")->check(CLI::Range(1, 1024));
   scale->add_flag("--json", scale_json, "Print the figures as JSON");
 
+  simulator::ImportOptions import_options;
+  bool imports_json = false;
+  CLI::App* imports = app.add_subcommand(
+      "imports", "Count the requests to each shard when many clients import the same Python packages");
+  imports->add_option("--servers", import_options.servers, "(default 3)")->check(CLI::Range(1, 200));
+  imports->add_option("--clients", import_options.clients, "(default 10)")->check(CLI::Range(1, 2000));
+  imports->add_option("--shards", import_options.shards, "(default 256)")->check(CLI::Range(1, 1024));
+  imports->add_option("--packages", import_options.packages, "(default 48)")->check(CLI::Range(1, 1000));
+  imports->add_flag("--json", imports_json, "Print the figures as JSON");
+
   CLI::App* mutants = app.add_subcommand("mutants", "The seeded bugs of this build");
   mutants->require_subcommand(1);
   CLI::App* list = mutants->add_subcommand("list", "Name them");
@@ -132,6 +142,7 @@ int main(int argc, char** argv) {
   if (crashes->parsed()) return simtool::crash_command(crash_options);
   if (damage->parsed()) return simtool::damage_command(damage_options);
   if (scale->parsed()) return simtool::scale_command(scale_options, scale_json);
+  if (imports->parsed()) return simtool::imports_command(import_options, imports_json);
   if (list->parsed()) return simtool::list_mutants();
   if (kill->parsed()) return simtool::kill_mutants(kill_options);
   return simtool::show_probes(probe_options);

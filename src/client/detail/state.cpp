@@ -6,6 +6,7 @@ namespace claudefs::client {
 
 State::State(FileSystem::Parts parts, Options given)
     : env(parts.env),
+      rpc(parts.rpc),
       options(std::move(given)),
       stopping(env.executor()),
       lender(env, *this, std::move(parts.links)),
@@ -27,7 +28,8 @@ State::State(FileSystem::Parts parts, Options given)
       promises(common, session, leases, leaders),
       write_leases(common, session, files, leases, lease_clock, leaders, kernel, promises),
       reader(common, session, files, leases, write_leases),
-      prefetch(common, scans, session, leases, files, held, reader, listings, fragments),
+      gate(env, parts.router, parts.pushes),
+      prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files),
       recalls(common, parts.pushes, session, leases, lease_clock, kernel, files, purge_guard, write_leases,
@@ -41,7 +43,6 @@ State::State(FileSystem::Parts parts, Options given)
            [this](SessionId ended, std::vector<ShardId> shards) {
              return lease_session.leave(ended, std::move(shards));
            }}),
-      gate(env, parts.router, parts.pushes),
       scope(env.executor()) {
   if (parts.pushes != nullptr)
     parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));

@@ -34,6 +34,7 @@ class State {
   Task<Inode> update_kernel(FilePtr file, bool reply_must_apply = false);
 
   runtime::Env& env;
+  net::Client* rpc;
   Options options;
   runtime::Event stopping;
   Lender lender;  // the exception: all parts end loans, and it uses all
@@ -59,12 +60,12 @@ class State {
   WriteLeases write_leases;
   RangeLeases range_leases{session, leases, leaders, kernel, write_leases};
   Reader reader;
+  qos::Gate gate;
   Prefetcher prefetch;
   WriteBack write_back;
   LeaseSession lease_session;
   Recalls recalls;
   Replayer replayer;
-  qos::Gate gate;
   Lru<InodeId, std::shared_ptr<CaseIndex>> case_indexes{4'000'000};  // the cost is CaseIndex::max_names()
   std::optional<FileSystemUsage> known_usage;
   runtime::Instant usage_at{};

@@ -30,7 +30,8 @@ struct NamesAheadTest : LeasesTest {
     size_of(a, directory);
     cluster.world.run_for(1s);  // a trusts its lease after its next keep-alive
   }
-  static constexpr int kLarge = 4200;  // more than one answer holds
+  static constexpr int kLarge = 4200;       // more than one answer holds
+  static constexpr int kDue = kLarge / 32;  // lookups before it is listed
   bool has(const std::string& name, const Caller& caller = {}) {
     const Result<Inode> found = cluster.run(a, a.fs->lookup(directory, name, caller));
     if (!found) EXPECT_EQ(found.error().code, Errc::not_found) << name;
@@ -47,10 +48,10 @@ struct NamesAheadTest : LeasesTest {
   InodeId directory{};
 };
 
-TEST_F(NamesAheadTest, an_eighth_of_the_names_is_asked_for_and_the_rest_comes_at_once) {
+TEST_F(NamesAheadTest, a_few_names_are_asked_for_and_the_rest_comes_at_once) {
   fill(200);
-  EXPECT_EQ(requests_to_find(0, 24), 24u);
-  EXPECT_EQ(requests_to_find(24, 200), 2u);
+  EXPECT_EQ(requests_to_find(0, 5), 5u);
+  EXPECT_EQ(requests_to_find(5, 200), 2u);
 }
 
 TEST_F(NamesAheadTest, names_that_are_not_there_cost_no_question_each) {
@@ -87,10 +88,10 @@ TEST_F(NamesAheadTest, a_listing_that_a_new_name_has_overtaken_counts_for_nothin
 TEST_F(NamesAheadTest, a_large_directory_comes_page_by_page) {
   fill(kLarge);
   const u64 before = cluster.requests;
-  for (int i = 0; i < kLarge / 8; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
-  EXPECT_EQ(cluster.requests - before, kLarge / 8u) << "pages do not help with absent names";
-  EXPECT_EQ(requests_to_find(0, kLarge / 8 - 1), kLarge / 8u - 1);
-  EXPECT_LE(requests_to_find(kLarge / 8 - 1, kLarge), 10u);
+  for (int i = 0; i < kDue; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
+  EXPECT_EQ(cluster.requests - before, u64{kDue}) << "pages do not help with absent names";
+  EXPECT_EQ(requests_to_find(0, kDue - 1), kDue - 1u);
+  EXPECT_LE(requests_to_find(kDue - 1, kLarge), 10u);
   ASSERT_TRUE(cluster.run(b, b.fs->unlink(directory, "4000", {})).has_value());
   EXPECT_FALSE(has("4000"));
 }
@@ -102,7 +103,7 @@ TEST_F(NamesAheadTest, a_page_that_a_rename_has_overtaken_counts_for_nothing) {
   rename.old_parent = rename.new_parent = directory;
   rename.old_name = cluster.run(third, third.fs->read_directory(listing, 0, false))->entries.front().name;
   rename.new_name = "new";
-  requests_to_find(1, kLarge / 8);
+  requests_to_find(1, kDue);
   ASSERT_TRUE(cluster.run(a, a.fs->lookup(directory, "0")).has_value());
   cluster.next_answer_after = 100ms;
   cluster.world.run_for(10ms);
@@ -112,6 +113,26 @@ TEST_F(NamesAheadTest, a_page_that_a_rename_has_overtaken_counts_for_nothing) {
   cluster.world.run_for(200ms);
   EXPECT_EQ(cluster.requests, before) << "the listing goes on";
   EXPECT_FALSE(has(rename.old_name));
+}
+
+TEST_F(NamesAheadTest, a_listing_answers_for_absent_names_until_one_is_made) {
+  fill(10);
+  const HandleId listing = *cluster.run(a, a.fs->open_directory(directory, {}));
+  ASSERT_EQ(cluster.run(a, a.fs->read_directory(listing, 0, true))->entries.size(), 10u);
+  const u64 before = cluster.requests;
+  for (int i = 0; i < 10; ++i) EXPECT_FALSE(has(fmt::format("{}.h", i)));
+  EXPECT_EQ(cluster.requests, before);
+  make(b, "1.h");
+  EXPECT_TRUE(has("1.h"));
+}
+
+TEST_F(NamesAheadTest, statahead_answers_a_later_listing) {
+  fill(10);
+  requests_to_find(0, 10);
+  const u64 before = cluster.requests;
+  const HandleId listing = *cluster.run(a, a.fs->open_directory(directory, {}));
+  EXPECT_EQ(cluster.run(a, a.fs->read_directory(listing, 0, true))->entries.size(), 10u);
+  EXPECT_EQ(cluster.requests, before);
 }
 
 TEST(LookupLocality, beyond_the_cache_only_lookups_that_stay_in_a_fragment_count) {

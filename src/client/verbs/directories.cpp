@@ -92,7 +92,11 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   const u64 started = state.leases.now();
   InodeId place{};
   meta::ReadDirectoryReply reply = co_await ask_page(state, read, &from, &place);
-  if (with_attributes)  // the kernel may keep only names that the lease cache confirms
+  const bool is_whole = from == 1 && place == inode && reply.end && reply.range_end == 0;
+  // The kernel may keep only names that the lease cache confirms.
+  if (with_attributes && is_whole && state.leases.granted(place) == LeaseMode::read)
+    state.leases.learn_all_names(started, place, reply);
+  else if (with_attributes)
     for (const meta::ReadDirectoryReply::Entry& entry : reply.entries)
       state.leases.learn_name(started, place, entry.dentry.name, entry.dentry.inode);
   const auto lacks_inode = [](const meta::ReadDirectoryReply::Entry& entry) { return !entry.inode; };
@@ -129,7 +133,7 @@ Task<Result<void>> fetch_page(State& state, HandleId handle, u64 after, bool wit
   // Time has passed, so only what a lease covers is sure to be right.
   if (completes) refresh(state, place, directory.page);
   if (is_in_snapshot(inode)) co_return Result<void>();  // prefetching needs leases
-  state.scans.on_listed(handle, directory.page);
+  state.scans.on_listed(handle, directory.page, place);
   co_return Result<void>();
 }
 

@@ -164,7 +164,10 @@ Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 of
   const auto timer =
       co_await state.gate.admit(qos::Resource::read, std::min(length, size - std::min(size, offset)));
   const runtime::Instant began = state.env.now();
-  if (offset == 0) state.prefetch.on_first_read(*co_await state.files.file_of(handle));
+  Handle* const found = co_await state.files.find_handle(handle);
+  if (offset < size && length != 0)
+    state.reader.follow_stride(file, found->stride, offset, offset + std::min(length, size - offset));
+  if (offset == 0) state.prefetch.on_first_read(*file);
   for (;;) {
     const SessionId session = state.session.id();
     Result<ReadResult> got = co_await read_once(state, handle, offset, length, fills, arrival).result();

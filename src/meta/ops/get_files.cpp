@@ -12,7 +12,6 @@
 namespace claudefs::meta {
 namespace {
 
-constexpr u32 kExtentsOfOne = 64;
 constexpr std::size_t kExtentBytesMost = 1 << 20;  // of extents in an answer; the last file may go beyond
 
 bool has_other_xattrs(const ReadContext& context, const Inode& inode) {
@@ -30,16 +29,6 @@ std::optional<AccessLists> short_lists(const ReadContext& context, const Inode& 
   if (all.access_acl.size() > kShortListBytes || all.default_acl.size() > kShortListBytes)
     return std::nullopt;
   return AccessLists{std::move(all.access_acl), std::move(all.default_acl)};
-}
-
-std::optional<std::vector<Extent>> all_extents(const ReadContext& context, const Inode& inode) {
-  GetExtents get;
-  get.inode = inode.id;
-  get.length = inode.size;
-  get.extents_max = kExtentsOfOne;
-  Result<GetExtentsReply> got = read_extents(context, get);
-  if (!got || got->truncated) return std::nullopt;
-  return std::move(got->extents);
 }
 
 std::size_t bytes_of(const std::vector<Extent>& extents) {
@@ -64,9 +53,7 @@ Result<GetFilesReply> read_files(const ReadContext& context, const GetFiles& op)
     reply.xattrs.emplace_back();
     if (auto lists = short_lists(context, *inode))
       reply.xattrs.back() = KnownXattrs{std::move(*lists), !has_others};
-    const bool is_small = inode->size != 0 && inode->size <= op.extents_up_to;
-    if (inode->type == FileType::regular && is_small && bytes < kExtentBytesMost)
-      file.extents = all_extents(context, *inode);
+    if (bytes < kExtentBytesMost) file.extents = small_file_extents(context, *inode, op.extents_up_to);
     if (file.extents) bytes += bytes_of(*file.extents);
     file.inode = std::move(*inode);
     reply.files.push_back(std::move(file));

@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "meta/content_lookup.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/locks.h"
 #include "meta/detail/namespace.h"
@@ -9,15 +10,17 @@
 namespace claudefs::meta {
 namespace {
 
-Result<InodeReply> read_lookup(const ReadContext& context, const Lookup& op) {
+Result<ContentLookupReply> read_lookup(const ReadContext& context, const ContentLookup& op) {
   TRY(open_directory(context, op.parent, op.caller, false));
   TRY_ASSIGN(const std::optional<DentrySlot> slot, find_settled(context, op.parent, op.name));
   if (!slot) return fail(Errc::not_found);
-  InodeReply reply;
+  ContentLookupReply reply;
   reply.inode.id = slot->dentry.inode;
   if (!is_local(context, reply.inode.id)) return reply;
   TRY(check_free(context, inode_lock(reply.inode.id), true));
   TRY_ASSIGN(reply.inode, load_inode(context, reply.inode.id));
+  if (op.extents_up_to != 0 && check_access(context, reply.inode, op.caller, kMayRead))
+    reply.extents = small_file_extents(context, reply.inode, op.extents_up_to);
   return reply;
 }
 
@@ -42,7 +45,7 @@ Result<InodeReply> read_attributes(const ReadContext& context, const GetAttribut
 }
 
 // Another client may hold the directory, and make names that this shard has not heard of yet.
-void claim_entry(ClaimCollector& out, const Lookup& op) {
+void claim_entry(ClaimCollector& out, const ContentLookup& op) {
   if (CFS_MUTANT(meta_lookup_without_directory))
     out.name(op.parent);
   else
@@ -56,7 +59,7 @@ void claim_directory(ClaimCollector& out, const FindDentry& op) {
 }
 
 // An answer that there is no such name shows the directory.
-std::vector<InodeId> shown_by_lookup(const Lookup& op, const InodeReply* reply) {
+std::vector<InodeId> shown_by_lookup(const ContentLookup& op, const ContentLookupReply* reply) {
   std::vector<InodeId> out{op.parent};
   if (reply != nullptr && reply->inode.type != FileType::none) out.push_back(reply->inode.id);
   return out;
@@ -65,7 +68,7 @@ std::vector<InodeId> shown_by_lookup(const Lookup& op, const InodeReply* reply) 
 }  // namespace
 
 void register_lookup(OperationTable& table) {
-  table.query<Lookup>(read_lookup, claim_entry, {.shows = shown_by_lookup});
+  table.query<ContentLookup>(read_lookup, claim_entry, {.shows = shown_by_lookup});
   table.query<GetAttributes>(read_attributes, claims_read<&GetAttributes::inode>, {.shows = shows_inode});
   table.query<FindDentry>(read_dentry, claim_directory);
 }

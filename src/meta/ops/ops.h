@@ -58,6 +58,9 @@ Result<Plan<RenameReply>> plan_rename(const ReadContext& context, const Rename& 
 // Changes and stores `before`, which no transaction has locked. Does not look at `op.inode`.
 Result<Inode> set_attributes(ApplyContext& context, const SetAttributes& op, const Inode& before);
 Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtents& op);
+// All extents of a regular file of 1 to `size_max` bytes. Nothing for other inodes, or if they are many.
+std::optional<std::vector<Extent>> small_file_extents(const ReadContext& context, const Inode& inode,
+                                                      u64 size_max);
 Result<FindDentryReply> read_dentry(const ReadContext& context, const FindDentry& op);
 Result<ListLimitsReply> read_limits(const ReadContext& context, const ListLimits& op);
 

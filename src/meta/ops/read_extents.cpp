@@ -10,6 +10,7 @@ namespace claudefs::meta {
 namespace {
 
 constexpr u32 kExtentsMax = 8192;           // so that an answer fits into a frame
+constexpr u32 kExtentsOfOne = 64;           // small file
 constexpr std::size_t kBytesMax = 4 << 20;  // of inline data and records
 
 }  // namespace
@@ -40,6 +41,14 @@ Result<GetExtentsReply> read_extents(const ReadContext& context, const GetExtent
     return true;
   });
   return reply;
+}
+
+std::optional<std::vector<Extent>> small_file_extents(const ReadContext& context, const Inode& inode,
+                                                      u64 size_max) {
+  if (inode.type != FileType::regular || inode.size == 0 || inode.size > size_max) return std::nullopt;
+  Result<GetExtentsReply> got = read_extents(context, {inode.id, 0, inode.size, kExtentsOfOne});
+  if (!got || got->truncated) return std::nullopt;
+  return std::move(got->extents);
 }
 
 void register_read_extents(OperationTable& table) {

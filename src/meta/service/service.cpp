@@ -14,6 +14,7 @@
 #include "meta/detail/volumes.h"
 #include "meta/feed.h"
 #include "meta/hlc.h"
+#include "meta/node_usage.h"
 #include "meta/operations.h"
 #include "meta/replica/tracker.h"
 #include "meta/service/client_guard.h"
@@ -111,6 +112,7 @@ Service::Service(Parts parts, u16 shard_count)
       cluster::ShardRequest::kMethod,
       [this, answer](net::Request request) { return answer(this, std::move(request)); },
       net::Subject::Kind::client);
+  serve_node_usage(*this, parts_.methods);
 }
 
 Result<void> Service::add_shard(ShardId shard, std::vector<NodeId> members) {

@@ -10,6 +10,7 @@
 #include "meta/cache.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
+#include "meta/content_lookup.h"
 #include "meta/data_path.h"
 #include "meta/deleted_content.h"
 #include "meta/detail/change_log.h"
@@ -28,6 +29,7 @@
 #include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
 #include "meta/nfs_locks.h"
+#include "meta/node_usage.h"
 #include "meta/nodes.h"
 #include "meta/open_audit.h"
 #include "meta/operations.h"
@@ -82,6 +84,7 @@
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \
   X(PurgeSnapshots) X(SnapshotPurged) X(IndexLinks) X(StartClone) X(ImportInodes) X(FillStub) X(FinishClone) X(EndClone) \
   X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \
+  X(ContentLookup) X(NodeUsage) \
   X(ShardUsage) X(ListInline) X(Create) X(OrderedCreate) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
   X(Rename) X(Link) X(SetAttributes) X(SetXattr) X(RemoveXattr) X(NoteAccessed) X(CommitWrite) X(TimedWrite) X(HoldOpen) \
   X(ChunkDeltas) X(OutboxStatus) X(OpenSession) X(Deliver) X(OutboxAck) X(FindDentry) X(Prepare) X(Decide) \

@@ -193,7 +193,8 @@ Task<Result<Buffer>> Delegations::execute(const Operation& op, cluster::RequestI
       local = (co_await get_ids(*at).result()).has_value();
     } else {
       if (!may_queue(op, *claims, store_again)) break;
-      if (op.is<meta::MakeDirectory>() && policy_->should_spread(op.shard)) break;
+      if (const auto* made = op.as<meta::MakeDirectory>(); made && policy_->should_spread(made->parent))
+        break;
       Lacking lacking;
       if (std::optional<Result<Buffer>> reply = run_mutation(op, *claims, store_again, lacking))
         co_return std::move(*reply);

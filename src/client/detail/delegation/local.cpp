@@ -37,9 +37,10 @@ std::optional<Result<Buffer>> Delegations::run_query(const Operation& op) const 
     const meta::GetAttributes get{lease->inode, lease->access, lease->caller};
     return rows_.query(op.shard, meta::GetAttributes::kKind, wire::encode(get));
   }
-  Result<Buffer> reply = rows_.query(op.shard, op.kind, op.body);
-  if (reply && op.is<meta::ReadDirectory>()) return with_known_inodes(*op.as<meta::ReadDirectory>(), *reply);
   const auto* lookup = op.as<meta::Lookup>();
+  // A plain lookup, because the rows may lack the file's extents.
+  Result<Buffer> reply = rows_.query(op.shard, op.kind, lookup != nullptr ? wire::encode(*lookup) : op.body);
+  if (reply && op.is<meta::ReadDirectory>()) return with_known_inodes(*op.as<meta::ReadDirectory>(), *reply);
   if (lookup == nullptr || (!reply && reply.error().code != Errc::stale)) return reply;
   // The name is known, and of the inode perhaps only the ID. Then the caller asks its shard.
   const std::optional<meta::Dentry> entry = rows_.find_entry(lookup->parent, lookup->name);

@@ -15,6 +15,8 @@ constexpr u32 kInodesPerShard = 16'384;  // created within kSpreadInterval; then
 constexpr runtime::Duration kSpreadInterval = 10min;
 // A directory in another shard takes as long as some 50 local creates, so small ones must not each pay that.
 constexpr u32 kInodesPerSpread = 256;
+// Many clients may read the tree at once, so directories with large subtrees go elsewhere much sooner.
+constexpr u32 kInodesBeforeLargeSubtrees = 1024, kLargeSubtree = 128;
 
 ScanKind scan_kind_of(const Operation& op) {
   return op.is<meta::Unlink>() ? ScanKind::remove : ScanKind::modify;
@@ -61,13 +63,21 @@ void DelegationPolicy::on_local(const Operation& op, InodeId target) {
   if (const auto* link = op.as<meta::Link>()) target = link->inode;
   if (!op.creates) return scans_.on_cached(scan_kind_of(op), target);
   ++created_[op.shard].inodes;
+  ++all_created_;
   spread_credit_ = std::min(spread_credit_ + 1, kInodesPerShard);
 }
 
-bool DelegationPolicy::should_spread(ShardId shard) {
-  Created& created = created_[shard];
+bool DelegationPolicy::should_spread(InodeId parent) {
+  if (subdirectories_.find(parent) == nullptr) subdirectories_.put(parent, {0, all_created_}, 1);
+  Subdirectories& siblings = *subdirectories_.find(parent);
+  // Trees are unpacked depth first, so what was created since the first sibling is in their subtrees.
+  const bool is_large =
+      siblings.count != 0 && (all_created_ - siblings.created_before) / siblings.count >= kLargeSubtree;
+  ++siblings.count;
+  Created& created = created_[parent.shard()];
   if (env_.now() - created.since >= kSpreadInterval) created = {0, env_.now()};
-  if (created.inodes < kInodesPerShard || spread_credit_ < kInodesPerSpread) return false;
+  const u32 limit = is_large ? kInodesBeforeLargeSubtrees : kInodesPerShard;
+  if (created.inodes < limit || spread_credit_ < kInodesPerSpread) return false;
   spread_credit_ -= kInodesPerSpread;
   return true;
 }

@@ -43,7 +43,7 @@ class DelegationPolicy {
   virtual bool should_list(const meta::Inode& directory);  // otherwise it is not delegated
   // Whether to take a file from its readers, to grant its locks locally. `attributes` may be null.
   virtual bool should_recall_for_locks(InodeId file, const meta::Inode* attributes);
-  virtual bool should_spread(ShardId shard);  // whether the servers place the next directory
+  virtual bool should_spread(InodeId parent);  // whether the servers place its next subdirectory
   // After a synchronous rename with an unclear result: whether to look up its names, or evict the directory.
   virtual bool should_refresh(const meta::Inode& directory);
   // For the commit of an fsync. `can_share`: operations that nobody waits for yet would go with it.
@@ -80,6 +80,10 @@ class DelegationPolicy {
     u32 inodes = 0;
     runtime::Instant since{};
   };
+  struct Subdirectories {
+    u64 count = 0;
+    u64 created_before = 0;  // `all_created_` at the first
+  };
   History& history(InodeId inode);
   bool is_changed_often(InodeId inode);
   bool enters_next_directory(const DelegationMiss& miss);
@@ -88,6 +92,8 @@ class DelegationPolicy {
   Lru<InodeId, History> history_{4096};
   u64 listing_credit_ = 0;  // entries that may be listed in any directory
   std::map<ShardId, Created> created_;
+  Lru<InodeId, Subdirectories> subdirectories_{4096};  // by parent
+  u64 all_created_ = 0;
   u32 spread_credit_ = 0;  // inodes created here, less the cost of directories in other shards
 };
 

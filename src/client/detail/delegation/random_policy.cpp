@@ -18,7 +18,7 @@ class RandomPolicy final : public DelegationPolicy {
   }
   bool should_list(const meta::Inode&) override { return !one_in(4); }
   bool should_recall_for_locks(InodeId, const meta::Inode*) override { return one_in(2); }
-  bool should_spread(ShardId) override { return one_in(4); }
+  bool should_spread(InodeId) override { return one_in(4); }
   bool should_refresh(const meta::Inode&) override { return one_in(2); }
   bool should_queue_sync(bool) override { return one_in(2); }
   bool is_contended(InodeId) override { return one_in(8); }

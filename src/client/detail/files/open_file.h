@@ -8,6 +8,7 @@
 #include "client/detail/quota/allowances.h"
 #include "client/detail/read/extent_cache.h"
 #include "client/detail/read/read_sequences.h"
+#include "client/detail/read/read_stride.h"
 #include "client/detail/replay/companion_names.h"
 #include "client/detail/replay/pending.h"
 #include "client/detail/write/dirty_set.h"
@@ -167,6 +168,7 @@ struct Handle {
   std::optional<u32> writer = flags.caller.uid;
   WritePattern pattern = {};
   std::optional<Error> close_failure = {};  // see FileSystem::flush_inherited
+  ReadStride stride = {};
 };
 
 }  // namespace claudefs::client

@@ -339,7 +339,6 @@ bool Lender::apply_log() {
   }
   is_applying_ = false;
   was_used_ |= any;
-  if (any) busy_until_ = env_.now() + kExtendTrustEvery;
   return any;
 }
 

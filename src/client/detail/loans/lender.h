@@ -47,7 +47,6 @@ class Lender final : public Lending {
   void end_all_loans();
   void abandon();  // the client is being destroyed
 
-  bool is_busy() const { return env_.now() < busy_until_; }  // loans were used a moment ago
   void note_size(InodeId inode, u64 size);                   // that a reply gives to the kernel
   void note_access_time(InodeId inode);                      // it has changed
   void note_extents(InodeId inode);                          // more are known
@@ -107,7 +106,6 @@ class Lender final : public Lending {
   bool is_applying_ = false;
   bool must_apply_again_ = false;
   bool was_used_ = false;  // since extend_trust()
-  runtime::Instant busy_until_{};
   // Left by uses for the next settle().
   std::vector<InodeId> with_writes_;
   std::vector<FilePtr> first_reads_, buffered_;

@@ -11,7 +11,8 @@
 namespace claudefs::client {
 
 // What an application does with each inode of a scan. `cold_read`: of a file that is too large for `read`.
-enum class ScanKind : u8 { read, cold_read, stat, xattr, list, modify, remove, lookup };
+// `extents`: a read for which only these are prefetched.
+enum class ScanKind : u8 { read, cold_read, stat, xattr, list, modify, remove, extents, lookup };
 template <class T>
 using PerScanKind = std::array<T, std::to_underlying(ScanKind::lookup) + 1>;
 
@@ -25,8 +26,11 @@ class PrefetchBudget {
   std::size_t credit(ScanKind kind) const { return credit_[std::to_underlying(kind)]; }
   void earn(ScanKind kind, std::size_t max_credit);
   void forfeit(ScanKind kind) { credit_[std::to_underlying(kind)] = 0; }
-  void spend(ScanKind kind, InodeId inode);  // the inode is being prefetched
-  bool use(ScanKind kind, InodeId inode);    // true for the first access after a prefetch
+  void spend(ScanKind kind, InodeId inode);       // the inode is being prefetched
+  bool use(ScanKind kind, InodeId inode);         // true for the first access after a prefetch
+  bool has(ScanKind kind, InodeId inode) const {  // prefetched, and not accessed yet
+    return recent_.contains({kind, inode}) || older_.contains({kind, inode});
+  }
   PrefetchStats stats();
 
  private:

@@ -14,8 +14,13 @@ constexpr std::size_t kMaxListingsInFlight = 64;  // so that an unresponsive sha
 
 Task<void> Prefetcher::on_list(meta::ReadDirectory read) {
   start_listings(read);
-  const auto at = listings_in_flight_.find(read.directory);
-  if (at == listings_in_flight_.end()) co_return;
+  co_await wait_for(&listings_in_flight_, read.directory);
+  co_await wait_for(&statahead_in_flight_, read.directory);
+}
+
+Task<void> Prefetcher::wait_for(const InFlight* listings, InodeId directory) {
+  const auto at = listings->find(directory);
+  if (at == listings->end()) co_return;
   const std::shared_ptr<runtime::Event> done = at->second;
   (void)co_await done->wait_until(common_.env.now() + kMaxWait);
 }

@@ -7,7 +7,8 @@ namespace {
 constexpr u32 kMinStreak = 3;
 }  // namespace
 
-ListedPage::ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries) : listing_(listing) {
+ListedPage::ListedPage(HandleId listing, InodeId place, const std::vector<DirectoryEntry>& entries)
+    : listing_(listing), place_(place) {
   CFS_CHECK(!entries.empty());
   entries_.reserve(entries.size());
   for (const DirectoryEntry& listed : entries) {

@@ -13,8 +13,9 @@ using InodeFilter = std::function<bool(InodeId)>;
 
 class ListedPage {
  public:
-  ListedPage(HandleId listing, const std::vector<DirectoryEntry>& entries);
+  ListedPage(HandleId listing, InodeId place, const std::vector<DirectoryEntry>& entries);
   HandleId listing() const { return listing_; }
+  InodeId place() const { return place_; }  // the directory, or its fragment
   bool has(InodeId inode) const { return min_ <= inode && inode <= max_ && index_of(inode); }
 
   // Moves the scan to this inode of the page. False if it has been there, or the kind does not apply to it.
@@ -50,6 +51,7 @@ class ListedPage {
   void set_mark(Entry& entry, ScanKind kind, Mark mark);
 
   HandleId listing_;
+  InodeId place_;
   InodeId min_{}, max_{};
   std::vector<Entry> entries_;
   std::array<std::vector<u32>, kOrders> sorted_;  // indexes into `entries_`

@@ -9,7 +9,6 @@
 namespace claudefs::client {
 namespace {
 
-constexpr u64 kSmallFile = 256_KiB;  // so that a full window is as large as the read-ahead of one file
 constexpr u64 kMaxColdBytes = 32_MiB;
 
 }  // namespace
@@ -34,11 +33,21 @@ void Prefetcher::fetch_files_of(const meta::ReadDirectoryReply& page) {
       others.push_back(inode.id);
     }
   }
-  fetch(to_read, kSmallFile);
-  fetch(others, 0);
+  fetch(to_read, Fetch::content);
+  fetch(others, Fetch::attributes);
+}
+
+void Prefetcher::on_found(const Inode& inode) {
+  if (!is_small(inode)) return;
+  // The chunks arrive while the kernel opens the file.
+  if (lookup_reads_.reads_each() && !files_.pages().of(inode.id) && gate_.is_free(qos::Resource::read))
+    (void)fetch_known(inode.id);
+  lookup_reads_.note_lookup(inode.id);
 }
 
 void Prefetcher::on_first_read(const OpenFile& file) {
+  lookup_reads_.note_read(file.id());
+  if (is_small(file.attributes) && !file.was_open_before) on_small_read(file.attributes);
   // The kernel may have the pages of a file that was open here. Then no read of it will come. But if it has
   // lost those of this file, it has most likely lost the next ones, too.
   const auto is_uncached = [&](InodeId next) { return file.was_open_before || !files_.pages().of(next); };
@@ -46,7 +55,7 @@ void Prefetcher::on_first_read(const OpenFile& file) {
   for (const InodeId next : scans_.predict(ScanKind::read, file.id(), is_uncached, {reader_.budget(), 0}))
     if (!fetch_known(next)) unknown.push_back(next);
   if (file.attributes.size > kSmallFile) prefetch_cold(file);
-  fetch(unknown, kSmallFile);
+  fetch(unknown, Fetch::content);
 }
 
 // The object store takes long for the first byte, so files that are too large for the usual prefetch are
@@ -74,7 +83,7 @@ Task<void> Prefetcher::prefetch_from_store(InodeId file, u64 bytes) {
 bool Prefetcher::fetch_known(InodeId file) {
   const Inode* const inode = leases_.attributes(file);
   if (inode == nullptr) return false;
-  if (inode->type != FileType::regular || inode->size == 0 || inode->size > kSmallFile) return true;
+  if (!is_small(*inode)) return true;
   const ExtentCache* const extents = files_.closed_extents(*inode);
   if (extents == nullptr || extents->first_unknown(0, inode->size)) return false;
   for (const meta::Extent& extent : extents->in(0, inode->size)) reader_.fetch_ahead(extent);
@@ -121,11 +130,11 @@ Task<void> Prefetcher::fetch_with_recall(InodeId inode, std::shared_ptr<Batch> b
 }
 
 Task<void> Prefetcher::get_attributes(std::vector<InodeId> inodes) {
-  const std::shared_ptr<Batch> batch = fetch(inodes, 0);
+  const std::shared_ptr<Batch> batch = fetch(inodes, Fetch::attributes);
   if (batch->left != 0) (void)co_await batch->done.wait_until(common_.env.now() + kMaxWait);
 }
 
-std::shared_ptr<Prefetcher::Batch> Prefetcher::fetch(const std::vector<InodeId>& inodes, u64 content_up_to) {
+std::shared_ptr<Prefetcher::Batch> Prefetcher::fetch(const std::vector<InodeId>& inodes, Fetch what) {
   auto batch = std::make_shared<Batch>(common_.env.executor());
   if (!common_.scope.accepting()) return batch;
   std::map<ShardId, std::vector<InodeId>> by_shard;
@@ -133,26 +142,32 @@ std::shared_ptr<Prefetcher::Batch> Prefetcher::fetch(const std::vector<InodeId>&
   for (const InodeId inode : inodes)
     if (!held_.needs(inode)) by_shard[inode.shard()].push_back(inode);
   batch->left = by_shard.size();
-  for (auto& [shard, its] : by_shard)
-    common_.scope.spawn(fetch_from(shard, std::move(its), content_up_to, batch));
+  for (auto& [shard, its] : by_shard) common_.scope.spawn(fetch_from(shard, std::move(its), what, batch));
   return batch;
 }
 
-Task<void> Prefetcher::fetch_from(ShardId shard, std::vector<InodeId> inodes, u64 content_up_to,
+Task<void> Prefetcher::fetch_from(ShardId shard, std::vector<InodeId> inodes, Fetch what,
                                   std::shared_ptr<Batch> batch) {
   const u64 started = leases_.now();
-  meta::GetFiles get{std::move(inodes), content_up_to};
+  meta::GetFiles get{std::move(inodes), what == Fetch::attributes ? 0 : kSmallFile};
   Result<meta::GetFilesReply> reply = co_await session_.ask(shard, std::move(get)).result();
   if (!reply) reply = meta::GetFilesReply();  // who needs one of these files asks for it, and hears the error
+  std::vector<meta::ChunkRef> chunks;
   for (std::size_t i = 0; i < reply->files.size(); ++i) {
     meta::GetFilesReply::File& file = reply->files[i];
     CFS_PROBE(client_file_ahead, "a client gets a file before a program asks for it");
     (void)files_.learn(started, file.inode);
     if (const auto known = reply->xattrs_of(i)) leases_.learn_xattrs(started, file.inode.id, *known);
     if (!file.extents) continue;
-    for (const meta::Extent& extent : *file.extents) reader_.fetch_ahead(extent);
+    for (const meta::Extent& extent : *file.extents) {
+      if (what == Fetch::content)
+        reader_.fetch_ahead(extent);
+      else if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content))
+        chunks.push_back(*ref);
+    }
     files_.keep_extents(file.inode, std::move(*file.extents));
   }
+  if (!chunks.empty() && common_.scope.accepting()) session_.chunk_io()->prefetch_places(std::move(chunks));
   if (--batch->left == 0) batch->done.set();
 }
 

@@ -32,16 +32,21 @@ const ScanRule& rule_of(ScanKind kind) {
       {ScanRule::any_access, 4, 16, 128, 100ms, false},                  // modify
       {ScanRule::any_access, 4, 12, 256, 1s, false},                     // remove
   };
-  CFS_CHECK(std::to_underlying(kind) < std::size(kRules));  // lookups are counted per lease instead
+  CFS_CHECK(std::to_underlying(kind) < std::size(kRules));  // the other kinds are counted per directory
   return kRules[std::to_underlying(kind)];
 }
 
 }  // namespace
 
-void ScanDetector::on_listed(HandleId listing, const std::vector<DirectoryEntry>& entries) {
+void ScanDetector::on_listed(HandleId listing, const std::vector<DirectoryEntry>& entries, InodeId place) {
   if (entries.empty()) return;
   if (pages_.size() == kMaxPages) pages_.pop_back();
-  pages_.emplace_front(listing, entries);
+  pages_.emplace_front(listing, place, entries);
+}
+
+std::optional<InodeId> ScanDetector::place_of(InodeId inode) {
+  const ListedPage* const page = find_page(inode);
+  return page == nullptr ? std::nullopt : std::optional(page->place());
 }
 
 ListedPage* ScanDetector::find_page(InodeId inode) {

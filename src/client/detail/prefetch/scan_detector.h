@@ -16,10 +16,11 @@ class ScanDetector {
  public:
   explicit ScanDetector(runtime::Env& env) : env_(env), budget_(env) {}
 
-  void on_listed(HandleId listing, const std::vector<DirectoryEntry>& entries);
-  struct Memory {            // bounds the prefetch of content
-    AheadBudget cache;       // for `read`
-    std::size_t cold_files;  // for `cold_read`
+  void on_listed(HandleId listing, const std::vector<DirectoryEntry>& entries, InodeId place = {});
+  std::optional<InodeId> place_of(InodeId inode);  // in which it was listed recently
+  struct Memory {                                  // bounds the prefetch of content
+    AheadBudget cache;                             // for `read`
+    std::size_t cold_files;                        // for `cold_read`
   };
   // Records an access, and offers the next inodes to `wanted`. Returns and charges all that it accepts.
   std::vector<InodeId> predict(ScanKind kind, InodeId inode, const InodeFilter& wanted,

@@ -13,6 +13,9 @@ constexpr u64 kCachePartAhead = 3;
 constexpr u64 kStepsAhead = 4;
 constexpr u64 kToldAhead = 64_MiB;  // for all streams together
 constexpr u64 kToldAtOnce = 16_MiB;
+// Whole chunks share requests, so up to this multiple of a record's bytes they cost less than its parts.
+constexpr u64 kChunkBytesPerRecordByte = 4;
+constexpr u64 kMaxStrideSpan = 16_MiB;
 }  // namespace
 
 Task<Result<void>> Reader::ensure_current(FilePtr file) {
@@ -78,7 +81,8 @@ Task<Result<void>> Reader::load_extents(FilePtr file, u64 offset, u64 end, u64 a
 
 Task<Result<Buffer>> Reader::read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order) {
   const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();  // a new session has another
-  if (!in_order) co_return co_await io->read_part(ref, offset, length).result();
+  if (!in_order && !fetching_.contains(ref.hash))
+    co_return co_await io->read_part(ref, offset, length).result();
   const Buffer chunk = co_await io->read(ref);
   if (chunk.size() < u64{offset} + length)
     co_return fail(Errc::corrupt, "an extent reaches beyond its chunk");
@@ -93,7 +97,37 @@ void Reader::fetch_ahead(const meta::Extent& extent) {
 // The chunk store keeps what it has fetched.
 Task<void> Reader::fetch_chunk(meta::ChunkRef ref) {
   const std::shared_ptr<data::ChunkIo> io = session_.chunk_io();
+  if (!fetching_.insert(ref.hash).second) co_return;
   (void)co_await io->read(ref).result();
+  fetching_.erase(ref.hash);
+}
+
+void Reader::follow_stride(const FilePtr& file, ReadStride& stride, u64 offset, u64 end) {
+  const u64 memory =
+      std::min(budget().memory, 2 * common_.options.read_ahead_bytes) / kChunkBytesPerRecordByte;
+  std::vector<meta::ByteRange> records = stride.note(offset, end, file->attributes.size, {memory, all_read_});
+  // Without a lease others are writing, and a request for extents would recall theirs.
+  if (!records.empty() && leases_.attributes(file->id()) != nullptr && common_.scope.accepting())
+    common_.scope.spawn(fetch_records(file, std::move(records)));
+}
+
+Task<void> Reader::fetch_records(FilePtr file, std::vector<meta::ByteRange> records) {
+  CFS_PROBE(client_stride_ahead, "a client fetches records ahead of strided reads");
+  // The extents of the next batch come too, unless most would be of the gaps.
+  const u64 span = records.back().offset + records.back().length - records.front().offset;
+  const u64 ask_for = span <= kMaxStrideSpan ? 4 * span : 0;
+  for (const meta::ByteRange& record : records) {
+    const u64 end = record.offset + record.length;
+    if (!common_.scope.accepting() ||
+        !co_await load_extents(file, record.offset, end, ask_for, true).result())
+      co_return;
+    const std::vector<meta::Extent> extents = file->extents.in(record.offset, end);
+    u64 bytes = 0;
+    for (const meta::Extent& extent : extents)
+      if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) bytes += ref->chunk_length;
+    if (bytes > kChunkBytesPerRecordByte * record.length) continue;
+    for (const meta::Extent& extent : extents) fetch_ahead(extent);
+  }
 }
 
 Task<Result<void>> Reader::load_to_read(FilePtr file, u64 offset, u64 end) {

@@ -1,6 +1,8 @@
 // Gets the committed content of files: which extents they consist of, and their chunks, also ahead of reads.
 #pragma once
 
+#include <set>
+
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/prefetch/read_pace.h"
 #include "client/detail/session/stream_window.h"
@@ -25,6 +27,8 @@ class Reader {
   Task<Result<Buffer>> read_chunk(meta::ChunkRef ref, u32 offset, u32 length, bool in_order);
   // Notes a read. If it is part of a stream, fetches what follows, and returns true.
   bool read_ahead(const FilePtr& file, u64 offset, u64 end);
+  // Notes a read of a handle. If it continues a stride, fetches the next records.
+  void follow_stride(const FilePtr& file, ReadStride& stride, u64 offset, u64 end);
   void fetch_ahead(const meta::Extent& extent);                // its chunk, in the background
   void note_read_elsewhere(u64 bytes) { all_read_ += bytes; }  // from a loan
   AheadBudget budget() const;
@@ -35,6 +39,7 @@ class Reader {
   u64 known_ahead(const FilePtr& file, u64 offset, u64 end);
   void tell_what_follows(const FilePtr& file, ReadSequence& sequence);
   Task<void> load_ahead(FilePtr file, u64 offset);
+  Task<void> fetch_records(FilePtr file, std::vector<meta::ByteRange> records);
   Task<void> fetch_chunk(meta::ChunkRef ref);
 
   Common common_;
@@ -43,7 +48,8 @@ class Reader {
   LeaseCache& leases_;
   WriteLeases& write_leases_;
   StreamWindow window_{session_, std::chrono::milliseconds(20)};
-  u64 all_read_ = 0;  // bytes
+  std::set<codec::ChunkHash> fetching_;  // ahead of reads
+  u64 all_read_ = 0;                     // bytes
 };
 
 }  // namespace claudefs::client
