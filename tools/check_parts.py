@@ -125,6 +125,7 @@ FULL = [
     Part("shards", "the gate's scenarios with 256 metadata shards, as installed; a large simulated cluster", [
         f"CLAUDEFS_PLAYGROUND_SHARDS=256 {WITHOUT_LAB} --gate",
         f"{SIM} scale --servers 30 --clients 100",
+        f"{SIM} imports --clients 100",
     ], needs=["build", "build-tests", "samba", "csi"]),
     Part("long", "the long unit tests, with the seeds that once found bugs", [
         f"{UNIT} sim simulator cluster --only '{LONG_TESTS}'",

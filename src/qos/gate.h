@@ -33,7 +33,9 @@ class Gate {
 
   // Call this before taking a lease or a lock.
   runtime::Task<Timer> admit(Resource resource = Resource::ops, u64 amount = 1);
-  Timer timer() const;                    // for an operation that needs no credit
+  Timer timer() const;  // for an operation that needs no credit
+  // Instead of the constructor's `pushes`, if the handler of recalls is added later than that.
+  void listen(net::MethodTable& pushes);
   bool is_free(Resource resource) const;  // its use needs neither credit nor a timer now
   void announce(u64 version, SessionId session);
   void stop();  // nothing waits from now on

@@ -15,6 +15,7 @@ using namespace std::chrono_literals;
 using runtime::Task;
 
 constexpr u32 kSubpackages = 6, kModules = 13;  // module 0 is __init__
+constexpr u32 kInodesOfPackage = 1 + kSubpackages * 2 * (1 + kModules);
 constexpr u32 kImportedSubpackages = 2, kImportedModules = 9;
 constexpr runtime::Duration kThinkTime = 200us;
 constexpr runtime::Duration kAccessTimesSent = 6s;
@@ -109,10 +110,12 @@ class Importer {
   }
   std::optional<Result<void>> outcome;
 
-  Task<Result<void>> mount() {
+  Task<Result<void>> mount(u64 inodes) {
     co_await router_.refresh();
     co_await files_->start();
-    co_await files_->usage(meta::kRootInode);
+    const client::FileSystemUsage usage = co_await files_->usage(meta::kRootInode);
+    if (usage.inodes_used != inodes)
+      co_return fail(Errc::corrupt, fmt::format("statfs counts {} inodes of {}", usage.inodes_used, inodes));
     co_return Result<void>();
   }
 
@@ -230,14 +233,16 @@ Result<ImportReport> measure_imports(const ImportOptions& options) {
 
   imports::Importers writer, readers;
   writer.push_back(std::make_unique<Importer>(world.add_node("writer"), settings, unpacking));
-  TRY(imports::run_all(world, "the writer mounts", writer, &Importer::mount));
+  TRY(imports::run_all(world, "the writer mounts", writer, [](Importer& each) { return each.mount(1); }));
   TRY(imports::run_all(world, "the tree is unpacked", writer,
                        [&](Importer& each) { return imports::unpack(each.files(), options.packages); }));
 
   for (u32 i = 0; i < options.clients; ++i)
     readers.push_back(
         std::make_unique<Importer>(world.add_node(fmt::format("reader{}", i)), settings, report));
-  TRY(imports::run_all(world, "the clients mount", readers, &Importer::mount));
+  const u64 inodes = 2 + u64{options.packages} * imports::kInodesOfPackage;
+  TRY(imports::run_all(world, "the clients mount", readers,
+                       [&](Importer& each) { return each.mount(inodes); }));
   report.shard_0_at_start = report.requests.front();
   report.shards_at_start = report.all();
   TRY(imports::run_all(world, "the packages are imported", readers,

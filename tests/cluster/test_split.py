@@ -4,7 +4,7 @@ import re
 import threading
 import time
 
-from lib import Playground, check, mount_metrics, note, wait_for
+from lib import Playground, call, check, claudefs, mount_metrics, note, wait_for
 
 SCENARIO = {"area": "client", "limit": 600, "gate": False}
 
@@ -68,7 +68,8 @@ def cached(directory, other, log, names):
             check(not os.path.exists(os.path.join(directory, name)), "%s is there" % name)
 
     time.sleep(6)  # nobody contends for the names any more
-    os.statvfs(directory)  # wakes all shards: the leases of a silent one could run out during the count
+    # This wakes all shards: the leases of a silent one could run out during the count.
+    call([claudefs(), "status", "--cluster", os.path.join(os.path.dirname(log), "cluster.toml")])
     use()
     use()
     time.sleep(1.1)  # a name is trusted for a second

@@ -28,7 +28,7 @@ State::State(FileSystem::Parts parts, Options given)
       promises(common, session, leases, leaders),
       write_leases(common, session, files, leases, lease_clock, leaders, kernel, promises),
       reader(common, session, files, leases, write_leases),
-      gate(env, parts.router, parts.pushes),
+      gate(env, parts.router, nullptr),
       prefetch(common, scans, session, leases, files, held, reader, listings, names, gate),
       write_back(common, session, files, leases, leaders, kernel, write_leases, held, allowances),
       lease_session(common, parts.rpc, parts.pushes, session, leases, lease_clock, leaders, files),
@@ -44,8 +44,9 @@ State::State(FileSystem::Parts parts, Options given)
              return lease_session.leave(ended, std::move(shards));
            }}),
       scope(env.executor()) {
-  if (parts.pushes != nullptr)
-    parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));
+  if (parts.pushes == nullptr) return;
+  gate.listen(*parts.pushes);
+  parts.pushes->add(meta::WriteThrough::kMethod, std::bind_front(&State::on_write_through, this));
 }
 
 void State::start_replay(SessionId expired) {

@@ -1,6 +1,7 @@
 // Goal: a program that looks up many names in a directory causes few questions, and never sees anything old
 // for that. Method: one client of a simulated cluster makes the files, and another one looks for them.
 #include "client/detail/leases/known_names.h"
+#include "client/detail/leases/lease_cache.h"
 #include "client/detail/prefetch/scan_detector.h"
 #include "client/tests/leases_fixture.h"
 

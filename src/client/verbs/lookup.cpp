@@ -61,7 +61,10 @@ Task<Result<Inode>> FileSystem::lookup_entry(InodeId parent, std::string name, C
     }
     meta::ContentLookupReply& reply = *found.reply;
     state.session.server_clock().saw(reply.inode.changed);
-    if (reply.extents) state.files.keep_extents(reply.inode, std::move(*reply.extents));
+    if (reply.extents) {
+      state.scans.budget().spend(ScanKind::extents, reply.inode.id);
+      state.files.keep_extents(reply.inode, std::move(*reply.extents));
+    }
     state.names.remember(parent, name, reply.inode.id);
     state.leases.learn_name(found.started, found.place, name, reply.inode.id);
     if (reply.inode.type != FileType::none && !is_split(reply.inode) &&

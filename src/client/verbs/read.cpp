@@ -165,7 +165,7 @@ Task<Result<ReadResult>> read_with_retries(State& state, HandleId handle, u64 of
       co_await state.gate.admit(qos::Resource::read, std::min(length, size - std::min(size, offset)));
   const runtime::Instant began = state.env.now();
   Handle* const found = co_await state.files.find_handle(handle);
-  if (offset < size && length != 0)
+  if (offset < size && length != 0 && state.gate.is_free(qos::Resource::read))
     state.reader.follow_stride(file, found->stride, offset, offset + std::min(length, size - offset));
   if (offset == 0) state.prefetch.on_first_read(*file);
   for (;;) {

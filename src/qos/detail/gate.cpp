@@ -164,18 +164,21 @@ Gate::Timer::~Timer() {
 
 Gate::Gate(runtime::Env& env, cluster::Router& router, net::MethodTable* pushes)
     : state_(std::make_shared<State>(env.executor(), router)) {
-  if (pushes == nullptr) return;
-  pushes->on<AnnounceRules>([this](AnnounceRules message, const net::Request&) {
+  if (pushes != nullptr) listen(*pushes);
+}
+
+void Gate::listen(net::MethodTable& pushes) {
+  pushes.on<AnnounceRules>([this](AnnounceRules message, const net::Request&) {
     announce(message.version, message.session);
     return acknowledge();
   });
-  pushes->intercept(meta::Recall::kMethod,
-                    [this](const net::MethodTable::Handler& next, net::Request request) {
-                      auto start = std::make_shared<Instant>(state_->executor.now());
-                      state_->drop_ended_recalls();
-                      state_->recalls.push_back(start);
-                      return serve_recall(std::move(start), next(std::move(request)));
-                    });
+  pushes.intercept(meta::Recall::kMethod,
+                   [this](const net::MethodTable::Handler& next, net::Request request) {
+                     auto start = std::make_shared<Instant>(state_->executor.now());
+                     state_->drop_ended_recalls();
+                     state_->recalls.push_back(start);
+                     return serve_recall(std::move(start), next(std::move(request)));
+                   });
 }
 
 Task<Gate::Timer> Gate::admit(Resource resource, u64 amount) {
