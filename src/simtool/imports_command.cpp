@@ -29,6 +29,7 @@ int imports_command(const simulator::ImportOptions& options, bool json) {
       options.servers, options.clients, options.shards, options.packages, each(report->calls),
       each(report->all()), report->shards_used(), each(report->busiest()), each(report->requests.front()),
       each(report->shard_0_at_start));
+  for (const auto& [name, count] : report->by_operation) fmt::print("  {:8.1f} {}\n", each(count), name);
   return 0;
 }
 

@@ -6,6 +6,8 @@
 #include <fmt/format.h>
 
 #include "meta/names.h"
+#include "meta/operation_table.h"
+#include "meta/steps.h"
 #include "simulator/extra_mount.h"
 
 namespace claudefs::simulator {
@@ -64,25 +66,31 @@ static Task<Result<void>> unpack(client::FileSystem* files, u32 packages) {
 
 class CountingRouter final : public cluster::Router {
  public:
-  CountingRouter(std::unique_ptr<cluster::Router> real, std::vector<u64>& requests)
-      : real_(std::move(real)), requests_(requests) {}
+  CountingRouter(std::unique_ptr<cluster::Router> real, ImportReport& report)
+      : real_(std::move(real)), report_(report) {}
   Task<Result<void>> refresh() override { return real_->refresh(); }
   const cluster::ClusterMap& map() const override { return real_->map(); }
   u16 shard_count() const override { return real_->shard_count(); }
   std::string address_of(NodeId node) const override { return real_->address_of(node); }
   Task<Result<Buffer>> call_raw(ShardId shard, u16 kind, cluster::RequestId id, Buffer body) override {
-    ++requests_.at(shard.value);
+    count(shard, kind);
     return real_->call_raw(shard, kind, id, std::move(body));
   }
   Task<Result<cluster::ShardReply>> call_for_leases(ShardId shard, u16 kind, cluster::RequestId id,
                                                     Buffer body) override {
-    ++requests_.at(shard.value);
+    count(shard, kind);
     return real_->call_for_leases(shard, kind, id, std::move(body));
   }
 
  private:
+  void count(ShardId shard, u16 kind) {
+    ++report_.requests.at(shard.value);
+    const std::string_view name = meta::namespace_operations().name_of(kind);
+    ++report_.by_operation[name == "operation" ? fmt::format("{:#06x}", kind) : std::string(name)];
+  }
+
   std::unique_ptr<cluster::Router> real_;
-  std::vector<u64>& requests_;
+  ImportReport& report_;
 };
 
 // A mount on its own machine, and the calls that CPython makes on it.
@@ -92,7 +100,7 @@ class Importer {
       : machine_(machine),
         report_(report),
         rpc_(net::Client::create(machine, settings.identity, &pushes_)),
-        router_(cluster::Router::create(machine, *rpc_, settings.seeds), report.requests),
+        router_(cluster::Router::create(machine, *rpc_, settings.seeds), report),
         scope_(machine.executor()) {
     client::ChunkIoFactory chunks = [this](SessionId session, codec::DomainKey key) {
       return std::shared_ptr(data::ChunkIo::create({machine_, *rpc_, router_, session, key}, {}));

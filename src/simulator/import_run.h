@@ -2,6 +2,8 @@
 // requests to each shard.
 #pragma once
 
+#include <map>
+#include <string>
 #include <vector>
 
 #include "base/ids.h"
@@ -18,8 +20,9 @@ struct ImportOptions {
 struct ImportReport {
   u64 calls = 0;              // lookups, listings and reads of all clients
   std::vector<u64> requests;  // of all clients, by shard
-  u64 shard_0_at_start = 0;   // those for the mount and a statfs
-  u64 shards_at_start = 0;    // the same for all shards
+  std::map<std::string, u64> by_operation;
+  u64 shard_0_at_start = 0;  // requests for the mount and a statfs
+  u64 shards_at_start = 0;   // the same for all shards
   u64 all() const;
   u64 busiest() const;
   std::size_t shards_used() const;

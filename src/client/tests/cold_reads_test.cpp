@@ -100,7 +100,19 @@ TEST_F(ColdReadsTest, a_shuffled_data_set_takes_few_requests) {
   EXPECT_LE(sent(meta::GetFiles::kKind), 10u);
 }
 
-TEST_F(ColdReadsTest, its_chunks_follow_after_an_eighth_if_they_fit) {
+TEST_F(ColdReadsTest, so_do_files_that_were_listed_while_their_writer_held_them) {
+  fill(0, 0);
+  count = 100;
+  for (int i = 0; i < count; ++i) write_file(a, directory, std::to_string(i), text_of(i, 3901));
+  const HandleId listing = *cluster.run(b, b.fs->open_directory(directory));
+  ASSERT_TRUE(cluster.run(b, b.fs->read_directory(listing, 0, true)));
+  (void)cluster.run(a, a.fs->stop());
+  cluster.requests_of.clear();
+  read_shuffled(0, count, 3901);
+  EXPECT_LE(sent(meta::Lookup::kKind) + sent(meta::GetAttributes::kKind) + sent(meta::GetExtents::kKind), 8u);
+}
+
+TEST_F(ColdReadsTest, chunks_follow_after_an_eighth_if_they_fit) {
   fill(160, 32_KiB);
   read_shuffled(0, 15, 32_KiB);
   EXPECT_LE(b.chunks->stats().chunks_read, 2u * 15);  // the fake has no cache, so a prefetch counts too

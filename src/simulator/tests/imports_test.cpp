@@ -14,9 +14,7 @@ TEST(Imports, overload_no_shard) {
   const Result<ImportReport> report =
       measure_imports({.clients = kClients, .shards = 32, .packages = kPackages});
   ASSERT_TRUE(report) << report.error().to_string();
-  RecordProperty("calls", std::to_string(report->calls / kClients));
-  RecordProperty("requests", std::to_string(report->all() / kClients));
-  RecordProperty("busiest", std::to_string(report->busiest() / kClients));
+  SCOPED_TRACE(::testing::PrintToString(report->by_operation) + ::testing::PrintToString(report->requests));
   EXPECT_LE(report->shard_0_at_start, 6 * kClients);
   EXPECT_LE(report->shards_at_start, 8 * kClients) << "statfs asks each shard";
   EXPECT_LE(report->all(), report->calls / 4);

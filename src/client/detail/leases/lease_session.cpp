@@ -113,6 +113,13 @@ Task<void> LeaseSession::keep_alive_at(NodeId node, std::string address) {
       common_.scope.spawn(reclaim(shard.shard, shard.term, sent));
     }
   }
+  // The session attached while this keep-alive was under way. Its leases there count only after another one.
+  for (const ShardId shard : reply->message.led) {
+    const ShardLeaders::Leader* const leader = leaders_.find(shard);
+    if (leader != nullptr && leader->attached && leader->heard == runtime::Instant{} &&
+        !leaders_.is_idle_for(shard, common_.env.now() - sent))
+      leaders_.hurry();
+  }
 }
 
 // How long a lease is good for after a message that the leader has answered.

@@ -10,13 +10,17 @@ namespace {
 
 constexpr u64 kMaxSiblings = 32'768;
 constexpr u64 kSiblingExtentMemory = 12_MiB;  // most of what OpenFiles keeps for closed files
+constexpr u64 kSiblingEntryBytes = 512;       // of a file in that cache, without inline data
 constexpr u64 kSiblingRequestBytes = 512_KiB;
+static_assert(kSiblingRequestBytes / kSiblingEntryBytes <= meta::kGetFilesMost);
 constexpr u64 kSiblingChunkBatch = 2_MiB;  // the application's own reads wait behind one batch at most
 // Bulk content takes about as long for so many bytes as a listing for one entry.
 constexpr u64 kBytesPerListedEntry = 8_KiB;
 constexpr u64 kMinReadsForChunks = 16;
 
-u64 extent_memory_of(const Inode& file) { return 512 + (file.size <= meta::kInlineMax ? file.size : 0); }
+u64 extent_memory_of(const Inode& file) {
+  return kSiblingEntryBytes + (file.size <= meta::kInlineMax ? file.size : 0);
+}
 
 }  // namespace
 
@@ -64,27 +68,32 @@ void Prefetcher::fetch_siblings(InodeId place) {
   std::vector<InodeId> with_chunks;
   std::vector<meta::ChunkRef> chunks;
   u64 unknown = 0, extent_bytes = 0, chunk_bytes = 0;
+  const auto request_extents = [&](InodeId id, u64 bytes) {
+    if (budget.has(ScanKind::extents, id) || held_.needs(id)) return;
+    if (extent_bytes >= requests.size() * kSiblingRequestBytes) requests.emplace_back();
+    requests.back().push_back(id);
+    extent_bytes += bytes;
+    ++unknown;
+  };
+  const Inode* const last_read = leases_.attributes(last_small_read_);
+  const u64 usual_bytes = extent_memory_of(last_read != nullptr ? *last_read : Inode());
   std::string cursor;
   leases_.names_in(place).visit(cursor, kMaxSiblings, [&](const std::string&, InodeId id) {
+    if (files_.pages().of(id) || budget.has(ScanKind::read, id)) return;  // a file with pages was open here
+    // A listing omits the attributes of files that were being written then.
+    if (leases_.granted(id) == LeaseMode::none) return request_extents(id, usual_bytes);
     const Inode* const file = leases_.attributes(id);
-    // A file with pages was open here.
-    if (file == nullptr || !is_small(*file) || files_.pages().of(id) || budget.has(ScanKind::read, id))
-      return;
+    if (file == nullptr || !is_small(*file)) return;
     const ExtentCache* const known = files_.closed_extents(*file);
-    if (known != nullptr && !known->first_unknown(0, file->size)) {
-      const std::size_t before = chunks.size();
-      for (const meta::Extent& extent : known->in(0, file->size))
-        if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) {
-          chunks.push_back(*ref);
-          chunk_bytes += ref->chunk_length;
-        }
-      if (chunks.size() != before) with_chunks.push_back(id);
-    } else if (!budget.has(ScanKind::extents, id) && !held_.needs(id)) {
-      if (extent_bytes >= requests.size() * kSiblingRequestBytes) requests.emplace_back();
-      requests.back().push_back(id);
-      extent_bytes += extent_memory_of(*file);
-      ++unknown;
-    }
+    if (known == nullptr || known->first_unknown(0, file->size))
+      return request_extents(id, extent_memory_of(*file));
+    const std::size_t before = chunks.size();
+    for (const meta::Extent& extent : known->in(0, file->size))
+      if (const auto* ref = std::get_if<meta::ChunkRef>(&extent.content)) {
+        chunks.push_back(*ref);
+        chunk_bytes += ref->chunk_length;
+      }
+    if (chunks.size() != before) with_chunks.push_back(id);
   });
 
   // What the caches would evict before the application comes to it is not fetched.
