@@ -219,6 +219,8 @@ constexpr UnitTest kUnitTests[] = {
     {"recall_leaves_many_names", "test_client", "GivenNamesTest.thousands_*", true},
     {"client_believes_old_page", "test_client", "NamesAheadTest.a_page_that_*", true},
     {"client_open_listing_revives_name", "test_client", "ListingCacheTest.an_open_listing_*", true},
+    {"client_local_lookup_brings_holes", "test_client", "ColdReadsTest.a_lookup_in_a_delegated_*", true},
+    {"meta_lookup_content_for_anybody", "test_client", "ColdReadsTest.the_shard_sends_*", true},
     {"client_believes_old_guess", "test_client", "DirectoriesAheadTest.a_guess_that_*", true},
     {"client_gives_old_name", "test_client", "GivenNamesTest.one_that_has_gone_*", true},
     {"client_answers_for_closed_file", "test_client", "ClosedFilesTest.a_change_that_waits_*", true},

@@ -107,6 +107,7 @@ TEST_F(ColdReadsTest, so_do_files_that_were_listed_while_their_writer_held_them)
   const HandleId listing = *cluster.run(b, b.fs->open_directory(directory));
   ASSERT_TRUE(cluster.run(b, b.fs->read_directory(listing, 0, true)));
   (void)cluster.run(a, a.fs->stop());
+  ASSERT_TRUE(cluster.run(b, b.fs->get_attributes(directory)));  // as a path walk does
   cluster.requests_of.clear();
   read_shuffled(0, count, 3901);
   EXPECT_LE(sent(meta::Lookup::kKind) + sent(meta::GetAttributes::kKind) + sent(meta::GetExtents::kKind), 8u);

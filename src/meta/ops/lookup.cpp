@@ -19,7 +19,8 @@ Result<ContentLookupReply> read_lookup(const ReadContext& context, const Content
   if (!is_local(context, reply.inode.id)) return reply;
   TRY(check_free(context, inode_lock(reply.inode.id), true));
   TRY_ASSIGN(reply.inode, load_inode(context, reply.inode.id));
-  if (op.extents_up_to != 0 && check_access(context, reply.inode, op.caller, kMayRead))
+  if (op.extents_up_to != 0 && (check_access(context, reply.inode, op.caller, kMayRead) ||
+                                CFS_MUTANT(meta_lookup_content_for_anybody)))
     reply.extents = small_file_extents(context, reply.inode, op.extents_up_to);
   return reply;
 }

@@ -39,7 +39,8 @@ std::optional<Result<Buffer>> Delegations::run_query(const Operation& op) const 
   }
   const auto* lookup = op.as<meta::Lookup>();
   // A plain lookup, because the rows may lack the file's extents.
-  Result<Buffer> reply = rows_.query(op.shard, op.kind, lookup != nullptr ? wire::encode(*lookup) : op.body);
+  const bool strips = lookup != nullptr && !CFS_MUTANT(client_local_lookup_brings_holes);
+  Result<Buffer> reply = rows_.query(op.shard, op.kind, strips ? wire::encode(*lookup) : op.body);
   if (reply && op.is<meta::ReadDirectory>()) return with_known_inodes(*op.as<meta::ReadDirectory>(), *reply);
   if (lookup == nullptr || (!reply && reply.error().code != Errc::stale)) return reply;
   // The name is known, and of the inode perhaps only the ID. Then the caller asks its shard.

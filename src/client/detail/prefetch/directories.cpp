@@ -13,7 +13,10 @@ constexpr std::size_t kMaxListingsInFlight = 64;  // so that an unresponsive sha
 }  // namespace
 
 Task<void> Prefetcher::on_list(meta::ReadDirectory read) {
-  start_listings(read);
+  // If lookups came first, as in an import, this is no tree walk.
+  const bool is_known =
+      statahead_in_flight_.contains(read.directory) || listings_.has_first_page(read.directory);
+  if (!is_known || scans_.budget().has(ScanKind::list, read.directory)) start_listings(read);
   co_await wait_for(&listings_in_flight_, read.directory);
   co_await wait_for(&statahead_in_flight_, read.directory);
 }

@@ -15,7 +15,8 @@ constexpr u64 kToldAhead = 64_MiB;  // for all streams together
 constexpr u64 kToldAtOnce = 16_MiB;
 // Whole chunks share requests, so up to this multiple of a record's bytes they cost less than its parts.
 constexpr u64 kChunkBytesPerRecordByte = 4;
-constexpr u64 kMaxStrideSpan = 16_MiB;
+constexpr u64 kMinStrideRecord = 16_KiB;  // smaller ones seldom have such chunks
+constexpr u64 kMaxDenseStride = 64;  // records; beyond it, the extents of the gaps cost more than a request
 }  // namespace
 
 Task<Result<void>> Reader::ensure_current(FilePtr file) {
@@ -106,16 +107,19 @@ void Reader::follow_stride(const FilePtr& file, ReadStride& stride, u64 offset, 
   const u64 memory =
       std::min(budget().memory, 2 * common_.options.read_ahead_bytes) / kChunkBytesPerRecordByte;
   std::vector<meta::ByteRange> records = stride.note(offset, end, file->attributes.size, {memory, all_read_});
+  if (records.empty() || records.front().length < kMinStrideRecord) return;
   // Without a lease others are writing, and a request for extents would recall theirs.
-  if (!records.empty() && leases_.attributes(file->id()) != nullptr && common_.scope.accepting())
-    common_.scope.spawn(fetch_records(file, std::move(records)));
+  if (leases_.attributes(file->id()) == nullptr) return;
+  if (records.back().offset - records.front().offset <=
+      kMaxDenseStride * records.front().length * records.size())
+    return common_.scope.spawn(fetch_records(file, std::move(records)));
+  for (const meta::ByteRange& record : records) common_.scope.spawn(fetch_records(file, {record}));
 }
 
 Task<void> Reader::fetch_records(FilePtr file, std::vector<meta::ByteRange> records) {
   CFS_PROBE(client_stride_ahead, "a client fetches records ahead of strided reads");
-  // The extents of the next batch come too, unless most would be of the gaps.
-  const u64 span = records.back().offset + records.back().length - records.front().offset;
-  const u64 ask_for = span <= kMaxStrideSpan ? 4 * span : 0;
+  // The extents of the next batch come too.
+  const u64 ask_for = std::min<u64>(4 * (records.back().offset - records.front().offset), 64_MiB);
   for (const meta::ByteRange& record : records) {
     const u64 end = record.offset + record.length;
     if (!common_.scope.accepting() ||
