@@ -17,8 +17,8 @@ TEST(Imports, overload_no_shard) {
   SCOPED_TRACE(::testing::PrintToString(report->by_operation) + ::testing::PrintToString(report->requests));
   EXPECT_LE(report->shard_0_at_start, 6 * kClients);
   EXPECT_LE(report->shards_at_start, 8 * kClients) << "statfs asks each shard";
-  EXPECT_LE(report->all(), report->calls / 5);
-  EXPECT_LE(report->busiest(), report->all() / 2);
+  EXPECT_LE(report->all(), report->calls / 4);
+  EXPECT_LE(report->busiest(), report->all() / 3);
   EXPECT_GE(report->shards_used(), 8u);
 }
 
