@@ -84,7 +84,6 @@
   X(FlushClients) X(FreezeVolume) X(CutSnapshot) X(ThawVolume) X(ResumeClients) X(FinishSnapshot) X(DropSnapshots) \
   X(PurgeSnapshots) X(SnapshotPurged) X(IndexLinks) X(StartClone) X(ImportInodes) X(FillStub) X(FinishClone) X(EndClone) \
   X(Lookup) X(GetAttributes) X(ReadDirectory) X(ReadFragments) X(GetExtents) X(GetFiles) X(GetXattr) X(ListXattrs) \
-  X(ContentLookup) X(NodeUsage) \
   X(ShardUsage) X(ListInline) X(Create) X(OrderedCreate) X(CreateUnnamed) X(MakeDirectory) X(Unlink) X(RemoveDirectory) \
   X(Rename) X(Link) X(SetAttributes) X(SetXattr) X(RemoveXattr) X(NoteAccessed) X(CommitWrite) X(TimedWrite) X(HoldOpen) \
   X(ChunkDeltas) X(OutboxStatus) X(OpenSession) X(Deliver) X(OutboxAck) X(FindDentry) X(Prepare) X(Decide) \
@@ -105,5 +104,6 @@
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(CountDeletedBytes) X(RepackRegions) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
-  X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)
+  X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
+  X(ContentLookup) X(NodeUsage)
 // clang-format on
