@@ -10,6 +10,7 @@
 #include "meta/cache.h"
 #include "meta/clients.h"
 #include "meta/commands.h"
+#include "meta/content_lookup.h"
 #include "meta/data_path.h"
 #include "meta/deleted_content.h"
 #include "meta/detail/change_log.h"
@@ -28,6 +29,7 @@
 #include "meta/mounted_volume.h"
 #include "meta/move_directory.h"
 #include "meta/nfs_locks.h"
+#include "meta/node_usage.h"
 #include "meta/nodes.h"
 #include "meta/open_audit.h"
 #include "meta/operations.h"
@@ -102,5 +104,6 @@
   X(QuotaState) X(ListLimits) X(ReserveQuota) X(TakeAllowance) X(ListTrash) X(EmptyTrash) X(ExpireTrash) X(FindEvictableTrash) X(EvictTrash) X(RestoreFile) \
   X(SuspendSession) X(ResumeSession) X(RequireName) X(RequireFile) X(MakeRecoveryDirectory) \
   X(CountDeletedBytes) X(RepackRegions) X(LogChanges) X(DetachSession) X(RoutedKeepAlive) \
-  X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry)
+  X(AuditInodes) X(AuditDentries) X(AuditExtents) X(AuditPending) X(RepairInode) X(RepairDentry) \
+  X(ContentLookup) X(NodeUsage)
 // clang-format on

@@ -13,9 +13,17 @@ constexpr std::size_t kMaxListingsInFlight = 64;  // so that an unresponsive sha
 }  // namespace
 
 Task<void> Prefetcher::on_list(meta::ReadDirectory read) {
-  start_listings(read);
-  const auto at = listings_in_flight_.find(read.directory);
-  if (at == listings_in_flight_.end()) co_return;
+  // If lookups came first, as in an import, this is no tree walk.
+  const bool is_known =
+      statahead_in_flight_.contains(read.directory) || listings_.has_first_page(read.directory);
+  if (!is_known || scans_.budget().has(ScanKind::list, read.directory)) start_listings(read);
+  co_await wait_for(&listings_in_flight_, read.directory);
+  co_await wait_for(&statahead_in_flight_, read.directory);
+}
+
+Task<void> Prefetcher::wait_for(const InFlight* listings, InodeId directory) {
+  const auto at = listings->find(directory);
+  if (at == listings->end()) co_return;
   const std::shared_ptr<runtime::Event> done = at->second;
   (void)co_await done->wait_until(common_.env.now() + kMaxWait);
 }
