@@ -412,6 +412,23 @@ TEST_F(HeldInodesTest, a_tree_of_small_directories_leaves_its_shard_only_now_and
   EXPECT_EQ(made_by_servers(100, 1100), 4u);
 }
 
+TEST_F(HeldInodesTest, the_directories_of_a_parallel_job_are_placed_by_the_servers) {
+  const InodeId top = make_directory("d");
+  write_file(a, top, "first", "");
+  const auto made_by_servers = [&](const std::string& prefix, u32 threads) {
+    const u64 before = a.fs->changes().made;
+    for (u32 i = 0; i < 16; ++i) {
+      NewNode directory = in(top, fmt::format("{}{}", prefix, i));
+      directory.thread = 100 + i % threads;
+      EXPECT_TRUE(cluster.run(a, a.fs->make_directory(directory)).has_value());
+    }
+    return 16 - (a.fs->changes().made - before);
+  };
+  EXPECT_EQ(made_by_servers("alone", 1), 0u);
+  EXPECT_EQ(made_by_servers("rank", 16), 14u);
+  EXPECT_EQ(made_by_servers("again", 16), 0u);
+}
+
 TEST_F(HeldInodesTest, a_small_file_is_copied_without_a_commit) {
   const InodeId directory = make_directory("d");
   const std::string content(20'000, 'x');
