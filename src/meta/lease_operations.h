@@ -68,7 +68,7 @@ struct AcquireFreeReply {
   static auto fields(auto& self) { return field_list(self.inodes); }
 };
 // Grants write leases on those files that nobody else holds, and returns their attributes. Leaves the others
-// out of the answer; with `recall` it asks for them back, and does not wait. too_big: more than kAcquireMost
+// out of the answer; with `recall` it asks for them back, and waits briefly. too_big: more than kAcquireMost
 struct AcquireFree {
   static constexpr u16 kKind = 0x0167;
   using Reply = AcquireFreeReply;

@@ -3,6 +3,7 @@
 {"address_old_connections_stay", "address: old connections stay when an address comes back"},
 {"append_leaves_old_pages", "client: after a write past the kernel's pages these stay as they were"},
 {"append_overtakes_notice", "client: a write is answered while the kernel still drops old pages"},
+{"bulk_recall_takes_all", "meta: a bulk recall also ends the leases that the client has kept"},
 {"client_access_time_goes_back", "client: it forgets an access time once the shard has it"},
 {"client_answers_for_closed_file", "client: a change that waits for a closed file is answered with the old attributes"},
 {"client_append_repeated_as_step", "client: an append that was not answered is done again here"},

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/probe.h"
+#include "meta/bulk_recall.h"
 #include "meta/detail/fragments.h"
 #include "meta/detail/keys.h"
 #include "meta/detail/namespace.h"
@@ -29,10 +30,6 @@ constexpr std::size_t kMergesAtOnce = 4;
 // A client takes a directory after one change for each 256 entries (client/detail/delegation/policy.cpp).
 // The leader waits for eight times as many changes.
 constexpr u64 kEntriesPerChange = 32;
-
-// The ids of all directories have one of these bits (docs/formats/metadata.md), and those of a few other
-// inodes.
-bool may_be_directory(InodeId inode) { return inode == kRootInode || (inode.value >> 42 & 3) != 0; }
 
 // A cookie in the range behind which about `last` of its entries lie: cookies are hashes, so they are spread
 // evenly.

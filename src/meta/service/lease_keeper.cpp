@@ -169,11 +169,11 @@ runtime::Task<Result<LeaseKeeper::Guard>> LeaseKeeper::admit(ShardId shard, Sess
     for (const InodeId inode : claims.changes) {
       if (led->table.mode_of(inode, session) == LeaseMode::write) continue;
       for (const SessionId other : led->table.in_the_way(inode, session, true))
-        start_recall(led, inode, other, false, session == SessionId{});
+        recall_for(led, session, inode, other, false);
     }
     for (const InodeId inode : claims.reads)
       for (const SessionId other : led->table.in_the_way(inode, session, false))
-        start_recall(led, inode, other, true);
+        recall_for(led, session, inode, other, true);
     if (CFS_MUTANT(recall_not_awaited) && !claims.changes.empty()) co_return std::move(guard);
     if (!co_await led->changed.wait_until(deadline))
       co_return fail(Errc::unavailable, "another client has not given its lease back yet");
@@ -340,7 +340,7 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire(cluster::ShardRequest request
 
 runtime::Task<Result<Buffer>> LeaseKeeper::acquire_free(cluster::ShardRequest request,
                                                         cluster::LeaseGrants* grants) {
-  const AcquireFree op = co_await wire::decode<AcquireFree>(request.body);
+  AcquireFree op = co_await wire::decode<AcquireFree>(request.body);
   if (op.files.size() > kAcquireMost)
     co_return fail(Errc::too_big, fmt::format("at most {} files at once", kAcquireMost));
   const SessionId session = request.id.session;
@@ -350,12 +350,15 @@ runtime::Task<Result<Buffer>> LeaseKeeper::acquire_free(cluster::ShardRequest re
   if (led == nullptr)
     co_return fail(Errc::not_leader, fmt::format("this node does not lead shard {}", request.shard));
   const ReadContext& state = service_.machine(request.shard)->reader();
+  std::erase_if(op.files, [&](InodeId file) {
+    return file.shard() != request.shard || !check_volume(state, session, {file});
+  });
+  if (op.recall && led->unreclaimed.empty()) co_await recall_idle(led, session, op.files, false);
   AcquireFreeReply reply;
   std::vector<InodeId> granted;
   for (const InodeId file : op.files) {
     // A new leader does not know yet who holds what.
     if (!led->unreclaimed.empty()) break;
-    if (file.shard() != request.shard || !check_volume(state, session, {file})) continue;
     const std::vector<SessionId> others = led->table.in_the_way(file, session, true);
     if (op.recall)
       for (const SessionId other : others) start_recall(led, file, other, false);

@@ -26,6 +26,15 @@ struct SnapshotWindow {
   std::map<SessionId, std::vector<InodeId>> recalled;  // from clients of older releases
 };
 
+// One session goes through files on which another one has leases.
+struct LeaseSweep {
+  using Key = std::tuple<SessionId, SessionId, bool>;  // the session, the holder, Recall::keep_read
+  InodeId last{};                                      // the file of the last recall
+  InodeId end{};                                       // the highest one that was recalled with it
+  std::size_t window = 0;                              // files that follow a recall
+  runtime::Instant until{};
+};
+
 // A shard that this node leads.
 struct LedShard {
   LedShard(ShardId shard_, Term term_, runtime::Instant now, runtime::Executor& executor)
@@ -47,6 +56,7 @@ struct LedShard {
   std::map<SessionId, runtime::Instant> left_locks;  // sessions that have ended, since when as far as we know
   runtime::Condition changed;
   std::map<InodeId, runtime::Instant> contended;  // directories that get no read leases until then
+  std::map<LeaseSweep::Key, LeaseSweep> sweeps;
 };
 using LedPtr = std::shared_ptr<LedShard>;
 
@@ -86,6 +96,8 @@ class LeaseKeeper {
   // Recalls the leases that are in the way and waits until they are gone. Errors: not_leader; unavailable if
   // it takes long (ask again: the recalls go on meanwhile). `commit`: the request, if it is a TimedWrite.
   runtime::Task<Result<Guard>> admit(ShardId shard, SessionId session, Claims claims, Buffer commit = {});
+  // Recalls others' leases on those of the files that they do not use. Waits only briefly for the replies.
+  runtime::Task<void> recall_idle(LedPtr led, SessionId session, std::vector<InodeId> files, bool keep_read);
   // For questions. A client that got an answer would lay its lost writes over what others have written since.
   Result<void> check_not_fenced(const LedShard& led, SessionId session) const;
   // True if no lease is in the way now.
@@ -128,6 +140,10 @@ class LeaseKeeper {
   void start_recall(const LedPtr& led, InodeId inode, SessionId holder, bool keep_read,
                     bool by_servers = false);
   runtime::Task<void> recall(LedPtr led, InodeId inode, SessionId holder, bool keep_read, bool by_servers);
+  void recall_for(const LedPtr& led, SessionId session, InodeId inode, SessionId holder, bool keep_read);
+  void start_bulk_recall(const LedPtr& led, SessionId holder, std::vector<InodeId> files, bool keep_read);
+  runtime::Task<void> bulk_recall(LedPtr led, SessionId holder, std::vector<InodeId> files, bool keep_read,
+                                  std::shared_ptr<net::Channel> channel);
   runtime::Task<void> fence(LedPtr led, SessionId session, std::string_view why);
   void forget_session(LedShard& led, SessionId session);
   void lock_released_all(LedShard& led);
@@ -158,6 +174,7 @@ class LeaseKeeper {
     std::shared_ptr<const net::Subject> from;
     KeepAlive::About about;
     runtime::Duration silent_after = kSessionSilent;
+    bool knows_bulk_recall = true;
   };
   std::map<SessionId, Heard> heard_;
   LockWaits waits_;

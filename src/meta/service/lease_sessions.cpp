@@ -93,7 +93,10 @@ runtime::Task<void> LeaseKeeper::watch_sessions() {
     const runtime::Instant now = env_.now();
     if (now - last > kStoodStill) awake_since_ = now;
     last = now;
-    for (const auto& [shard, led] : led_) recall_idle_ranges(led);
+    for (const auto& [shard, led] : led_) {
+      recall_idle_ranges(led);
+      std::erase_if(led->sweeps, [now](const auto& sweep) { return sweep.second.until < now; });
+    }
     std::vector<std::pair<LedPtr, SessionId>> silent;
     for (const auto& [shard, led] : led_)
       for (const auto& [session, since] : led->left_locks)

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "meta/bulk_recall.h"
 
 namespace claudefs::meta {
 
@@ -28,6 +29,25 @@ LeaseMode LeaseTable::mode_of(InodeId inode, SessionId session) const {
   if (at == entries_.end()) return LeaseMode::none;
   const auto holder = at->second.holders.find(session);
   return holder == at->second.holders.end() ? LeaseMode::none : holder->second.mode;
+}
+
+std::vector<InodeId> LeaseTable::files_near(InodeId inode, SessionId session, LeaseMode mode,
+                                            std::size_t most, bool upwards) const {
+  constexpr std::size_t kVisitsPerFile = 8;
+  std::vector<InodeId> out;
+  const auto collect = [&](auto at, auto end) {
+    for (std::size_t left = kVisitsPerFile * most; at != end && left != 0 && out.size() < most;
+         ++at, --left) {
+      const auto holder = at->second.holders.find(session);
+      if (holder != at->second.holders.end() && holder->second.mode == mode && !may_be_directory(at->first))
+        out.push_back(at->first);
+    }
+  };
+  if (upwards)
+    collect(entries_.upper_bound(inode), entries_.end());
+  else
+    collect(std::make_reverse_iterator(entries_.lower_bound(inode)), entries_.rend());
+  return out;
 }
 
 bool LeaseTable::has_writer(InodeId inode) const {

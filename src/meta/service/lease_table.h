@@ -25,6 +25,9 @@ class LeaseTable {
     return mode_of(inode, session) > than || ranges_.find(inode, session) != nullptr;
   }
   LeaseMode mode_of(InodeId inode, SessionId session) const;
+  // Up to `most` files with the next higher IDs, or lower ones, on which the session has this lease.
+  std::vector<InodeId> files_near(InodeId inode, SessionId session, LeaseMode mode, std::size_t most,
+                                  bool upwards) const;
   bool has_writer(InodeId inode) const;
   std::vector<InodeId> written_by(SessionId session) const;  // takes time for every lease in the table
 

@@ -340,6 +340,7 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
   // even if this node stops leading meanwhile.
   if (!CFS_MUTANT(meta_query_without_barrier)) co_await parts_.raft.read_barrier(request.shard);
   ShardMachine& machine = *shards_.at(request.shard)->machine;
+  bool may_recall_idle = request.kind == ReadDirectory::kKind;
   for (bool is_cold = false, is_warm = false;;) {
     if (is_cold) {
       co_await warm(request, decoded);
@@ -371,12 +372,20 @@ runtime::Task<Result<Buffer>> Service::query(cluster::ShardRequest request, Deco
     co_await leases_.check_not_fenced(*guard.led(), request.id.session);
     // From here to the grant no other task runs.
     std::optional<DecodedRequest::Answer> found;
+    std::vector<InodeId> hidden;
     try_reads([&] {
       if (!leases_.free_for(*guard.led(), session, decoded->claims(machine.reader()))) return;
-      found = decoded->read(machine.reader(),
-                            [&](InodeId inode) { return leases_.may_show(*guard.led(), session, inode); });
+      found = decoded->read(machine.reader(), [&](InodeId inode) {
+        const bool may_show = leases_.may_show(*guard.led(), session, inode);
+        if (!may_show) hidden.push_back(inode);
+        return may_show;
+      });
     });
     if (!found) continue;
+    if (!hidden.empty() && std::exchange(may_recall_idle, false)) {
+      co_await leases_.recall_idle(guard.led(), session, std::move(hidden), true);
+      continue;
+    }
     DecodedRequest::Answer& answer = *found;
     if (answer.reply || answer.reply.error().code == Errc::not_found)
       leases_.grant(*guard.led(), session, answer.shown, 0, grants);

@@ -44,6 +44,7 @@ Recalls::Recalls(Common common, net::MethodTable* pushes, ClusterSession& sessio
       promises_(promises) {
   if (pushes == nullptr) return;
   pushes->add(meta::Recall::kMethod, [this](net::Request request) { return on_recall(std::move(request)); });
+  pushes->add(meta::RecallIdle::kMethod, std::bind_front(&Recalls::on_bulk_recall, this));
 }
 
 // Runs on the file system's scope, because the connection that brought the recall outlives the file system.
@@ -88,7 +89,40 @@ Task<void> Recalls::obey(meta::Recall recall) {
   }
   const bool writes = leases_.granted(recall.inode) == LeaseMode::write || kernel_.is_held_up(recall.inode);
   if (!recall.keep_read && writes) write_leases_.written_elsewhere(recall.inode);
-  co_await give_back(recall);
+  co_await give_back(recall, reason_of(recall));
+}
+
+Task<Result<net::Reply>> Recalls::on_bulk_recall(net::Request request) {
+  meta::RecallIdle recall = co_await wire::decode<meta::RecallIdle>(request.body);
+  if (!common_.scope.accepting()) co_return fail(Errc::cancelled, "the mount is ending");
+  const auto done = std::make_shared<runtime::Event>(common_.env.executor());
+  const auto reply = std::make_shared<meta::RecallIdle::Reply>();
+  common_.scope.spawn(runtime::set_after(return_idle(std::move(recall), reply), done));
+  co_await done->wait();
+  co_return net::Reply{wire::encode(*reply), {}};
+}
+
+bool Recalls::is_idle(InodeId file) {
+  if (held_.needs(file) || leases_.is_leaving(file) || promises_.has(file)) return false;
+  if (files_.find(file) == nullptr) common_.end_loan(file);  // its last use may be an open
+  return files_.find(file) == nullptr;
+}
+
+Task<void> Recalls::return_idle(meta::RecallIdle recall, std::shared_ptr<meta::RecallIdle::Reply> reply) {
+  ++leases_.counts().recalls;
+  const LeaseMode left = recall.keep_read ? LeaseMode::read : LeaseMode::none;
+  for (const InodeId file : recall.files) {
+    if (recall.session != session_.id()) break;
+    if (!is_idle(file)) continue;
+    const meta::Recall one{recall.session, file, recall.sequence, recall.term, recall.keep_read};
+    leases_.void_older_grants(one);
+    if (leases_.granted(file) > left)
+      co_await give_back(one, Wanted::by_servers);  // a guess, so it shows no contention
+    else if (left == LeaseMode::none)
+      co_await kernel_.forget_inherited(file);
+    reply->returned.push_back(file);
+  }
+  co_await kernel_.catch_up();
 }
 
 Task<void> Recalls::return_ranges(FilePtr file) {
@@ -122,7 +156,7 @@ Task<void> Recalls::leave_all() {
   }
 }
 
-Task<void> Recalls::give_back(meta::Recall recall) {
+Task<void> Recalls::give_back(meta::Recall recall, Wanted wanted) {
   const InodeId inode = recall.inode;
   const SessionId session = session_.id();
   leases_.begin_leaving(inode);
@@ -143,7 +177,7 @@ Task<void> Recalls::give_back(meta::Recall recall) {
     const Result<void> flushed = co_await write_back_.flush(file).result();
     if (!flushed && file->is_buffered()) co_await common_.env.executor().sleep(100ms);
   }
-  co_await held_.give_back(inode, reason_of(recall));
+  co_await held_.give_back(inode, wanted);
   if (session != session_.id()) co_return;
   // The next client to change the inode may give it to another owner, whose quota is another one.
   if (const FilePtr file = files_.find(inode)) file->quota.bytes = 0;

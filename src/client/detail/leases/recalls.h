@@ -6,6 +6,7 @@
 #include "client/detail/leases/promises.h"
 #include "client/detail/leases/write_leases.h"
 #include "client/detail/write/write_back.h"
+#include "meta/bulk_recall.h"
 
 namespace claudefs::client {
 
@@ -23,7 +24,10 @@ class Recalls {
   Task<void> obey_and_catch_up(meta::Recall recall);
   Task<void> obey(meta::Recall recall);
   Task<void> return_ranges(FilePtr file);
-  Task<void> give_back(meta::Recall recall);
+  Task<void> give_back(meta::Recall recall, Delegations::Wanted wanted);
+  Task<Result<net::Reply>> on_bulk_recall(net::Request request);
+  Task<void> return_idle(meta::RecallIdle recall, std::shared_ptr<meta::RecallIdle::Reply> reply);
+  bool is_idle(InodeId file);
 
   Common common_;
   ClusterSession& session_;
